@@ -156,7 +156,7 @@ func (t txnCase) effects(a *checker.Anomaly) ruling {
 	case len(a.Values) > 0:
 		return t.records(a, a.Values)
 	case a.Class == checker.HangingTransaction && len(a.Offsets) > 0: // retention removed its record
-		return better(t.lostMarker(a.Part, 0), t.lostState())
+		return t.expiredBlocker(a)
 	case a.Part < 0:
 		return t.lostState()
 	case a.Class == checker.HangingTransaction && len(a.Txns) > 1: // any of them may have the pending offset
@@ -169,47 +169,28 @@ func (t txnCase) effects(a *checker.Anomaly) ruling {
 	return t.consumerOffsets(a)
 }
 
+// expiredBlocker decides about a hanging transaction that is not identified. It can be any with a
+// record between the first and the last reported value of the last stable offset.
+func (t txnCase) expiredBlocker(a *checker.Anomaly) (r ruling) {
+	run, from, to := t.run.Whole(), int64(0), a.Offsets[0]
+	for _, i := range run.Part(a.Part).Reads {
+		if read := &run.Reads[i]; read.Start < read.LSO && read.LSO <= to && slices.Contains(a.Witnesses, read.Done) {
+			from = read.LSO
+		}
+	}
+	for _, i := range run.Part(a.Part).Sends {
+		s := &run.Sends[i]
+		if s.Txn != 0 && (s.Type == histories.Info || from <= s.Offset && s.Offset <= to) {
+			t.life = t.lives.Of(run.Txn(s.Txn))
+			r = better(r, t.missingMarker(s), t.lostState())
+		}
+	}
+	return r
+}
+
 // consumerOffsets decides about consumer offsets with the wrong outcome.
 func (t txnCase) consumerOffsets(a *checker.Anomaly) ruling {
 	return t.unlessLate(a, better(t.lostGroupState(a), t.lostState()))
-}
-
-// partlyAborted decides whether an indeterminate transaction may have been aborted. Its missing
-// effects are then correct, and each effect that a consumer saw needs a lost abort marker.
-func (t txnCase) partlyAborted(a *checker.Anomaly) ruling {
-	txn := t.subject(a)
-	if txn == nil || txn.Outcome != histories.Info {
-		return ruling{}
-	}
-	var all []ruling
-	for _, i := range txn.Sends {
-		s := &t.run.Whole().Sends[i]
-		if r := t.firstRead(s); r != nil {
-			all = append(all, txnCase{t.permits, t.life, r.Return}.lostAbortMarker(s))
-		}
-	}
-	if len(all) == 0 {
-		return ruling{}
-	}
-	if len(txn.Offsets) > 0 && a.Kind != checker.WithOffsets {
-		all = append(all, t.lostGroupState(&checker.Anomaly{Class: checker.AbortedRead}))
-	}
-	return t.unlessLate(a, stricter(all...))
-}
-
-// firstRead returns the first read_committed read that returned a record, or nil.
-func (p *permits) firstRead(s *recorded.Send) *recorded.Read {
-	run := p.run.Whole()
-	for _, i := range run.Part(s.Part).Reads {
-		if r := &run.Reads[i]; r.ReadCommitted && hasValue(r.Msgs, s.Value) {
-			return r
-		}
-	}
-	return nil
-}
-
-func hasValue(msgs []histories.Message, value int64) bool {
-	return slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value == value })
 }
 
 // unlessLate overrides a ruling if a late request explains the anomaly without any loss.
@@ -268,22 +249,6 @@ func (t txnCase) lostMarker(part int32, offset int64) ruling {
 	}
 	reaches := func(p *contract.Permit) bool { return t.reach.reachesMarker(p, part, t.life) }
 	return t.lossIn(k, c, logged, reaches).of("a transaction marker")
-}
-
-// lostAbortMarker decides whether another commit's marker may have made an aborted record visible.
-// That commit is a later one in the partition or, if the coordinator lost the abort too, any in the epoch.
-func (t txnCase) lostAbortMarker(s *recorded.Send) ruling {
-	txn := t.run.Txn(s.Txn)
-	if txn == nil {
-		return ruling{}
-	}
-	if t.lives.LaterCommit(txn, s.Part, t.seen) {
-		return t.missingMarker(s)
-	}
-	if !t.lives.CommitInEpoch(txn, t.seen) {
-		return ruling{}
-	}
-	return stricter(t.missingMarker(s), t.lostEntries(t.lives.Of(txn), t.seen).of("transaction coordinator state"))
 }
 
 // missingMarker decides whether the marker for a record may have been lost, or never sent.

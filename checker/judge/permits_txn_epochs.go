@@ -20,12 +20,16 @@ func (p *permits) lostGrant(r txnlife.Reuse) ruling {
 
 // unfenced decides whether a zombie could commit because its successor got the same epoch.
 func (p *permits) unfenced(a *checker.Anomaly) ruling {
+	var all []ruling
 	if t := p.subject(a); t != nil {
-		if r, ok := p.lives.Unfenced(t); ok {
-			return p.lostGrant(r)
+		for _, grant := range p.lives.Unfenced(t) {
+			all = append(all, p.lostEntries(grant.Stored, grant.By))
 		}
 	}
-	return ruling{}
+	if len(all) == 0 {
+		return ruling{}
+	}
+	return stricter(all...).of("a producer epoch")
 }
 
 // deduplicated decides about sends that were acknowledged as retries, and therefore never stored.

@@ -240,3 +240,48 @@ func TestASuccessorWithTheSameEpochDoesNotFence(t *testing.T) {
 		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}))
 	}
 }
+
+func TestEveryHigherEpochMustBeLostForAZombieToCommit(t *testing.T) {
+	acknowledged, indeterminate := (*histtest.Pending).Done, (*histtest.Pending).Info
+	for name, c := range map[string]struct {
+		commits   int64 // of the successor
+		sendsLate bool
+		end       func(*histtest.Pending)
+		want      string
+	}{
+		"taken for a retry":          {1, false, acknowledged, "1 allowed"},
+		"committed by the successor": {2, false, indeterminate, "1 allowed"},
+		"stale commit accepted":      {2, false, acknowledged, "1 forbidden"},
+		"stale send accepted":        {2, true, indeterminate, "1 forbidden"},
+	} {
+		s := newEpochStory(func(*epochStory) {})
+		zombie := s.start(1, s.first)
+		s.start(2, s.second)
+		zombie.Send(0, 10).OK(0)
+		for n := range c.commits {
+			s.Txn(12, 2+n).By(s.second).Commit().Done()
+			s.second.Epoch++
+		}
+		visible := histtest.Msgs(0, 10)
+		if s.At(time.Minute); c.sendsLate {
+			zombie.Send(0, 11).OK(1)
+			visible = histtest.Msgs(0, 10, 11)
+		}
+		c.end(zombie.Commit())
+		s.finals(0, 3, visible, visible)
+		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
+	}
+}
+
+func TestAnEpochGoesBackOnlyAfterALoss(t *testing.T) {
+	s := newEpochStory(func(*epochStory) {})
+	zombie, between := s.start(1, s.first), s.second
+	between.Name, between.Epoch = "p3", 4
+	s.start(2, between)
+	s.start(3, s.second)
+	zombie.Send(0, 10).OK(0)
+	zombie.Commit().Done()
+	s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
+	require.Equal(t, []string{"1 allowed"}, s.rulings(contract.Promise{}, stateLoss(10, 21, 25)))
+}

@@ -222,7 +222,7 @@ func TestASkipWasCorrectIfTheAbortMarkerWasLostAfterIt(t *testing.T) {
 
 func TestALostAbortMarkerExplainsOnlyAnUnacknowledgedFencedCommit(t *testing.T) {
 	for want, end := range map[string]func(*histtest.Pending){"1 allowed": (*histtest.Pending).Info, "1 forbidden": (*histtest.Pending).Done} {
-		s := newEpochStory(func(s *epochStory) { s.second.Epoch++ })
+		s := newEpochStory(func(s *epochStory) { s.first.Timeout, s.second.Epoch = 60_000, 4 })
 		zombie := s.start(1, s.first)
 		zombie.Send(0, 10).OK(0)
 		x := s.start(2, s.second)
@@ -231,8 +231,12 @@ func TestALostAbortMarkerExplainsOnlyAnUnacknowledgedFencedCommit(t *testing.T) 
 		x.Send(0, 20).OK(1)
 		x.Commit().Done()
 		s.finals(0, 3, histtest.Msgs(0, 10, 20), histtest.Msgs(0, 10, 20))
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, lostAt(25, 0)))
-		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, lostAt(25, 1)))
+		marker := lostAt(25, 0)
+		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, marker), "stored before the abort")
+		marker.Until = 21e9
+		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, marker))
+		marker.Parts = []int32{1}
+		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, marker))
 	}
 }
 
@@ -280,4 +284,25 @@ func TestARepeatedCommitMarkerNeedsTwoLosses(t *testing.T) {
 	require.Equal(t, []string{"2 forbidden"}, afterCommitIn(1).rulings(contract.Promise{}, marker, state), "another epoch")
 	state.Until = 11e9
 	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker, state), "the coordinator kept the abort")
+}
+
+func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T) {
+	s := txnStory{histtest.New()}
+	for n := int64(1); n <= 7; n++ { // transaction 3 hangs
+		x := s.begin(n)
+		x.Send(0, n).OK(2 * n)
+		x.Abort().Done()
+		if n == 3 {
+			s.Poll(1, 0, 6).Stable(6).OK(7)
+		}
+	}
+	s.Recovered("")
+	s.At(200*time.Second).Final(7, 0, 10).From(10).Next(16).OK(16, histtest.Msgs(10, 5)[0], histtest.Msgs(12, 6)[0], histtest.Msgs(14, 7)[0])
+	s.Final(8, 0, 10).From(10).Stable(10).OK(16)
+	for second, want := range map[int64]string{10: "forbidden", 30: "allowed", 70: "forbidden"} {
+		j := judged(judge.Input{History: s.History(), NoScans: true}, txn.New(txn.Config{}),
+			says{Verdict: checker.Valid, Losses: []checker.Loss{stateLoss(second, second+1, second+2)}})
+		require.Equal(t, want, rulingOn(t, j, checker.HangingTransaction), second)
+		require.Empty(t, j.Report.Anomalies()[0].Txns)
+	}
 }

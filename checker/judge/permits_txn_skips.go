@@ -61,7 +61,8 @@ func (t txnCase) abortUndone(i int32, by int64) ruling {
 	}
 	read := skip.Return
 	afterRead := func(times []int64) bool { return slices.Max(times) >= read }
-	return t.ifMarkerLosses(t.lostAbortMarker(s), s, min(t.life.Settled, read), afterRead)
+	all := append(t.visibleDespiteAbort(t.run.Txn(s.Txn)), t.lostAbortMarker(s))
+	return t.ifMarkerLosses(stricter(all...), s, min(t.life.Settled, read), afterRead)
 }
 
 // abortedByMarkerLoss decides whether an abort marker may have replaced the lost commit marker of the

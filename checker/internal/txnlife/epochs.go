@@ -4,10 +4,12 @@ package txnlife
 // A partition cannot tell the two producer instances apart.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/sorting"
 )
 
 type epoch struct {
@@ -17,43 +19,46 @@ type epoch struct {
 
 func epochOf(by histories.Transactor) epoch { return epoch{by.ID, by.ProducerID, by.Epoch} }
 
+// SameEpoch reports whether two transactions have the same producer ID and epoch.
+func SameEpoch(t, u *recorded.Txn) bool { return epochOf(t.By) == epochOf(u.By) }
+
 // grant is the assignment of an epoch to one producer instance.
 type grant struct {
 	Life
 	instance string
+	byEndTxn bool
 	sends    []int32 // only if the epoch has another grant
 }
 
-// grantsOf returns the grants of each epoch that has several.
+// grantsOf returns the grants of each epoch.
 func grantsOf(run *recorded.Run) map[epoch][]grant {
 	all := make(map[epoch][]grant)
-	add := func(by histories.Transactor, during Life) {
+	add := func(by histories.Transactor, during Life, byEndTxn bool) {
 		if e := epochOf(by); grantTo(all[e], by.Name) == nil {
-			all[e] = append(all[e], grant{Life: during, instance: by.Name})
+			all[e] = append(all[e], grant{Life: during, instance: by.Name, byEndTxn: byEndTxn})
 		}
 	}
 	for i := range run.Inits {
 		in := &run.Inits[i]
 		if response := run.Op(in.Done); in.Type == histories.OK && response != nil && response.Transactor != nil {
-			add(*response.Transactor, Life{in.Call, in.Return})
+			add(*response.Transactor, Life{in.Call, in.Return}, false)
 		}
 	}
 	for i := range run.Txns {
 		if t := &run.Txns[i]; t.By.Protocol == histories.TxnProtocolV2 && t.End.Type == histories.OK {
 			next := t.By
 			next.Epoch++
-			add(next, Life{t.First.Call, t.End.Return})
+			add(next, Life{t.First.Call, t.End.Return}, true)
 		}
 	}
-	reused := make(map[epoch][]grant)
 	for i := range run.Txns {
 		t := &run.Txns[i]
 		e := epochOf(t.By)
 		if g := grantTo(all[e], t.By.Name); g != nil && len(all[e]) > 1 {
-			g.sends, reused[e] = append(g.sends, t.Sends...), all[e]
+			g.sends = append(g.sends, t.Sends...)
 		}
 	}
-	return reused
+	return all
 }
 
 func grantTo(all []grant, instance string) *grant {
@@ -63,7 +68,7 @@ func grantTo(all []grant, instance string) *grant {
 	return nil
 }
 
-// reusedEpochs has the epochs with several grants, and the latest read of each record sent with one.
+// reusedEpochs has all grants, and the latest read of each record whose epoch has several.
 type reusedEpochs struct {
 	grants map[epoch][]grant
 	reads  map[int64]sighting // by value
@@ -101,22 +106,59 @@ type Reuse struct {
 	Survived bool  // a read after the later send returned Earlier
 }
 
-// Unfenced reports whether the last producer to initialize before the commit of t got the epoch of t
-// too. The Reuse has no send.
-func (x *Index) Unfenced(t *recorded.Txn) (Reuse, bool) {
+// Forgotten is a grant that the coordinator must have lost by a time, in ns.
+type Forgotten struct {
+	Stored Life
+	By     int64
+}
+
+// Unfenced returns the grants whose loss lets a zombie commit t: its own, and those of higher epochs.
+// It returns nil unless the last producer to initialize before the commit got the epoch of t too.
+func (x *Index) Unfenced(t *recorded.Txn) []Forgotten {
+	own, successor := grantTo(x.reused().grants[epochOf(t.By)], t.By.Name), x.successorsGrant(t)
+	if own == nil || successor == nil || own.Settled >= successor.Settled {
+		return nil
+	}
+	all, request := []Forgotten{{own.Life, successor.Settled}}, x.lastAccepted(t)
+	for e, grants := range x.reused().grants {
+		if e.id != t.By.ID || e.producer != t.By.ProducerID || e.number <= t.By.Epoch {
+			continue
+		}
+		for _, g := range grants {
+			retry := g.byEndTxn && e.number == t.By.Epoch+1 // the commit looks like a retry of that EndTxn
+			if !retry && g.Settled > own.Settled && g.Settled < request {
+				all = append(all, Forgotten{g.Life, t.End.Return})
+			}
+		}
+	}
+	sorting.By(all, func(a, b Forgotten) int { return cmp.Compare(a.Stored.Settled, b.Stored.Settled) })
+	return all
+}
+
+// successorsGrant returns the grant of the epoch of t that came with or after the last initialization
+// before its commit, or nil.
+func (x *Index) successorsGrant(t *recorded.Txn) *grant {
 	for _, in := range slices.Backward(x.run.Inits) {
 		if in.Type != histories.OK || in.By.ID != t.By.ID || in.Done > t.Commit.Invoke {
 			continue
 		}
-		all := x.reused().grants[epochOf(t.By)]
-		own, successor := grantTo(all, t.By.Name), grantTo(all, in.By.Name)
-		if own == nil || successor == nil || own.Settled >= successor.Settled ||
-			successor.Settled < in.Return || successor.Began > t.Commit.Return {
-			break
+		if g := grantTo(x.reused().grants[epochOf(t.By)], in.By.Name); g != nil && g.Settled >= in.Return && g.Began <= t.Commit.Return {
+			return g
 		}
-		return Reuse{First: own.Life, Again: successor.Settled}, true
+		break
 	}
-	return Reuse{}, false
+	return nil
+}
+
+// lastAccepted returns the call time of the last request of t that a broker must have accepted. That
+// is the commit, unless it was not acknowledged and another one in the epoch can have had its effect.
+func (x *Index) lastAccepted(t *recorded.Txn) int64 {
+	for u := range x.OtherCommits(t, t.Commit.Call) {
+		if t.Outcome == histories.Info && SameEpoch(t, u) && u.Commit.Invoke > t.First.Invoke {
+			return x.lastSend(t)
+		}
+	}
+	return t.Commit.Call
 }
 
 // SharedEpoch reports whether the partition of s held a record of another instance with its epoch.

@@ -4,9 +4,11 @@ package txnlife
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"sort"
 	"sync"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -62,33 +64,48 @@ func New(run *recorded.Run) *Index {
 	return x
 }
 
-// LaterCommit reports whether another transaction with the ID of t, and with a send to a partition,
-// requested a commit after t began and by a given time. Its marker can replace a lost abort marker.
-func (x *Index) LaterCommit(t *recorded.Txn, part int32, by int64) bool {
-	all := x.commits[t.By.ID]
-	inPartition := func(s int32) bool { return x.run.Sends[s].Part == part }
-	for _, u := range all[sort.Search(len(all), func(i int) bool { return all[i].Commit.Invoke > t.First.Invoke }):] {
-		if u.Number != t.Number && slices.ContainsFunc(u.Sends, inPartition) {
-			return u.Commit.Call <= by
+// OtherCommits returns the other transactions with the ID of t that requested a commit by a given
+// time, latest first. Their markers can replace a lost abort marker.
+func (x *Index) OtherCommits(t *recorded.Txn, by int64) iter.Seq[*recorded.Txn] {
+	return func(yield func(*recorded.Txn) bool) {
+		all := x.commits[t.By.ID]
+		for _, u := range slices.Backward(all[:sort.Search(len(all), func(i int) bool { return all[i].Commit.Call > by })]) {
+			if u.Number != t.Number && !yield(u) {
+				return
+			}
 		}
 	}
-	return false
 }
 
-// CommitInEpoch reports whether another transaction with the producer epoch of t requested a commit by
-// a given time.
-func (x *Index) CommitInEpoch(t *recorded.Txn, by int64) bool {
-	return slices.ContainsFunc(x.commits[t.By.ID], func(u *recorded.Txn) bool {
-		return u.Number != t.Number && u.Commit.Call <= by && epochOf(u.By) == epochOf(t.By)
-	})
+// EarliestAbort returns the time before which nothing can have aborted a transaction that requested
+// a commit: neither its producer, nor an initialization, nor its timeout.
+func (x *Index) EarliestAbort(t *recorded.Txn) int64 {
+	at := min(t.Commit.Call, t.First.Call+t.By.Timeout*int64(time.Millisecond))
+	for i := range x.run.Inits {
+		if in := &x.run.Inits[i]; in.By.ID == t.By.ID && (in.Type == histories.Info || in.Done > t.First.Invoke) {
+			at = min(at, in.Call)
+		}
+	}
+	for i := range x.run.Events.Strikes {
+		if s := &x.run.Events.Strikes[i]; s.To >= t.First.Call && (s.ClockOffset != 0 || len(s.Late) > 0) {
+			at = min(at, s.From)
+		}
+	}
+	return max(at, t.First.Call)
+}
+
+// lastSend returns the call time of the last send of t, or of its first operation if it has no send.
+func (x *Index) lastSend(t *recorded.Txn) int64 {
+	last := t.First.Call
+	for _, s := range t.Sends {
+		last = max(last, x.run.Sends[s].Call)
+	}
+	return last
 }
 
 // Of returns the life of a transaction.
 func (x *Index) Of(t *recorded.Txn) Life {
-	last := max(t.First.Call, t.End.Call)
-	for _, s := range t.Sends {
-		last = max(last, x.run.Sends[s].Call)
-	}
+	last := max(x.lastSend(t), t.End.Call)
 	all := x.starts[t.By.ID]
 	if i := sort.Search(len(all), func(i int) bool { return all[i].call > last }); i < len(all) {
 		return Life{t.First.Call, all[i].done}
