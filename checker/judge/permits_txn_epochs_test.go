@@ -219,6 +219,10 @@ func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
 		}
 		s.finals(0, 3, stored, nil)
 		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
+		if marker := tailLoss(10, 11, 15); s.read { // the loss of its marker reopens the first transaction
+			require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, s.loss, marker))
+			require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
+		}
 	}
 }
 
@@ -284,4 +288,17 @@ func TestAnEpochGoesBackOnlyAfterALoss(t *testing.T) {
 	s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
 	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
 	require.Equal(t, []string{"1 allowed"}, s.rulings(contract.Promise{}, stateLoss(10, 21, 25)))
+}
+
+func TestASecondGrantAfterTheCommitDoesNotExplainIt(t *testing.T) {
+	s := newEpochStory(func(*epochStory) {})
+	zombie, lower := s.start(1, s.first), s.second
+	lower.Epoch--
+	s.start(2, lower)
+	s.At(25 * time.Second)
+	zombie.Send(0, 10).OK(0)
+	zombie.Commit().Done()
+	s.start(3, s.second)
+	s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
 }

@@ -297,8 +297,8 @@ func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T)
 		}
 	}
 	s.Recovered("")
-	s.At(200*time.Second).Final(7, 0, 10).From(10).Next(16).OK(16, histtest.Msgs(10, 5)[0], histtest.Msgs(12, 6)[0], histtest.Msgs(14, 7)[0])
-	s.Final(8, 0, 10).From(10).Stable(10).OK(16)
+	s.At(200*time.Second).Final(7, 0, 0).From(10).Next(16).OK(16, histtest.Msgs(10, 5)[0], histtest.Msgs(12, 6)[0], histtest.Msgs(14, 7)[0])
+	s.Final(8, 0, 0).From(10).Stable(10).OK(16)
 	for second, want := range map[int64]string{10: "forbidden", 30: "allowed", 70: "forbidden"} {
 		j := judged(judge.Input{History: s.History(), NoScans: true}, txn.New(txn.Config{}),
 			says{Verdict: checker.Valid, Losses: []checker.Loss{stateLoss(second, second+1, second+2)}})

@@ -442,6 +442,14 @@ func TestHanging(t *testing.T) {
 			s.At(time.Minute).Final(0, 0, 0).From(1).Next(2).OK(2)
 			s.Final(0, 0, 0).From(1).Stable(s.either(1, 2)).OK(2)
 		}},
+		{"its records were removed during the load", hanging, "every transaction has ended", func(s story) {
+			s.write(1, 0).Abort().Done()
+			s.Poll(0, 0, 0).Stable(0).OK(1)
+			s.commitAt(1)
+			s.At(time.Duration(s.either(20, 10))*time.Second).Poll(0, 0, 0).From(1).Stable(1).OK(3)
+			s.Final(0, 0, 0).From(1).Next(4).OK(4, histtest.Msgs(1, 7)...)
+			s.Final(0, 0, 0).From(1).Stable(4).OK(4, histtest.Msgs(1, 7)...)
+		}},
 		{"offset", hanging, "still pending", func(s story) {
 			s.input()
 			s.transform(1, 0).Commit().Done()
