@@ -170,11 +170,11 @@ func (t txnCase) effects(a *checker.Anomaly) ruling {
 }
 
 // expiredBlocker decides about a hanging transaction that is not identified. It can be any with a
-// record between the first and the last reported value of the last stable offset.
+// record from the latest last stable offset that was above the log start offset, up to the blocked one.
 func (t txnCase) expiredBlocker(a *checker.Anomaly) (r ruling) {
 	run, from, to := t.run.Whole(), int64(0), a.Offsets[0]
 	for _, i := range run.Part(a.Part).Reads {
-		if read := &run.Reads[i]; read.Start < read.LSO && read.LSO <= to && slices.Contains(a.Witnesses, read.Done) {
+		if read := &run.Reads[i]; read.ReadCommitted && max(read.From, read.Start) < read.LSO && read.LSO <= to {
 			from = read.LSO
 		}
 	}

@@ -293,10 +293,11 @@ func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T)
 		x.Send(0, n).OK(2 * n)
 		x.Abort().Done()
 		if n == 3 {
-			s.Poll(1, 0, 6).Stable(6).OK(7)
+			s.Poll(1, 0, 0).Stable(6).OK(7)
 		}
 	}
 	s.Recovered("")
+	s.Poll(1, 0, 12).Stable(10).OK(16) // it does not show the log start offset
 	s.At(200*time.Second).Final(7, 0, 0).From(10).Next(16).OK(16, histtest.Msgs(10, 5)[0], histtest.Msgs(12, 6)[0], histtest.Msgs(14, 7)[0])
 	s.Final(8, 0, 0).From(10).Stable(10).OK(16)
 	for second, want := range map[int64]string{10: "forbidden", 30: "allowed", 70: "forbidden"} {

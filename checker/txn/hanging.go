@@ -87,12 +87,6 @@ type blockage struct {
 	final       bool // it lasts to the end of the history
 }
 
-// pushed reports whether retention may have moved the last stable offset away from the open
-// transaction, so that the record at that offset says nothing about it.
-func (b blockage) pushed() bool {
-	return b.first.LSO != b.last.LSO || b.first.Start > 0 && b.first.LSO <= b.first.Start
-}
-
 // blockages returns the final blockage of p, and the earlier ones that lasted for markerTimeout.
 func (k *check) blockages(p *recorded.Part) (all []blockage) {
 	var b blockage
@@ -155,8 +149,10 @@ func (k *check) blockers(p *recorded.Part, blockages []blockage) map[int64]*reco
 func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 	part, since := b.last.Part, b.first.Return
 	a, hanging, cause := checker.Anomaly{Class: checker.HangingTransaction, Part: part}, false, ""
+	// Retention may have pushed the last stable offset to a record of an unrelated transaction.
+	pushed := b.last.LSO > 0 && b.last.LSO <= k.run.StartOf(k.run.Part(part))
 	switch {
-	case s != nil && s.Txn != 0 && !b.pushed():
+	case s != nil && s.Txn != 0 && !pushed:
 		t := &k.txns[k.run.TxnIndex(s.Txn)]
 		ended, op := k.endedBy(t, since)
 		hanging = b.final && k.overdue(max(since, ended), b.last.Call) || k.stuck(b, func(open int64) int64 {
@@ -170,7 +166,7 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 			why = fmt.Sprintf("exceeded its timeout of %d ms", t.By.Timeout)
 		}
 		cause = fmt.Sprintf("%s %s, but stayed open in partition %d", t, why, part)
-	case !b.final && (s == nil || !b.pushed()):
+	case !b.final && (s == nil || !pushed):
 	case s != nil || b.last.Start > 0 && b.last.LSO <= b.last.Start: // otherwise it may be another application's
 		hanging = b.final && k.overdue(k.allEndedBy(since), b.last.Call) || k.stuck(b, k.allEndedBy)
 		cause = fmt.Sprintf("every transaction has ended, but partition %d still has an open one", part)
