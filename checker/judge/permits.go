@@ -105,6 +105,9 @@ func (p *permits) rule(a *checker.Anomaly) ruling {
 	if a.Class == checker.PollSkip && p.byCommittedRead(a) {
 		return better(r, p.skippedAsAborted(a))
 	}
+	if p.maybeCompacted(a) {
+		r = better(r, p.skippedAsAborted(a))
+	}
 	if r = better(r, p.deduplicated(a)); !r.permitted && q.loss != nil {
 		r.denied = q.loss.denied
 	}

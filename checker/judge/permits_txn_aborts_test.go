@@ -9,6 +9,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/linear"
 	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -101,4 +102,37 @@ func TestALostMarkerDoesNotExplainALaterSendByAZombie(t *testing.T) {
 	visible := append(histtest.Msgs(0, 10, 20), histories.Message{Offset: 3, Value: 11})
 	s.finals(0, 5, visible, visible)
 	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, tailLoss(20, 21, 25)))
+}
+
+func TestCompactionMayRemoveARecordUntilItsAbortMarkerIsLost(t *testing.T) {
+	abort, commit := (*histtest.Txn).Abort, (*histtest.Txn).Commit
+	for name, c := range map[string]struct {
+		end      func(*histtest.Txn) *histtest.Pending
+		compacts bool
+		lostAt   int64
+		want     string
+	}{
+		"aborted":              {abort, true, 18, "allowed"},
+		"not compacted":        {abort, false, 18, "forbidden"},
+		"loss before the read": {abort, true, 12, "forbidden"},
+		"committed":            {commit, true, 18, "forbidden"},
+	} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		x.Send(0, 10).OK(0)
+		s.Send(2, 0, 11).OK(1)
+		c.end(x).Done()
+		s.At(15*time.Second).Poll(1, 0, 0).OK(2, histtest.Msgs(1, 11)...)
+		x = s.begin(2)
+		x.Send(0, 20).OK(2)
+		x.Commit().Done()
+		s.finals(0, 4, histtest.Msgs(0, 10, 11, 20), histtest.Msgs(0, 10, 11, 20))
+		marker := tailLoss(10, 11, c.lostAt)
+		marker.First = 2
+		in := judge.Input{History: s.History(), NoScans: true, Promise: contract.Promise{Compacts: c.compacts}}
+		j := judged(in, order.New(), linear.New(linear.Config{ReadsUnderLoad: true}),
+			says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
+		require.Equal(t, c.want, rulingOn(t, j, checker.PollSkip), name)
+		require.Equal(t, c.want, rulingOn(t, j, checker.Nonlinearizable), name)
+	}
 }

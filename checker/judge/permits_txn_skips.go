@@ -22,6 +22,21 @@ func (p *permits) byCommittedRead(a *checker.Anomaly) bool {
 	})
 }
 
+// maybeCompacted reports whether a is about a gap in a read of a compacted topic. Compaction removes
+// records while they count as aborted, so read_uncommitted consumers skip them too.
+func (p *permits) maybeCompacted(a *checker.Anomaly) bool {
+	ofRead := a.Class == checker.PollSkip || a.Class == checker.Nonlinearizable
+	if !p.promise.Compacts || !ofRead || len(a.Values) != 1 || len(a.Offsets) != 1 || !p.inTransaction(a.Values[0]) {
+		return false
+	}
+	offset := a.Offsets[0]
+	fills := func(m histories.Message) bool { return m.Offset == offset || m.Value == a.Values[0] }
+	return slices.ContainsFunc(p.run.Part(a.Part).Reads, func(i int32) bool {
+		r := &p.run.Reads[i]
+		return r.From <= offset && offset < r.Next() && slices.Contains(a.Witnesses, r.Done) && !slices.ContainsFunc(r.Msgs, fills)
+	})
+}
+
 // skippedAsAborted decides about committed records that a consumer skipped as aborted. Their commit
 // marker may have been lost before the read. Or a coordinator aborted their transactions, and accepted
 // their commits after losing that decision.
@@ -38,7 +53,7 @@ func (p *permits) skippedAsAborted(a *checker.Anomaly) (r ruling) {
 		}
 		t := txnCase{p, p.lives.Of(txn), histories.Never}
 		marker := txnCase{p, t.life, c.Seen}.abortedByMarkerLoss(i)
-		if txn.Outcome == histories.Info {
+		if txn.Outcome != histories.OK {
 			marker = better(marker, t.abortUndone(i, c.Seen))
 		}
 		if txn.Outcome == histories.OK {
