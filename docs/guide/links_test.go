@@ -75,9 +75,31 @@ func (p places) broken(page, folder string) []string {
 	return bad
 }
 
+// ignoredDirs returns a function that reports whether .gitignore lists a directory, by its path from
+// the root. Runs and examples create those, which must not change the result of a test.
+func ignoredDirs(t *testing.T) func(dir string) bool {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(root, ".gitignore"))
+	require.NoError(t, err)
+	listed := map[string]bool{"/.git/": true}
+	for line := range strings.Lines(string(b)) {
+		listed[strings.TrimSpace(line)] = true
+	}
+	return func(dir string) bool { return listed["/"+dir+"/"] || listed[filepath.Base(dir)+"/"] }
+}
+
+func TestGeneratedDirectoriesAreIgnored(t *testing.T) {
+	ignored := ignoredDirs(t)
+	for dir, want := range map[string]bool{"runs": true, "docs/examples/node/node_modules": true, "docs": false, "docs/runs": false} {
+		require.Equal(t, want, ignored(dir), dir)
+	}
+	require.False(t, newShelf(t).tops[".git"])
+}
+
 // texts calls see with each file of the repository that people write, by its path from the root.
 func texts(t *testing.T, see func(file, text string)) {
 	t.Helper()
+	ignored := ignoredDirs(t)
 	kinds := regexp.MustCompile(`(\.(go|md|ya?ml|patch|sh|py|js|css|tmpl|tsv|golden|txt|fail)|Makefile|Dockerfile|\.ci/run)$`)
 	require.NoError(t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -89,7 +111,7 @@ func texts(t *testing.T, see func(file, text string)) {
 		}
 		file = filepath.ToSlash(file)
 		switch {
-		case d.IsDir() && (file == ".git" || file == "bin" || file == "runs" || file == "data"): // see .gitignore
+		case d.IsDir() && ignored(file):
 			return fs.SkipDir
 		case d.IsDir() || !kinds.MatchString(file):
 			return nil

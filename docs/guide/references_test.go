@@ -29,8 +29,9 @@ func newShelf(t *testing.T) *shelf {
 	texts(t, func(file, _ string) { s.pages[path.Base(file)] = true })
 	entries, err := os.ReadDir(root)
 	require.NoError(t, err)
+	ignored := ignoredDirs(t)
 	for _, e := range entries {
-		s.tops[e.Name()] = true
+		s.tops[e.Name()] = !ignored(e.Name())
 	}
 	for page, prefix := range map[string]string{
 		"docs/spec/matrix.md": "", "ci/mutants/bugs.md": "",
