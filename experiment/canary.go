@@ -18,7 +18,6 @@ import (
 	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -186,7 +185,7 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 			s.Anomalies = append(s.Anomalies, a)
 		}
 	}
-	sorting.StableBy(s.Anomalies, judge.CompareAnomalies)
+	slices.SortStableFunc(s.Anomalies, judge.CompareAnomalies)
 	if c.deciding == nil && s.Exit == judge.ExitUnknown {
 		s.Unknown = []string{"no acknowledged message was read back"}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Evaluated is one of the configurations behind a Risks, such as a topic with its broker and producer.
@@ -108,7 +107,7 @@ func (c Catalog) candidates(s Spec, configurations []target.Settings, fromFiles 
 		}
 		return sum
 	}
-	sorting.StableBy(all, func(a, b *candidate) int { return cmp.Or(rank(a)-rank(b), a.prepared.Nodes-b.prepared.Nodes) })
+	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Or(rank(a)-rank(b), a.prepared.Nodes-b.prepared.Nodes) })
 	return all, nil
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/report/topology"
@@ -322,7 +321,7 @@ func findings(j *judge.Judgement) []report.Finding {
 	summary := func(f report.Finding) judge.AnomalySummary {
 		return judge.AnomalySummary{Class: f.Class, Permitted: f.Permitted, Doubtful: f.Doubtful}
 	}
-	sorting.StableBy(all, func(a, b report.Finding) int { return judge.CompareAnomalies(summary(a), summary(b)) })
+	slices.SortStableFunc(all, func(a, b report.Finding) int { return judge.CompareAnomalies(summary(a), summary(b)) })
 	return all
 }
 

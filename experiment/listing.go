@@ -9,7 +9,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -98,7 +97,7 @@ func (c Catalog) Options() []harness.Option {
 			add([]harness.Option{o}, each(c.environmentsWith(o.Name), func(name string) string { return "environment " + name })...)
 		}
 	}
-	sorting.StableBy(all, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

@@ -10,10 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/nemesis/planfile"
 	"github.com/assay-project/assay/nemesis/plans"
@@ -110,7 +110,7 @@ func (p *prepared) givenPlan() (harness.Plan, error) {
 	if p.Plan.Scenario != "" {
 		plan = scenarios.Standalone(file, timeouts, p.Seed)
 	}
-	sorting.StableBy(plan.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(plan.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
 	return plan, p.warnOfMismatch(file, timeouts)
 }
 

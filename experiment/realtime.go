@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -126,7 +125,7 @@ func timed(set *nemesis.Set, plan *harness.Plan, run *recorded.Run) []harness.St
 		}
 		all = append(all, s)
 	}
-	sorting.StableBy(all, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(all, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
 	return all
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Seeds sets the number of seeds (N) and of concurrent runs (Jobs). If Jobs is 0, simulations run
@@ -173,7 +172,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		add(&sum.Unknown, s.Seed, s.Unknown...)
 		add(&sum.Incomplete, s.Seed, s.Incomplete...)
 	}
-	sorting.StableBy(sum.Anomalies, judge.CompareAnomalies)
+	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
 	settle(&sum, sum.Exit)
 	sum.Causes = firstCause(all, sum.Exit)
 	for i := range all {

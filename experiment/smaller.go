@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/workloads/log"
@@ -195,7 +194,7 @@ var never = harness.Window{For: 1}
 // joined orders windows, makes one of those that touch, and ends them at a time.
 func joined(all []harness.Window, end time.Duration) []harness.Window {
 	all = slices.Clone(all)
-	sorting.By(all, func(a, b harness.Window) int { return int(a.At - b.At) })
+	slices.SortFunc(all, func(a, b harness.Window) int { return int(a.At - b.At) })
 	var out []harness.Window
 	for _, w := range all {
 		w.For = min(w.For, end-w.At)

@@ -15,7 +15,6 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -78,7 +77,7 @@ func (f *forecast) confine(strikes []harness.Strike) []harness.Strike {
 		for _, fault := range f.alternatives(s.Fault) {
 			s.Fault = fault
 			with := append(slices.Clone(kept), s)
-			sorting.By(with, func(a, b harness.Strike) int { return cmp.Compare(a.ID, b.ID) })
+			slices.SortFunc(with, func(a, b harness.Strike) int { return cmp.Compare(a.ID, b.ID) })
 			if f.withinGuarantee(with) {
 				kept = with
 				break

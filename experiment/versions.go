@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // mostVersions is how many versions a range may have.
@@ -113,7 +112,7 @@ func release(version string) (numbers []int) {
 
 // between returns the releases from one to another, in order and each once.
 func between(all [][]int, from, to []int) (versions []string) {
-	sorting.By(all, slices.Compare)
+	slices.SortFunc(all, slices.Compare)
 	for _, v := range all {
 		if slices.Compare(v, from) >= 0 && slices.Compare(v, to) <= 0 {
 			versions = append(versions, fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]))

@@ -12,7 +12,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Bounds of the engine.
@@ -179,7 +178,7 @@ func inTime(strikes []harness.Strike) []int {
 		}
 		return strikes[i].At
 	}
-	sorting.StableBy(order, func(a, b int) int { return cmp.Compare(at(a), at(b)) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(at(a), at(b)) })
 	return order
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
@@ -144,6 +143,6 @@ func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	if err := s.checkPlan(p, load, file); err != nil {
 		return harness.Plan{}, err
 	}
-	sorting.StableBy(p.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(p.Strikes, func(a, b harness.Strike) int { return cmp.Compare(a.At, b.At) })
 	return p, nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/usage"
 )
 
@@ -20,7 +19,7 @@ type Set struct {
 // same name.
 func NewSet(kinds ...Kind) (*Set, error) {
 	s := &Set{kinds: slices.Clone(kinds)}
-	sorting.StableBy(s.kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(s.kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
 	for i := range s.kinds {
 		k := &s.kinds[i]
 		k.Info, k.ShapeTraits = k.clone(), maps.Clone(k.ShapeTraits)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
@@ -98,7 +97,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		at = b.addEpisode(at, n) + time.Duration(b.rng.Int64N(int64(interval)+1))
 	}
 	b.addClockJumps()
-	sorting.StableBy(plan.Strikes, func(x, y harness.Strike) int { return cmp.Compare(x.At, y.At) })
+	slices.SortStableFunc(plan.Strikes, func(x, y harness.Strike) int { return cmp.Compare(x.At, y.At) })
 	plan.Strikes = b.repairable(plan.Strikes)
 	for i := range plan.Strikes {
 		plan.Strikes[i].ID = i + 1

@@ -10,7 +10,6 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Comparison is one experiment with several configurations.
@@ -152,7 +151,7 @@ func (c *Comparison) loaded() []string {
 			}
 		}
 	}
-	sorting.StableBy(all, func(a, b string) int { return cmp.Compare(functionRank(a), functionRank(b)) })
+	slices.SortStableFunc(all, func(a, b string) int { return cmp.Compare(functionRank(a), functionRank(b)) })
 	return all
 }
 
@@ -167,6 +166,6 @@ func (c *Comparison) others() []checker.Class {
 			}
 		}
 	}
-	sorting.By(all, func(a, b checker.Class) int { return a.Weight() - b.Weight() })
+	slices.SortFunc(all, func(a, b checker.Class) int { return a.Weight() - b.Weight() })
 	return all
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -89,7 +88,7 @@ func (d *Document) first(a *judge.AnomalySummary) (int, *Finding) {
 // ordered returns the classes of anomalies as people want to read them.
 func ordered(all []judge.AnomalySummary) []judge.AnomalySummary {
 	sorted := slices.Clone(all)
-	sorting.StableBy(sorted, judge.CompareAnomalies)
+	slices.SortStableFunc(sorted, judge.CompareAnomalies)
 	return sorted
 }
 

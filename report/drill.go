@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -68,7 +67,7 @@ func LostRanges(run *recorded.Run, anomalies []checker.Anomaly, start time.Time)
 	}
 	for _, part := range run.Parts {
 		sends := slices.Clone(part.Sends)
-		sorting.StableBy(sends, func(a, b int32) int { return cmp.Compare(run.Sends[a].Return, run.Sends[b].Return) })
+		slices.SortStableFunc(sends, func(a, b int32) int { return cmp.Compare(run.Sends[a].Return, run.Sends[b].Return) })
 		open := false
 		for _, i := range sends {
 			m := &run.Sends[i]

@@ -9,7 +9,6 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // minBand is the least room that a band has for its number, in percent of the width: enough on a
@@ -49,7 +48,7 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]band {
 	for i := range order {
 		order[i] = i
 	}
-	sorting.StableBy(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(faults[a].AtMS, faults[b].AtMS) })
 	hueOf := map[string]int{}
 	var lanes [][]band
 	room := float64(minBand)
@@ -151,14 +150,14 @@ func byNode(faults []judge.FaultRecord, events *histories.Events) (rows [][]stri
 		}
 	}
 	for n, list := range hits {
-		sorting.StableBy(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
+		slices.SortStableFunc(list, func(a, b hit) int { return cmp.Compare(a.at, b.at) })
 		var texts []string
 		for _, h := range list {
 			texts = append(texts, h.what+" at "+seconds(h.at))
 		}
 		rows = append(rows, []string{n, joinFirst(texts, 12)})
 	}
-	sorting.By(rows, func(a, b []string) int {
+	slices.SortFunc(rows, func(a, b []string) int {
 		return cmp.Or(len(a[0])-len(b[0]), strings.Compare(a[0], b[0])) // n2 before n10
 	})
 	return rows

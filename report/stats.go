@@ -9,7 +9,6 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // maxLatency is the largest latency that the histograms tell apart; longer ones count as this.
@@ -251,10 +250,10 @@ func (m *measure) finish() Stats {
 }
 
 func (s *Stats) sort() {
-	sorting.By(s.Functions, func(a, b FunctionStats) int {
+	slices.SortFunc(s.Functions, func(a, b FunctionStats) int {
 		return cmp.Or(cmp.Compare(functionRank(a.F), functionRank(b.F)), cmp.Compare(a.F, b.F))
 	})
-	sorting.By(s.Parts, func(a, b PartGap) int { return cmp.Compare(a.Part, b.Part) })
+	slices.SortFunc(s.Parts, func(a, b PartGap) int { return cmp.Compare(a.Part, b.Part) })
 }
 
 // quantiles are zero when nothing was answered.

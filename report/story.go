@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/report/topology"
 )
 
@@ -115,7 +114,7 @@ func (p *page) addSends(s *story) {
 			s.slots = append(s.slots, where)
 		}
 	}
-	sorting.StableBy(s.slots, func(a, b slot) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortStableFunc(s.slots, func(a, b slot) int { return cmp.Compare(a.Offset, b.Offset) })
 	outcome := map[histories.Type]string{histories.OK: "acknowledged", histories.Weak: "weakly acknowledged", histories.Fail: "rejected"}
 	for _, x := range s.sends {
 		last := x.last()
@@ -210,13 +209,13 @@ func (s *story) chooseNodes() {
 			all = append(all, m.node)
 		}
 	}
-	sorting.By(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	slices.SortFunc(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
 	all = slices.Compact(all)
 	s.nodes = all[:min(len(all), maxStoryNodes)]
 }
 
 func (s *story) sortMoments() {
-	sorting.StableBy(s.moments, func(a, b moment) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(s.moments, func(a, b moment) int { return cmp.Compare(a.at, b.at) })
 }
 
 // role says that a node led at a time; empty: it did not, or nobody knows.

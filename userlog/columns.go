@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/userlog/internal/table"
 )
 
@@ -115,7 +114,7 @@ func (b *binding) bindNew() {
 		}
 		names := b.side.namesOf(r)
 		fit := slices.DeleteFunc(slices.Clone(columns), func(c *table.Column) bool { return !among(names, c.Label) || b.taken(c) || !b.suits(r, c) })
-		sorting.StableBy(fit, func(x, y *table.Column) int {
+		slices.SortStableFunc(fit, func(x, y *table.Column) int {
 			return cmp.Or(strings.Count(x.Name, ".")-strings.Count(y.Name, "."), place(names, x.Label)-place(names, y.Label))
 		})
 		for i, c := range fit {

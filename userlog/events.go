@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/userlog/internal/stamp"
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -89,7 +88,7 @@ func (c *check) eventsOf(t *table.Table, p *stamp.Parser) error {
 			return fmt.Errorf("it has more than %d events", maxEvents)
 		}
 	}
-	sorting.StableBy(c.result.Events, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(c.result.Events, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return t.Err()
 }
 

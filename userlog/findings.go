@@ -7,7 +7,6 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/extsort"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // This file turns what was found about single messages into lists and ranges.
@@ -73,12 +72,12 @@ func (c *check) collect() error {
 	}
 	k.endRange()
 	for list, ids := range k.ids {
-		sorting.StableBy(ids, func(a, b listedID) int { return cmp.Compare(a.row, b.row) })
+		slices.SortStableFunc(ids, func(a, b listedID) int { return cmp.Compare(a.row, b.row) })
 		for _, id := range ids {
 			list.IDs = append(list.IDs, id.id)
 		}
 	}
-	sorting.StableBy(c.result.Ranges, func(a, b Range) int {
+	slices.SortStableFunc(c.result.Ranges, func(a, b Range) int {
 		return cmp.Or(slices.Index(kinds[:], a.Kind)-slices.Index(kinds[:], b.Kind), a.From.Compare(b.From), cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
 	})
 	c.advise()

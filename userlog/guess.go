@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/userlog/internal/table"
 )
 
@@ -111,7 +110,7 @@ func chooseID(a, b *binding) error {
 		most = 0
 	}
 	pairs = slices.DeleteFunc(pairs, func(p pair) bool { return 2*p.common < most })
-	sorting.StableBy(pairs, func(p, q pair) int {
+	slices.SortStableFunc(pairs, func(p, q pair) int {
 		return cmp.Or(p.rank()-q.rank(), q.common-p.common, len(q.a.values)+len(q.b.values)-len(p.a.values)-len(p.b.values))
 	})
 	// If the samples already expose two row counters, no second pass is needed.

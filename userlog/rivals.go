@@ -12,7 +12,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/userlog/internal/table"
 )
 
@@ -110,7 +109,7 @@ func (s *side) chooseRivals(own, others []candidate) {
 	}
 	chosen := []candidate{id}
 	for _, list := range [][]candidate{probable, possible, witnesses} {
-		sorting.StableBy(list, func(x, y candidate) int { return cmp.Or(x.rank-y.rank, len(y.values)-len(x.values)) })
+		slices.SortStableFunc(list, func(x, y candidate) int { return cmp.Or(x.rank-y.rank, len(y.values)-len(x.values)) })
 		for _, c := range list {
 			// Text has several columns for one word. Two counters, however, may diverge later.
 			same := func(o candidate) bool {
@@ -213,7 +212,7 @@ func (c *check) otherIDs() (all []alternative) {
 			}
 		}
 	}
-	sorting.StableBy(pairs, func(p, q [2]*profile) int {
+	slices.SortStableFunc(pairs, func(p, q [2]*profile) int {
 		return cmp.Or(cmp.Compare(bit(p[1].counter()), bit(q[1].counter())), cmp.Compare(q[0].distinct(), p[0].distinct()),
 			rank(p[0].Column)+rank(p[1].Column)-rank(q[0].Column)-rank(q[1].Column))
 	})

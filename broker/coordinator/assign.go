@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The assignors of KIP-848, by Kafka's names.
@@ -73,7 +71,7 @@ func (s *share) UnmarshalJSON(b []byte) error {
 			*s = append(*s, partition{id, n})
 		}
 	}
-	sorting.By(*s, partition.compare)
+	slices.SortFunc(*s, partition.compare)
 	return err
 }
 
@@ -112,7 +110,7 @@ func assign(assignor string, topics []subscribed, before []share) []share {
 		}
 	}
 	for _, target := range targets {
-		sorting.By(target, partition.compare)
+		slices.SortFunc(target, partition.compare)
 	}
 	return targets
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // mostMetadata bounds the text that comes with an offset, in bytes: Kafka's default.
@@ -225,7 +224,7 @@ func (g *group) deleteOffsets(asked []kmsg.OffsetDeleteRequestTopic, topics cata
 		}
 		answers = append(answers, answer)
 	}
-	sorting.By(gone, position.compare)
+	slices.SortFunc(gone, position.compare)
 	g.forget(slices.Compact(gone))
 	return answers
 }

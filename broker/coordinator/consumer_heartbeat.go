@@ -11,8 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // mostSubscription bounds what a member says of itself, in bytes. Its record must fit into a write,
@@ -96,7 +94,7 @@ func checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) (b beat, err error) {
 				b.owned = append(b.owned, partition{t.TopicID, p})
 			}
 		}
-		sorting.By(b.owned, partition.compare)
+		slices.SortFunc(b.owned, partition.compare)
 	}
 	return b, nil
 }

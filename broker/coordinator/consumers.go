@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The member epochs with a special meaning in KIP-848.
@@ -245,7 +243,7 @@ func (c *consumers) retarget(all catalog, changed bool, now time.Time) {
 	c.looked = now
 	members := byKey(c.members)
 	// By instance id first, so that range gives a static member the same partitions every time.
-	sorting.StableBy(members, func(a, b *consumer) int { return cmp.Compare(deref(a.Instance), deref(b.Instance)) })
+	slices.SortStableFunc(members, func(a, b *consumer) int { return cmp.Compare(deref(a.Instance), deref(b.Instance)) })
 	var topics []subscribed
 	sum := uint64(1) // 0 stands for "make new targets"
 	for _, t := range all {

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The states of a group, as Kafka names them.
@@ -139,7 +137,7 @@ func (g *group) positions() []position {
 			}
 		}
 	}
-	sorting.By(all, position.compare)
+	slices.SortFunc(all, position.compare)
 	return slices.Compact(all)
 }
 

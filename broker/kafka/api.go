@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // api is one API: its versions and what a request looks like. Produce has no handler: see start in
@@ -70,7 +68,7 @@ func apis(placed, groups, transactions bool) []api {
 	if transactions {
 		all = append(all, transactionAPIs()...)
 	}
-	sorting.By(all, func(a, b api) int { return int(a.key - b.key) })
+	slices.SortFunc(all, func(a, b api) int { return int(a.key - b.key) })
 	return slices.DeleteFunc(all, func(a api) bool { return a.placer && !placed || a.group && !groups })
 }
 

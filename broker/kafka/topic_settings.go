@@ -12,7 +12,6 @@ import (
 
 	"github.com/assay-project/assay/broker/internal/topicconfig"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // setting is a setting of a topic or of a broker, as clients see it.
@@ -60,7 +59,7 @@ func (s *Server) topicSettings(t *replication.Topic) []setting {
 }
 
 func sortSettings(all []setting) {
-	sorting.By(all, func(a, b setting) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b setting) int { return cmp.Compare(a.name, b.name) })
 }
 
 // admit checks a topic's new settings before the Backend does. It drops unsupported settings that

@@ -8,8 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // maxPatternBytes bounds the regular expression of ListTransactions.
@@ -63,7 +61,7 @@ func (c *Coordinator) list(ctx context.Context, req *kmsg.ListTransactionsReques
 		}
 	}
 	found, err := c.matching(ctx, req)
-	sorting.By(found, func(a, b listing) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
+	slices.SortFunc(found, func(a, b listing) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
 	resp.TransactionStates, resp.ErrorCode = found, code(err)
 	return resp
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // part is one partition, as this checker sees it.
@@ -42,8 +41,8 @@ func (j *judge) part(p *recorded.Part) *part {
 	}
 	slices.Sort(x.acks)
 	byCall := func(a, b int32) int { return cmp.Compare(j.v.Sends[a].Invoke, j.v.Sends[b].Invoke) }
-	sorting.StableBy(x.calls, byCall) // faster, as they are nearly in order
-	sorting.By(x.probes, byCall)
+	slices.SortStableFunc(x.calls, byCall) // faster, as they are nearly in order
+	slices.SortFunc(x.probes, byCall)
 	return x
 }
 

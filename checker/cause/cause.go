@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Limits of what is told.
@@ -216,7 +215,7 @@ func (q *inquiry) explain(s *judge.AnomalySummary, list []*checker.Anomaly) []ju
 		byKey[key].add(t, a)
 		total[t.name]++
 	}
-	sorting.StableBy(cases, func(a, b *group) int {
+	slices.SortStableFunc(cases, func(a, b *group) int {
 		return cmp.Or(cmp.Compare(total[b.name], total[a.name]), cmp.Compare(b.count, a.count))
 	})
 	var all []judge.Cause

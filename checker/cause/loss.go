@@ -10,7 +10,6 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -309,7 +308,7 @@ func (l *loss) meanwhile(never bool) (all []clause) {
 // endings says what became of the copies. Those that ended alike share a clause.
 func (l *loss) endings(fates []fate) (all []clause) {
 	left := slices.Clone(fates)
-	sorting.By(left, func(a, b fate) int { return strings.Compare(a.Node(), b.Node()) })
+	slices.SortFunc(left, func(a, b fate) int { return strings.Compare(a.Node(), b.Node()) })
 	for len(left) > 0 {
 		first := left[0]
 		alike := func(f fate) bool {

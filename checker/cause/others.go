@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -112,7 +111,7 @@ func (q *inquiry) repeated(a *checker.Anomaly) *story {
 	if len(tries) < 2 {
 		return nil
 	}
-	sorting.By(tries, func(x, y *replay.Entry) int { return int(x.Offset - y.Offset) })
+	slices.SortFunc(tries, func(x, y *replay.Entry) int { return int(x.Offset - y.Offset) })
 	x, y := tries[0], tries[1]
 	var why string
 	switch {

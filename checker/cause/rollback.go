@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // This file finds, without event logs, the first leader whose log ended before a lost message.
@@ -60,7 +59,7 @@ func (q *inquiry) viewOf(part int32) *partitionView {
 			v.ends = append(v.ends, leaderEnd{leader: cmp.Or(p.Leader, r.Node), offset: c.End, from: r.Call, to: r.Return, survives: true})
 		}
 	}
-	sorting.StableBy(v.ends, func(a, b leaderEnd) int { return cmp.Compare(a.to, b.to) })
+	slices.SortStableFunc(v.ends, func(a, b leaderEnd) int { return cmp.Compare(a.to, b.to) })
 	q.views[part] = v
 	return v
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -166,7 +165,7 @@ func (t *story) sequence() (words string) {
 	if len(before) > 0 {
 		words, subject = " after "+text.And(before), ""
 	}
-	sorting.StableBy(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(all, func(a, b clause) int { return cmp.Compare(a.at, b.at) })
 	for i, c := range all {
 		if words += ", "; i == len(all)-1 {
 			words += "and "

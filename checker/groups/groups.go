@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Checker checks a consumer group.
@@ -138,7 +137,7 @@ func (k *check) read() {
 		}
 	}
 	for _, p := range k.parts {
-		sorting.By(p.commits, func(a, b *commit) int { return cmp.Compare(a.inv.Index, b.inv.Index) })
+		slices.SortFunc(p.commits, func(a, b *commit) int { return cmp.Compare(a.inv.Index, b.inv.Index) })
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -142,7 +141,7 @@ func (j *judge) ends(p *recorded.Part, acksShown bool) {
 	if len(lists) == 0 {
 		return
 	}
-	sorting.By(lists, func(a, b int32) int { return cmp.Compare(j.v.Lists[a].Invoke, j.v.Lists[b].Invoke) })
+	slices.SortFunc(lists, func(a, b int32) int { return cmp.Compare(j.v.Lists[a].Invoke, j.v.Lists[b].Invoke) })
 	all, highest := j.shown(p, acksShown), make(map[string]shown) // by node
 	var top shown
 	for _, i := range lists {
@@ -187,6 +186,6 @@ func (j *judge) shown(p *recorded.Part, acks bool) []shown {
 			all = append(all, shown{&j.v.Sends[s], r.Node, max(r.Done, j.v.Sends[s].Done)})
 		}
 	}
-	sorting.StableBy(all, func(a, b shown) int { return cmp.Compare(a.known, b.known) })
+	slices.SortStableFunc(all, func(a, b shown) int { return cmp.Compare(a.known, b.known) })
 	return all
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // This file has what the rules know from the history: the actions of operators and clients.
@@ -162,7 +161,7 @@ func newReadQueue(reads []read) readQueue {
 	for i := range reads {
 		q.unsent[i] = &reads[i]
 	}
-	sorting.StableBy(q.unsent, func(a, b *read) int { return cmp.Compare(a.invoked, b.invoked) })
+	slices.SortStableFunc(q.unsent, func(a, b *read) int { return cmp.Compare(a.invoked, b.invoked) })
 	return q
 }
 

@@ -21,7 +21,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Config describes the system whose events are checked.
@@ -95,7 +94,7 @@ type boundCheck struct {
 
 func newPass(s *state, rules tally) *pass {
 	p := &pass{state: s, rules: rules, promotions: slices.Concat(s.rejections, s.promotions), reads: newReadQueue(s.reads)}
-	sorting.By(p.promotions, func(a, b histories.Noted) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(p.promotions, func(a, b histories.Noted) int { return cmp.Compare(a.Index, b.Index) })
 	for _, r := range rules {
 		check := r.check
 		if r.newCheck != nil {

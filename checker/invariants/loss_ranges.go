@@ -7,7 +7,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // This file turns allowed losses into the offset ranges and times of checker.Result.Losses.
@@ -46,7 +45,7 @@ func (a allowedLosses) list(run *recorded.Run, topics replay.Topics) []checker.L
 		l.Transactions = topics.ByID(key.partition.Topic).HoldsTransactions()
 		losses = append(losses, l)
 	}
-	sorting.By(losses, func(a, b checker.Loss) int {
+	slices.SortFunc(losses, func(a, b checker.Loss) int {
 		return cmp.Or(
 			cmp.Compare(a.From, b.From), cmp.Compare(a.First, b.First),
 			cmp.Compare(a.Why, b.Why), slices.Compare(a.Parts, b.Parts))

@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // maxListed is the number of violations that are listed for each check. All are counted.
@@ -88,7 +87,7 @@ func (t tally) result(run *recorded.Run) checker.Result {
 		set.Undecided("some rules were not checked, because a replica has no record of its " + missing.String())
 	}
 	findWitnesses(run, violations)
-	sorting.StableBy(violations, func(a, b violation) int { return cmp.Compare(a.event.Time, b.event.Time) })
+	slices.SortStableFunc(violations, func(a, b violation) int { return cmp.Compare(a.event.Time, b.event.Time) })
 	for i := range violations {
 		set.List(violations[i].anomaly())
 	}

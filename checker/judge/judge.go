@@ -19,7 +19,6 @@ import (
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/checker/stepdown"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Rules specify how to check the histories of a workload.
@@ -291,7 +290,7 @@ func (j *Judgement) sort(permits *permits) (excluded bool) {
 			}
 		}
 	}
-	sorting.StableBy(j.Anomalies, CompareAnomalies)
+	slices.SortStableFunc(j.Anomalies, CompareAnomalies)
 	j.follow(all)
 	return excluded
 }

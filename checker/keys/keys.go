@@ -12,7 +12,6 @@ import (
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // apart is the partition of an anomaly about messages in different ones.
@@ -88,7 +87,7 @@ func (j *judge) collect() {
 			order = append(order, int32(i))
 		}
 	}
-	sorting.By(order, func(a, b int32) int { return cmp.Compare(j.v.Sends[a].Invoke, j.v.Sends[b].Invoke) })
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Compare(j.v.Sends[a].Invoke, j.v.Sends[b].Invoke) })
 	type name struct{ key, nth int64 }
 	known := make(map[name]int32)
 	for _, i := range order {
@@ -142,7 +141,7 @@ func (j *judge) stored() {
 				there = append(there, i)
 			}
 		}
-		sorting.By(there, func(a, b int32) int {
+		slices.SortFunc(there, func(a, b int32) int {
 			return cmp.Or(cmp.Compare(j.places[a].offset, j.places[b].offset), cmp.Compare(j.v.Sends[a].Invoke, j.v.Sends[b].Invoke))
 		})
 		// By key: of the messages with a higher offset, the one that was sent last.

@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // ends are the committed ends that polls of one partition stated, of those that have to be fresh.
@@ -35,7 +34,7 @@ func newEnds(j *judge, p *recorded.Part) ends {
 			e.before[i].Read = e.before[i-1].Read
 		}
 	}
-	sorting.By(e.after, func(a, b stated) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(e.after, func(a, b stated) int { return cmp.Compare(a.at, b.at) })
 	for i := len(e.after) - 2; i >= 0; i-- {
 		if e.after[i+1].HW < e.after[i].HW {
 			e.after[i].Read = e.after[i+1].Read

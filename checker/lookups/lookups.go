@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Config says which answers to check. Its functions get the partition, and the times of invocation
@@ -97,7 +96,7 @@ func (j *judge) part(p *recorded.Part) {
 	later, ends := j.later(all), newEnds(j, p)
 	known := newTimes(j.v, all)
 	lists := slices.Clone(p.Lists)
-	sorting.By(lists, func(a, b int32) int { return cmp.Compare(j.v.Lists[a].Invoke, j.v.Lists[b].Invoke) })
+	slices.SortFunc(lists, func(a, b int32) int { return cmp.Compare(j.v.Lists[a].Invoke, j.v.Lists[b].Invoke) })
 	first, end := stored{send: -1}, stored{send: -1} // first: of those that are there in the end
 	for _, s := range all {
 		if j.v.InTruth(s.send) && (first.send < 0 || s.offset < first.offset) {
@@ -169,7 +168,7 @@ func (j *judge) later(all []stored) []sent {
 	for i, s := range all {
 		out[i] = sent{j.v.Sends[s.send].Invoke, s}
 	}
-	sorting.By(out, func(a, b sent) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(out, func(a, b sent) int { return cmp.Compare(a.at, b.at) })
 	for i := len(out) - 2; i >= 0; i-- {
 		if out[i+1].offset < out[i].offset {
 			out[i].stored = out[i+1].stored

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // times finds the first offset with a timestamp not before a given one, among the messages that
@@ -25,7 +24,7 @@ func newTimes(v *recorded.Run, all []stored) *times {
 			t.all = append(t.all, s)
 		}
 	}
-	sorting.StableBy(t.all, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
+	slices.SortStableFunc(t.all, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
 	for t.width < len(t.all) {
 		t.width *= 2
 	}

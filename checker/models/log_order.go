@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // consumer is what the history says about the consumer of one process.
@@ -228,7 +227,7 @@ func (l *logs) producers(p *partition) {
 	sent := slices.DeleteFunc(slices.Clone(p.messages), func(m *message) bool {
 		return m.send == nil || m.send.Type == histories.Fail || m.lost || m.at() < p.start || len(m.places) == 1 && m.places[0].offset != m.at()
 	})
-	sorting.StableBy(sent, func(a, b *message) int { return cmp.Compare(a.send.Call, b.send.Call) })
+	slices.SortStableFunc(sent, func(a, b *message) int { return cmp.Compare(a.send.Call, b.send.Call) })
 	last := make(map[jepsen.Value]*message) // acknowledged: a send in doubt may arrive after the next
 	var spans []span
 	for _, m := range sent {

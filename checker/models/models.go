@@ -15,7 +15,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // MaxValues is how many values an Anomaly lists.
@@ -159,7 +158,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 			j.res.Notes = append(j.res.Notes, "queue is first in, first out; Jepsen's queue checker corresponds to --as unordered-queue, which finds no anomaly")
 		}
 	}
-	sorting.StableBy(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
+	slices.SortStableFunc(j.res.Anomalies, func(a, b Anomaly) int { return a.Class.Weight() - b.Class.Weight() })
 	return &j.res, nil
 }
 
@@ -275,7 +274,7 @@ func (j *judge) found(class checker.Class, value jepsen.Value, witnesses []*op, 
 				distinct = append(distinct, o)
 			}
 		}
-		sorting.StableBy(distinct, func(a, b *op) int { return cmp.Compare(a.Call, b.Call) })
+		slices.SortStableFunc(distinct, func(a, b *op) int { return cmp.Compare(a.Call, b.Call) })
 		i = len(j.res.Anomalies)
 		j.res.Anomalies = append(j.res.Anomalies, Anomaly{Class: class, Explanation: j.sentence(format, args), Witnesses: distinct})
 	}
@@ -358,8 +357,8 @@ type span struct {
 // inversion finds an op that returned before another was called, though it has to come after it.
 func inversion(spans []span) (first, second *op) {
 	byReturn := slices.Clone(spans)
-	sorting.By(byReturn, func(a, b span) int { return cmp.Compare(a.ret, b.ret) })
-	sorting.By(spans, func(a, b span) int { return cmp.Compare(a.call, b.call) })
+	slices.SortFunc(byReturn, func(a, b span) int { return cmp.Compare(a.ret, b.ret) })
+	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.call, b.call) })
 	var highest *span
 	for _, s := range spans {
 		for ; len(byReturn) > 0 && byReturn[0].ret < s.call; byReturn = byReturn[1:] {

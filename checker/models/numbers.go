@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The classes that only histories of other tools have.
@@ -140,7 +139,7 @@ func boundsOf(ops []*op, start int64) ([]bound, error) {
 		up, down := max(n, 0), min(n, 0)
 		bounds = append(bounds, bound{at: o.Call, possible: [2]int64{down, up}}, bound{at: o.Return, certain: [2]int64{up, down}, op: o})
 	}
-	sorting.By(bounds[1:], func(a, b bound) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(bounds[1:], func(a, b bound) int { return cmp.Compare(a.at, b.at) })
 	for i := 1; i < len(bounds); i++ {
 		b, last := &bounds[i], &bounds[i-1]
 		for k := range b.certain {

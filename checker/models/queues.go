@@ -10,7 +10,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // taking is a value that a dequeue or a drain returned; Nil: it found the queue empty.
@@ -149,7 +148,7 @@ func (q *fifo) nothingSkipped() bool {
 			skips = append(skips, skip{e, later})
 		}
 	}
-	sorting.StableBy(skips, func(a, b skip) int { return cmp.Compare(deadline(a.later), deadline(b.later)) })
+	slices.SortStableFunc(skips, func(a, b skip) int { return cmp.Compare(deadline(a.later), deadline(b.later)) })
 	open, sound := q.open, true
 	for _, s := range skips {
 		if len(open) > 0 && open[0].Call < deadline(s.later) {
@@ -179,7 +178,7 @@ func (q *fifo) rightlyEmpty() {
 	for _, o := range q.open {
 		changes = append(changes, change{o.Call, 0, -1})
 	}
-	sorting.By(changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
 	var full [][2]int // when the queue certainly holds something
 	inside, left, was := 0, 0, false
 	for _, c := range changes {
@@ -243,14 +242,14 @@ func (q *fifo) machine() *machine {
 			return marks + "\t" + rest, ok
 		}})
 	}
-	sorting.StableBy(m.steps, func(a, b step) int { return cmp.Compare(a.op.Call, b.op.Call) })
+	slices.SortStableFunc(m.steps, func(a, b step) int { return cmp.Compare(a.op.Call, b.op.Call) })
 	return m
 }
 
 // unorderedQueue is Jepsen's checker queue: each dequeue needs an enqueue of its own.
 func (j *judge) unorderedQueue(ops []*op) error {
 	all, err := takings(ops)
-	sorting.StableBy(all, func(a, b taking) int { return cmp.Compare(a.op.Return, b.op.Return) })
+	slices.SortStableFunc(all, func(a, b taking) int { return cmp.Compare(a.op.Return, b.op.Return) })
 	sources, unused, taken := make(map[jepsen.Value]*op), make(map[jepsen.Value][]*op), make(map[jepsen.Value]*op)
 	for _, o := range ops {
 		if o.F == "enqueue" {

@@ -12,7 +12,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // unread stands for every state that no op asks for. Such states need not be told apart.
@@ -179,7 +178,7 @@ func (j *judge) zones(ops []*op) {
 		}
 	}
 	forward := slices.DeleteFunc(slices.Clone(zones), func(z zone) bool { return z.last.Call < z.returned() })
-	sorting.By(forward, func(a, b zone) int { return cmp.Compare(a.returned(), b.returned()) })
+	slices.SortFunc(forward, func(a, b zone) int { return cmp.Compare(a.returned(), b.returned()) })
 	for i := 1; i < len(forward); i++ {
 		if forward[i].returned() < forward[i-1].last.Call {
 			j.clash(&forward[i-1], &forward[i])

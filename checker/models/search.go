@@ -25,7 +25,6 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -333,7 +332,7 @@ func (s *search) advance(next []config) {
 	if s.taken.flip(p.slot); !p.reads {
 		s.changed = [...]*op{s.changed[1], s.changed[2], p.op}
 	}
-	sorting.StableBy(next, func(a, b config) int { return len(a.used) - len(b.used) })
+	slices.SortStableFunc(next, func(a, b config) int { return len(a.used) - len(b.used) })
 	if len(next) > s.width {
 		next, s.cut = next[:s.width], true
 	}

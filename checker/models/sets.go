@@ -7,7 +7,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const failedAdds = "elements that were read although their add failed, which only linearizable-set forbids: %d"
@@ -194,9 +193,9 @@ func (j *judge) linearizableSet(ops []*op) error {
 
 // chained checks that each read has every element that a read of at most its size has.
 func (g *growing) chained(reads []span) bool {
-	sorting.By(reads, func(a, b span) int { return a.lo - b.lo })
+	slices.SortFunc(reads, func(a, b span) int { return a.lo - b.lo })
 	seen := slices.DeleteFunc(slices.Clone(g.elements), func(e *element) bool { return e.present == nil })
-	sorting.StableBy(seen, func(a, b *element) int { return a.rank - b.rank })
+	slices.SortStableFunc(seen, func(a, b *element) int { return a.rank - b.rank })
 	for _, r := range reads {
 		if size := r.lo / 2; size == len(seen) || seen[size].rank > r.lo {
 			continue

@@ -6,7 +6,6 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Trace is a finished replay that also remembers the past, including the lifetime of every copy of
@@ -73,7 +72,7 @@ func (t *Trace) topicChanges() (all []*Entry) {
 			}
 		}
 	}
-	sorting.StableBy(all, byAge)
+	slices.SortStableFunc(all, byAge)
 	return all
 }
 
@@ -98,7 +97,7 @@ func (t *Trace) Batches(part int32, offset int64) (all []*Entry) {
 			}
 		}
 	}
-	sorting.StableBy(all, byAge)
+	slices.SortStableFunc(all, byAge)
 	return all
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/kafkaproxy"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // askTime limits one question to a broker.
@@ -113,7 +112,7 @@ func (c *Cluster) Partitions(ctx context.Context) ([]Partition, error) {
 		}
 	}
 	place := func(a, b Partition) int { return cmp.Or(strings.Compare(a.Topic, b.Topic), a.Partition-b.Partition) }
-	sorting.StableBy(all, func(a, b Partition) int { return cmp.Or(place(a, b), int(b.epoch-a.epoch), first(a.fresh, b.fresh)) })
+	slices.SortStableFunc(all, func(a, b Partition) int { return cmp.Or(place(a, b), int(b.epoch-a.epoch), first(a.fresh, b.fresh)) })
 	return slices.CompactFunc(all, func(a, b Partition) bool { return place(a, b) == 0 }), failed
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -398,7 +397,7 @@ func (k *check) passedSince(group string, s *stored) bool {
 	highest, ok := k.passed[key] // for each commit, the highest offset from then on
 	if !ok {
 		highest = slices.Clone(k.commitsOf(group, s.partition))
-		sorting.By(highest, func(a, b commit) int { return a.n - b.n })
+		slices.SortFunc(highest, func(a, b commit) int { return a.n - b.n })
 		for i := len(highest) - 2; i >= 0; i-- {
 			highest[i].offset = max(highest[i].offset, highest[i+1].offset)
 		}

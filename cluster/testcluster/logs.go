@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // logs is what the leaders hold.
@@ -79,7 +78,7 @@ func (c *Cluster) readLogs(ctx context.Context, topics []string) logs {
 func (c *Cluster) readOffsets(ctx context.Context, group string, l *logs) bool {
 	req := &kmsg.OffsetFetchRequest{Version: 7, Group: group, RequireStable: true}
 	fronts := slices.Clone(c.fronts) // an isolated broker comes last: it may have stale offsets
-	sorting.StableBy(fronts, func(a, b *front) int { return first(!c.condition(a.node).split, !c.condition(b.node).split) })
+	slices.SortStableFunc(fronts, func(a, b *front) int { return first(!c.condition(a.node).split, !c.condition(b.node).split) })
 	for _, f := range fronts {
 		resp, err := ask[*kmsg.OffsetFetchResponse](ctx, c, f.node, req)
 		if err != nil || resp.ErrorCode != 0 {

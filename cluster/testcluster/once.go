@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // StoredOnce is like Stored, but also fails if a topic has stored a message more than once.
@@ -73,7 +71,7 @@ func (k *check) recordsOf(m *message) (all []place) {
 	for _, attempt := range k.attempts(m) {
 		all = append(all, k.places(attempt)...)
 	}
-	sorting.By(all, func(a, b place) int { return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.offset, b.offset)) })
+	slices.SortFunc(all, func(a, b place) int { return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.offset, b.offset)) })
 	return all
 }
 

@@ -5,8 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
-
-	"github.com/assay-project/assay/internal/sorting"
+	"slices"
 )
 
 // sender identifies a producer by its connection or, if conn is nil, by its producer ID.
@@ -58,7 +57,7 @@ func (k *check) reordered() map[*message]string {
 			log = append(log, entry{m: m, at: all[0]})
 		}
 	}
-	sorting.StableBy(log, func(a, b entry) int { return cmp.Compare(a.at.offset, b.at.offset) })
+	slices.SortStableFunc(log, func(a, b entry) int { return cmp.Compare(a.at.offset, b.at.offset) })
 	found, latest := map[*message]string{}, map[stream]entry{}
 	for _, e := range log {
 		follow := func(s stream, when moment, action string) {

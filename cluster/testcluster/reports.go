@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -81,7 +80,7 @@ func (k *check) reportsOf(m *message) (all []report) {
 			}
 		}
 	}
-	sorting.By(all, func(a, b report) int { return a.n - b.n })
+	slices.SortFunc(all, func(a, b report) int { return a.n - b.n })
 	return all
 }
 

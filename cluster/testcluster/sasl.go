@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/internal/kafkaproxy"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // This file implements Kafka's SASL protocol (KIP-43, KIP-152, KIP-368) in the proxy. The brokers
@@ -104,6 +103,6 @@ func (c *Cluster) offerSASL(r *kmsg.ApiVersionsResponse) bool {
 	r.ApiKeys = append(r.ApiKeys,
 		kmsg.ApiVersionsResponseApiKey{ApiKey: kmsg.SASLHandshake.Int16(), MaxVersion: 1},
 		kmsg.ApiVersionsResponseApiKey{ApiKey: kmsg.SASLAuthenticate.Int16(), MaxVersion: 2})
-	sorting.By(r.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) int { return cmp.Compare(a.ApiKey, b.ApiKey) })
+	slices.SortFunc(r.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) int { return cmp.Compare(a.ApiKey, b.ApiKey) })
 	return true
 }

@@ -13,13 +13,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -89,7 +89,7 @@ func list(store string) ([]Run, error) {
 		}
 		all = append(all, r)
 	}
-	sorting.StableBy(all, func(a, b Run) int { return b.Ended.Compare(a.Ended) })
+	slices.SortStableFunc(all, func(a, b Run) int { return b.Ended.Compare(a.Ended) })
 	return all, nil
 }
 

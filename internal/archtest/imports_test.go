@@ -51,7 +51,6 @@ var layers = []layer{
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
 	{of: "internal/kafkacodec", may: nil, why: "it only compresses records", libs: true},
 	{of: "internal/kafkaproxy", may: nil, why: "it knows only the Kafka protocol", libs: true},
-	{of: "internal/sorting", may: nil, why: "every package may import it"},
 	{of: "internal/text", may: nil, why: "every package may import it"},
 	{of: "internal/usage", may: nil, why: "every package may import it"},
 	{of: "internal/wallclock", may: nil, why: "it only shifts clocks"},
@@ -176,7 +175,7 @@ func (l layer) forbids(pkg, imp string) string {
 		}
 		return ""
 	}
-	if local == "internal/sorting" || local == "internal/text" || local == "internal/usage" {
+	if local == "internal/text" || local == "internal/usage" {
 		return ""
 	}
 	if slices.Contains(outsideStack, local) {

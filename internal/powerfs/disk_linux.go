@@ -13,8 +13,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -205,7 +203,7 @@ func (d *Disk) Files() []File {
 	for path, n := range d.filesByPath() {
 		files = append(files, File{Path: path, Size: n.size, Modified: n.mtime})
 	}
-	sorting.By(files, func(a, b File) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.Path, b.Path) })
 	return files
 }
 

@@ -8,13 +8,12 @@ import (
 	"log"
 	"os"
 	"runtime/debug"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // cacheSeconds is how long the kernel may keep names and attributes. Only it changes them.
@@ -273,7 +272,7 @@ func (s *server) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryL
 		for name, k := range dir.names {
 			add(name, k.inode, 2+k.position)
 		}
-		sorting.By(list, func(a, b fuse.DirEntry) int { return cmp.Compare(a.Off, b.Off) })
+		slices.SortFunc(list, func(a, b fuse.DirEntry) int { return cmp.Compare(a.Off, b.Off) })
 		for _, e := range list {
 			if !out.AddDirEntry(e) {
 				break

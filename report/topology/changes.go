@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // lasting is how long after its end a fault may still be why the leader changes: a node has to be
@@ -85,7 +84,7 @@ func (t *Topology) Changes() []Change {
 			all = append(all, c)
 		}
 	}
-	sorting.StableBy(all, func(a, b Change) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(all, func(a, b Change) int { return cmp.Compare(a.From, b.From) })
 	var merged []Change
 	for _, c := range all {
 		at := slices.IndexFunc(merged, func(m Change) bool { return m.takes(&c) })

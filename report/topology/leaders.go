@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // injectionDelay is how long a node may still log events after a fault was recorded, in ns.
@@ -68,7 +67,7 @@ func leaderships(run *recorded.Run, state *replay.State, logs []*replay.Group) (
 			all = append(all, Leadership{Node: t.Leader.Node, Epoch: max(t.Epoch, 0), From: t.From, To: termEnd(run, state, t)})
 		}
 	}
-	sorting.StableBy(all, func(a, b Leadership) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(all, func(a, b Leadership) int { return cmp.Compare(a.From, b.From) })
 	for i := 1; i < len(all); i++ {
 		all[i-1].To = min(all[i-1].To, all[i].From)
 	}

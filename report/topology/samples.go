@@ -6,7 +6,6 @@ import (
 
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // ISRChange is a new set of in-sync replicas that one sample showed.
@@ -38,7 +37,7 @@ func isrChanges(observed *replay.State, partitions []Partition) (all []ISRChange
 			}
 		}
 	}
-	sorting.StableBy(all, func(a, b ISRChange) int { return cmp.Compare(a.Time, b.Time) })
+	slices.SortStableFunc(all, func(a, b ISRChange) int { return cmp.Compare(a.Time, b.Time) })
 	return all
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // delivery checks that each acknowledged message came out once, and nothing else did.
@@ -140,7 +139,7 @@ func (l *ledger) lost(missing []*message) {
 	// Each dequeue in doubt may have taken one message, at any later time. Permits cover what was
 	// sent up to some time, so the latest messages are put down to these dequeues: then a loss is
 	// excluded only if it would be with any other choice.
-	sorting.By(missing, func(a, b *message) int { return int(a.invoke.Index - b.invoke.Index) })
+	slices.SortFunc(missing, func(a, b *message) int { return int(a.invoke.Index - b.invoke.Index) })
 	lost := missing[:max(0, len(missing)-l.doubts)]
 	l.res.Figures["taken_in_doubt"] = float64(len(missing) - len(lost))
 	switch {

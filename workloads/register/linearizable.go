@@ -18,7 +18,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // linearizable checks that each register is linearizable.
@@ -282,7 +281,7 @@ func (r *register) search(ctx context.Context) {
 	if len(h.Ops) == 0 {
 		return
 	}
-	sorting.By(h.Ops, func(a, b jepsen.Op) int { return a.Call - b.Call })
+	slices.SortFunc(h.Ops, func(a, b jepsen.Op) int { return a.Call - b.Call })
 	res, err := models.Check(ctx, &h, models.Options{Model: "cas-register", Initial: jepsen.Nil})
 	if err != nil {
 		res = &models.Result{Undecided: []string{err.Error()}}

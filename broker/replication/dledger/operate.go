@@ -12,7 +12,6 @@ import (
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Operator sends an operator's requests to the nodes of a cluster. It keeps no state.
@@ -52,7 +51,7 @@ func (o *Operator) Statuses(ctx context.Context, group int32) []Status {
 		})
 	}
 	wg.Wait()
-	sorting.By(all, func(a, b Status) int { return int(a.Node - b.Node) })
+	slices.SortFunc(all, func(a, b Status) int { return int(a.Node - b.Node) })
 	return all
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // QueryStatus asks a node for its status, and for what it has of the given topics.
@@ -72,7 +71,7 @@ func Placed(all []Status) []Part {
 			}
 		}
 	}
-	sorting.By(parts, func(a, b Part) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortFunc(parts, func(a, b Part) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Partition, b.Partition)) })
 	return parts
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/records"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Server has the options of every mode that say what a node takes from clients. Their names and
@@ -40,7 +39,7 @@ func ServerTable() []Option {
 			"may be ahead of the node's clock; topics can override it"},
 		{Name: requestBytes, Default: strconv.Itoa(defaultRequest), Allowed: fmt.Sprintf("%d to %d", leastRequest, mostRequest), Doc: "maximum size of a Produce request; a node buffers at most twice this amount of incoming requests"},
 	})
-	sorting.By(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

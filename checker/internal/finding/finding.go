@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Limit is how many anomalies of one class a result lists of each partition. The true number is the
@@ -85,7 +84,7 @@ func (s *Set) Undecided(reason string) { s.reasons = append(s.reasons, reason) }
 // undecided, else Valid. Anomalies are in the order of their partition, class and first witness,
 // whatever order they were found in. Call it once.
 func (s *Set) Result() checker.Result {
-	sorting.StableBy(s.anomalies, func(a, b checker.Anomaly) int {
+	slices.SortStableFunc(s.anomalies, func(a, b checker.Anomaly) int {
 		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Class, b.Class), slices.Compare(a.Witnesses, b.Witnesses))
 	})
 	for at, n := range s.counts {

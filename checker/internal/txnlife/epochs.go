@@ -9,7 +9,6 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 type epoch struct {
@@ -131,7 +130,7 @@ func (x *Index) Unfenced(t *recorded.Txn) []Forgotten {
 			}
 		}
 	}
-	sorting.By(all, func(a, b Forgotten) int { return cmp.Compare(a.Stored.Settled, b.Stored.Settled) })
+	slices.SortFunc(all, func(a, b Forgotten) int { return cmp.Compare(a.Stored.Settled, b.Stored.Settled) })
 	return all
 }
 

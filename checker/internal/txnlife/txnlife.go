@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Life is the period, in ns, in which a transaction's state and markers were written.
@@ -56,10 +55,10 @@ func New(run *recorded.Run) *Index {
 		}
 	}
 	for _, all := range x.starts {
-		sorting.By(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
+		slices.SortFunc(all, func(a, b start) int { return cmp.Compare(a.call, b.call) })
 	}
 	for _, all := range x.commits {
-		sorting.By(all, func(a, b *recorded.Txn) int { return cmp.Compare(a.Commit.Invoke, b.Commit.Invoke) })
+		slices.SortFunc(all, func(a, b *recorded.Txn) int { return cmp.Compare(a.Commit.Invoke, b.Commit.Invoke) })
 	}
 	return x
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -71,7 +70,7 @@ func (p *partition) spans(sc scope) (all []span) {
 			all = append(all, span{first, slices.Max(s.offsets)})
 		}
 	}
-	sorting.By(all, func(a, b span) int { return cmp.Compare(a.low, b.low) })
+	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.low, b.low) })
 	return append(all, recent)
 }
 

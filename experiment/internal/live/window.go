@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Window is a part of a run that can be checked like a whole run.
@@ -56,7 +55,7 @@ func (b *builder) window(readings []*reading) *Window {
 	}
 	b.ops = append(append(b.ops, b.header...), b.events...)
 	b.addFinals(readings)
-	sorting.StableBy(b.ops, func(x, y histories.Op) int { return cmp.Compare(x.Index, y.Index) })
+	slices.SortStableFunc(b.ops, func(x, y histories.Op) int { return cmp.Compare(x.Index, y.Index) })
 	origin = max(0, origin-int64(time.Second)) // so that earlier events precede the first send
 	last := int64(0)
 	for i := range b.ops {

@@ -16,7 +16,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/internal/owner"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Report lists what was removed, by name.
@@ -87,7 +86,7 @@ func removeImages(ctx context.Context, e *engine, mine func(image.Summary) bool)
 		return nil, fmt.Errorf("list images: %w", err)
 	}
 	all := slices.DeleteFunc(list.Items, func(i image.Summary) bool { return !mine(i) })
-	sorting.By(all, func(a, b image.Summary) int { return cmp.Compare(a.Created, b.Created) })
+	slices.SortFunc(all, func(a, b image.Summary) int { return cmp.Compare(a.Created, b.Created) })
 	var errs []error
 	for _, i := range all[:max(0, len(all)-1)] {
 		names := slices.DeleteFunc(i.RepoTags, func(tag string) bool { return tag == "<none>:<none>" })

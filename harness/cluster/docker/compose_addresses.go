@@ -17,7 +17,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const labelService = "com.docker.compose.service"
@@ -78,7 +77,7 @@ func (p *Project) refresh(ctx context.Context) error {
 		}
 		members = append(members, newMember(&got.Container))
 	}
-	sorting.By(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.members = members

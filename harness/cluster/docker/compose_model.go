@@ -15,8 +15,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 type mapping = map[string]any
@@ -143,7 +141,7 @@ func (m *model) isolatePorts(service string, s mapping, keep bool) {
 		}
 	}
 	if !keep && len(ports) > 0 { // Compose rejects duplicates
-		sorting.By(ports, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
+		slices.SortFunc(ports, func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
 		s["ports"] = slices.Compact(ports)
 	}
 }

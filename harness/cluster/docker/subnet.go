@@ -11,8 +11,6 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 const (
@@ -103,7 +101,7 @@ func pickSubnet(first int, taken []occupied) (netip.Prefix, error) {
 func inTheWay(taken []occupied) string {
 	const most = 3
 	taken = slices.DeleteFunc(slices.Clone(taken), func(o occupied) bool { return !o.IsValid() || !o.Overlaps(allSubnets()) })
-	sorting.StableBy(taken, func(a, b occupied) int { return a.Bits() - b.Bits() })
+	slices.SortStableFunc(taken, func(a, b occupied) int { return a.Bits() - b.Bits() })
 	var names []string
 	seen := make(map[netip.Prefix]bool)
 	for _, o := range taken {

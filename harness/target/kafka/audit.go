@@ -22,7 +22,6 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/atomicity"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -153,7 +152,7 @@ func (u *auditor) readCluster(ctx context.Context, broker kmsg.Requestor, topics
 	if slices.ContainsFunc(u.metadata.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil }) {
 		return errors.New("listing topics: the response has a topic without a name")
 	}
-	sorting.By(u.metadata.Topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
+	slices.SortFunc(u.metadata.Topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
 	u.eligible, u.txnLevel = auditedFeature(ctx, broker, optEligible), auditedFeature(ctx, broker, atomicity.Level)
 	return nil
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/atomicity"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 func (u *auditor) report() *target.Audit {
@@ -50,7 +49,7 @@ func (u *auditor) report() *target.Audit {
 		}
 		out.Groups[index[key]].Topics = append(out.Groups[index[key]].Topics, topic)
 	}
-	sorting.StableBy(out.Groups, func(a, b target.AuditGroup) int { return slices.Compare(exposure(&b), exposure(&a)) })
+	slices.SortStableFunc(out.Groups, func(a, b target.AuditGroup) int { return slices.Compare(exposure(&b), exposure(&a)) })
 	return out
 }
 

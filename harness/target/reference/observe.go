@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/observe"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // ObservePartitions implements harness.PartitionObserver.
@@ -83,7 +82,7 @@ func (i InSync) ObservePartitions(ctx context.Context) (all []histories.Observat
 		}
 		all = append(all, seen)
 	}
-	sorting.By(all, func(a, b histories.Observation) int { return int(a.Part - b.Part) })
+	slices.SortFunc(all, func(a, b histories.Observation) int { return int(a.Part - b.Part) })
 	return all
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/assay-project/assay/broker/replication/options"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // Names of the options that the harness's client obeys; partitions is obeyed by the broker, too.
@@ -105,7 +104,7 @@ func Options() []harness.Option {
 			out = append(out, option)
 		}
 	}
-	sorting.StableBy(out, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(out, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

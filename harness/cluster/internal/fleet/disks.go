@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/machine"
 	"github.com/assay-project/assay/internal/powerfs"
-	"github.com/assay-project/assay/internal/sorting"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -132,7 +131,7 @@ func (d *Disks) Corrupt(ctx context.Context, n harness.NodeID, pick uint64) (eff
 		}
 		rng := rand.New(rand.NewPCG(pick, 0x636f7272757074))
 		files := slices.DeleteFunc(r.Files, func(f powerfs.File) bool { return f.Size == 0 || !d.Log(n, f.Path) })
-		sorting.StableBy(files, func(a, b powerfs.File) int { return b.Modified.Compare(a.Modified) })
+		slices.SortStableFunc(files, func(a, b powerfs.File) int { return b.Modified.Compare(a.Modified) })
 		if len(files) > 1 && rng.IntN(2) == 0 {
 			files = slices.Insert(files, 0, files[1+rng.IntN(len(files)-1)])
 		}

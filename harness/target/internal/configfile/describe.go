@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 // The output of kafka-topics --describe and kafka-configs --describe.
@@ -35,7 +33,7 @@ func (l *loader) readToolOutput() {
 	l.addDescribedTopics(all)
 	all = slices.DeleteFunc(all, func(d *description) bool { return d.Kind != Broker })
 	// Cluster-wide defaults have no name, and a broker's own dynamic settings win over them.
-	sorting.StableBy(all, func(a, b *description) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b *description) int { return cmp.Compare(a.Name, b.Name) })
 	var defaults []entry
 	for _, d := range all {
 		if d.partial && d.Name == "" {

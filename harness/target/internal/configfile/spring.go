@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/assay-project/assay/internal/sorting"
 )
 
 var (
@@ -95,7 +93,7 @@ func (l *loader) applicationDocuments(files []source) (docs []document) {
 			}
 		}
 	}
-	sorting.StableBy(files, func(a, b source) int { // .properties wins over .yml
+	slices.SortStableFunc(files, func(a, b source) int { // .properties wins over .yml
 		return cmp.Or(len(fileProfile(a))-len(fileProfile(b)), cmp.Compare(filepath.Ext(b.name), filepath.Ext(a.name)))
 	})
 	for _, src := range files {
@@ -177,7 +175,7 @@ func (l *loader) addProfiles(docs []document, withDefault bool) {
 		}
 		layers := slices.Clone(docs)
 		if strings.Contains(profile, ",") { // the last profile wins
-			sorting.StableBy(layers, func(a, b document) int { return rank(a) - rank(b) })
+			slices.SortStableFunc(layers, func(a, b document) int { return rank(a) - rank(b) })
 		}
 		for _, doc := range layers {
 			own := rank(doc) >= 0
