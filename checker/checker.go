@@ -207,6 +207,8 @@ type Loss struct {
 	Reason string
 	// Why is one sentence for people: the reason, then the nodes and times in square brackets.
 	Why string
+	// Name identifies the exemption, and Source is the document that it rests on. Both may be empty.
+	Name, Source string
 }
 
 // Checker checks one family of properties. It may be called from several goroutines. If ctx ends

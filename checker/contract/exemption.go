@@ -5,6 +5,9 @@ type Exemption struct {
 	Reason string `json:"reason"`          // the same in every run: it names no nodes or times
 	Rows   string `json:"rows,omitempty"`  // the rows of the verification matrix that test it
 	Scope  string `json:"scope,omitempty"` // the groups, nodes and times that it covers in this run
+
+	Name   string `json:"name,omitempty"`   // see Permit.Name
+	Source string `json:"source,omitempty"` // see Permit.Source
 }
 
 // String returns "reason (rows) [scope]", without the parts that are empty.

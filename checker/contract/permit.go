@@ -23,6 +23,10 @@ type Permit struct {
 	Reason      string // one sentence for people
 	Rows        string // the rows of the verification matrix that test it; may be empty
 
+	// Name identifies the exemption in reports, as in "kafka/unclean-election". Source is the document
+	// or code that it rests on. The permits of extensions may have neither.
+	Name, Source string
+
 	// UpTo limits the permit to messages with this acknowledgement or a weaker one. 0: all messages.
 	UpTo Ack
 	// Since limits a permitted loss to writes that were acknowledged at this time (ns) or later.
@@ -49,9 +53,10 @@ func Permits(class checker.Class, reason string, spans []Span) []Permit {
 }
 
 // String returns the reason, with group and time: "there is one copy [group 0, 13.0s to 17.2s]".
-func (p *Permit) String() string { return p.exemption().String() }
+func (p *Permit) String() string { return p.Exemption().String() }
 
-func (p *Permit) exemption() Exemption {
+// Exemption describes the permit for a report.
+func (p *Permit) Exemption() Exemption {
 	where, until := "all groups", "the end"
 	if p.Group != AnyGroup {
 		where = fmt.Sprintf("group %d", p.Group)
@@ -59,7 +64,8 @@ func (p *Permit) exemption() Exemption {
 	if p.Until != histories.Never {
 		until = histories.Seconds(p.Until)
 	}
-	return Exemption{Reason: p.Reason, Rows: p.Rows, Scope: fmt.Sprintf("%s, %s to %s", where, histories.Seconds(p.From), until)}
+	scope := fmt.Sprintf("%s, %s to %s", where, histories.Seconds(p.From), until)
+	return Exemption{Name: p.Name, Source: p.Source, Reason: p.Reason, Rows: p.Rows, Scope: scope}
 }
 
 // Ack is the strength of a message's acknowledgement, from weakest to strongest.
@@ -148,7 +154,7 @@ func (k Contract) ExemptsIf(class checker.Class, c Case, reaches func(*Permit) b
 	}
 	for i := range k.permits {
 		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.covers(&c) && reaches(p) {
-			return true, p.exemption()
+			return true, p.Exemption()
 		}
 	}
 	return false, Exemption{}
