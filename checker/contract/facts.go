@@ -57,6 +57,13 @@ func (d *Damage) Bad() int64 {
 	return d.Mended
 }
 
+// DroppedNothing reports whether the damage is a power loss that was measured to leave the node's
+// disk unchanged. That is no worse than a crash.
+func (d *Damage) DroppedNothing() bool {
+	return d.Harm == histories.HarmUnsynced && d.Dropped != nil && slices.Contains(d.Dropped.Nodes, d.Node) &&
+		!slices.ContainsFunc(d.Dropped.Files, func(f histories.DroppedFile) bool { return f.Node == d.Node })
+}
+
 // Strike is the period in which one fault was active.
 type Strike struct {
 	From, Until int64 // ns; math.MaxInt64: it was not healed

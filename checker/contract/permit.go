@@ -131,7 +131,9 @@ func (k Contract) Permits(class checker.Class) (bool, string) {
 
 func (k Contract) anywhere(class checker.Class) (bool, Exemption) {
 	if i := slices.IndexFunc(k.permits, func(p Permit) bool { return p.Class == class && !p.Doubtful }); i >= 0 {
-		return true, Exemption{Reason: k.permits[i].Reason, Rows: k.permits[i].Rows}
+		why := k.permits[i].Exemption()
+		why.Scope = ""
+		return true, why
 	}
 	return false, Exemption{}
 }

@@ -153,3 +153,12 @@ func (f *Facts) quiet(t int64) int64 {
 	}
 	return t + checker.Fenced
 }
+
+// Lasting returns the spans, extended to the end of the run.
+func Lasting(spans []Span) []Span {
+	spans = slices.Clone(spans)
+	for i := range spans {
+		spans[i].Until = histories.Never
+	}
+	return spans
+}

@@ -1,0 +1,37 @@
+package contract
+
+import "github.com/assay-project/assay/checker"
+
+// Definition declares a named exemption. Its permits, "assay explain" and the manual's tables all
+// come from it.
+type Definition struct {
+	Name    string          `json:"name"`    // such as "kafka/acks-1-failover"
+	Classes []checker.Class `json:"classes"` // the anomalies that it allows
+	// Condition states the settings and faults that it needs, and how long it lasts.
+	Condition string `json:"condition"`
+	// Reason is the clause that reports print for an allowed anomaly.
+	Reason string `json:"reason"`
+	// Source is the document or source file that it rests on.
+	Source string `json:"source"`
+	// Mechanism limits the messages that may be lost. It is empty if that depends on the fault.
+	Mechanism Mechanism `json:"mechanism,omitempty"`
+	// Unspecified means that the system neither allows nor forbids the anomalies. See Doubtful.
+	Unspecified bool `json:"unspecified,omitempty"`
+}
+
+// Permits returns a permit for each class in each span. They rest on the values of the named
+// settings: see Through.
+func (d Definition) Permits(spans []Span, settings ...string) (all []Permit) {
+	for _, class := range d.Classes {
+		for _, p := range Permits(class, d.Reason, spans) {
+			p.Name, p.Source, p.Doubtful = d.Name, d.Source, d.Unspecified
+			all = append(all, p)
+		}
+	}
+	return Through(d.Mechanism, all, settings...)
+}
+
+// Exemption describes one use of the definition for a report. scope may be empty.
+func (d Definition) Exemption(scope string) Exemption {
+	return Exemption{Name: d.Name, Source: d.Source, Reason: d.Reason, Scope: scope}
+}

@@ -1,0 +1,32 @@
+package judge
+
+// This file declares the exemptions that belong to no target.
+
+import (
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+)
+
+var (
+	coordinatorChange = contract.Definition{
+		Name:      "judge/coordinator-change",
+		Classes:   []checker.Class{checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit},
+		Condition: "offsets=side in a mode with elections, and two nodes responded as the group coordinator during the anomaly",
+		Reason:    "committed offsets are stored outside the log and replicated only every few seconds, and the coordinator changed",
+		Source:    "docs/spec/matrix.md: VMS-17, VRF-20",
+	}
+	// A report gives the reason that Rules.Permits returns.
+	causedByWorkload = contract.Definition{
+		Name:    "judge/caused-by-workload",
+		Classes: []checker.Class{checker.Duplicate, checker.NonmonotonicKey},
+		Condition: "the workload's own requests explain the anomaly, as when the `keyed` workload sends a key " +
+			"or a retry to another partition",
+		Reason: "the workload caused the anomaly, so no configuration can prevent it",
+		Source: "docs/spec/matrix.md: VMS-15, VMS-20",
+	}
+)
+
+// Exemptions returns the exemptions that the judge applies in addition to those of a guarantee.
+func Exemptions() []contract.Definition {
+	return []contract.Definition{coordinatorChange, causedByWorkload}
+}
