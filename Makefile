@@ -19,6 +19,7 @@ all: build test lint
 
 build:
 	$(GO) build -v -ldflags "-s -w -X github.com/assay-project/assay/cli.version=$(VERSION)" -o bin/assay ./cmd/assay
+	@echo "bin/assay: $$(($$(wc -c <bin/assay) / 1000000)) MB"
 
 # The README's first experiment, which must lose messages, and its synchronous variant, which must not.
 demo: build

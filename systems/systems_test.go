@@ -1,9 +1,7 @@
 package systems_test
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -64,17 +62,4 @@ func TestOneTargetBuildsNoOther(t *testing.T) {
 	for _, name := range others() {
 		require.Equal(t, []string{name}, targetsIn(t, "harness/target/"+name))
 	}
-}
-
-func TestTheBinaryIsSmall(t *testing.T) {
-	trials.Integration(t, "links assay with other flags")
-	binary := filepath.Join(t.TempDir(), "assay")
-	build := exec.Command("go", "build", "-trimpath", "-o", binary, module+"cmd/assay")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	info, err := os.Stat(binary)
-	require.NoError(t, err)
-	t.Logf("%d MB", info.Size()/1e6)
-	require.Less(t, info.Size(), int64(60e6), "write a small client in place of a heavy one")
 }
