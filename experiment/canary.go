@@ -212,17 +212,3 @@ func hidePollGaps(res *Result) {
 		}
 	}
 }
-
-// inconclusive makes a verdict unknown, unless it is worse.
-func inconclusive(res *Result, code judge.Reason, why string) {
-	s := &res.Summary
-	res.gaps = append(res.gaps, code)
-	if s.Exit = judge.WorseExit(s.Exit, judge.ExitUnknown); s.Exit != judge.ExitUnknown {
-		s.Incomplete = append(s.Incomplete, why)
-		return
-	}
-	s.Verdict, s.Unknown, s.NotPromised = judge.VerdictName(s.Exit), append(s.Unknown, why), nil
-	if !slices.Contains(s.Reasons, code) {
-		s.Reasons = append(s.Reasons, code)
-	}
-}

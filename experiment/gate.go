@@ -91,16 +91,15 @@ func (r *Result) applyGate(g Gate) {
 	if judge.WorseExit(s.Exit, exit) == s.Exit {
 		return
 	}
-	s.Reasons, s.NotPromised = nil, nil
-	if exit == judge.ExitUnknown {
-		s.Reasons = []judge.Reason{judge.ReasonMissingEvidence}
-		for _, c := range gate.Conditions {
-			if c.Status == judge.GateUnknown {
-				s.Unknown = append(s.Unknown, "--"+c.Name+": "+c.Detail)
-			}
+	if exit != judge.ExitUnknown {
+		worsenVerdict(s, exit, nil)
+		return
+	}
+	for _, c := range gate.Conditions {
+		if c.Status == judge.GateUnknown {
+			worsenVerdict(s, exit, []judge.Reason{judge.ReasonMissingEvidence}, "--"+c.Name+": "+c.Detail)
 		}
 	}
-	settle(s, exit)
 }
 
 func gateExit(status judge.GateStatus) int {

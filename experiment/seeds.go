@@ -101,11 +101,8 @@ func (p *prepared) sum(all []judge.Summary, asked Seeds) judge.Summary {
 	sum.Gate = sumGates(all, asked.N)
 	if len(all) < asked.N {
 		sum.Interrupted = true
-		sum.Unknown = append(sum.Unknown, fmt.Sprintf("interrupted: %d of %d seeds were run", len(all), asked.N))
-		settle(&sum, judge.ExitUnknown)
-		if sum.Exit == judge.ExitUnknown {
-			addReasons(&sum, judge.ReasonInterrupted)
-		}
+		why := fmt.Sprintf("interrupted: %d of %d seeds were run", len(all), asked.N)
+		worsenVerdict(&sum, judge.ExitUnknown, []judge.Reason{judge.ReasonInterrupted}, why)
 	}
 	if sum.Exit == judge.ExitValid && !p.asked.swarms() { // there each seed has its own configuration
 		sum.NotPromised = all[0].NotPromised
@@ -132,8 +129,9 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		Seed: spec.Seed, Env: spec.Env, Mode: spec.Mode, Set: spec.Options, Workload: spec.Workload, Nemesis: spec.NemesisText(), Exit: judge.ExitValid, Reproduce: reproduce,
 	}
 	if len(all) == 0 {
-		sum.Exit = judge.ExitUnknown
+		worsenVerdict(&sum, judge.ExitUnknown, nil)
 	}
+	var undecided []string
 	said := make(map[string]bool)
 	add := func(to *[]string, seed uint64, reasons ...string) {
 		for _, why := range reasons {
@@ -155,7 +153,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 			addAnomaly(&sum, &s.Anomalies[j], s.Seed)
 		}
 		sum.Seeds = append(sum.Seeds, one)
-		sum.Exit = judge.WorseExit(sum.Exit, s.Exit)
+		worsenVerdict(&sum, s.Exit, s.Reasons)
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)
 		sum.Sends.Add(s.Sends)
@@ -169,27 +167,13 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		case s.Error != "":
 			add(&sum.Incomplete, s.Seed, s.Error)
 		}
-		add(&sum.Unknown, s.Seed, s.Unknown...)
+		add(&undecided, s.Seed, s.Unknown...)
 		add(&sum.Incomplete, s.Seed, s.Incomplete...)
 	}
 	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
-	settle(&sum, sum.Exit)
+	worsenVerdict(&sum, sum.Exit, nil, undecided...)
 	sum.Causes = firstCause(all, sum.Exit)
-	for i := range all {
-		if all[i].Exit == sum.Exit {
-			addReasons(&sum, all[i].Reasons...)
-		}
-	}
 	return sum
-}
-
-// addReasons adds the codes that a summary does not have yet.
-func addReasons(sum *judge.Summary, reasons ...judge.Reason) {
-	for _, r := range reasons {
-		if !slices.Contains(sum.Reasons, r) {
-			sum.Reasons = append(sum.Reasons, r)
-		}
-	}
 }
 
 // firstCause returns the first cause of the first seed with the verdict of all, if there is one.
@@ -201,16 +185,6 @@ func firstCause(all []judge.Summary, exit int) []judge.Cause {
 	c := all[i].Causes[0]
 	c.Text, c.Faults = fmt.Sprintf("seed %d: %s", all[i].Seed, c.Text), []int{} // a sum lists no faults
 	return []judge.Cause{c}
-}
-
-// settle adds an exit code to a sum. Why seeds are unknown is only beside the point where the
-// verdict of all is another one.
-func settle(sum *judge.Summary, exit int) {
-	sum.Exit = judge.WorseExit(sum.Exit, exit)
-	sum.Verdict = judge.VerdictName(sum.Exit)
-	if sum.Exit != judge.ExitUnknown {
-		sum.Unknown, sum.Incomplete = nil, append(sum.Unknown, sum.Incomplete...)
-	}
 }
 
 // addAnomaly adds the anomalies of a class to those of other seeds. Witnesses and explanation are

@@ -1,0 +1,35 @@
+package experiment
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// worsenVerdict merges an outcome into a summary, and keeps the worse exit code. Gates, canaries and
+// multi-seed runs change a verdict only through it, so the dependent fields stay consistent.
+//
+// The reasons explain exit, and are dropped if the summary is already worse. Each of undecided
+// describes a check without a result. It is listed in Unknown if the verdict is UNKNOWN, and in
+// Incomplete otherwise.
+func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided ...string) {
+	if judge.WorseExit(s.Exit, exit) != s.Exit {
+		s.Exit, s.Reasons, s.NotPromised = exit, nil, nil
+	}
+	s.Verdict = judge.VerdictName(s.Exit)
+	for _, r := range reasons {
+		if s.Exit == exit && !slices.Contains(s.Reasons, r) {
+			s.Reasons = append(s.Reasons, r)
+		}
+	}
+	s.Unknown = append(s.Unknown, undecided...)
+	if s.Exit != judge.ExitUnknown {
+		s.Unknown, s.Incomplete = nil, append(s.Unknown, s.Incomplete...)
+	}
+}
+
+// inconclusive records a gap in the evidence. The verdict becomes UNKNOWN, unless it is worse.
+func inconclusive(res *Result, code judge.Reason, why string) {
+	res.gaps = append(res.gaps, code)
+	worsenVerdict(&res.Summary, judge.ExitUnknown, []judge.Reason{code}, why)
+}
