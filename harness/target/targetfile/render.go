@@ -62,7 +62,8 @@ func (c *cluster) describe(id harness.NodeID) map[string]any {
 	return v
 }
 
-var templateError = regexp.MustCompile(`(?s)^template: value:(\d+)(?::\d+)?: (.*)`)
+// templateError extracts the line, the expression and the problem from an error of text/template.
+var templateError = regexp.MustCompile(`(?s)^template: value:(\d+)(?::\d+)?: (?:executing ".*?" (at <.*?>: )(?:error calling \w+: )?)?(.*)`)
 
 func (r *renderer) text(s scalar) string {
 	out, err := expand(s.text, r.values)
@@ -70,7 +71,7 @@ func (r *renderer) text(s scalar) string {
 		message := err.Error()
 		if m := templateError.FindStringSubmatch(message); m != nil {
 			line, _ := strconv.Atoi(m[1]) // the pattern matches only digits
-			s.line, message = s.line+line-1, m[2]
+			s.line, message = s.line+line-1, m[2]+m[3]
 		}
 		r.err = s.errorf("invalid template: %s", message)
 	}

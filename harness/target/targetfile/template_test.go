@@ -6,24 +6,50 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestExpand(t *testing.T) {
-	values := map[string]any{
-		"id": "2", "options": map[string]string{"a.b": "x"},
+func testRenderer() *renderer {
+	return &renderer{values: map[string]any{
+		"id": "2", "follower": true, "options": map[string]string{"a.b": "x", "2": "y", "empty": ""},
 		"nodes": []any{map[string]any{"id": "1", "index": 0}, map[string]any{"id": "2", "index": 1}},
-	}
-	for text, want := range map[string]string{
-		``: "",
-		`{{range .nodes}}{{if .index}},{{end}}{{.id}}{{end}}`:     "1,2",
-		`{{range .nodes}}{{if ne .id $.id}}{{.id}}{{end}}{{end}}`: "1",
-		`{{if not (eq .id 2)}}a{{else}}b{{end}}`:                  "b",
-		`{{index .options "a.b"}}`:                                "x",
+	}}
+}
+
+func TestTemplates(t *testing.T) {
+	t.Setenv("ASSAY_TEST_VALUE", "<a&b>")
+	for _, c := range []struct{ text, want string }{
+		{``, ""},
+		{`{{range .nodes}}{{if .index}},{{end}}{{.id}}{{end}}`, "1,2"},
+		{`{{range .nodes}}{{if ne .id $.id}}{{.id}}{{end}}{{end}}`, "1"},
+		{`{{if not (eq .id 2)}}a{{else}}b{{end}}`, "b"},
+		{`{{eq .follower "true"}} {{ne .id 2}} {{eq .id 1 2}} {{eq .id 1 3}}`, "true false true false"},
+		{`{{index .options "a.b"}}{{index .options 2}}{{index .options "empty"}}`, "xy"},
+		{`{{(index .nodes 0).id}} {{index .nodes 1 "id"}}`, "1 2"},
+		{`{{env "ASSAY_TEST_VALUE"}}`, "<a&b>"},
+		{`{{$n := len .nodes}}{{if and .follower (gt $n 1)}}{{$n | printf "%02d"}}{{end}}`, "02"},
 	} {
-		got, err := expand(text, values)
-		require.NoError(t, err, text)
-		require.Equal(t, want, got, text)
+		r := testRenderer()
+		got := r.text(scalar{text: c.text})
+		require.NoError(t, r.err, c.text)
+		require.Equal(t, c.want, got, c.text)
 	}
-	for _, text := range []string{`{{.typo}}`, `{{$x := 1}}`, `{{range .id}}{{end}}`, `{{with .id}}{{end}}`, `{{eq 1}}`, `{{len .id}}`} {
-		_, err := expand("\n"+text, values)
-		require.ErrorContains(t, err, "value:2", text)
+}
+
+func TestTemplateErrorsNameThePlace(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{`{{.typo}}`, `at <.typo>: map has no entry for key "typo"`},
+		{`{{.options.typo}}`, `at <.options.typo>: map has no entry for key "typo"`},
+		{`{{index .options "a.c"}}`, `at <index .options "a.c">: map has no entry for key "a.c"`},
+		{`{{index .nodes 2}}`, `at <index .nodes 2>: invalid list index 2 (want an integer from 0 to 1)`},
+		{`{{index .nodes .id}}`, `at <index .nodes .id>: invalid list index "2"`},
+		{`{{index .id 0}}`, `at <index .id 0>: cannot index a value of type string`},
+		{`{{env "ASSAY_UNSET"}}`, `at <env "ASSAY_UNSET">: the environment variable ASSAY_UNSET is not set`},
+		{`{{range .id}}{{end}}`, `at <.id>: range`},
+		{`{{eq 1}}`, `at <eq>: wrong number`},
+		{`{{add 1 2}}`, `function "add" not defined`},
+		{`{{define "peer"}}{{.typo}}{{end}}{{template "peer" .}}`, `at <.typo>: map has no entry`},
+	} {
+		r := testRenderer()
+		r.text(scalar{text: "\n" + c.text, line: 10})
+		want := (&scalar{line: 11}).errorf("invalid template: %s", c.want)
+		require.ErrorContains(t, r.err, want.Error())
 	}
 }
