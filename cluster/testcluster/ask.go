@@ -34,18 +34,11 @@ func ask[R kmsg.Response](ctx context.Context, c *Cluster, n harness.NodeID, req
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // that ends the read
-	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)); err != nil {
-		return none, err
-	}
-	frame, err := kafkaproxy.ReadFrame(conn)
+	resp, err := kafkaproxy.Exchange(conn, "testcluster", req, kafkaproxy.MaxFrame)
 	if err != nil {
 		return none, fmt.Errorf("%s does not respond: %w", n, err)
 	}
-	resp, ok := kafkaproxy.DecodeResponse(req, frame).(R)
-	if !ok {
-		return none, fmt.Errorf("cannot decode the response from %s", n)
-	}
-	return resp, nil
+	return resp.(R), nil
 }
 
 // final is an error that waiting does not mend.

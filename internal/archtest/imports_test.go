@@ -43,7 +43,7 @@ var layers = []layer{
 	{of: "userlog", may: []string{"checker/judge", "internal/extsort"}, why: "it knows only files, and the exit codes", libs: true},
 	{of: "report", may: []string{"checker", "histories", "=userlog"}, why: "a report shows what others decided", libs: true},
 
-	{of: "broker/replication/internal/world", may: []string{"broker", "internal/vfs", "internal/netsim", "internal/trials"}, why: "it is for tests", libs: true},
+	{of: "broker/replication/internal/world", may: []string{"broker", "internal/vfs", "internal/kafkaproxy", "internal/netsim", "internal/trials"}, why: "it is for tests", libs: true},
 	{of: "broker/bench", may: []string{"broker", "internal/exactproc", "internal/launch", "internal/osproc"}, why: "it measures the broker, and judges nothing", libs: true},
 	{of: "broker", may: []string{"broker", "internal/vfs"}, why: "a broker that knows that it is judged can cheat", libs: true},
 	{of: "internal/vfs", may: nil, why: "the disk knows nobody", libs: true},
@@ -67,7 +67,7 @@ var layers = []layer{
 	{of: "internal/launch", may: []string{"internal/exactproc"}, why: "it runs any version of a node, so it imports none"},
 	{of: "internal/again", may: nil, why: "it knows go test only"},
 	{of: "internal/dockertest", may: []string{"internal"}, why: "it helps tests", libs: true},
-	{of: "internal/txnscript", may: nil, why: "it helps tests", libs: true},
+	{of: "internal/txnscript", may: []string{"internal/kafkaproxy"}, why: "it helps tests", libs: true},
 	{of: "internal/trials", may: nil, why: "it helps tests", libs: true},
 	{of: "internal/archtest", may: nil, why: "it has tests only", libs: true},
 	{of: "internal/forge", may: nil, why: "it has tests only", libs: true},

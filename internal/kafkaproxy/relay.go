@@ -1,5 +1,6 @@
 // Package kafkaproxy relays Kafka connections one request at a time. Its caller decides for each
 // request whether to forward, rewrite, drop or hold it, and what happens to the response.
+// Exchange offers the same framing to simple clients.
 //
 // The package does not listen, and it works in the virtual time of testing/synctest.
 package kafkaproxy

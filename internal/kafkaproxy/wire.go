@@ -3,6 +3,7 @@ package kafkaproxy
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
@@ -13,15 +14,21 @@ import (
 // MaxFrame exceeds the brokers' own request size limit, so that clients see the brokers' behaviour.
 const MaxFrame = 128 << 20
 
+// ErrFrameSize is returned for a size prefix that is out of range. The peer probably uses another
+// protocol.
+var ErrFrameSize = errors.New("invalid frame size")
+
 // ReadFrame reads a request or a response, including its size prefix.
-func ReadFrame(r io.Reader) ([]byte, error) {
+func ReadFrame(r io.Reader) ([]byte, error) { return readFrame(r, MaxFrame) }
+
+func readFrame(r io.Reader, maxBytes int64) ([]byte, error) {
 	var frame bytes.Buffer // it grows with the bytes that arrive, not with the announced size
 	if _, err := io.CopyN(&frame, r, 4); err != nil {
 		return nil, err
 	}
 	size := int64(binary.BigEndian.Uint32(frame.Bytes()))
-	if size < 4 || size > MaxFrame {
-		return nil, fmt.Errorf("invalid frame size of %d bytes", size)
+	if size < 4 || size > maxBytes {
+		return nil, fmt.Errorf("%w of %d bytes", ErrFrameSize, size)
 	}
 	_, err := io.CopyN(&frame, r, size)
 	return frame.Bytes(), err

@@ -5,16 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 const (
@@ -171,22 +171,11 @@ func call[R kmsg.Response](s *Session, to route, req kmsg.Request) (resp R, err 
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(requestTimeout)) // the write reports a closed connection
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("script")).AppendRequest(nil, req, 1)); err != nil {
+	got, err := kafkaproxy.Exchange(conn, "script", req, kafkaproxy.MaxFrame)
+	if err != nil {
 		return resp, err
 	}
-	size := kbin.Reader{Src: make([]byte, 4)}
-	if _, err := io.ReadFull(conn, size.Src); err != nil {
-		return resp, err
-	}
-	frame := kbin.Reader{Src: make([]byte, size.Int32())}
-	if _, err := io.ReadFull(conn, frame.Src); err != nil {
-		return resp, err
-	}
-	frame.Int32() // correlation id
-	if resp = req.ResponseKind().(R); resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
-		kmsg.SkipTags(&frame)
-	}
-	return resp, resp.ReadFrom(frame.Src)
+	return got.(R), nil
 }
 
 // number returns 0 for an argument that is no number.

@@ -2,8 +2,6 @@ package world
 
 import (
 	"context"
-	"encoding/binary"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -17,6 +15,7 @@ import (
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replica"
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // served adapts a node to the Kafka server, for readers.
@@ -67,20 +66,8 @@ func (w *World) serve(f func(c *client)) {
 // ask sends a request in its version, and returns the response.
 func ask[Resp kmsg.Response](c *client, req kmsg.Request) Resp {
 	c.w.T.Helper()
-	_, err := c.nc.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+	resp, err := kafkaproxy.Exchange(c.nc, "world", req, kafkaproxy.MaxFrame)
 	require.NoError(c.w.T, err)
-	head := make([]byte, 8) // size and correlation id
-	_, err = io.ReadFull(c.nc, head)
-	require.NoError(c.w.T, err)
-	body := make([]byte, binary.BigEndian.Uint32(head)-4)
-	_, err = io.ReadFull(c.nc, body)
-	require.NoError(c.w.T, err)
-	resp := req.ResponseKind()
-	resp.SetVersion(req.GetVersion())
-	if resp.IsFlexible() {
-		body = body[1:] // no tagged fields
-	}
-	require.NoError(c.w.T, resp.ReadFrom(body))
 	return resp.(Resp)
 }
 

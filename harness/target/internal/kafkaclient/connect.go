@@ -3,10 +3,8 @@ package kafkaclient
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/internal/kafkacodec"
+	"github.com/assay-project/assay/internal/kafkaproxy"
 )
 
 // This file has what happens on a connection before its first request.
@@ -64,28 +63,13 @@ func (c *Config) prepare(ctx context.Context, conn net.Conn, step func(context.C
 	return err
 }
 
-// Exchange sends a request on a connection that nothing else uses yet, and reads the answer. The
-// request's version must be set, and must not be a flexible one. It is for handshakes.
+// Exchange sends a handshake request on a connection that nothing else uses yet, and reads the
+// response. The request's version must be set.
 func Exchange(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	const maxBytes = 1 << 20
-	if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() { // its response header is never flexible
-		return nil, errors.New("a handshake needs a version without tagged fields")
+	resp, err := kafkaproxy.Exchange(conn, clientID, req, maxBytes)
+	if errors.Is(err, kafkaproxy.ErrFrameSize) {
+		return nil, fmt.Errorf("%w: does this port expect TLS, or another protocol?", err)
 	}
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, 0)); err != nil {
-		return nil, err
-	}
-	var head [8]byte // length, correlation id
-	if _, err := io.ReadFull(conn, head[:]); err != nil {
-		return nil, err
-	}
-	size := binary.BigEndian.Uint32(head[:])
-	if size < 4 || size > maxBytes {
-		return nil, fmt.Errorf("invalid response size of %d bytes: does this port expect TLS, or another protocol?", size)
-	}
-	body := make([]byte, size-4)
-	if _, err := io.ReadFull(conn, body); err != nil {
-		return nil, err
-	}
-	resp := req.ResponseKind()
-	return resp, resp.ReadFrom(body)
+	return resp, err
 }
