@@ -46,9 +46,7 @@ func TestGroupSkipsWithEarlyCommits(t *testing.T) {
 	require.Regexp(t, `was skipped: n1 committed \d+ for m\d+ at`, strings.Join(strings.Fields(r.stdout), " "), r.stderr)
 	require.Regexp(t, `m\d+ commit offset \d+ of partition \d, generation \d+ at n1:\s+ok`, r.stdout)
 
-	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
-	}
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	r = runCLI(t, "replay", s.Run)
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	require.Contains(t, r.stdout, "byte-identical")

@@ -34,9 +34,7 @@ func readPage(t *testing.T, name string) string {
 // TestManualExactly runs the commands whose output the manual quotes. They still print what the
 // pages show, and what their text relies on.
 func TestManualExactly(t *testing.T) {
-	if why := sim.Repeatable().Why; why != "" { // another course may show something else
-		t.Skipf("NOT TESTED: the manual's output, because simulations are not byte-identical here: %s", why)
-	}
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	for _, c := range []struct {
 		pages    []string // all have the same commands
 		commands int      // at least

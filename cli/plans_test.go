@@ -22,9 +22,7 @@ import (
 // with the exit code that is written there, or 0, and everything that the plan says has happened.
 func TestClassicsExactly(t *testing.T) {
 	trials.Integration(t, "runs every built-in plan")
-	if why := sim.Repeatable().Why; why != "" { // what hits a moment here may miss it there
-		t.Skipf("NOT TESTED: the built-in plans, because simulations are not byte-identical here: %s", why)
-	}
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	files, err := filepath.Glob("../nemesis/plans/*.yaml")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

@@ -13,9 +13,7 @@ import (
 // TestReplaysAndShrinksExactly: a run that loses messages is made again, and then smaller.
 func TestReplaysAndShrinksExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
-	}
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	t.Chdir(t.TempDir())
 	s := runJSON(t, "--nodes", "2", "--set", "replication=async", "--nemesis", "slow:follower,wipe:leader,promote", "--time", "20s", "--seed", "3")
 	require.Equal(t, 4, s.Exit, "%+v", s)

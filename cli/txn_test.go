@@ -38,9 +38,7 @@ func TestLateEndTxnReplaysAndShrinksExactly(t *testing.T) {
 	s := runJSON(t, append(flags, "--set", "transaction.protocol=v1")...)
 	require.Equal(t, judge.ExitInvalid, s.Exit, "%+v", s)
 
-	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
-	}
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	r := runCLI(t, "replay", s.Run)
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	require.Contains(t, r.stdout, "byte-identical")

@@ -27,19 +27,11 @@ import (
 	"github.com/assay-project/assay/internal/trials"
 )
 
-// needExact skips a test where this machine does not give the same bytes.
-func needExact(t *testing.T) {
-	t.Helper()
-	if why := sim.Repeatable().Why; why != "" {
-		t.Skipf("NOT TESTED: exact replay, because simulations are not byte-identical here: %s", why)
-	}
-}
-
 // A process writes its own number here and there, whose length must move nothing that lies in its
 // memory behind that.
 func TestProcessNumbersExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	for seed := uint64(1); seed < 9; seed++ {
 		s := Default()
 		s.Store, s.Keep, s.Seed, s.Nemesis = t.TempDir(), KeepAlways, seed, []string{"swarm"}
@@ -65,7 +57,7 @@ func numberFrom(t *testing.T, last string) {
 // environment and another home.
 func TestReplayedExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	async := map[string]string{"replication": "async"}
 	fiveOfFive := func(name, run string) {
 		const runs = 5
@@ -127,7 +119,7 @@ func crowd(jobs []func()) {
 // Whoever wants to see more of a run sees the same run: the nodes' logs at level debug change
 // nothing of what is drawn or when it happens.
 func TestTracedExactly(t *testing.T) {
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	res := recordLossy(t)
 	r, err := Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Tries: 1, Trace: true})
 	require.NoError(t, err)
@@ -148,7 +140,7 @@ func TestTracedExactly(t *testing.T) {
 
 func TestStoppedExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	for _, seed := range []uint64{3, 4} {
 		s := lossy(t)
 		s.Seed = seed
@@ -166,7 +158,7 @@ func TestStoppedExactly(t *testing.T) {
 // nothing to compare with.
 func TestEndedExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := lossy(t)
@@ -212,7 +204,7 @@ func TestEndedExactly(t *testing.T) {
 // before anything is left out.
 func TestPlanOfARunExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	for seed := range uint64(3) {
 		swarm := Default()
 		swarm.Seed, swarm.Nemesis, swarm.Store, swarm.Keep = 1+seed, []string{"swarm"}, t.TempDir(), KeepAlways
@@ -234,7 +226,7 @@ func TestPlanOfARunExactly(t *testing.T) {
 // repeated would count as many.
 func TestAnotherBuildReplayedExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	res := recordLossy(t)
 	changeHistory(t, res.Summary.Run)
 	changeRecording(t, res.Summary.Run, func(_ *histories.Run, r *harness.Recording) { r.Build = "another one" })
@@ -257,7 +249,7 @@ func TestAnotherBuildReplayedExactly(t *testing.T) {
 // A replay that differs says where first: here in a history that somebody changed.
 func TestDifferenceExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	res := recordLossy(t)
 	line, at := changeHistory(t, res.Summary.Run)
 	r, err := Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Runs: 1})
@@ -275,7 +267,7 @@ func TestDifferenceExactly(t *testing.T) {
 
 // The manifest keeps the hash of what was recorded, and replays that are the same are not kept.
 func TestHashedExactly(t *testing.T) {
-	needExact(t)
+	trials.ExactReplay(t, sim.Repeatable().Why)
 	res := recordLossy(t)
 	r, err := Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Tries: 20})
 	require.NoError(t, err)

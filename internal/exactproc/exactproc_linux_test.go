@@ -19,7 +19,7 @@ const changed = "the runtime of this Go version starts in another way: look up w
 // draws builds the test's program: this one may have the race detector in it.
 func draws(t *testing.T) string {
 	if !Available().Seeded {
-		t.Skip(Available().Why)
+		trials.ExactReplay(t, Available().Why)
 	}
 	exe := filepath.Join(t.TempDir(), "draws")
 	build := exec.Command("go", "build", "-o", exe, "./testdata/draws")
@@ -79,7 +79,7 @@ func TestTheFirstThreadIsTheOneThatPreempts(t *testing.T) {
 func TestTheClockStandsStill(t *testing.T) {
 	exe := draws(t)
 	if !Available().Still {
-		t.Skip(Available().Why)
+		trials.ExactReplay(t, Available().Why)
 	}
 	_, _, clock := output(t, exe, 1, Available())
 	require.Equal(t, "clock goes on: true, then false", clock)

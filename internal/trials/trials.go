@@ -31,6 +31,20 @@ func Integration(t testing.TB, reason string) {
 	}
 }
 
+// ExactReplay skips a test that needs byte-identical simulations, unless obstacle is empty. Callers
+// pass sim.Repeatable().Why. With CI=true the test fails instead, except under the race detector,
+// which rules out exact replay on every machine.
+func ExactReplay(t testing.TB, obstacle string) {
+	t.Helper()
+	switch {
+	case obstacle == "":
+	case os.Getenv("CI") == "true" && !Race:
+		t.Fatalf("CI needs byte-identical simulations (see docs/replay.md): %s", obstacle)
+	default:
+		t.Skipf("NOT TESTED: simulations are not byte-identical here: %s", obstacle)
+	}
+}
+
 // Size returns fast in the fast suite and full in the integration suite.
 func Size[T any](fast, full T) T {
 	if Full() {

@@ -6,13 +6,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// skipRecorder records a skip instead of ending the test.
+// skipRecorder records a skip or a failure instead of ending the test.
 type skipRecorder struct {
 	testing.TB
-	skipped bool
+	skipped, failed bool
 }
 
 func (r *skipRecorder) Skipf(string, ...any) { r.skipped = true }
+
+func (r *skipRecorder) Fatalf(string, ...any) { r.failed = true }
+
+func TestExactReplay(t *testing.T) {
+	for _, c := range []struct {
+		ci, obstacle    string
+		skipped, failed bool
+	}{
+		{"", "", false, false},
+		{"true", "", false, false},
+		{"", "no ptrace", true, false},
+		{"true", "no ptrace", Race, !Race},
+	} {
+		t.Setenv("CI", c.ci)
+		r := &skipRecorder{TB: t}
+		ExactReplay(r, c.obstacle)
+		require.Equal(t, c.skipped, r.skipped, "%+v", c)
+		require.Equal(t, c.failed, r.failed, "%+v", c)
+	}
+}
 
 func TestSuites(t *testing.T) {
 	t.Setenv("ASSAY_SEEDS", "")
