@@ -12,8 +12,11 @@ FINDINGS   ?= *
 export CGO_ENABLED ?= 0
 export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
 
+# Property tests use a fixed seed, so a commit always gets the same cases. The nightly workflow varies it.
+export RAPID_SEED ?= 1
+
 .PHONY: all build demo check test integration systems race linter lint matrix table findings findings-sample
-.PHONY: clients bench peers fuzz mutants mutants-sample tidy clean
+.PHONY: clients groundtruth bench peers fuzz mutants mutants-sample tidy clean
 
 all: build test lint
 
@@ -66,9 +69,9 @@ systems:
 # (golang/go#78156). Omitting debug information makes compilation a fifth faster.
 RACE = CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false -cpu 1 -timeout 40m
 
-# All tests with the race detector. The nightly workflow runs this.
+# All tests with the race detector. The nightly workflow runs this. Go's result cache ignores RAPID_SEED.
 race: build
-	$(RACE) ./...
+	$(RACE) -count=1 ./...
 	cd ci/e2e && $(RACE) ./...
 
 # Built without optimization, because most of golangci-lint's code belongs to disabled linters.
@@ -108,6 +111,11 @@ findings-sample: build
 clients:
 	cd ci/e2e && $(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|Answers)$$' . -args -kafka -update
 	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
+
+# Downloads the test histories of Knossos, Elle and elle-cli, and checks their known verdicts.
+groundtruth:
+	ci/groundtruth.sh bin/groundtruth
+	ASSAY_GROUNDTRUTH="$(CURDIR)/bin/groundtruth" $(GO) test -count=1 -run '^TestKnownVerdicts$$' ./checker/models
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...

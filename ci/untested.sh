@@ -34,5 +34,6 @@ command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client 
 command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e, ci/outside): Node.js or npm is not installed"
 python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e, ci/outside): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
-ASSAY_INTEGRATION=1 go test ./checker/models -run '^TestKnownVerdicts$' -v | grep -q -e '--- SKIP' && untested "the known verdicts of Jepsen's, Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH is not set to a directory"
+[ -n "${ASSAY_GROUNDTRUTH-}" ] || untested "the known verdicts of Knossos's and Elle's histories (checker/models): ASSAY_GROUNDTRUTH is not set; the nightly workflow sets it"
+[ -n "${ASSAY_JEPSEN_CASES-}" ] || untested "the cases of Jepsen's checker tests (checker/models): ASSAY_JEPSEN_CASES is not set"
 [ -n "$missing" ] || [ -w /proc/sys/kernel/ns_last_pid ] || untested "that a replay does not depend on its process id: /proc/sys/kernel/ns_last_pid cannot be written"

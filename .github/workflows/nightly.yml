@@ -51,12 +51,26 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run race fuzz clients # it installs packages
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" "RAPID_SEED=$SEED" .ci/run race fuzz clients # it installs packages
+        env:
+          SEED: ${{ github.run_number }}000000
+
+  groundtruth: # other tools' histories with known verdicts
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+      - run: make groundtruth
 
   findings: # ten runs of the bad and the fixed side; the runner has Java and Maven
     runs-on: ubuntu-latest

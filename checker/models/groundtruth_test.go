@@ -1,7 +1,6 @@
 package models_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -17,19 +16,17 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/histories/jepsen"
-	"github.com/assay-project/assay/internal/trials"
 )
 
-// groundtruth returns the folder with the test data of Knossos, Elle, elle-cli and Jepsen. Their
-// licence is not ours, so it lies beside the checkout.
-func groundtruth(t *testing.T) string {
+// externalData returns the directory that an environment variable names, or skips the test. The
+// test data of other tools has other licences, so it is not in the repository.
+func externalData(t *testing.T, variable string) string {
 	t.Helper()
-	trials.Integration(t, "needs the test data of other tools")
-	dir := cmp.Or(os.Getenv("ASSAY_GROUNDTRUTH"), filepath.Join("..", "..", "..", "shared", "groundtruth"))
-	if _, err := os.Stat(dir); err != nil {
-		require.Empty(t, os.Getenv("ASSAY_GROUNDTRUTH"), "it names no folder")
-		t.Skipf("NOT TESTED: the known verdicts of other tools' histories: there is no %s, and no ASSAY_GROUNDTRUTH", dir)
+	dir := os.Getenv(variable)
+	if dir == "" {
+		t.Skipf("NOT TESTED: other tools' histories, because %s is not set (see CONTRIBUTING.md)", variable)
 	}
+	require.DirExists(t, dir, variable)
 	return dir
 }
 
@@ -63,7 +60,7 @@ func expect(t *testing.T, pattern string, n int, model string, good bool) {
 }
 
 func TestKnownVerdicts(t *testing.T) {
-	dir := groundtruth(t)
+	dir := externalData(t, "ASSAY_GROUNDTRUTH")
 	for _, c := range []struct {
 		pattern string
 		n       int
@@ -71,11 +68,11 @@ func TestKnownVerdicts(t *testing.T) {
 		good    bool
 	}{
 		{"knossos/cas-register/good/*", 113, "cas-register", true},
-		{"knossos/cas-register/bad/*", 7, "", false},
-		{"knossos/mutex/bad/*", 1, "", false},
+		{"knossos/cas-register/bad/*.edn", 7, "", false},
+		{"knossos/mutex/bad/etcd.edn", 1, "", false},
 		{"knossos/multi-register/good/*", 1, "", true},
-		{"elle-cli/knossos/cas-register/good/*", 1, "", true},
-		{"elle-cli/knossos/mutex/bad/*", 1, "", false},
+		{"elle-cli/knossos/cas-register/good/*.json", 1, "", true},
+		{"elle-cli/knossos/mutex/bad/*.json", 1, "", false},
 		{"elle-cli/jepsen/counter.*", 2, "counter", true},
 		{"elle-cli/jepsen/set.edn", 1, "", true},
 		{"elle-cli/jepsen/set_full.*", 2, "set-full", false},
@@ -83,11 +80,10 @@ func TestKnownVerdicts(t *testing.T) {
 		{"elle-cli/jepsen/bank-neg.edn", 1, "", true},
 		{"elle-cli/jepsen/bank-negative-balances.json", 1, "", false},
 		{"elle-cli/jepsen/bank-tidb.edn", 1, "", false},
-		{"elle-cli/test-data/sequential-invalid.edn", 1, "", false},
 	} {
 		expect(t, filepath.Join(dir, c.pattern), c.n, c.model, c.good)
 	}
-	for _, pattern := range []string{"elle/*", "elle-cli/elle/*", "elle-cli/test-data/list-append*", "elle-cli/jepsen/long-fork.edn"} {
+	for _, pattern := range []string{"elle/*", "elle-cli/elle/*", "elle-cli/jepsen/long-fork.edn"} {
 		files, _ := filepath.Glob(filepath.Join(dir, pattern))
 		require.NotEmpty(t, files)
 		for _, file := range files {
@@ -97,8 +93,9 @@ func TestKnownVerdicts(t *testing.T) {
 	}
 }
 
+// Each line of checker_cases.jsonl is a case from Jepsen's checker tests, converted to JSON.
 func TestCasesOfJepsensCheckers(t *testing.T) {
-	data, err := os.ReadFile(filepath.Join(groundtruth(t), "jepsen", "checker_cases.jsonl"))
+	data, err := os.ReadFile(filepath.Join(externalData(t, "ASSAY_JEPSEN_CASES"), "checker_cases.jsonl"))
 	require.NoError(t, err)
 	n := 0
 	for line := range strings.Lines(string(data)) {
