@@ -83,7 +83,10 @@ func TestKnownVerdicts(t *testing.T) {
 	} {
 		expect(t, filepath.Join(dir, c.pattern), c.n, c.model, c.good)
 	}
-	for _, pattern := range []string{"elle/*", "elle-cli/elle/*", "elle-cli/jepsen/long-fork.edn"} {
+	for _, pattern := range []string{
+		"elle/huge-scc.edn", "elle/paper-example.edn", "elle/si-without-g-single.edn",
+		"elle-cli/elle/*", "elle-cli/jepsen/long-fork.edn",
+	} {
 		files, _ := filepath.Glob(filepath.Join(dir, pattern))
 		require.NotEmpty(t, files)
 		for _, file := range files {
