@@ -1,6 +1,11 @@
 package contract
 
-import "github.com/assay-project/assay/checker"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+)
 
 // Definition declares a named exemption. Its permits, "assay explain" and the manual's tables all
 // come from it.
@@ -34,4 +39,19 @@ func (d Definition) Permits(spans []Span, settings ...string) (all []Permit) {
 // Exemption describes one use of the definition for a report. scope may be empty.
 func (d Definition) Exemption(scope string) Exemption {
 	return Exemption{Name: d.Name, Source: d.Source, Reason: d.Reason, Scope: scope}
+}
+
+// Named attributes the permits of a ready-made rule to a target's own exemption. An unspecified
+// exemption takes the doubtful permits of its classes, and any other exemption takes the rest.
+func (r Rule) Named(d Definition) Rule {
+	return func(f Facts) []Permit {
+		all := slices.Clone(r(f))
+		for i := range all {
+			if p := &all[i]; p.Doubtful == d.Unspecified && slices.Contains(d.Classes, p.Class) {
+				p.Name, p.Source, p.Reason = d.Name, d.Source, d.Reason
+				p.Mechanism = cmp.Or(d.Mechanism, p.Mechanism)
+			}
+		}
+		return all
+	}
 }

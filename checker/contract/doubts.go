@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/histories"
 )
 
 // Doubtful returns a rule for behaviour that the system's documentation leaves unspecified. An
@@ -33,10 +32,13 @@ func (k Contract) Doubts() (doubts Contract) {
 // doubted returns the permits that follow from the environment's doubts. It may have destroyed
 // what was durable. So messages may be lost, and a node that lost power may stay away.
 func doubted(f Facts) (all []Permit) {
-	unsynced := func(d *Damage) bool { return d.Harm == histories.HarmUnsynced }
+	unsynced := (*Damage).LostUnflushed
 	for _, why := range f.Doubts {
 		all = append(all, Permits(checker.LostWrite, why, Always())...)
 		all = append(all, Permits(checker.Stall, why, f.Stalls(unsynced, Excuse{Lasts: true}, unsynced))...)
+	}
+	for i := range all { // the environment's own reason is more specific than the definition's
+		all[i].Name, all[i].Source = unreliableEnvironment.Name, unreliableEnvironment.Source
 	}
 	return all
 }

@@ -64,6 +64,9 @@ func (d *Damage) DroppedNothing() bool {
 		!slices.ContainsFunc(d.Dropped.Files, func(f histories.DroppedFile) bool { return f.Node == d.Node })
 }
 
+// LostUnflushed reports whether the damage is a power loss that may have dropped data.
+func (d *Damage) LostUnflushed() bool { return d.Harm == histories.HarmUnsynced && !d.DroppedNothing() }
+
 // Strike is the period in which one fault was active.
 type Strike struct {
 	From, Until int64 // ns; math.MaxInt64: it was not healed

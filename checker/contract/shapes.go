@@ -39,25 +39,25 @@ func (s Storage) Destroys(d *Damage) bool {
 // OneCopy is the rule of a system that stores a message on one node of its group. It may be lost
 // when a node of the group is damaged.
 func OneCopy(s Storage) Rule {
-	return lossOf(s, func(int) int { return 1 }, "the only replica lost data on its disk")
+	return lossOf(s, func(int) int { return 1 }, onlyReplicaDamaged)
 }
 
 // Copies is the rule of a system that acknowledges a message when k nodes of its group have it. It
 // may be lost when k nodes are damaged before one of them has caught up.
 func Copies(k int, s Storage) Rule {
-	return lossOf(s, func(int) int { return k }, "faults damaged as many replicas as an acknowledgement requires")
+	return lossOf(s, func(int) int { return k }, requiredReplicasDamaged)
 }
 
 // Majority is Copies for a majority of the group, as in Raft. It trusts that a damaged node does
 // not vote before it has caught up. If it does, add WipedVoters.
 func Majority(s Storage) Rule {
-	return lossOf(s, func(members int) int { return members/2 + 1 }, "a majority of the nodes were damaged")
+	return lossOf(s, func(members int) int { return members/2 + 1 }, majorityDamaged)
 }
 
 // WipedVoters is the rule of a system with elections in which a damaged node votes again at once.
 // One such node and a node that lags can elect a leader that lacks an acknowledged message.
 func WipedVoters(s Storage) Rule {
-	return lossOf(s, func(int) int { return 1 }, "a node voted although it had lost entries that it had acknowledged")
+	return lossOf(s, func(int) int { return 1 }, wipedVoter)
 }
 
 // OnFailover is the rule of a system that acknowledges before a follower has a message, such as
@@ -66,17 +66,16 @@ func WipedVoters(s Storage) Rule {
 // doubtful.
 func OnFailover(upTo Ack) Rule {
 	return func(f Facts) []Permit {
-		all := Permits(checker.LostWrite, "the leader may have changed before a follower replicated the message", f.StrikeSpans())
-		sure := len(all)
-		all = append(all, Permits(checker.LostWrite, "no fault explains the loss, but a leader change would", Always())...)
+		all := append(failover.Permits(f.StrikeSpans()), failoverWithoutFault.Permits(Always())...)
 		for i := range all {
-			all[i].UpTo, all[i].Doubtful = upTo, i >= sure
+			all[i].UpTo = upTo
 		}
 		return all
 	}
 }
 
 // Anytime always allows the given anomaly classes, such as duplicates with at-least-once delivery.
+// Its permits have no name.
 func Anytime(reason string, classes ...checker.Class) Rule {
 	return func(Facts) (all []Permit) {
 		for _, class := range classes {
@@ -87,9 +86,9 @@ func Anytime(reason string, classes ...checker.Class) Rule {
 }
 
 // lossOf permits lost-write while at least some number of a group's members are damaged.
-func lossOf(s Storage, least func(members int) int, reason string) Rule {
+func lossOf(s Storage, least func(members int) int, exemption Definition) Rule {
 	return func(f Facts) []Permit {
-		return Permits(checker.LostWrite, reason, f.DamageSpans(func(d *Damage) bool {
+		return exemption.Permits(f.DamageSpans(func(d *Damage) bool {
 			return s.Destroys(d) && len(f.Beside(d, s.Destroys)) >= least(len(f.Members[d.Group]))
 		}))
 	}

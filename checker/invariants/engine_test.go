@@ -64,6 +64,8 @@ func TestAllowedLossIsCounted(t *testing.T) {
 	result := f.checkWith(t, masterSlave(both, false), invariants.LeaderCompleteness())
 	require.Equal(t, 1, result.Rules[0].Exempted["forced-promotion"])
 	require.Equal(t, "an operator forced a promotion", result.Losses[0].Reason)
+	require.Equal(t, "event-log/forced-promotion", result.Losses[0].Name)
+	require.FileExists(t, "../../"+result.Losses[0].Source)
 }
 
 func TestTimingIsConfigurable(t *testing.T) {

@@ -115,51 +115,15 @@ func RecoveryPicksBestLog() Rule {
 	return r
 }
 
-// lossKind is an exemption of LeaderCompleteness.
-type lossKind uint8
-
-const (
-	allCopiesDestroyed lossKind = iota
-	forcedPromotion
-	forcedQuorum
-	uncleanLeader
-	unsafeRecovery
-	leaderLostTail
-	undetectedCorruption
-	majorityLostDisks
-	voterLostTail
-	lastReplicaLostTail
-	controllersLostDisks
-	neverReplicated
-)
-
-func lossExemptions() []Exemption {
-	return []Exemption{
-		allCopiesDestroyed:   {"all-copies-destroyed", "no disk has the message"},
-		forcedPromotion:      {"forced-promotion", "an operator forced a promotion"},
-		forcedQuorum:         {"forced-quorum", "an operator forced a single-node quorum"},
-		uncleanLeader:        {"unclean-election", "a replica outside the ISR was elected"},
-		unsafeRecovery:       {"unsafe-recovery", "a replica was elected after an operator's recovery"},
-		leaderLostTail:       {"leader-lost-tail", "the leader lost its unflushed records and remained leader"},
-		undetectedCorruption: {"undetected-corruption", "corruption looked like a torn write, and no other required copy was intact"},
-		majorityLostDisks:    {"majority-lost-disks", "a majority of the members lost their disks"},
-		voterLostTail:        {"voter-lost-tail", "a member lost an acknowledged, unflushed copy and voted for a leader without it"},
-		lastReplicaLostTail:  {"last-replica-standing", "the last in-sync replica lost records and became leader again"},
-		controllersLostDisks: {"controllers-lost-disks", "the controllers lost their disks, and with them the topic"},
-		neverReplicated:      {"never-replicated", "the message was not fully replicated yet, and a later leader lacked it"},
-	}
-}
-
 // lossReason says why one loss is allowed.
 type lossReason struct {
-	exemption string
-	text      string // the same in every run
-	details   string // nodes and times; may be empty
+	kind    lossKind
+	text    string // the same in every run
+	details string // nodes and times; may be empty
 }
 
 func (k lossKind) because(details string) *lossReason {
-	x := lossExemptions()[k]
-	return &lossReason{x.Name, x.When, details}
+	return &lossReason{k, lossKinds[k].reason, details}
 }
 
 func (k lossKind) after(fault *histories.Strike) *lossReason {
@@ -172,7 +136,7 @@ func (k lossKind) electing(n *node, at int64) *lossReason {
 	return k.because(n.Node + " at " + histories.Seconds(at))
 }
 
-func (r *lossReason) outcome() outcome { return outcome{statusExempt, r.exemption} }
+func (r *lossReason) outcome() outcome { return outcome{statusExempt, lossKinds[r.kind].name} }
 
 // String returns the reason in the form of checker.Loss.Why.
 func (r *lossReason) String() string {

@@ -30,6 +30,8 @@ func (a allowedLosses) add(g *group, x *replay.Entry, reason *lossReason, at int
 	if !ok {
 		l = checker.Loss{Group: int(g.id), First: x.Offset, From: x.Time, At: at}
 		l.Reason, l.Why = reason.text, reason.String()
+		exemption := reason.kind.definition()
+		l.Name, l.Source = exemption.Name, exemption.Source
 	}
 	l.First, l.Last, l.Full = min(l.First, x.Offset), max(l.Last, x.Last), l.Full || full
 	l.From, l.Until, l.At = min(l.From, x.Time), max(l.Until, x.Time), min(l.At, at)

@@ -1,0 +1,41 @@
+package contract_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/histories"
+)
+
+var _ map[contract.Permit]bool // extensions may compare permits
+
+func permitNames(rule contract.Rule, doubts ...string) (names []string) {
+	k, _ := contract.Promise{Permitted: rule}.After(contract.Facts{
+		Strikes: []contract.Strike{{}}, Damages: []contract.Damage{{Harm: histories.HarmDisk}}, Doubts: doubts,
+	})
+	for _, p := range k.List() {
+		names = append(names, p.Exemption().Name)
+	}
+	return names
+}
+
+func TestReadyMadeRulesGrantTheListedExemptions(t *testing.T) {
+	var want []string
+	for _, d := range contract.Exemptions() {
+		want = append(want, d.Name)
+	}
+	const s = contract.Flushed
+	all := contract.All(contract.OneCopy(s), contract.Copies(1, s), contract.Majority(s), contract.WipedVoters(s), contract.OnFailover(0))
+	require.Equal(t, want, permitNames(all, "syncfs is not intercepted"))
+}
+
+func TestNamedTakesOnlyMatchingPermits(t *testing.T) {
+	own := contract.Definition{Name: "own/failover", Classes: []checker.Class{checker.LostWrite}}
+	rule := contract.All(contract.OnFailover(0), contract.Anytime("retries", checker.Duplicate))
+	require.Equal(t, []string{own.Name, "generic/failover-without-fault", ""}, permitNames(rule.Named(own)))
+	own.Unspecified = true
+	require.Equal(t, []string{"generic/failover", own.Name, ""}, permitNames(rule.Named(own)))
+}
