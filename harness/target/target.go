@@ -45,6 +45,8 @@ type Target struct {
 	// manifest. `assay check` may call it long after the run, so it must not depend on the system's
 	// code.
 	Promise func(c Config) (contract.Promise, error)
+	// Exemptions lists the named exemptions that Promise can grant, for `assay explain`.
+	Exemptions []contract.Definition
 	// Timeouts returns the timeouts of a configuration, to which plans and scenarios scale their
 	// times. c has the options in force. nil, or a zero timeout: the plan's default applies. A
 	// positive Election also tells --nemesis swarm that the system elects its leaders.

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/exempt"
@@ -18,7 +17,7 @@ const requestTime = 5 * time.Second
 // promise follows https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and
 // strict serializability for all KV api calls". Serializable reads and watches may be stale.
 func promise(c target.Config) (contract.Promise, error) {
-	rules := []contract.Rule{exempt.ByHarm(contract.Majority(contract.Flushed)), stopped, contract.Doubtful(panics)}
+	rules := []contract.Rule{exempt.ByHarm(contract.Majority(contract.Flushed).Named(majorityDamaged)), stopped, panics}
 	if c.Options[optNoFsync] == "true" {
 		rules = append(rules, unsynced)
 	}
@@ -33,14 +32,9 @@ func promise(c target.Config) (contract.Promise, error) {
 
 // unsynced is the help of --unsafe-no-fsync: "Disables fsync, unsafe, will cause data loss." The
 // raft library panics when it finds that a member has lost what it had confirmed.
-func unsynced(f contract.Facts) (all []contract.Permit) {
-	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
-	after := withOthers(&f, f.Stalls(power, contract.Excuse{Lasts: true}, power))
-	for _, class := range []checker.Class{checker.LostWrite, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall, checker.Invariant} {
-		all = append(all, contract.Permits(class, "a member lost power with fsync disabled", after)...)
-	}
-	// The database reuses its pages, so unordered writes can also damage old keys.
-	return contract.Through(contract.Corruption, all, optNoFsync)
+func unsynced(f contract.Facts) []contract.Permit {
+	power := (*contract.Damage).LostUnflushed
+	return noFsync.Permits(withOthers(&f, f.Stalls(power, contract.Excuse{Lasts: true}, power)), optNoFsync)
 }
 
 // stopped permits that a member with an empty or damaged disk stays away: it must be replaced
@@ -53,8 +47,7 @@ func stopped(f contract.Facts) []contract.Permit {
 		})
 		return others || len(f.Members[d.Group]) < 3
 	}
-	const why = "a member with an empty or damaged disk must be replaced, which needs a majority"
-	return contract.Permits(checker.Stall, why, withOthers(&f, f.Stalls(contract.Flushed.Destroys, contract.Excuse{Lasts: true}, needed)))
+	return needsReplacement.Permits(withOthers(&f, f.Stalls(contract.Flushed.Destroys, contract.Excuse{Lasts: true}, needed)))
 }
 
 // withOthers also excuses the other members where a damaged one is needed. A member that starts
@@ -75,9 +68,5 @@ func withOthers(f *contract.Facts, spans []contract.Span) []contract.Span {
 // does not say.
 func panics(f contract.Facts) []contract.Permit {
 	broken := func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites || d.Harm == histories.HarmBits }
-	spans := f.DamageSpans(broken)
-	for i := range spans {
-		spans[i].Until = histories.Never // a panic is noted at the end of the run
-	}
-	return contract.Permits(checker.Invariant, "a member may panic by design when its disk fails", spans)
+	return diskPanic.Permits(contract.Lasting(f.DamageSpans(broken))) // a panic is noted at the end of the run
 }

@@ -46,6 +46,7 @@ func Target() *target.Target {
 		Remedies:    remedies,
 		LogPatterns: logPatterns,
 		Promise:     promise,
+		Exemptions:  exemptions(),
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return passed.Check(t, c, plainValue) }
 	return t

@@ -23,7 +23,7 @@ func Compatible() *target.Target {
 	return &target.Target{
 		Name: Name, Modes: []target.Mode{{Name: Name, Doc: "topics over the Kafka protocol", Sizes: []int{3}}},
 		Options: append(apache.Options, firstID), Configure: configure,
-		Functions: apache.Functions, NoScans: true, New: newCompatible, Promise: apache.Promise,
+		Functions: apache.Functions, NoScans: true, New: newCompatible, Promise: apache.Promise, Exemptions: apache.Exemptions,
 	}
 }
 

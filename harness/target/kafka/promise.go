@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -95,29 +95,29 @@ func (s *settings) failovers(f contract.Facts) (all []contract.Permit) {
 	}
 	slow := lingering(f)
 	if s.unclean() {
-		const reason = "with unclean.leader.election.enable, an out-of-sync replica may become leader"
-		all = contract.Permits(checker.LostWrite, reason, slow.StrikeSpans())
-		all = append(all, doubtful(f, contract.Permits(checker.LostWrite, reason, contract.Always()))...)
-		all = contract.Through(contract.UncleanElection, all, optUnclean)
+		all = uncleanElection.Permits(slow.StrikeSpans(), optUnclean)
+		all = append(all, doubtful(f, uncleanElection.Permits(contract.Always(), optUnclean))...)
 		for i := range all {
 			all[i].Spare(cleanlyLed(&f, all[i].From-maxSampleGap, all[i].Until))
 		}
 	}
 	switch {
 	case s.all[optAcks] == ladder:
-		all = append(all, contract.OnFailover(contract.AckLeader).Through(contract.Failover)(slow)...)
+		all = append(all, contract.OnFailover(contract.AckLeader).Named(acksOneFailover).Named(failoverWithoutFault)(slow)...)
 	case s.client.Acks != -1:
-		all = append(all, contract.OnFailover(contract.AckFull).Through(contract.Failover)(slow)...)
+		all = append(all, contract.OnFailover(contract.AckFull).Named(acksOneFailover).Named(failoverWithoutFault)(slow)...)
 	}
 	return all
 }
 
-// destroys reports whether a damage can take from a broker what it has confirmed.
+// destroys reports whether a damage can destroy records that a broker has acknowledged. A full or
+// failing disk cannot: an append counts only when it is complete (FileRecords.append), the broker
+// then halts, and recovery keeps every complete batch in the page cache (LogSegment.recover).
 func (s *settings) destroys(d *contract.Damage) bool {
 	if s.flushed {
 		return s.isBroker(d.Node) && contract.Flushed.Destroys(d)
 	}
-	return s.isBroker(d.Node) && (contract.Cached.Destroys(d) || d.Harm == histories.HarmWrites)
+	return s.isBroker(d.Node) && contract.Cached.Destroys(d)
 }
 
 // lastCopies permits a loss when the last replica in sync has lost what it confirmed. It leads
@@ -128,11 +128,6 @@ func (s *settings) destroys(d *contract.Damage) bool {
 // observation nor another fault shows that the damaged replica was the last one, a slow machine may
 // still have made it so, and the permit is doubtful.
 func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
-	const reason = "the last in-sync replica may have lost acknowledged messages"
-	exposed := func(d *contract.Damage) bool {
-		ended := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (!x.Spares || n == d.Node) })
-		return s.destroys(d) && (!s.eligible() || len(ended) >= s.inSync)
-	}
 	last := func(d *contract.Damage) bool {
 		// Another fault of the same node may have kept all followers from it.
 		away := struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isBroker(n) && (n != d.Node || x.From != d.From) })
@@ -140,17 +135,17 @@ func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
 	}
 	for i := range f.Damages {
 		d := &f.Damages[i]
-		sole := s.destroys(d) && s.replicas == 1
-		if !exposed(d) && !sole {
+		exemption, exposed := s.lastReplicaExemption(&f, d)
+		if !exposed {
 			continue
 		}
-		permits := contract.Permits(checker.LostWrite, reason, f.DamageSpans(func(o *contract.Damage) bool { return o == d }))
-		permits[0].Doubtful = !last(d)
+		permits := exemption.Permits(f.DamageSpans(func(o *contract.Damage) bool { return o == d }))
+		permits[0].Doubtful = exemption.Unspecified || !last(d)
 		intact := s.outlasting(&f, d)
 		permits[0].Spare(intact)
 		if others := notAlone(&f, d); permits[0].Doubtful && len(others) < len(f.Observations) {
 			seen := permits[0]
-			seen.Doubtful = false
+			seen.Doubtful = exemption.Unspecified
 			seen.Spare(append(others, intact...))
 			permits = append(permits, seen)
 		}
@@ -165,6 +160,23 @@ func (s *settings) lastCopies(f contract.Facts) (all []contract.Permit) {
 		all = append(all, permits...)
 	}
 	return all
+}
+
+// lastReplicaExemption returns the exemption that applies if a damaged broker was the last in-sync
+// replica. A replica stays eligible across a clean shutdown: the controller removes it only if it
+// registers without the broker epoch that LogManager.shutdown saves.
+func (s *settings) lastReplicaExemption(f *contract.Facts, d *contract.Damage) (_ contract.Definition, ok bool) {
+	if !s.destroys(d) {
+		return contract.Definition{}, false
+	}
+	crashed := func(x contract.Strike, n string) bool { return s.isBroker(n) && (n == d.Node || !x.Spares && !x.Clean) }
+	if s.replicas == 1 || !s.eligible() || len(struckBy(f, d, crashed)) >= s.inSync {
+		return lastReplicaStanding, true
+	}
+	mayHaveCrashed := func(x contract.Strike, n string) bool {
+		return crashed(x, n) || s.isBroker(n) && x.Clean && !exempt.StoppedCleanly(f, &x, n)
+	}
+	return unconfirmedShutdown, len(struckBy(f, d, mayHaveCrashed)) >= s.inSync
 }
 
 // struckBy returns the nodes of matching strikes that may not be over for them while a damage
@@ -186,7 +198,7 @@ func struckBy(f *contract.Facts, d *contract.Damage, is func(x contract.Strike, 
 // controllersLost permits what follows when controllers forget topics, or who is in sync. A
 // controller with a new disk votes at once, so one may be enough if another lags:
 // https://cwiki.apache.org/confluence/display/KAFKA/KIP-856%3A+KRaft+Disk+Failure+Recovery
-func (s *settings) controllersLost(f contract.Facts) (all []contract.Permit) {
+func (s *settings) controllersLost(f contract.Facts) []contract.Permit {
 	wiped := func(d *contract.Damage) bool { return d.Harm == histories.HarmDisk && s.isController(d.Node) }
 	voters := s.controllers
 	if voters == 0 {
@@ -196,11 +208,7 @@ func (s *settings) controllersLost(f contract.Facts) (all []contract.Permit) {
 	some := f.DamageSpans(func(d *contract.Damage) bool {
 		return wiped(d) && len(struckBy(&f, d, func(x contract.Strike, n string) bool { return s.isController(n) && (n != d.Node || x.From != d.From) })) > 0
 	})
-	for _, class := range []checker.Class{checker.LostWrite, checker.Unseen, checker.Stall, checker.ReplicaDivergence} {
-		all = append(all, contract.Permits(class, "a majority of the controllers lost their disks", lasting(majority))...)
-		all = append(all, doubtful(f, contract.Permits(class, "a controller voted although it had lost its disk", lasting(some)))...)
-	}
-	return contract.Through(contract.LostDisk, all)
+	return append(controllerQuorumWiped.Permits(contract.Lasting(majority)), wipedControllerVoted.Permits(contract.Lasting(some))...)
 }
 
 // badDisks permits what disks cause that fail. A broker ends when it cannot write. It serves and
@@ -208,33 +216,16 @@ func (s *settings) controllersLost(f contract.Facts) (all []contract.Permit) {
 func (s *settings) badDisks(f contract.Facts) []contract.Permit {
 	fails := func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites }
 	stalls := f.Stalls(fails, contract.Excuse{}, func(*contract.Damage) bool { return true })
-	all := contract.Permits(checker.Stall, "a node exits when it cannot write to its disk", stalls)
-	flipped := lasting(f.DamageSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }))
-	for _, class := range []checker.Class{
-		checker.LostWrite, checker.Unseen, checker.Duplicate, checker.Phantom, checker.InconsistentOffsets, checker.NonmonotonicPoll,
-		checker.PollSkip, checker.RolledBackRead, checker.WrongListOffset, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall,
-		checker.SkippedMessage, checker.PhantomOffset,
-	} {
-		all = append(all, doubtful(f, contract.Permits(class, "a broker does not check or repair its log while it runs", flipped))...)
-	}
-	return contract.Through(contract.Corruption, all)
-}
-
-// lasting lets spans go on to the end of the run.
-func lasting(spans []contract.Span) []contract.Span {
-	for i := range spans {
-		spans[i].Until = histories.Never
-	}
-	return spans
+	flipped := f.DamageSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits })
+	return append(failedLogDir.Permits(stalls), corruptLog.Permits(contract.Lasting(flipped))...)
 }
 
 // repeats permits what a retry causes that the broker cannot recognise.
-func (s *settings) repeats(f contract.Facts) []contract.Permit {
+func (s *settings) repeats(contract.Facts) []contract.Permit {
 	if s.client.Retries == 0 || s.client.Idempotence {
 		return nil
 	}
-	return contract.Anytime("without idempotence a retry is stored again, possibly after later messages",
-		checker.Duplicate, checker.NonmonotonicSend)(f)
+	return retryWithoutIdempotence.Permits(contract.Always())
 }
 
 // silences reports whether a fault may stop all acknowledgements of a partition. If it only stops

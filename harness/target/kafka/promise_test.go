@@ -35,7 +35,7 @@ func promiseOf(t *testing.T, set string) contract.Promise {
 }
 
 // factsOf reads faults such as "pause:n2,n3 power:n1". They begin 2 s apart, from 100 s on, and
-// last for 5 s. The word "later" lets 100 s pass.
+// last for 5 s, or 40 s for slow-restart. The word "later" lets 100 s pass.
 func factsOf(faults string) (f contract.Facts, last int64) {
 	harms := map[string]histories.Harm{
 		"power": histories.HarmUnsynced, "wipe": histories.HarmDisk, "corrupt": histories.HarmBits, "fsync": histories.HarmWrites,
@@ -49,6 +49,10 @@ func factsOf(faults string) (f contract.Facts, last int64) {
 		}
 		name, list, _ := strings.Cut(fault, ":")
 		s := contract.Strike{From: last, Until: last + 5*second, Nodes: strings.Split(list, ","), Spares: name == "pause"}
+		s.Clean = strings.HasSuffix(name, "restart")
+		if name == "slow-restart" {
+			s.Until = last + 40*second
+		}
 		f.Strikes = append(f.Strikes, s)
 		for _, n := range s.Nodes {
 			if harm, ok := harms[name]; ok {
@@ -102,6 +106,20 @@ func TestLosses(t *testing.T) {
 		{two, "kill:n2,n3 power:n1", "permitted"},
 		{two, "kill:n2,n3 later power:n1", "invalid"},
 		{two, "power:n2 later power:n1", "invalid"},
+
+		// A clean shutdown keeps a replica eligible.
+		{two, "restart:n2,n3 power:n1", "invalid"},
+		{two, "restart:n2 kill:n3 power:n1", "permitted"},
+		{two, "slow-restart:n2,n3 power:n1", "unknown"},
+		{two, "restart:n2,n3 restart:n2 power:n1", "unknown"},
+		{two + old, "restart:n2,n3 power:n1", "permitted"},
+
+		// A full or failing disk crashes a broker, but destroys nothing.
+		{"", "pause:n2,n3 fsync:n1", "invalid"},
+		{two, "fsync:n1,n2,n3", "invalid"},
+		{"replication.factor=1", "fsync:n1", "invalid"},
+		{two, "fsync:n2,n3 power:n1", "permitted"},
+		{"acks=1", "fsync:n1", "permitted"},
 
 		{two, "wipe:n1", "invalid"},
 		{two, "pause:n2 wipe:n1", "unknown"},

@@ -44,6 +44,7 @@ func Target() *target.Target {
 		},
 		Remedies:    remedies,
 		LogPatterns: logPatterns,
+		Exemptions:  exemptions(),
 		Promise: func(c target.Config) (contract.Promise, error) {
 			s, err := parse(c)
 			if c.Options["protocol"] == histories.ProtocolConsumer && !s.since(4, 0) { // the workload's option

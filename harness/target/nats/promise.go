@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -28,11 +27,7 @@ func promise(c target.Config) (contract.Promise, error) {
 		replicas = c.Nodes
 	}
 	copies := replicas/2 + 1
-	rules := []contract.Rule{
-		contract.Copies(copies, contract.Flushed).Through(contract.Corruption),
-		contract.Doubtful(damagedQuorum(copies)).Through(contract.Corruption),
-		contract.Doubtful(damagedReplica),
-	}
+	rules := []contract.Rule{contract.Copies(copies, contract.Flushed).Named(quorumDamaged), damagedQuorum(copies), damagedReplica}
 	if c.Options[optSync] != always {
 		rules = append(rules, unsynced(replicas))
 	}
@@ -46,37 +41,26 @@ func promise(c target.Config) (contract.Promise, error) {
 // unsynced follows the section "Syncing data to disk". A single replica loses its unflushed tail.
 // With more, one power loss is enough to lose a message, and "stream state could diverge".
 func unsynced(replicas int) contract.Rule {
-	const why = "a server lost power, and NATS calls fsync only once per sync_interval"
-	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && !droppedNothing(d) }
+	power := (*contract.Damage).LostUnflushed
 	return func(f contract.Facts) []contract.Permit {
 		if replicas > 1 {
-			return contract.Through(contract.UnflushedReplica, divergence(&f, power, why), optSync)
+			return unsyncedReplica.Permits(unrepairedSpans(&f, power), optSync)
 		}
-		tail := contract.Permits(checker.LostWrite, why, f.DamageSpans(power))
-		others := lasting(&f, power, why, checker.Duplicate, checker.Stall)
-		return contract.Through(contract.UnflushedData, append(tail, others...), optSync)
+		return append(unsyncedTail.Permits(f.DamageSpans(power), optSync), unsyncedState.Permits(unrepairedSpans(&f, power), optSync)...)
 	}
-}
-
-// droppedNothing reports whether a node's disk was measured to be unchanged by a power loss.
-func droppedNothing(d *contract.Damage) bool {
-	onNode := func(f histories.DroppedFile) bool { return f.Node == d.Node }
-	return d.Dropped != nil && slices.Contains(d.Dropped.Nodes, d.Node) && !slices.ContainsFunc(d.Dropped.Files, onNode)
 }
 
 // damagedReplica covers a server with an empty, corrupt or failing disk. "Disaster Recovery" promises
 // to rebuild its replicas only after a peer-remove, which assay does not perform. The intact quorum
 // must still keep every message.
 func damagedReplica(f contract.Facts) []contract.Permit {
-	const why = "NATS guarantees the repair of a replica on an empty, corrupt or failing disk only after a peer-remove"
 	damaged := func(d *contract.Damage) bool { return d.Harm != histories.HarmUnsynced }
-	return lasting(&f, damaged, why, checker.ReplicaDivergence, checker.Stall)
+	return unrepairedReplica.Permits(unrepairedSpans(&f, damaged))
 }
 
 // damagedQuorum covers the time after a quorum of replicas was damaged at once. Catching up does not
 // repair corrupt messages, so corruption counts until the disk is replaced.
 func damagedQuorum(quorum int) contract.Rule {
-	const why = "a quorum of replicas had empty or corrupt disks, and NATS does not document the outcome"
 	destroys := contract.Flushed.Destroys
 	return func(f contract.Facts) []contract.Permit {
 		completesQuorum := func(d *contract.Damage) bool {
@@ -89,22 +73,13 @@ func damagedQuorum(quorum int) contract.Rule {
 			}
 			return destroys(d) && len(nodes) >= quorum
 		}
-		return divergence(&f, completesQuorum, why)
+		return afterQuorumDamage.Permits(unrepairedSpans(&f, completesQuorum))
 	}
 }
 
-// divergence permits the consequences of replicas that differ. Nothing repairs them, so a later
-// message may miss a replica and be lost when that replica leads. A consumer may forget what it has
-// delivered.
-func divergence(f *contract.Facts, is func(*contract.Damage) bool, why string) []contract.Permit {
-	return lasting(f, is, why, checker.LostWrite, checker.Duplicate, checker.ReplicaDivergence, checker.WeakAckLie, checker.Stall)
-}
-
-// lasting permits classes of anomalies from each matching damage on.
-func lasting(f *contract.Facts, is func(*contract.Damage) bool, why string, classes ...checker.Class) (all []contract.Permit) {
-	after := f.Stalls(is, contract.Excuse{Lasts: true}, is)
-	for _, class := range classes {
-		all = append(all, contract.Permits(class, why, after)...)
-	}
-	return all
+// unrepairedSpans returns the time from each matching damage on. Nothing repairs replicas that differ,
+// so a later message may miss a replica and be lost when that replica leads. A consumer may forget
+// its deliveries.
+func unrepairedSpans(f *contract.Facts, is func(*contract.Damage) bool) []contract.Span {
+	return f.Stalls(is, contract.Excuse{Lasts: true}, is)
 }

@@ -54,6 +54,7 @@ func Target() *target.Target {
 		LogPatterns:  logPatterns,
 		ReadSettings: readSettings,
 		Promise:      promise,
+		Exemptions:   exemptions(),
 		Attach:       attach,
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return configure(t, c) }

@@ -1,7 +1,6 @@
 package rabbitmq
 
 import (
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/exempt"
@@ -15,14 +14,14 @@ import (
 // Neither says how long an election or a start may take. So every fault may silence the queue, and
 // for as long after it as a start may take.
 func promise(c target.Config) (contract.Promise, error) {
-	storage := contract.Flushed
+	storage, majority := contract.Flushed, queueMajorityDamaged
 	if c.Mode == ModeStream {
-		storage = contract.Cached
+		storage, majority = contract.Cached, streamMajorityDamaged
 	}
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Restarts: startTime,
 		Permitted: contract.All(
-			exempt.ByHarm(contract.Majority(storage)), exempt.LaggingVoters(storage), replaced, contract.Doubtful(undocumented),
+			exempt.ByHarm(contract.Majority(storage).Named(majority)), exempt.LaggingVoters(storage, laggingVoter), replaced, undocumented,
 		),
 	}, nil
 }
@@ -33,7 +32,7 @@ func promise(c target.Config) (contract.Promise, error) {
 // nodes have such disks.
 func replaced(f contract.Facts) []contract.Permit {
 	needed := func(d *contract.Damage) bool { return 2*len(f.Beside(d, broken)) >= len(f.Members[d.Group]) }
-	return contract.Permits(checker.Stall, "an operator must replace a node whose disk is empty or broken", f.Stalls(broken, contract.Excuse{Lasts: true}, needed))
+	return needsReplacement.Permits(f.Stalls(broken, contract.Excuse{Lasts: true}, needed))
 }
 
 func broken(d *contract.Damage) bool {
@@ -43,7 +42,6 @@ func broken(d *contract.Damage) bool {
 // undocumented is about a node that does not come back after a power loss. The documentation says
 // nothing about that.
 func undocumented(f contract.Facts) []contract.Permit {
-	power := func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced }
-	return contract.Permits(checker.Stall, "RabbitMQ does not guarantee that a node restarts after "+
-		"a power loss", f.Stalls(power, contract.Excuse{Lasts: true}, power))
+	power := (*contract.Damage).LostUnflushed
+	return downAfterPowerLoss.Permits(f.Stalls(power, contract.Excuse{Lasts: true}, power))
 }

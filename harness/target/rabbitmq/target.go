@@ -45,14 +45,15 @@ func Target() *target.Target {
 		},
 		Options: []harness.Option{server.Option(newest)},
 		// Each stream elects its own leader, and a confirm has no offsets and no order.
-		Only:      map[string]string{"topics": "1", "partitions": "1", "batch": "1", "in-flight": "1"},
-		Passes:    passes,
-		Overrides: overrides,
-		Configure: func(c target.Config) (map[string]string, error) { return passed.Check(Target(), c, confValue) },
-		Server:    installation(),
-		New:       newSystem,
-		Timeouts:  timeouts,
-		Promise:   promise,
+		Only:       map[string]string{"topics": "1", "partitions": "1", "batch": "1", "in-flight": "1"},
+		Passes:     passes,
+		Overrides:  overrides,
+		Configure:  func(c target.Config) (map[string]string, error) { return passed.Check(Target(), c, confValue) },
+		Server:     installation(),
+		New:        newSystem,
+		Timeouts:   timeouts,
+		Promise:    promise,
+		Exemptions: exemptions(),
 	}
 }
 

@@ -39,14 +39,12 @@ func unsafe(p *contract.Promotion) bool { return !p.Safe }
 // forced is from WAIT: a failover is "a best-effort attempt so it is possible to still lose a write
 // synchronously replicated to multiple" replicas.
 func forced(f contract.Facts) []contract.Permit {
-	const reason = "the promoted replica may have lacked the write"
-	return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, reason, f.PromoteSpans(unsafe)))
+	return forcedPromotion.Permits(f.PromoteSpans(unsafe))
 }
 
 // wiped is the section "Safety of replication when master has persistence turned off".
 func wiped(f contract.Facts) []contract.Permit {
-	return contract.Permits(checker.LostWrite, "the master's disk lost the write, "+
-		"and replicas resynchronise from the master", f.DamageSpans(func(d *contract.Damage) bool {
+	return masterDiskLost.Permits(f.DamageSpans(func(d *contract.Damage) bool {
 		return (d.Led || d.Harm == histories.HarmBits && f.LedLater(d)) && contract.Flushed.Destroys(d)
 	}))
 }
@@ -58,12 +56,13 @@ const maxBuffered = int64(5 * time.Second)
 // crashed returns the rule of a master that responds before it has synced. A power loss takes the
 // unsynced writes, and the end of the process takes those that were only in its memory.
 func crashed(c target.Config, class checker.Class) contract.Rule {
-	const reason = "the master restarted without its latest writes, and replicas resynchronise from the master"
+	unsynced, buffered := unsyncedWrites, bufferedWrites
+	unsynced.Classes, buffered.Classes = []checker.Class{class}, []checker.Class{class}
 	return func(f contract.Facts) []contract.Permit {
-		power := f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.Harm == histories.HarmUnsynced })
-		all := contract.Through(contract.UnflushedData, contract.Permits(class, reason, power), optFsync)
+		power := f.DamageSpans(func(d *contract.Damage) bool { return d.Led && d.LostUnflushed() })
+		all := unsynced.Permits(power, optFsync)
 		// The files that a power loss dropped say nothing about memory, so this is not UnflushedData.
-		for i, p := range contract.Through(contract.LostDisk, contract.Permits(class, reason, f.StrikeSpans()), optFsync) {
+		for i, p := range buffered.Permits(f.StrikeSpans(), optFsync) {
 			s := &f.Strikes[i]
 			if p.Since = bufferedSince(c, &f, s); p.Since != histories.Never && endsMaster(&f, s) {
 				p.Doubtful = failsDisk(&f, s)
@@ -77,9 +76,12 @@ func crashed(c target.Config, class checker.Class) contract.Rule {
 // bufferedSince returns from when on writes may have been only in the memory of a fault's nodes, or
 // histories.Never.
 func bufferedSince(c target.Config, f *contract.Facts, s *contract.Strike) int64 {
+	mayHaveCrashed := func(node string) bool { return !exempt.StoppedCleanly(f, s, node) }
 	switch {
 	case c.Options[optAppendOnly] != "yes":
 		return 0
+	case !slices.ContainsFunc(s.Nodes, mayHaveCrashed): // finishShutdown writes and syncs the buffer
+		return histories.Never
 	case c.Options[optFsync] == everySecond:
 		return exempt.DisturbedSince(f, s.From) - maxBuffered
 	}
@@ -117,13 +119,16 @@ func endsMaster(f *contract.Facts, s *contract.Strike) bool {
 // hole in its unsynced end.
 func unreadable(f contract.Facts) []contract.Permit {
 	flipped := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }
-	torn := func(d *contract.Damage) bool { return flipped(d) || d.Harm == histories.HarmUnsynced }
+	torn := func(d *contract.Damage) bool { return flipped(d) || d.LostUnflushed() }
 	needed := func(d *contract.Damage) bool { return d.Led || f.LedLater(d) }
-	const why = "a Redis data file was corrupted, and the file has no checksums"
-	after := f.Stalls(flipped, contract.Excuse{Lasts: true}, flipped)
+	// A replica that starts from an append-only file has no replication offset (loadDataFromDisk), so
+	// a full resynchronisation replaces its data as soon as it reaches the master.
+	masterMayBeDown := slices.ContainsFunc(f.Damages, func(d contract.Damage) bool {
+		return torn(&d) && needed(&d) && d.Until == histories.Never
+	})
+	served := func(d *contract.Damage) bool { return flipped(d) && (needed(d) || masterMayBeDown) }
 	return slices.Concat(
-		contract.Permits(checker.Stall, "Redis does not start with a corrupt "+
-			"append-only file", f.Stalls(torn, contract.Excuse{Lasts: true}, needed)),
-		contract.Permits(checker.Phantom, why, after),
+		unloadableFile.Permits(f.Stalls(torn, contract.Excuse{Lasts: true}, needed)),
+		corruptValue.Permits(f.Stalls(served, contract.Excuse{Lasts: true}, served)),
 	)
 }

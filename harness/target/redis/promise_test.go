@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
 	"github.com/assay-project/assay/harness/target/redis"
 	"github.com/assay-project/assay/histories"
 )
@@ -40,4 +41,39 @@ func TestKillLosesOnlyBufferedWrites(t *testing.T) {
 		got, _ := k.Covers(checker.LostWrite, contract.Case{Began: c.acked, Acked: c.acked, Seen: 200e9, Ack: contract.AckFull})
 		require.Equal(t, c.permitted, got, name)
 	}
+}
+
+func TestCleanShutdownWritesTheBuffer(t *testing.T) {
+	f := targettest.Struck(histories.HarmNone, "n1")
+	loss := func(appendOnly string) string {
+		return targettest.Loss(t, redis.Target(), map[string]string{"appendonly": appendOnly, "appendfsync": "everysec"}, f)
+	}
+	require.Equal(t, targettest.Permitted, loss("yes"), "a crash")
+	f.Strikes[0].Clean = true
+	require.Equal(t, targettest.Excluded, loss("yes"))
+	require.Equal(t, targettest.Permitted, loss("no"))
+	f.Strikes[0].Until += 10e9
+	require.Equal(t, targettest.Permitted, loss("yes"), "it may have been killed")
+}
+
+func TestPhantomNeedsACorruptNodeThatServesItsFile(t *testing.T) {
+	p, err := redis.Target().Promise(target.Config{Options: map[string]string{"appendonly": "yes", "appendfsync": "always"}})
+	require.NoError(t, err)
+	allowed := func(f contract.Facts) bool {
+		k, _ := p.After(f)
+		ok, _ := k.Covers(checker.Phantom, contract.Case{Began: 20e9, Seen: 20e9})
+		return ok
+	}
+	require.True(t, allowed(targettest.Struck(histories.HarmBits, "n1")))
+	replica := targettest.Struck(histories.HarmBits, "n2")
+	require.False(t, allowed(replica))
+
+	promoted := replica
+	promoted.Promotions = []contract.Promotion{{Leader: "n2", From: 4e9, Done: 5e9}}
+	require.True(t, allowed(promoted))
+
+	replica.Damages = append(replica.Damages, targettest.Struck(histories.HarmUnsynced, "n1").Damages...)
+	require.False(t, allowed(replica), "the master came back")
+	replica.Damages[1].Until = histories.Never
+	require.True(t, allowed(replica), "the master stayed down")
 }

@@ -58,6 +58,7 @@ func Target() *target.Target {
 		LogPatterns:  logPatterns,
 		ReadSettings: readSettings,
 		Promise:      promise,
+		Exemptions:   exemptions(),
 	}
 	t.Configure = func(c target.Config) (map[string]string, error) { return configure(t, c) }
 	return t

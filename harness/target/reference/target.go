@@ -42,6 +42,7 @@ func Target() *target.Target {
 			histories.ConsumerGroup: {"offsets": mostly("log", 3, "side"), "reverse-sync": {"false", "true"}},
 			kafkaclient.TxnWorkload: {optPolicy: mostly("delete", 3, compact), "transaction.state.log.num.partitions": {"1", "2", "4"}},
 		},
+		Exemptions: promise.Exemptions(),
 		Promise: func(c target.Config) (contract.Promise, error) {
 			cfg, err := promise.Parse(c.Mode, c.Nodes, c.Options)
 			if err != nil {

@@ -50,8 +50,8 @@ func promise(c target.Config) (contract.Promise, error) {
 	switch c.Mode {
 	case modeDLedger: // it flushes in the background, whatever flushDiskType says
 		t.copies = slices.Min(sizes)/2 + 1
-		majority := exempt.ByHarm(contract.Copies(t.copies, contract.Cached))
-		rule = contract.All(onBrokers(majority, exempt.LaggingVoters(contract.Cached)), contract.Doubtful(afterDamage))
+		majority := exempt.ByHarm(contract.Copies(t.copies, contract.Cached).Named(majorityDamaged))
+		rule = contract.All(onBrokers(majority, exempt.LaggingVoters(contract.Cached, laggingVoter)), afterDamage)
 	case modeController:
 		allAck := c.Options[optAllAck] == "true"
 		if allAck {
@@ -60,18 +60,18 @@ func promise(c target.Config) (contract.Promise, error) {
 		rule = contract.All(
 			uncleanElections(c.Options[optUnclean] == "true"), t.elections(allAck),
 			onBrokers(exempt.ByHarm(t.electedDamaged, optFlush)),
-			contract.Doubtful(contract.All(damagedController, afterDamage)),
+			damagedController, afterDamage,
 		)
 	default:
 		if c.Options[optRole] == asyncMaster {
 			t.copies = 1
 		}
-		rule = onBrokers(exempt.ByHarm(t.damagedMaster, optFlush), t.promotes, contract.Doubtful(t.tornQueues))
+		rule = onBrokers(exempt.ByHarm(t.damagedMaster, optFlush), t.promotes, t.tornQueues)
 		if c.Options[target.OptVersion] == "" { // an existing cluster
 			rule = anyMayLead(rule)
 		}
 	}
-	p := contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, contract.Doubtful(badDisks))}
+	p := contract.Promise{Copies: t.copies, Replaces: replaces, Permitted: contract.All(rule, offsets, badDisks)}
 	if p.Promoted = c.Mode == modeMasterSlave; c.Mode != modeDLedger {
 		p.Unflushed = 10 * time.Second // flushCommitLogThoroughInterval; a busy master flushes twice a second
 	}
@@ -108,21 +108,10 @@ func onBrokers(rules ...contract.Rule) contract.Rule {
 // offsets is the rule for consumer groups, which are promised each message at least once:
 // https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
 // fault, two members own a queue until both have rebalanced, and the last commit wins.
-func offsets(f contract.Facts) []contract.Permit {
-	const reason = "a master accepts offset commits from a queue's former owner, and flushes and replicates offsets asynchronously"
-	return contract.Anytime(reason, checker.OffsetRegress)(f)
-}
+func offsets(contract.Facts) []contract.Permit { return unfencedOffsets.Permits(contract.Always()) }
 
-// lasting returns the permits of some classes from the start of each span to the end of the run.
-func lasting(spans []contract.Span, reason string, classes ...checker.Class) (all []contract.Permit) {
-	for i := range spans {
-		spans[i].Until = histories.Never
-	}
-	for _, class := range classes {
-		all = append(all, contract.Permits(class, reason, spans)...)
-	}
-	return all
-}
+// lostData reports whether a node may have restarted without some of its data, flushed or not.
+func lostData(d *contract.Damage) bool { return contract.Flushed.Destroys(d) || d.LostUnflushed() }
 
 // anyMayLead applies a rule where the history does not say which broker was a master.
 func anyMayLead(rule contract.Rule) contract.Rule {
@@ -137,7 +126,7 @@ func anyMayLead(rule contract.Rule) contract.Rule {
 
 // returned reports whether a master came back from a damage as the master.
 func returned(f *contract.Facts, d *contract.Damage) bool {
-	return d.Led && contract.Cached.Destroys(d) && !slices.ContainsFunc(f.Promotions, func(p contract.Promotion) bool {
+	return d.Led && lostData(d) && !slices.ContainsFunc(f.Promotions, func(p contract.Promotion) bool {
 		return p.Moved && p.Done >= d.From && p.Done <= d.Over
 	})
 }
@@ -148,10 +137,9 @@ func (t terms) damagedMaster(f contract.Facts) []contract.Permit {
 	back := func(d *contract.Damage) bool { return returned(&f, d) }
 	lost := func(d *contract.Damage) bool { return back(d) && t.master.Destroys(d) }
 	return slices.Concat(
-		contract.Permits(checker.LostWrite, "the master restarted without part of its log, and does not recover it from its slaves", f.TailSpans(lost)),
-		contract.Permits(checker.RolledBackRead, "consumers can read messages that the master has not flushed", f.TailSpans(back)),
-		lasting(f.DamageSpans(back), "a slave that is ahead of its master does not truncate its log, "+
-			"and acknowledges data that it never received", checker.ReplicaDivergence, checker.WeakAckLie),
+		masterLostLog.Permits(f.TailSpans(lost)),
+		unflushedRead.Permits(f.TailSpans(back)),
+		slaveAhead.Permits(contract.Lasting(f.DamageSpans(back))),
 	)
 }
 
@@ -159,8 +147,7 @@ func (t terms) damagedMaster(f contract.Facts) []contract.Permit {
 // takes the first entry for a message, and never answers a pull of it.
 func (t terms) tornQueues(f contract.Facts) []contract.Permit {
 	lost := func(d *contract.Damage) bool { return returned(&f, d) && t.master.Destroys(d) }
-	return lasting(f.DamageSpans(lost), "RocketMQ does not guarantee that a queue is readable after its master has lost messages",
-		checker.Unseen)
+	return unreadableQueue.Permits(contract.Lasting(f.DamageSpans(lost)))
 }
 
 // promotes is the rule for a slave that an operator makes the master.
@@ -174,7 +161,7 @@ func (t terms) promotes(f contract.Facts) []contract.Permit {
 	// The slave lost its log, or a forced promotion emptied it, and it has not caught up since.
 	incomplete := func(p *contract.Promotion) bool {
 		damaged := func(d contract.Damage) bool {
-			return d.Node == p.Leader && d.From <= p.Done && d.Until >= p.From && contract.Cached.Destroys(&d)
+			return d.Node == p.Leader && d.From <= p.Done && d.Until >= p.From && lostData(&d)
 		}
 		emptied := func(o contract.Promotion) bool {
 			return o.Done < p.Done && !o.Safe && !caughtUp(&f, p.Leader, o.Done, p.From)
@@ -183,35 +170,25 @@ func (t terms) promotes(f contract.Facts) []contract.Permit {
 	}
 	unsafe := func(p *contract.Promotion) bool { return !p.Safe }
 	lagging := func(p *contract.Promotion) bool { return !p.Safe && t.copies < t.nodes }
-	lost := func(is func(*contract.Promotion) bool, reason string) []contract.Permit {
-		return contract.Permits(checker.LostWrite, reason, f.PromoteSpans(is))
-	}
-	unreplicated := slices.Concat(
-		lost(lagging, "an acknowledgement does not wait for the slave that was promoted"),
-		contract.Permits(checker.RolledBackRead, "consumers can read messages from the master before they are replicated",
-			f.PromoteSpans(unsafe)),
-	)
 	return slices.Concat(
-		contract.Through(contract.Failover, unreplicated, optRole, optInSync),
-		contract.Through(contract.LostDisk, lost(incomplete, "the promoted slave had previously lost or discarded its log")),
-		contract.Through(contract.Corruption, lost(diverged, "the promoted slave's log may have diverged from its master's")),
+		laggingSlavePromoted.Permits(f.PromoteSpans(lagging), optRole, optInSync),
+		unreplicatedRead.Permits(f.PromoteSpans(unsafe), optRole, optInSync),
+		incompleteSlavePromoted.Permits(f.PromoteSpans(incomplete)),
+		divergedSlavePromoted.Permits(f.PromoteSpans(diverged)),
 	)
 }
 
 // elections is the rule for a master that a controller elects. Any fault may cause an election.
 func (t terms) elections(allAck bool) contract.Rule {
-	afterFaults := func(class checker.Class, reason string) contract.Rule {
-		return func(f contract.Facts) []contract.Permit { return lasting(f.StrikeSpans(), reason, class) }
+	return func(f contract.Facts) []contract.Permit {
+		switch {
+		case allAck:
+			return nil
+		case t.copies < t.nodes:
+			return laggingSlaveElected.Permits(contract.Lasting(f.StrikeSpans()), optAllAck, optInSync)
+		}
+		return readBeforeElection.Permits(contract.Lasting(f.StrikeSpans()), optAllAck)
 	}
-	switch {
-	case allAck:
-		return contract.All()
-	case t.copies < t.nodes:
-		const reason = "without allAckInSyncStateSet, the elected slave may lack acknowledged messages"
-		return afterFaults(checker.LostWrite, reason).Through(contract.Failover, optAllAck, optInSync)
-	}
-	const reason = "without allAckInSyncStateSet, consumers can read messages before they are replicated"
-	return afterFaults(checker.RolledBackRead, reason).Through(contract.Failover, optAllAck)
 }
 
 // uncleanElections is the rule for enableElectUncleanMaster. If the setting was only assumed, it may
@@ -221,8 +198,7 @@ func uncleanElections(enabled bool) contract.Rule {
 		if !enabled && !slices.Contains(f.Assumed, optUnclean) {
 			return nil
 		}
-		permits := lasting(f.StrikeSpans(), "a broker outside the SyncStateSet may be elected", checker.LostWrite)
-		return contract.Through(contract.UncleanElection, permits, optUnclean)
+		return uncleanElection.Permits(contract.Lasting(f.StrikeSpans()), optUnclean)
 	}
 }
 
@@ -231,62 +207,46 @@ func uncleanElections(enabled bool) contract.Rule {
 // doubtful if the acknowledgement counted a copy that was not destroyed.
 func (t terms) electedDamaged(f contract.Facts) []contract.Permit {
 	elected := func(d *contract.Damage) bool {
-		return contract.Cached.Destroys(d) && mayHaveLed(&f, d, max(d.Until, d.Bad()))
+		return lostData(d) && mayHaveLed(&f, d, max(d.Until, d.Bad()))
 	}
 	last := func(d *contract.Damage) bool {
 		return elected(d) && t.master.Destroys(d) && len(f.Beside(d, t.master.Destroys)) >= t.copies
 	}
-	const reason = "every replica that an acknowledgement waited for may have lost data"
-	all := contract.Permits(checker.LostWrite, reason, f.DamageSpans(last))
-	for _, p := range contract.Permits(checker.LostWrite, undocumentedDamage, f.DamageSpans(elected)) {
-		p.Doubtful = true
-		all = append(all, p)
-	}
-	return all
+	return append(requiredReplicasDamaged.Permits(f.DamageSpans(last)), damagedBrokerElected.Permits(f.DamageSpans(elected))...)
 }
 
 // damagedController is the rule for a controller that may have forgotten the SyncStateSet.
 func damagedController(f contract.Facts) []contract.Permit {
-	const reason = "RocketMQ does not specify which broker is elected after a controller has lost data"
-	spans := f.DamageSpans(func(d *contract.Damage) bool { return !isBroker(d.Node) && contract.Cached.Destroys(d) })
-	return contract.Through(contract.UncleanElection, lasting(spans, reason, checker.LostWrite))
+	spans := f.DamageSpans(func(d *contract.Damage) bool { return !isBroker(d.Node) && lostData(d) })
+	return controllerLostData.Permits(contract.Lasting(spans))
 }
-
-const undocumentedDamage = "RocketMQ does not specify its behaviour after a node loses data that it acknowledged"
 
 // afterDamage is the rule of modes with elections for a replica that comes back with less than it had
 // confirmed. It covers no lost write.
 func afterDamage(f contract.Facts) []contract.Permit {
-	spans := f.DamageSpans(contract.Cached.Destroys)
-	return slices.Concat(
-		lasting(spans, undocumentedDamage, checker.ReplicaDivergence, checker.WeakAckLie, checker.Unseen),
-		stalls(&f, contract.Cached.Destroys, undocumentedDamage),
-	)
+	return groupPermits(&f, damagedReplica, lostData)
 }
 
 // badDisks is the rule for flipped bits, and for disks that fail or are full. No broker repairs its
 // log from another, but only the log of a master decides what is lost.
 func badDisks(f contract.Facts) []contract.Permit {
-	const reason = "RocketMQ does not specify its behaviour with a corrupt, failing or full disk"
 	bad := func(d *contract.Damage) bool { return d.Harm == histories.HarmBits || d.Harm == histories.HarmWrites }
 	led := func(d *contract.Damage) bool { return bad(d) && isBroker(d.Node) && mayHaveLed(&f, d, histories.Never) }
-	return slices.Concat(
-		stalls(&f, bad, reason),
-		contract.Through(contract.Corruption, lasting(f.DamageSpans(led), reason, checker.LostWrite)),
-		lasting(f.DamageSpans(bad), reason,
-			checker.Unseen, checker.Phantom, checker.Duplicate, checker.InconsistentOffsets, checker.PollSkip,
-			checker.ReplicaDivergence, checker.WeakAckLie, checker.SkippedMessage, checker.PhantomOffset),
-	)
+	return append(masterDiskFault.Permits(contract.Lasting(f.DamageSpans(led))), groupPermits(&f, diskFault, bad)...)
 }
 
-// stalls permits that any member of a damaged node's group stays away or behind.
-func stalls(f *contract.Facts, is func(*contract.Damage) bool, reason string) []contract.Permit {
-	var spans []contract.Span
-	for _, s := range f.DamageSpans(is) {
-		for _, n := range f.Members[s.Group] {
-			s.Excuse = contract.Excuse{Node: n, Lasts: true, Needed: true}
-			spans = append(spans, s)
+// groupPermits grants an exemption from each matching damage on. Any member of the damaged node's
+// group may then stay down or behind.
+func groupPermits(f *contract.Facts, exemption contract.Definition, is func(*contract.Damage) bool) (all []contract.Permit) {
+	for _, p := range exemption.Permits(contract.Lasting(f.DamageSpans(is))) {
+		if p.Class != checker.Stall {
+			all = append(all, p)
+			continue
+		}
+		for _, n := range f.Members[p.Group] {
+			p.Excuse = contract.Excuse{Node: n, Lasts: true, Needed: true}
+			all = append(all, p)
 		}
 	}
-	return lasting(spans, reason, checker.Stall)
+	return all
 }

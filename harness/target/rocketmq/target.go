@@ -47,6 +47,7 @@ func Target() *target.Target {
 		Remedies:     remedies,
 		LogPatterns:  logPatterns,
 		Promise:      promise,
+		Exemptions:   exemptions(),
 		Attach:       attach,
 		ReadSettings: readSettings,
 		Assumptions:  guaranteeAssumptions,

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/exempt"
@@ -51,18 +50,17 @@ func (d *definition) promise(c target.Config) (p contract.Promise, err error) {
 		storage = contract.Cached
 	}
 	p.Copies = max(1, map[string]int{onMajority: c.Nodes/2 + 1, onAll: c.Nodes}[where])
-	brokers := exempt.ByHarm(contract.Copies(p.Copies, storage))
-	// The file does not say what depends on an auxiliary node's data.
-	auxiliary := contract.Doubtful(exempt.ByHarm(contract.OneCopy(contract.Flushed)))
+	brokers := exempt.ByHarm(contract.Copies(p.Copies, storage).Named(replicasDamaged))
+	auxiliary := contract.Doubtful(exempt.ByHarm(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
 	switch {
 	case where == onLeader:
 		brokers = contract.All(exempt.ByHarm(leaderDamaged(storage)), forcedPromotion)
 	case where == onAsync && c.Nodes > 1:
-		brokers = contract.All(brokers, contract.OnFailover(contract.AckFull).Through(contract.Failover), forcedPromotion)
+		brokers = contract.All(brokers, contract.OnFailover(contract.AckFull).Named(asyncFailover).Named(failoverWithoutFault), forcedPromotion)
 	case where == onMajority:
-		brokers = contract.All(brokers, exempt.LaggingVoters(storage), forcedPromotion)
+		brokers = contract.All(brokers, exempt.LaggingVoters(storage, laggingVoter), forcedPromotion)
 	case where == onAuxiliary:
-		brokers, auxiliary = contract.All(), exempt.ByHarm(contract.OneCopy(storage))
+		brokers, auxiliary = contract.All(), exempt.ByHarm(contract.OneCopy(storage).Named(storeDamaged))
 	}
 	p.Permitted = contract.All(d.restrict(brokers, false), d.restrict(auxiliary, true), d.outages(where))
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
@@ -85,34 +83,28 @@ func (d *definition) restrict(rule contract.Rule, auxiliary bool) contract.Rule 
 
 func leaderDamaged(s contract.Storage) contract.Rule {
 	return func(f contract.Facts) []contract.Permit {
-		return contract.Permits(checker.LostWrite, "the leader lost data on its disk", f.DamageSpans(func(d *contract.Damage) bool {
+		return leaderLostData.Permits(f.DamageSpans(func(d *contract.Damage) bool {
 			return s.Destroys(d) && (d.Led || d.Harm == histories.HarmBits && f.LedLater(d))
 		}))
 	}
 }
 
 func forcedPromotion(f contract.Facts) []contract.Permit {
-	spans := f.PromoteSpans(func(p *contract.Promotion) bool { return !p.Safe })
-	return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, "a lagging replica was promoted", spans))
+	return laggingReplicaPromoted.Permits(f.PromoteSpans(func(p *contract.Promotion) bool { return !p.Safe }))
 }
 
 // outages allows a node with a destroyed disk to stay down. Whether a node must restart without
 // repair after a power loss or a write error is unspecified.
 func (d *definition) outages(where string) contract.Rule {
-	stalls := func(reason string, is func(*contract.Damage) bool) contract.Rule {
+	stalls := func(exemption contract.Definition, is func(*contract.Damage) bool) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
 			needed := func(damage *contract.Damage) bool {
 				_, auxiliary := d.Auxiliary[damage.Node]
 				return auxiliary || where != onMajority || 2*len(f.Beside(damage, is)) >= len(f.Members[damage.Group])
 			}
-			return contract.Permits(checker.Stall, reason, f.Stalls(is, contract.Excuse{Lasts: true}, needed))
+			return exemption.Permits(f.Stalls(is, contract.Excuse{Lasts: true}, needed))
 		}
 	}
-	torn := func(d *contract.Damage) bool {
-		return d.Harm == histories.HarmUnsynced || d.Harm == histories.HarmWrites
-	}
-	return contract.All(
-		stalls("an operator may have to replace a node whose disk is empty or corrupt", contract.Flushed.Destroys),
-		contract.Doubtful(stalls("the guarantee does not say whether a node recovers from an incomplete write", torn)),
-	)
+	torn := func(d *contract.Damage) bool { return d.LostUnflushed() || d.Harm == histories.HarmWrites }
+	return contract.All(stalls(needsReplacement, contract.Flushed.Destroys), stalls(incompleteWrite, torn))
 }

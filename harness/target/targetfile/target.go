@@ -66,7 +66,7 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		Name: f.Path, Doc: "a server that speaks the " + d.Protocol.text + " protocol",
 		Modes: []target.Mode{d.mode}, Options: d.options, Configure: d.configure,
 		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans,
-		New: d.newSystem, Promise: d.promise,
+		New: d.newSystem, Promise: d.promise, Exemptions: Exemptions(),
 		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.election} },
 	}
 	if d.Fetch.text != "" {

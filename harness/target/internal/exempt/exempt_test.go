@@ -31,7 +31,7 @@ func TestLaggingVotersReachOnlyWritesSinceTheOtherFault(t *testing.T) {
 	doubted := func(healed, acked int64) bool {
 		f := damaged(histories.HarmDisk)
 		f.Strikes = slices.Insert(f.Strikes, 0, contract.Strike{From: 20e9, Until: healed, Nodes: []string{"n3"}})
-		k, _ := contract.Promise{Permitted: exempt.LaggingVoters(contract.Flushed)}.After(f)
+		k, _ := contract.Promise{Permitted: exempt.LaggingVoters(contract.Flushed, exempt.LaggingVoter("test/lagging-voter", "", ""))}.After(f)
 		ok, _ := k.Doubts().Covers(checker.LostWrite, contract.Case{Began: acked, Acked: acked, Seen: 200e9})
 		return ok
 	}

@@ -362,11 +362,12 @@ func (c *Config) linearReads() bool {
 func (c *Config) permits(f contract.Facts) (all []contract.Permit) {
 	for _, r := range rulesOf(c.Mode) {
 		spans := r.spans(&conditions{Config: c, Facts: &f})
-		for _, class := range r.Permits {
-			for _, p := range contract.Permits(class, r.Reason, spans) {
-				p.UpTo, p.Rows, p.Mechanism = r.UpTo, r.Rows, r.mechanism
-				all = append(all, p)
-			}
+		if len(spans) == 0 {
+			continue
+		}
+		for _, p := range r.definition().Permits(spans) {
+			p.UpTo, p.Rows = r.UpTo, r.Rows
+			all = append(all, p)
 		}
 	}
 	if c.Ladder { // messages of producers with acks=1 may be lost as if all producers asked for that

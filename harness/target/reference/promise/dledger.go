@@ -31,8 +31,7 @@ func ElectedRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
-			mechanism: contract.UnflushedData,
-
+			Name: "dledger/voter-lost-tail", mechanism: contract.UnflushedData,
 			Rows: "VRF-03, VRF-04", When: "flush=async, and a node loses power, or a bit flips in its log",
 			Reason: "a node that lost acknowledged messages can form a majority with nodes that never had them, " +
 				"and elect a leader without those messages",
@@ -40,15 +39,15 @@ func ElectedRules() []Rule {
 				return c.TailSpans(c.forgets)
 			},
 		},
-		unborn("VRF-03, VRF-04", func(c *conditions, d *contract.Damage) bool { return c.forgets(d) }),
+		unborn(DLedger, "VRF-03, VRF-04", func(c *conditions, d *contract.Damage) bool { return c.forgets(d) }),
 		{
-			mechanism: contract.LostDisk,
-
+			Name: "dledger/majority-lost-disks", mechanism: contract.LostDisk,
 			Rows: "VRF-10, VRF-18", When: "a majority of the nodes lose or corrupt their disks before any of them has caught up",
 			Reason:  "every replica of the message may be gone, and the operator forces the remaining nodes to continue without it",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.majorityLost) },
 		},
 		{
+			Name: "dledger/no-quorum",
 			Rows: "VRF-14, VRF-18", When: "a majority of the nodes lose or corrupt their disks: " +
 				"until the affected node is a member again",
 			Reason:  "too few nodes still have the log, so no leader is elected until the operator forces a single-node quorum",
@@ -57,6 +56,7 @@ func ElectedRules() []Rule {
 			},
 		},
 		{
+			Name: "dledger/failed-disk",
 			Rows: "VRF-14", When: "a node that is needed for a majority has a failing or full disk: " +
 				"until the disk is healthy again",
 			Reason:  "a node with a failed or full disk cannot be a leader",
@@ -66,6 +66,7 @@ func ElectedRules() []Rule {
 			},
 		},
 		{
+			Name: "dledger/local-read",
 			Rows: "VRF-06", When: "read=local, after a fault until every node knows the leader",
 			Reason:  "a deposed leader serves stale reads until it learns of the new leader",
 			Permits: []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset}, spans: func(c *conditions) []contract.Span {
@@ -75,7 +76,7 @@ func ElectedRules() []Rule {
 				return c.StrikeSpans()
 			},
 		},
-		resent("VRF-01"),
+		resent(DLedger, "VRF-01"),
 	}
 }
 

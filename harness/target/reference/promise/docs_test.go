@@ -24,9 +24,7 @@ func TestGuaranteesAreTheRules(t *testing.T) {
 	require.NoError(t, err)
 	text := string(file)
 	for name, want := range map[string]string{
-		"rules": rulesTable(promise.Rules()), "faults": faultsTable(),
-		"elected rules": rulesTable(promise.ElectedRules()), "elected faults": electedTable(),
-		"in-sync rules": rulesTable(promise.InSyncRules()), "in-sync faults": inSyncTable(),
+		"faults": faultsTable(), "elected faults": electedTable(), "in-sync faults": inSyncTable(),
 	} {
 		begin, end := fmt.Sprintf("<!-- %s: begin -->\n", name), fmt.Sprintf("<!-- %s: end -->", name)
 		head, rest, ok := strings.Cut(text, begin)
@@ -42,20 +40,6 @@ func TestGuaranteesAreTheRules(t *testing.T) {
 	if *update {
 		require.NoError(t, os.WriteFile(guarantees, []byte(text), 0o644))
 	}
-}
-
-// rulesTable lists the rules.
-func rulesTable(rules []promise.Rule) string {
-	var b strings.Builder
-	b.WriteString("| Condition | Allowed anomalies | Reason | Matrix rows |\n|---|---|---|---|\n")
-	for _, r := range rules {
-		var names []string
-		for _, c := range r.Permits {
-			names = append(names, "`"+string(c)+"`")
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", r.When, strings.Join(names, ", "), r.Reason, r.Rows)
-	}
-	return b.String()
 }
 
 // scenario is a column of the table of faults.

@@ -29,8 +29,7 @@ func InSyncRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
-			mechanism: contract.Failover,
-
+			Name: "isr/acks-1-failover", mechanism: contract.Failover,
 			Rows: "VKF-02, VKF-03, VKF-11, VCT-05", When: "acks=1 or 0, or all-ack=false, and a fault",
 			Reason:  "the leader acknowledges messages before they are replicated, and a replica without them can be elected",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -41,8 +40,7 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.UnflushedData,
-
+			Name: "isr/last-replica-standing", mechanism: contract.UnflushedData,
 			Rows: "VKF-06, VKF-08", When: "replicas do not flush (flush.messages), and a node loses power or has a bit " +
 				"flip shortly after other faults. Does not apply with eligible.leader.replicas.enable=true and " +
 				"min.insync.replicas=2 or more, unless another node's process exited",
@@ -52,14 +50,14 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.LostDisk,
-
+			Name: "isr/required-replicas-lost", mechanism: contract.LostDisk,
 			Rows: "VKF-04, VCT-02, VCT-03", When: "min.insync.replicas nodes, or a majority of the controllers, " +
 				"lose or corrupt their disks before any of them has caught up, shortly after faults on other nodes",
 			Reason:  "no other replica is known to have the message",
 			Permits: loss, spans: func(c *conditions) []contract.Span { return c.DamageSpans(c.nobodyHas) },
 		},
 		{
+			Name: "isr/empty-isr",
 			Rows: "VKF-05, VKF-07", When: "the last in-sync replica loses or corrupts its disk: " +
 				"until the operator elects another replica",
 			Reason:  "no in-sync replica is left, and an out-of-sync replica is not elected automatically",
@@ -68,8 +66,7 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.UncleanElection,
-
+			Name: "isr/unclean-election", mechanism: contract.UncleanElection,
 			Rows: "VKF-10, VCT-06", When: "unclean.leader.election.enable=true, or unclean=true, and a fault",
 			Reason:  "if no in-sync replica is available, an out-of-sync replica becomes leader",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -80,6 +77,7 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
+			Name: "isr/stale-leader",
 			Rows: "VKF-16", When: "a leader change: after a fault until every node knows the leader, " +
 				"and when auto.leader.rebalance.enable may have moved a leader (every five minutes)",
 			Reason: "a deposed leader serves reads until it learns of the new leader, and a new leader's high watermark " +
@@ -87,6 +85,7 @@ func InSyncRules() []Rule {
 			Permits: []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset}, spans: func(c *conditions) []contract.Span { return c.leadersChange(c.Facts) },
 		},
 		{
+			Name: "isr/failed-disk",
 			Rows: "VKF-05, VKF-14", When: "a node that may be the last in-sync replica, or is needed for a quorum, " +
 				"has a failing or full disk: until the disk is healthy again",
 			Reason:  "a node with a failed or full disk cannot be a leader",
@@ -95,16 +94,18 @@ func InSyncRules() []Rule {
 			},
 		},
 		{
+			Name: "isr/no-controller-quorum",
 			Rows: "VKF-05, VKF-19", When: "faults affect a majority of the dedicated controllers at the same time",
 			Reason:  "without a controller quorum, no leader is elected and the ISR cannot shrink",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span { return c.undecided() },
 		},
 		{
+			Name: "isr/controllers-lost-topic",
 			Rows: "VKF-05, VKF-19", When: "a majority of the controllers lose their disks: until the end of the run, for topics that only they knew",
 			Reason:  "a remaining controller is forced to form a single-node quorum, and lacks the newest topics",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span { return c.forgotten() },
 		},
-		resent("VKF-12, VKF-13"),
+		resent(ISR, "VKF-12, VKF-13"),
 	}
 }
 

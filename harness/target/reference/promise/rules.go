@@ -17,6 +17,7 @@ type conditions struct {
 // Rule permits some classes of anomalies under some conditions. The conditions are code, so they
 // can look at events. When describes them in words.
 type Rule struct {
+	Name    string // see contract.Definition
 	Rows    string // rows of the verification matrix
 	When    string
 	Reason  string
@@ -44,8 +45,7 @@ func Rules() []Rule {
 // followers are back, so the losses of replication=async apply. events are the other rules.
 func aloneRule(events []Rule) Rule {
 	return Rule{
-		mechanism: contract.LostDisk,
-
+		Name: "master-slave/degraded-leader", mechanism: contract.LostDisk,
 		Rows: "VMS-10, VMS-12", UpTo: contract.AckAlone,
 		When: "on-timeout=degrade, and a promotion that changed the leader or any fault that allows `lost-write` with " +
 			"replication=async. Applies only to messages that a degraded leader acknowledged",
@@ -71,32 +71,34 @@ func aloneRule(events []Rule) Rule {
 func powerRules() []Rule {
 	return []Rule{
 		{
-			mechanism: contract.UnflushedData,
-
+			Name: "master-slave/leader-lost-tail", mechanism: contract.UnflushedData,
 			Rows: "VMS-02, VMS-08, VMS-09", When: "a leader loses power, and a strong acknowledgement does not wait for its flush",
 			Reason:  "the leader lost its unflushed records in a power loss and remained leader after the restart",
 			Permits: []checker.Class{checker.LostWrite}, spans: func(c *conditions) []contract.Span {
-				return c.TailSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmUnsynced && d.Led && c.tears(true) })
+				return c.TailSpans(func(d *contract.Damage) bool { return d.LostUnflushed() && d.Led && c.tears(true) })
 			},
 		},
-		unborn("VMS-02, VMS-08", func(c *conditions, d *contract.Damage) bool {
+		unborn(MasterSlave, "VMS-02, VMS-08", func(c *conditions, d *contract.Damage) bool {
 			return d.Harm == histories.HarmUnsynced && d.Led && c.Flush == Async
 		}),
 		{
+			Name: "master-slave/follower-ahead",
 			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that replicates before it flushes (flush=async or leader) " +
 				"loses power, and no promotion follows",
 			Reason:  "a follower may be ahead of the restarted leader, which rejects it until the next promotion",
-			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.TailSpans(c.outrun)) },
+			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return contract.Lasting(c.TailSpans(c.outrun)) },
 		},
 		{
+			Name: "master-slave/too-few-followers",
 			Rows: "VMS-24", When: "a leader that lost power rejects a follower that is ahead of it, and too few replicas remain",
 			Reason: "a rejected follower does not replicate, so acknowledgements are weak, " +
 				"and a restarted leader serves no reads until enough replicas confirm its log",
 			Permits: []checker.Class{checker.Unseen}, spans: func(c *conditions) []contract.Span {
-				return lasting(c.DamageSpans(func(d *contract.Damage) bool { return c.NeededCopies() > 1 && c.outrun(d) }))
+				return contract.Lasting(c.DamageSpans(func(d *contract.Damage) bool { return c.NeededCopies() > 1 && c.outrun(d) }))
 			},
 		},
 		{
+			Name: "master-slave/promotion-rejected",
 			Rows: "VMS-24", When: "a leader that replicates before it flushes loses power, and a promotion is rejected: " +
 				"until a promotion is forced",
 			Reason: "two logs diverged within one epoch, so promotions are rejected and there is no leader until the " +
@@ -106,6 +108,7 @@ func powerRules() []Rule {
 			},
 		},
 		{
+			Name: "master-slave/sends-rejected",
 			Rows: "VMS-24", When: "a leader that lost power rejects a follower, too few replicas remain, " +
 				"and the producer retries or on-timeout=refuse: until a promotion",
 			Reason:  "sends are rejected, or retried until they time out, so none is acknowledged",
@@ -118,12 +121,13 @@ func powerRules() []Rule {
 
 // unborn is the rule for topics created just before a matching damage. rows are ids in the
 // verification matrix.
-func unborn(rows string, is func(c *conditions, d *contract.Damage) bool) Rule {
+func unborn(mode, rows string, is func(c *conditions, d *contract.Damage) bool) Rule {
 	return Rule{
+		Name: mode + "/unflushed-topic",
 		Rows: rows, When: "flush=async, and unflushed data is lost before a partition's first flush: until the end of the run",
 		Reason:  "the topic itself is lost and is not recreated",
 		Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-			return c.UnbornSpans(func(d *contract.Damage) bool { return is(c, d) })
+			return c.UnbornSpans(func(d *contract.Damage) bool { return is(c, d) && !d.DroppedNothing() })
 		},
 	}
 }
@@ -137,7 +141,7 @@ func (c *conditions) outrun(d *contract.Damage) bool {
 // shipped reports whether a follower may have more than the leader that returned from d, until the
 // next promote.
 func (c *conditions) shipped(d *contract.Damage) bool {
-	return c.Flush != Sync && d.Harm == histories.HarmUnsynced && d.Led
+	return c.Flush != Sync && d.LostUnflushed() && d.Led
 }
 
 // stalled returns when a group may stall because its followers have more than a leader that
@@ -152,8 +156,7 @@ func copyRules() []Rule {
 	loss := []checker.Class{checker.LostWrite}
 	return []Rule{
 		{
-			mechanism: contract.UncleanElection,
-
+			Name: "master-slave/forced-promotion", mechanism: contract.UncleanElection,
 			Rows: "VMS-04, VMS-07, VMS-13", When: "a forced promotion",
 			Reason:  "the operator forced the promotion of a node that may lack acknowledged messages",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -161,15 +164,13 @@ func copyRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.LostDisk,
-
+			Name: "master-slave/all-disks-lost", mechanism: contract.LostDisk,
 			Rows: "VMS-04, VMS-09", When: "a replication group loses all its disks before any of its nodes has caught up",
 			Reason:  "every disk that held the message was lost",
 			Permits: loss, spans: (*conditions).emptied,
 		},
 		{
-			mechanism: contract.LostDisk,
-
+			Name: "master-slave/last-copy-lost", mechanism: contract.LostDisk,
 			Rows: "VMS-04, VMS-08", When: "the leader's disk is lost before the followers have caught up after a power " +
 				"loss (flush=async or leader)",
 			Reason:  "the followers lost the message in a power loss, and then the leader lost its disk",
@@ -180,8 +181,7 @@ func copyRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.Failover,
-
+			Name: "master-slave/acks-1-failover", mechanism: contract.Failover,
 			Rows: "VMS-13", When: "acks=1, and a promotion that changed the leader",
 			Reason:  "acks=1 waits only for the leader's append, and a promotion is safe only for acks=all",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
@@ -189,8 +189,7 @@ func copyRules() []Rule {
 			},
 		},
 		{
-			mechanism: contract.UncleanElection,
-
+			Name: "master-slave/two-leaders", mechanism: contract.UncleanElection,
 			Rows: "VMS-13", When: "an acknowledgement needs only one replica, and a promotion reached no node that knew of " +
 				"the previous promotion",
 			Reason:  "two nodes were leader at the same time, and the one with the lower epoch truncates its unreplicated records",
@@ -203,8 +202,7 @@ func copyRules() []Rule {
 func otherRules() []Rule {
 	return []Rule{
 		{
-			mechanism: contract.LostDisk,
-
+			Name: "master-slave/corrupt-tail", mechanism: contract.LostDisk,
 			Rows: "VMS-02, VMS-08", When: "a bit flips in a leader's log, and no other required replica is intact, " +
 				"or a strong acknowledgement does not wait for its flush",
 			Reason: "a flipped bit at the end of a log looks like a torn write, so the leader truncates the tail and " +
@@ -212,11 +210,13 @@ func otherRules() []Rule {
 			Permits: []checker.Class{checker.LostWrite}, spans: (*conditions).flipped,
 		},
 		{
+			Name: "master-slave/follower-ahead-after-corruption",
 			Rows: "VMS-02, VMS-08", When: "a leader truncates its log after a bit flip",
 			Reason:  "a follower may be ahead of the leader that truncated its log, and is rejected until the next promotion",
-			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return lasting(c.flipped()) },
+			Permits: []checker.Class{checker.ReplicaDivergence}, spans: func(c *conditions) []contract.Span { return contract.Lasting(c.flipped()) },
 		},
 		{
+			Name: "master-slave/corrupt-node",
 			Rows: "VMS-02", When: "a flipped bit keeps a node from starting or replicating. " +
 				"The replication group may be unavailable only if it needs that node",
 			Reason:  "a node does not serve a log that is corrupt before its tail",
@@ -225,16 +225,18 @@ func otherRules() []Rule {
 			},
 		},
 		{
+			Name: "master-slave/unconfirmed-log",
 			Rows: "VMS-02", When: "acks=1, a flipped bit keeps a node from starting or replicating, and too few replicas remain",
 			Reason: "acks=1 waits only for the leader's append, and a restarted leader serves no reads until enough " +
 				"replicas confirm its log",
 			Permits: []checker.Class{checker.Unseen, checker.Nonlinearizable}, spans: func(c *conditions) []contract.Span {
-				return lasting(c.DamageSpans(func(d *contract.Damage) bool {
+				return contract.Lasting(c.DamageSpans(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmBits && c.Acks != "all" && c.Replication == Sync && c.sound(d) < c.Copies
 				}))
 			},
 		},
 		{
+			Name: "master-slave/failed-disk",
 			Rows: "VMS-23", When: "a node that the replication group needs has a failing or full disk: " +
 				"until the disk is healthy again",
 			Reason:  "a node cannot write to a failed or full disk",
@@ -243,6 +245,7 @@ func otherRules() []Rule {
 			},
 		},
 		{
+			Name: "master-slave/unreplicated-read",
 			Rows: "VMS-04, VMS-14", When: "visible=appended, and the leader lost its tail, or another node was promoted",
 			Reason:  "visible=appended lets consumers read unreplicated messages",
 			Permits: []checker.Class{checker.RolledBackRead}, spans: func(c *conditions) []contract.Span {
@@ -253,7 +256,7 @@ func otherRules() []Rule {
 				return slices.Concat(lost, c.emptied(), c.OvertakenSpans(), c.PromoteSpans(func(p *contract.Promotion) bool { return p.Moved || !p.Safe }))
 			},
 		},
-		resent("VMS-01, VMS-15"),
+		resent(MasterSlave, "VMS-01, VMS-15"),
 	}
 }
 
@@ -264,18 +267,11 @@ func (c *conditions) flipped() []contract.Span {
 	})
 }
 
-// lasting lets spans go on to the end of the run.
-func lasting(spans []contract.Span) []contract.Span {
-	for i := range spans {
-		spans[i].Until = histories.Never
-	}
-	return spans
-}
-
 // resent is the rule for retries that the broker cannot recognise. rows are ids in the verification
 // matrix.
-func resent(rows string) Rule {
+func resent(mode, rows string) Rule {
 	return Rule{
+		Name: mode + "/retry-without-idempotence",
 		Rows: rows, When: "the producer retries without idempotence",
 		Reason:  "a retry after a lost response is stored again, possibly after later messages",
 		Permits: []checker.Class{checker.Duplicate, checker.NonmonotonicSend}, spans: func(c *conditions) []contract.Span {
@@ -319,7 +315,7 @@ func (c *Config) destroys(d *contract.Damage) bool {
 // unshows reports whether d may have taken what a leader with visible=appended showed: its flushed
 // log with flush=sync and flush=leader, its whole log otherwise.
 func (c *conditions) unshows(d *contract.Damage) bool {
-	return d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits || d.Harm == histories.HarmUnsynced && c.Flush == Async
+	return d.Harm == histories.HarmDisk || d.Harm == histories.HarmBits || d.LostUnflushed() && c.Flush == Async
 }
 
 // allCopiesDamaged reports whether led is the damage of a leader and at least NeededCopies-1 other

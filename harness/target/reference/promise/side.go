@@ -12,6 +12,27 @@ type Side struct {
 	Acts        bool // a follower coordinates while it does not reach the leader (follower-read=true)
 }
 
+const sideRows = "VMS-17, VRF-20"
+
+var (
+	staleOffsetTable = contract.Definition{
+		Name:      "side-offsets/stale-table",
+		Classes:   []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit},
+		Condition: "offsets=side, and a promotion or a fault that can crash, damage or replace the group coordinator",
+		Reason: "with offsets=side, committed offsets are saved and replicated only every few seconds, and the " +
+			"coordinator failed or changed",
+		Source: matrixSource + sideRows,
+	}
+	pendingOffsetsLost = contract.Definition{
+		Name:      "side-offsets/pending-offsets-lost",
+		Classes:   []checker.Class{checker.TornTransaction},
+		Condition: "offsets=side, and the leader's process exits",
+		Reason: "with offsets=side, the pending offsets of open transactions are kept only in memory, and the " +
+			"coordinator restarted",
+		Source: matrixSource + sideRows,
+	}
+)
+
 // sidePermits returns when offsets beside the log may go back. The group's generation goes back
 // with them, and may then be used twice.
 func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
@@ -29,16 +50,9 @@ func (c *Config) sidePermits(f *contract.Facts) (all []contract.Permit) {
 			spans = append(spans, s)
 		}
 	}
-	const reason = "with offsets=side, committed offsets are saved and replicated only every few seconds, " +
-		"and the coordinator failed or changed"
-	for _, class := range []checker.Class{checker.OffsetRegress, checker.TwoOwners, checker.StaleCommit} {
-		all = append(all, contract.Permits(class, reason, spans)...)
-	}
-	const pending = "with offsets=side, the pending offsets of open transactions are kept only in memory, " +
-		"and the coordinator restarted"
-	all = append(all, contract.Permits(checker.TornTransaction, pending, restarts)...)
+	all = append(staleOffsetTable.Permits(spans), pendingOffsetsLost.Permits(restarts)...)
 	for i := range all {
-		all[i].Rows = "VMS-17, VRF-20"
+		all[i].Rows = sideRows
 	}
 	return all
 }

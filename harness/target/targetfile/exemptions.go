@@ -1,0 +1,93 @@
+package targetfile
+
+import (
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
+)
+
+const guaranteeKey = "the guarantee in the target file"
+
+var (
+	leaderLostData = contract.Definition{
+		Name:      "target-file/leader-damaged",
+		Classes:   []checker.Class{checker.LostWrite},
+		Condition: "`leader`: the leader's replica is destroyed",
+		Reason:    "the leader lost data on its disk",
+		Source:    guaranteeKey,
+	}
+	replicasDamaged = contract.Definition{
+		Name:    "target-file/required-replicas-damaged",
+		Classes: []checker.Class{checker.LostWrite},
+		Condition: "`async`, `majority` and `all`: one, a majority or all of the replicas, respectively, are destroyed " +
+			"before any has caught up",
+		Reason: "faults damaged as many replicas as an acknowledgement requires",
+		Source: guaranteeKey,
+	}
+	laggingVoter           = exempt.LaggingVoter("target-file/lagging-voter", "`majority`", guaranteeKey)
+	laggingReplicaPromoted = contract.Definition{
+		Name:      "target-file/forced-promotion",
+		Classes:   []checker.Class{checker.LostWrite},
+		Condition: "`leader`, `async` and `majority`: a promotion is forced",
+		Reason:    "a lagging replica was promoted",
+		Source:    guaranteeKey,
+		Mechanism: contract.UncleanElection,
+	}
+	asyncFailover = contract.Definition{
+		Name:      "target-file/async-failover",
+		Classes:   []checker.Class{checker.LostWrite},
+		Condition: "`async`: more than one broker, and any fault",
+		Reason:    "the leader may have changed before a follower replicated the message",
+		Source:    guaranteeKey,
+		Mechanism: contract.Failover,
+	}
+	failoverWithoutFault = contract.Definition{
+		Name:        "target-file/failover-without-fault",
+		Classes:     []checker.Class{checker.LostWrite},
+		Condition:   "`async`: more than one broker, and no fault",
+		Reason:      "no fault explains the loss, but a leader change would",
+		Source:      guaranteeKey,
+		Mechanism:   contract.Failover,
+		Unspecified: true,
+	}
+	storeDamaged = contract.Definition{
+		Name:      "target-file/store-damaged",
+		Classes:   []checker.Class{checker.LostWrite},
+		Condition: "`auxiliary`: an auxiliary node's data is destroyed",
+		Reason:    "the only replica lost data on its disk",
+		Source:    guaranteeKey,
+	}
+	auxiliaryDamaged = contract.Definition{
+		Name:        "target-file/auxiliary-damaged",
+		Classes:     []checker.Class{checker.LostWrite},
+		Condition:   "any guarantee but `auxiliary`: an auxiliary node is wiped or corrupted",
+		Reason:      "an auxiliary node lost data, and the file does not say whether messages depend on it",
+		Source:      guaranteeKey,
+		Unspecified: true,
+	}
+	needsReplacement = contract.Definition{
+		Name:    "target-file/node-needs-replacement",
+		Classes: []checker.Class{checker.Stall},
+		Condition: "a node is wiped or corrupted. With `majority`, the brokers must stay available while a majority is " +
+			"intact",
+		Reason: "an operator may have to replace a node whose disk is empty or corrupt",
+		Source: guaranteeKey,
+	}
+	incompleteWrite = contract.Definition{
+		Name:    "target-file/incomplete-write",
+		Classes: []checker.Class{checker.Stall},
+		Condition: "a power loss drops data, or a disk is full or failing. With `majority`, the brokers must stay " +
+			"available while a majority is intact",
+		Reason:      "the guarantee does not say whether a node recovers from an incomplete write",
+		Source:      guaranteeKey,
+		Unspecified: true,
+	}
+)
+
+// Exemptions returns the exemptions of all guarantees that a file can name.
+func Exemptions() []contract.Definition {
+	return []contract.Definition{
+		leaderLostData, replicasDamaged, laggingVoter, laggingReplicaPromoted, asyncFailover, failoverWithoutFault,
+		storeDamaged, auxiliaryDamaged, needsReplacement, incompleteWrite,
+	}
+}
