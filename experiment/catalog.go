@@ -30,6 +30,8 @@ type Catalog struct {
 	// ParseTarget builds the target that a file describes, without running anything. verify is false
 	// for a file that was saved with a run. nil: Spec.Target cannot be a path.
 	ParseTarget func(file target.UserFile, verify bool) (*target.Target, error)
+	// Exemptions are the named exemptions that belong to none of Targets, for `assay explain`.
+	Exemptions []contract.Definition
 }
 
 // Workload defines a load and the rules for checking its histories.

@@ -161,9 +161,7 @@ func (p *prepared) externalConfig() (cfg external.Config, err error) {
 	return cfg, err
 }
 
-// running returns a target as it is for an existing cluster. Its clients only send and
-// read. Its promise about messages stays. Its promise about service goes: nobody knows that
-// cluster's timeouts, nor all that is done to it.
+// running adapts a target to an existing cluster, whose clients only send and read.
 func running(t *target.Target) *target.Target {
 	r := *t
 	r.NoScans, r.Server = true, nil
@@ -178,34 +176,9 @@ func running(t *target.Target) *target.Target {
 	})
 	r.Promise = func(c target.Config) (contract.Promise, error) {
 		promise, err := t.Promise(c)
-		promise.Silences, promise.Replaces, promise.AckersServe = nil, 0, false
-		promise.Offsets.Silences, promise.Offsets.Log = nil, unknownReplication(offsetsTopic) // see rulesForRun
-		promise.TxnLog = unknownReplication(transactionsTopic)
-		rules := []contract.Rule{outages}
-		if promise.Permitted != nil {
-			rules = append(rules, unproven(promise.Permitted))
-		}
-		promise.Permitted = contract.All(rules...)
-		if promise.Transactional != nil {
-			promise.Transactional = unproven(promise.Transactional)
-		}
-		return promise, err
+		return externalGuarantee(promise), err
 	}
 	return &r
-}
-
-// unproven makes those permits of a rule doubtful that need a damaged node. In a cluster that
-// others run, a damage is only a node that did not answer: it may have lost its disk, or just its
-// link to assay. That is enough to accuse nobody, and too little to excuse a loss.
-func unproven(rule contract.Rule) contract.Rule {
-	return func(f contract.Facts) []contract.Permit {
-		doubts := contract.Doubtful(rule)(f)
-		for i := range doubts {
-			doubts[i].Reason += ", if the nodes that did not respond lost their disks"
-		}
-		f.Damages = nil
-		return slices.Concat(rule(f), doubts)
-	}
 }
 
 // describeCluster adds the clock time, the settings found and the positions of lost messages.
@@ -219,21 +192,6 @@ func (r *Result) describeCluster(m *harness.Manifest, j *judge.Judgement) {
 	if n := r.run.Events.Load(); n != nil && n.Load.Invoked == 0 {
 		r.gaps, r.availability = append(r.gaps, judge.ReasonMissingEvidence), &availability{partial: true}
 	}
-}
-
-// unobserved is why an existing cluster may be unavailable.
-const unobserved = "assay does not manage this cluster and cannot observe every change to it"
-
-// outages permits that a cluster does not serve, and that any of its nodes stays away.
-func outages(f contract.Facts) []contract.Permit {
-	all := contract.Anytime(unobserved, checker.Stall)(f)
-	for _, n := range f.Members[0] {
-		all = append(all, contract.Permit{
-			Class: checker.Stall, Group: contract.AnyGroup, Until: histories.Never, Reason: unobserved,
-			Excuse: contract.Excuse{Node: n, Lasts: true},
-		})
-	}
-	return all
 }
 
 // release undoes what a run has left in an existing cluster. Its topic stays as evidence if

@@ -3,18 +3,13 @@ package experiment
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/text"
 )
 
 // This file adapts the rules for a run on an existing cluster to the evidence in its history.
@@ -46,41 +41,8 @@ func (c Catalog) rulesForRun(m *harness.Manifest, assume map[string]string, run 
 	if err != nil {
 		return in, err
 	}
-	in.Promise.Offsets.Log = internalLosses(t, m, run.Events, offsetsTopic)
-	in.Promise.TxnLog = internalLosses(t, m, run.Events, transactionsTopic)
-	in.Promise.Assumed = append(in.Promise.Assumed, assumed...)
-	if slices.ContainsFunc(run.Reads, func(r recorded.Read) bool { return r.Start > 0 }) {
-		in.Promise.Retention = externalRetention(in.Promise.Retention, assumed, run.Events)
-	} else {
-		in.Promise.Retention = contract.Retention{} // nothing was removed
-	}
-	if !hasUnreadableOffset(run) {
-		in.Promise.Permitted = contract.All(contract.Anytime(unobserved, checker.Unseen), in.Promise.Permitted)
-	}
+	in.Promise = refineExternalGuarantee(in.Promise, t, m, run, assumed)
 	return in, nil
-}
-
-// externalRetention returns the rule for removed messages. A removal is a violation only if the
-// retention settings are known, and nothing else can explain it.
-func externalRetention(r contract.Retention, assumed []string, events *histories.Events) contract.Retention {
-	unknown := contract.Retention{Removes: true, Bytes: -1, Age: -1, Doubt: "the retention settings are unknown"}
-	var flags []string
-	for _, name := range assumed {
-		if strings.HasPrefix(name, "retention.") {
-			flags = append(flags, "--set "+name+"=VALUE")
-		}
-	}
-	if len(flags) > 0 {
-		unknown.Doubt += "; specify them with " + text.And(flags)
-	}
-	if !r.Removes || len(flags) > 0 {
-		r = unknown
-	}
-	if i := slices.IndexFunc(events.Notes, func(n histories.Noted) bool { return n.Note == external.NoteRemoval }); i >= 0 {
-		r.Doubt = events.Notes[i].Err
-	}
-	r.Verify = true
-	return r
 }
 
 // hasUnreadableOffset reports whether a healthy cluster kept refusing one offset of a partition that

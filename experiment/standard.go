@@ -8,6 +8,9 @@ import (
 	"os"
 	"slices"
 
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/docker"
 	"github.com/assay-project/assay/harness/cluster/local"
@@ -37,6 +40,7 @@ func Standard() Catalog {
 		Workloads:    []Workload{logWorkload(), keyedWorkload(), groupWorkload(), txnWorkload()},
 		Faults:       nemesis.Stock(),
 		Environments: []Environment{simEnvironment(), dockerEnvironment(), localEnvironment(), linuxEnvironment(), externalEnvironment()},
+		Exemptions:   slices.Concat(invariants.LossDefinitions(), judge.Exemptions(), contract.Exemptions(), externalExemptions()),
 	}
 }
 

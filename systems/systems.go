@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/harness/target/rabbitmq"
 	"github.com/assay-project/assay/harness/target/redis"
 	"github.com/assay-project/assay/harness/target/rocketmq"
+	"github.com/assay-project/assay/harness/target/targetfile"
 )
 
 // Catalog returns experiment.Standard with the targets of real systems.
@@ -28,5 +29,6 @@ func Catalog() experiment.Catalog {
 	}...)
 	c.Workloads = append(c.Workloads, experiment.QueueWorkload(), experiment.RegisterWorkload(), compactedWorkload())
 	c.ParseTarget = protocols().Parse
+	c.Exemptions = append(c.Exemptions, targetfile.Exemptions()...)
 	return c
 }

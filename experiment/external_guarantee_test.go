@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,5 +76,11 @@ func TestEachInternalTopicIsCheckedByItsOwnSettings(t *testing.T) {
 		in, err := catalog.rulesForRun(m, nil, run)
 		require.NoError(t, err)
 		require.Equal(t, c.want, lossUnder(in.Promise.Offsets.Log, c.facts)+" "+lossUnder(in.Promise.TxnLog, c.facts), name)
+
+		listed := slices.Concat(catalog.Exemptions, kafka.Target().Exemptions)
+		for _, p := range contract.All(in.Promise.Permitted, in.Promise.Offsets.Log, in.Promise.TxnLog)(c.facts) {
+			declares := func(d contract.Definition) bool { return d.Name == p.Name && slices.Contains(d.Classes, p.Class) }
+			require.True(t, slices.ContainsFunc(listed, declares), "%s: no definition of %+v", name, p)
+		}
 	}
 }

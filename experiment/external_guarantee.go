@@ -1,0 +1,186 @@
+package experiment
+
+// This file derives the guarantee of an existing cluster from that of its target.
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
+)
+
+const (
+	offsetsTopic      = "__consumer_offsets"
+	transactionsTopic = "__transaction_state"
+
+	unobserved     = "assay does not manage this cluster and cannot observe every change to it"
+	externalSource = "docs/targets/running-cluster.md"
+)
+
+var (
+	unobservedOutage = contract.Definition{
+		Name:      "existing-cluster/unobserved-outage",
+		Classes:   []checker.Class{checker.Stall},
+		Condition: "always. Any broker may stay down",
+		Reason:    unobserved,
+		Source:    externalSource,
+	}
+	unreadTail = contract.Definition{
+		Name:      "existing-cluster/unread-messages",
+		Classes:   []checker.Class{checker.Unseen},
+		Condition: "always, unless a healthy cluster rejects one offset for 20 s while it serves the rest of the partition",
+		Reason:    unobserved,
+		Source:    externalSource,
+	}
+	unknownInternalTopic = contract.Definition{
+		Name:    "existing-cluster/unknown-internal-topic",
+		Classes: []checker.Class{checker.LostWrite},
+		Condition: "any fault, if the settings of `__consumer_offsets` or `__transaction_state` could not be read. " +
+			"Covers only that topic",
+		Reason: "the replication settings are unknown (reading them needs the Describe and DescribeConfigs ACLs, and " +
+			"all replicas up)",
+		Source:      externalSource,
+		Unspecified: true,
+	}
+)
+
+func externalExemptions() []contract.Definition {
+	return []contract.Definition{unobservedOutage, unreadTail, unknownInternalTopic}
+}
+
+// externalGuarantee keeps a target's guarantee of durability and drops that of availability: assay
+// knows neither the cluster's timeouts nor everything that is done to it.
+func externalGuarantee(p contract.Promise) contract.Promise {
+	p.Silences, p.Offsets.Silences, p.Replaces, p.AckersServe = nil, nil, 0, false
+	p.Offsets.Log, p.TxnLog = unknownReplication(offsetsTopic), unknownReplication(transactionsTopic)
+	rules := []contract.Rule{outages}
+	if p.Permitted != nil {
+		rules = append(rules, unproven(p.Permitted))
+	}
+	p.Permitted = contract.All(rules...)
+	if p.Transactional != nil {
+		p.Transactional = unproven(p.Transactional)
+	}
+	return p
+}
+
+// refineExternalGuarantee adds the evidence of a run to the result of externalGuarantee. assumed
+// names the settings that were neither read nor stated.
+func refineExternalGuarantee(p contract.Promise, t *target.Target, m *harness.Manifest, run *recorded.Run, assumed []string) contract.Promise {
+	p.Offsets.Log = internalLosses(t, m, run.Events, offsetsTopic)
+	p.TxnLog = internalLosses(t, m, run.Events, transactionsTopic)
+	p.Assumed = append(p.Assumed, assumed...)
+	if slices.ContainsFunc(run.Reads, func(r recorded.Read) bool { return r.Start > 0 }) {
+		p.Retention = externalRetention(p.Retention, assumed, run.Events)
+	} else {
+		p.Retention = contract.Retention{} // nothing was removed
+	}
+	if !hasUnreadableOffset(run) {
+		unread := func(contract.Facts) []contract.Permit { return unreadTail.Permits(contract.Always()) }
+		p.Permitted = contract.All(unread, p.Permitted)
+	}
+	return p
+}
+
+// outages allows the cluster to be unavailable, and any of its nodes to stay down.
+func outages(f contract.Facts) []contract.Permit {
+	spans := contract.Always()
+	for _, n := range f.Members[0] {
+		down := spans[0]
+		down.Excuse = contract.Excuse{Node: n, Lasts: true}
+		spans = append(spans, down)
+	}
+	return unobservedOutage.Permits(spans)
+}
+
+// unproven makes those permits of a rule doubtful that need a damaged node. In a cluster that
+// others run, a damage is only a node that did not answer: it may have lost its disk, or just its
+// link to assay. That is enough to accuse nobody, and too little to excuse a loss.
+func unproven(rule contract.Rule) contract.Rule {
+	return func(f contract.Facts) []contract.Permit {
+		doubts := contract.Doubtful(rule)(f)
+		for i := range doubts {
+			doubts[i].Reason += ", if the nodes that did not respond lost their disks"
+		}
+		f.Damages = nil
+		return slices.Concat(rule(f), doubts)
+	}
+}
+
+// externalRetention returns the rule for removed messages. A removal is a violation only if the
+// retention settings are known, and nothing else can explain it.
+func externalRetention(r contract.Retention, assumed []string, events *histories.Events) contract.Retention {
+	unknown := contract.Retention{Removes: true, Bytes: -1, Age: -1, Doubt: "the retention settings are unknown"}
+	var flags []string
+	for _, name := range assumed {
+		if strings.HasPrefix(name, "retention.") {
+			flags = append(flags, "--set "+name+"=VALUE")
+		}
+	}
+	if len(flags) > 0 {
+		unknown.Doubt += "; specify them with " + text.And(flags)
+	}
+	if !r.Removes || len(flags) > 0 {
+		r = unknown
+	}
+	if i := slices.IndexFunc(events.Notes, func(n histories.Noted) bool { return n.Note == external.NoteRemoval }); i >= 0 {
+		r.Doubt = events.Notes[i].Err
+	}
+	r.Verify = true
+	return r
+}
+
+// internalLosses returns the rule for an internal topic, from the settings that the run recorded.
+func internalLosses(t *target.Target, m *harness.Manifest, events *histories.Events, topic string) contract.Rule {
+	options, read := maps.Collect(maps.All(m.Options)), false
+	for name, s := range events.Settings {
+		if key, ok := strings.CutPrefix(name, topic+"/"); ok {
+			options[key], read = s.Value, true
+		}
+	}
+	if !read {
+		return unknownReplication(topic)
+	}
+	promise, err := t.Promise(target.Config{Mode: m.Mode, Nodes: m.Nodes, Options: options})
+	if err != nil || promise.Offsets.Log == nil {
+		return unknownReplication(topic)
+	}
+	rule := unproven(promise.Offsets.Log)
+	return func(f contract.Facts) []contract.Permit {
+		// Only the run's topic is sampled. If a fault spared all of it, a loss in another topic is
+		// neither shown nor ruled out.
+		all := slices.DeleteFunc(rule(f), func(p contract.Permit) bool { return p.Doubtful || sparesAll(&p, f.Observations) })
+		f.Observations = nil
+		all = append(all, contract.Doubtful(rule)(f)...)
+		for i := range all {
+			all[i].Reason = "in " + topic + ", " + all[i].Reason
+		}
+		return all
+	}
+}
+
+func sparesAll(p *contract.Permit, sampled map[int32][]histories.Observation) bool {
+	for part := range sampled {
+		if !p.Spares(part) {
+			return false
+		}
+	}
+	return len(sampled) > 0
+}
+
+// unknownReplication leaves it unspecified whether an internal topic loses entries around a fault.
+func unknownReplication(topic string) contract.Rule {
+	exemption := unknownInternalTopic
+	exemption.Reason = "in " + topic + ", " + exemption.Reason
+	return func(f contract.Facts) []contract.Permit {
+		return exemption.Permits(append(f.StrikeSpans(), f.DamageSpans(func(*contract.Damage) bool { return true })...))
+	}
+}
