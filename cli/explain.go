@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
@@ -32,15 +33,16 @@ type explained struct {
 func (a *app) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain [ID]",
-		Short: "Explain an anomaly class, cause, replication rule or matrix row",
+		Short: "Explain an anomaly class, cause, exemption, rule or matrix row",
 		Example: `  assay explain lost-write     an anomaly class
   assay explain never-copied   a cause of an anomaly
+  assay explain isr/empty-isr  an exemption
   assay explain log-matching   a replication rule
   assay explain rule 3         a replication rule, by number
   assay explain VMS-04         a verification matrix row
   assay explain                list all IDs`,
 		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := terms()
+			all, err := terms(&a.catalog)
 			if err != nil {
 				return err
 			}
@@ -53,7 +55,7 @@ func (a *app) explainCommand() *cobra.Command {
 }
 
 // terms returns all that can be explained, kind by kind.
-func terms() ([]explained, error) {
+func terms(catalog *experiment.Catalog) ([]explained, error) {
 	var table struct{ Classes, Aliases map[string]string }
 	if err := yaml.Unmarshal([]byte(explainYAML), &table); err != nil {
 		return nil, fmt.Errorf("parsing explain.yaml: %w", err)
@@ -65,6 +67,7 @@ func terms() ([]explained, error) {
 	for _, m := range cause.Meanings() {
 		all = append(all, explained{id: m.Name, kind: "a cause", text: m.Text})
 	}
+	all = append(all, explainExemptions(catalog)...)
 	rules := invariants.Catalog()
 	for i := range rules {
 		all = append(all, explainRule(&rules[i]))
@@ -79,6 +82,40 @@ func terms() ([]explained, error) {
 		all = append(all, one)
 	}
 	return all, err
+}
+
+// explainExemptions describes each exemption once, even if several targets share it.
+func explainExemptions(catalog *experiment.Catalog) (all []explained) {
+	definitions := slices.Clone(catalog.Exemptions)
+	for _, t := range catalog.Targets {
+		definitions = append(definitions, t.Exemptions...)
+	}
+	for i := range definitions {
+		if d := &definitions[i]; !slices.ContainsFunc(all, func(e explained) bool { return e.id == d.Name }) {
+			all = append(all, explainExemption(d))
+		}
+	}
+	return all
+}
+
+func explainExemption(d *contract.Definition) explained {
+	var classes []string
+	for _, class := range d.Classes {
+		classes = append(classes, string(class))
+	}
+	effect := "Allows: "
+	if d.Unspecified {
+		effect = "Leaves unspecified, so that the verdict is UNKNOWN: "
+	}
+	effect += strings.Join(classes, ", ") + "."
+	if d.Mechanism != "" {
+		effect += fmt.Sprintf(" It covers only messages that its mechanism (%s) can reach.", d.Mechanism)
+	}
+	condition := strings.ReplaceAll(d.Condition, "`", "")
+	return explained{
+		id: d.Name, kind: "an exemption", text: effect,
+		more: []string{"Condition: " + condition + ".", "Reason: " + d.Reason + ".", "Source: " + d.Source},
+	}
 }
 
 func explainRule(d *invariants.Definition) explained {

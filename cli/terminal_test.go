@@ -73,7 +73,7 @@ func TestExplain(t *testing.T) {
 		ids = append(ids, strings.Split(m[1], ", ")...)
 	}
 	require.Greater(t, len(ids), 60)
-	all, err := terms()
+	all, err := terms(new(experiment.Standard()))
 	require.NoError(t, err)
 	var out strings.Builder
 	a := &app{stdout: &out}
@@ -89,6 +89,12 @@ func TestExplain(t *testing.T) {
 	require.Contains(t, runCLI(t, "explain", "never", "copied").stdout, "never-copied, a cause:\n  Only one node")
 	require.Contains(t, runCLI(t, "explain", "rule", "8").stdout, "A node appends nothing after a write or a sync has failed")
 	require.Contains(t, runCLI(t, "explain", "g1a").stdout, "aborted-read (G1a)")
+	require.Contains(t, runCLI(t, "explain").stdout, "event-log/forced-promotion")
+	exemption := runCLI(t, "explain", "isr/acks-1-failover").stdout
+	for _, want := range []string{"an exemption:", "Allows: lost-write.", "(failover)", "Condition: acks=1", "Source: docs/spec/matrix.md: VKF-02"} {
+		require.Contains(t, exemption, want)
+	}
+	require.Contains(t, runCLI(t, "explain", "generic/failover-without-fault").stdout, "UNKNOWN: lost-write.")
 	byName := runCLI(t, "explain", "leader-completeness").stdout
 	require.Contains(t, byName, "- unclean-election: ")
 	for _, alias := range []string{"5", "rule-5", "Rule 5,"} {

@@ -31,6 +31,9 @@ func AnomalyText(w io.Writer, d *Document, h histories.Reader, n int, term Termi
 	if f.Why != "" {
 		p.paragraph(0, "exemption: "+exemptionText(f.Exemption, f.Why))
 	}
+	if f.Exemption.Source != "" {
+		p.paragraph(0, "source: "+f.Exemption.Source)
+	}
 	if f.Part >= 0 && len(f.Transactions) == 0 {
 		p.item(0, fmt.Sprintf("partition %d%s%s", f.Part, listed("values", f.Values), listed("offsets", f.Offsets)))
 	}

@@ -64,18 +64,30 @@ func (p *page) article(of findingGroup) g.Node {
 	} else if of.Permitted {
 		class, tag = "permitted", "allowed"
 	}
-	var why, folded g.Node
-	if len(of.Findings) > 0 && of.Findings[0].Why != "" {
-		why = h.P(h.Class("why"), g.Text("Exemption: "+exemptionText(of.Findings[0].Exemption, of.Findings[0].Why)))
-	}
+	var folded g.Node
 	shown, more := g.Map(of.Findings, p.finding), int(of.Count)-len(of.Findings)
 	if n := len(shown) - maxPageOpen; n > 1 {
 		shown, folded = shown[:maxPageOpen], h.Details(h.Summary(h.Class("more"), g.Textf("%d more", n)), shown[maxPageOpen:])
 	}
 	return h.Article(h.Class(class),
 		h.H3(g.Textf("%s ", of.Class), h.Span(h.Class("n"), g.Text(text.Thousands(of.Count))), g.Text(" "), h.Span(h.Class("tag"), g.Text(tag))),
-		why, shown, folded,
+		exemptionsOf(of.Findings), shown, folded,
 		g.If(more > 0, remark(g.Textf("%d more of this class are in verdict.json.", more))))
+}
+
+// exemptionsOf shows the first use of each exemption among the findings.
+func exemptionsOf(findings []shownFinding) (all g.Group) {
+	seen := make(map[string]bool)
+	for i := range findings {
+		f := &findings[i]
+		if f.Why == "" || seen[f.Exemption.Name] {
+			continue
+		}
+		seen[f.Exemption.Name] = true
+		all = append(all, h.P(h.Class("why"), g.Text("Exemption: "+exemptionText(f.Exemption, f.Why)),
+			g.If(f.Exemption.Source != "", g.Text(". Source: "+f.Exemption.Source))))
+	}
+	return all
 }
 
 // finding shows one anomaly. Only the first one of the page is unfolded.

@@ -21,6 +21,9 @@ func exemptionText(e contract.Exemption, why string) string {
 		return rowIDs.ReplaceAllString(why, "")
 	}
 	e.Rows = ""
+	if e.Name != "" {
+		return e.Name + ": " + e.String()
+	}
 	return e.String()
 }
 
