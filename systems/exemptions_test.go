@@ -1,0 +1,174 @@
+package systems_test
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/systems"
+)
+
+func TestExemptionsAreComplete(t *testing.T) {
+	seen := make(map[string]bool)
+	for _, d := range allExemptions() {
+		require.Regexp(t, `^[a-z-]+/[a-z0-9-]+$`, d.Name)
+		require.False(t, seen[d.Name], "%s is declared twice", d.Name)
+		seen[d.Name] = true
+		require.NotEmpty(t, d.Classes, d.Name)
+		require.NotContains(t, []string{d.Condition, d.Reason, d.Source}, "", d.Name)
+	}
+}
+
+// Every listed exemption must be granted too, which shows that the samples reach every rule.
+func TestGuaranteesGrantExactlyTheirExemptions(t *testing.T) {
+	for _, system := range targetsAndFile(t) {
+		listed := make(map[string]contract.Definition)
+		for _, d := range system.Exemptions {
+			listed[d.Name] = d
+		}
+		unused := maps.Clone(listed)
+		for _, promise := range sampleGuarantees(t, system) {
+			rng := rand.New(rand.NewPCG(1, 1))
+			for range 60 {
+				for _, p := range permitsOf(&promise, sampleFacts(rng)) {
+					d := listed[p.Name]
+					if !slices.Contains(d.Classes, p.Class) || p.Source != d.Source || p.Reason != d.Reason || d.Unspecified && !p.Doubtful {
+						t.Fatalf("%s grants %+v, but declares %+v", system.Name, p, d)
+					}
+					delete(unused, p.Name)
+				}
+			}
+		}
+		assert.Empty(t, slices.Sorted(maps.Keys(unused)), "never granted")
+	}
+}
+
+// A lost write is exempt from this test if its mechanism makes the judge check the dropped bytes.
+func TestPowerLossThatDropsNothingAllowsNoMoreThanACrash(t *testing.T) {
+	members := []string{"n1", "n2", "n3"}
+	for _, system := range targetsAndFile(t) {
+		allowsMore := false
+		for _, promise := range sampleGuarantees(t, system) {
+			for _, nodes := range [][]string{members[:1], members} {
+				permits := func(harm histories.Harm, files ...histories.DroppedFile) []contract.Permit {
+					f := contract.Facts{Members: map[int][]string{0: members}, Operated: true}
+					addFault(&f, contract.Strike{From: 10e9, Until: 12e9, Nodes: nodes}, harm)
+					for i := range f.Damages {
+						f.Damages[i].Dropped = &histories.Dropped{Nodes: nodes, Files: files}
+					}
+					return slices.DeleteFunc(permitsOf(&promise, f), func(p contract.Permit) bool {
+						return p.Class == checker.LostWrite && p.Mechanism == contract.UnflushedData
+					})
+				}
+				crash := permits(histories.HarmNone)
+				for _, p := range permits(histories.HarmUnsynced) {
+					same := func(o contract.Permit) bool { return o.Name == p.Name && o.Class == p.Class }
+					require.True(t, slices.ContainsFunc(crash, same), "%s allows %s", p.Name, p.Class)
+				}
+				allowsMore = allowsMore || len(permits(histories.HarmUnsynced, histories.DroppedFile{Node: "n1", Bytes: 1})) > len(crash)
+			}
+		}
+		require.Equal(t, system.Name != "kafka", allowsMore, "%s, after a power loss that drops data", system.Name)
+	}
+}
+
+func targetsAndFile(t *testing.T) []*target.Target {
+	t.Helper()
+	catalog := systems.Catalog()
+	file, err := catalog.ParseTarget(target.UserFile{Path: "broker.yaml", Text: []byte(withDatabase)}, false)
+	require.NoError(t, err)
+	return append(catalog.Targets, file)
+}
+
+func permitsOf(p *contract.Promise, f contract.Facts) (all []contract.Permit) {
+	for _, rule := range []contract.Rule{p.Permitted, p.Transactional, p.TxnLog, p.Offsets.Log} {
+		if rule != nil {
+			all = append(all, rule(f)...)
+		}
+	}
+	return all
+}
+
+// sampleGuarantees returns the guarantees of each mode with its defaults, and with each of the
+// settings that exemptions depend on.
+func sampleGuarantees(t *testing.T, system *target.Target) (all []contract.Promise) {
+	t.Helper()
+	settings := map[string][]string{
+		"reference": {
+			"replication=sync copies=3 acks=1 idempotence=false retries=3", "replication=sync on-timeout=degrade",
+			"replication=sync on-timeout=refuse visible=appended", "acks=1 idempotence=false retries=3", "idempotence=false retries=3",
+			"flush=async read=local", "offsets=side", "controllers=3 unclean.leader.election.enable=true",
+		},
+		"kafka":       {"acks=1 retries=3", "acks=ladder", "min.insync.replicas=2", "unclean.leader.election.enable=true"},
+		"nats":        {"single-node", "sync_interval=always"},
+		"etcd":        {"unsafe-no-fsync=true"},
+		"redis":       {"appendonly=no", "appendonly=yes waitaof=1"},
+		"rocketmq":    {"enableElectUncleanMaster=true", "allAckInSyncStateSet=false", "allAckInSyncStateSet=false inSyncReplicas=3"},
+		"broker.yaml": {"guarantee=async-cached", "guarantee=majority-cached", "guarantee=all-cached", "guarantee=auxiliary-cached"},
+	}
+	for _, set := range append(settings[system.Name], "") {
+		var rejections []error
+		for _, mode := range system.Modes {
+			c := target.Config{Mode: mode.Name, Nodes: 3, Options: make(map[string]string)}
+			for option := range strings.FieldsSeq(set) {
+				if option == "single-node" {
+					c.Nodes = 1
+					continue
+				}
+				key, value, _ := strings.Cut(option, "=")
+				c.Options[key] = value
+			}
+			var err error
+			if c.Options, err = system.Effective(c); err != nil {
+				rejections = append(rejections, err)
+				continue
+			}
+			promise, err := system.Promise(c)
+			require.NoError(t, err)
+			all = append(all, promise)
+		}
+		assert.Less(t, len(rejections), len(system.Modes), "no mode accepts %s: %v", set, rejections)
+	}
+	return all
+}
+
+// sampleFacts returns up to three overlapping faults, some with a promotion.
+func sampleFacts(rng *rand.Rand) contract.Facts {
+	harms := []histories.Harm{histories.HarmNone, histories.HarmUnsynced, histories.HarmDisk, histories.HarmBits, histories.HarmWrites}
+	affected := [][]string{{"n1"}, {"n1"}, {"n2"}, {"n1", "n2", "n3"}, {"n4", "n5"}, {"db"}}
+	f := contract.Facts{Members: map[int][]string{0: {"n1", "n2", "n3"}}, Operated: true}
+	for i := range 1 + rng.Int64N(3) {
+		harm, from := harms[rng.IntN(len(harms))], (10+i)*1e9
+		s := contract.Strike{From: from, Until: from + 12e9, Nodes: affected[rng.IntN(len(affected))], Clean: harm == histories.HarmNone}
+		addFault(&f, s, harm)
+		if rng.IntN(3) == 0 {
+			f.Promotions = append(f.Promotions, contract.Promotion{
+				Leader: "n2", Epoch: 9 - i, Forced: true, Moved: true, From: from, Done: from + 1e9,
+			})
+		}
+	}
+	return f
+}
+
+// addFault records a fault in a cluster that n1 leads.
+func addFault(f *contract.Facts, s contract.Strike, harm histories.Harm) {
+	s.Led = slices.Contains(s.Nodes, "n1")
+	f.Strikes = append(f.Strikes, s)
+	if harm == histories.HarmNone {
+		return
+	}
+	for _, n := range s.Nodes {
+		f.Damages = append(f.Damages, contract.Damage{
+			Harm: harm, Node: n, Led: n == "n1", From: s.From, Over: s.Until, Until: s.Until + 1e9, Flushed: map[int32]int64{0: 0},
+		})
+	}
+}
