@@ -78,7 +78,7 @@ func upgraded(old histories.History) histories.History {
 			Strike: i + 1, Harm: s.Harm, Traits: s.Traits, Instant: s.Instant, Held: s.Held, Outcome: s.Outcome,
 		}
 		if s.Healed() {
-			h[s.Heal].Event = &histories.Event{Strike: i + 1, Apart: s.Apart, Outcome: s.Outcome}
+			h[s.Heal].Event = &histories.Event{Strike: i + 1, Apart: s.Apart, Outcome: s.Outcome, Dropped: s.Dropped}
 		}
 	}
 	for i := range h {
@@ -223,7 +223,7 @@ func unpackRun(t *testing.T, archive string) string {
 			return dir
 		}
 		require.NoError(t, err)
-		if header.Typeflag == tar.TypeReg {
+		if header.Typeflag == tar.TypeReg && !strings.Contains(header.Name, "/incidents/") {
 			content, err := io.ReadAll(files)
 			require.NoError(t, err)
 			require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(header.Name)), content, 0o644))
