@@ -68,6 +68,17 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 	require.ErrorContains(t, validateTarget(t, strings.Repeat("#", 1<<20)), "larger than 256 KiB")
 }
 
+func TestTargetFileSyntaxHints(t *testing.T) {
+	for extra, want := range map[string]string{
+		"```":                    "line 4 is a Markdown fence",
+		"env:\n\tA: b":           "line 5 is indented with a tab",
+		"nodes:\u00a03\nenv: {}": "line 4 has a non-breaking space",
+	} {
+		require.ErrorContains(t, validateTarget(t, minimalTarget+extra), want)
+	}
+	require.NoError(t, validateTarget(t, withDatabase+"# a\u00a0comment"))
+}
+
 func TestTargetFileRendersTemplates(t *testing.T) {
 	t.Setenv("LICENSE", "abc")
 	const env = "env:\n  A: '{{.id}} {{range .nodes}}{{.host}},{{end}} {{.auxiliary.db.ports.sql}} {{.leader.name}} {{env `LICENSE`}}'"

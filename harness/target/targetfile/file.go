@@ -144,5 +144,21 @@ func decode(text string) (f file, err error) {
 	if errors.Is(err, io.EOF) {
 		return f, nil
 	}
-	return f, errors.New(firstLine.ReplaceAllString(strings.TrimPrefix(err.Error(), "yaml: "), "line 1: $0"))
+	message := firstLine.ReplaceAllString(strings.TrimPrefix(err.Error(), "yaml: "), "line 1: $0")
+	return f, errors.New(message + syntaxHint(text))
+}
+
+// syntaxHint names a likely cause of a syntax error in pasted text, which the library does not.
+func syntaxHint(text string) string {
+	for i, line := range strings.Split(text, "\n") {
+		switch {
+		case strings.HasPrefix(line, "```"):
+			return fmt.Sprintf(" (line %d is a Markdown fence: remove it)", i+1)
+		case strings.HasPrefix(line, "\t"):
+			return fmt.Sprintf(" (line %d is indented with a tab: use spaces)", i+1)
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Sprintf(" (line %d has a non-breaking space: use a plain one)", i+1)
+		}
+	}
+	return ""
 }
