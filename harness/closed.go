@@ -27,7 +27,7 @@ const firstStandby = firstRushed / 2
 func (l *load) driveClosed(ctx context.Context) {
 	rest := l.interval() * time.Duration(l.r.t.Clients) // of a client, on average
 	due := make(map[int]time.Duration)                  // of idle slots
-	for i, tick := range l.intervals() {
+	for i, tick := range l.intervals(ctx) {
 		now := max(tick.begin, tick.window.At)
 		if !l.wait(ctx, now) || l.finished {
 			return
@@ -46,5 +46,4 @@ func (l *load) driveClosed(ctx context.Context) {
 			}
 		}
 	}
-	l.wait(ctx, l.r.t.Time)
 }

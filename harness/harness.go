@@ -554,6 +554,9 @@ type Stage struct {
 	Processes func() []int
 	// Restore sets the workload up again after a group has lost all its disks. nil: not needed.
 	Restore func(ctx context.Context) error
+	// HoldLoad keeps the load running beyond Test.Time, until release is called once. nil: the load
+	// cannot be extended.
+	HoldLoad func() (release func())
 	// Rush starts several ops at once, which follow from a seed. It does not wait for them.
 	Rush func(seed uint64)
 	// Observe requests a sample of the partitions, and does not wait for it. returning are stopped

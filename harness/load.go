@@ -35,6 +35,7 @@ type load struct {
 	timer   *time.Timer        // of wait, which sets it anew each time
 
 	silences silences // also read by the nemesis
+	overtime overtime // written by the nemesis
 	ops      histories.OpCounts
 	nemesis  chan error // one value when it has returned, then closed; nil without a nemesis
 	nemStop  context.CancelFunc
@@ -107,6 +108,7 @@ func (l *load) startNemesis(ctx context.Context) {
 		default: // one is due already, or the load is over
 		}
 	}
+	l.allowOvertime(&stage)
 	if l.r.t.Owed != nil {
 		stage.Owes, stage.Look = l.owes, l.r.health
 	}
@@ -147,7 +149,7 @@ func (l *load) drive(ctx context.Context) {
 		l.driveClosed(ctx)
 		return
 	}
-	for i, at := range l.intervals() {
+	for i, at := range l.intervals(ctx) {
 		l.draw(i)
 		due := at.begin + time.Duration(l.rng.Float64()*float64(l.interval()))
 		if due < at.window.At || due >= at.window.At+at.window.For {
@@ -158,7 +160,6 @@ func (l *load) drive(ctx context.Context) {
 		}
 		l.issue(i)
 	}
-	l.wait(ctx, l.r.t.Time)
 }
 
 // interval is the time from one op to the next, on average.
@@ -173,8 +174,8 @@ type interval struct {
 }
 
 // intervals yields the intervals of the load that its windows have a part of, with their numbers in
-// the whole load.
-func (l *load) intervals() iter.Seq2[int64, interval] {
+// the whole load. It then waits until Test.Time, and yields those of the overtime.
+func (l *load) intervals(ctx context.Context) iter.Seq2[int64, interval] {
 	all := slices.SortedFunc(slices.Values(l.r.t.Windows), func(a, b Window) int { return cmp.Compare(a.At, b.At) })
 	if len(all) == 0 {
 		all = []Window{{For: l.r.t.Time}}
@@ -187,6 +188,14 @@ func (l *load) intervals() iter.Seq2[int64, interval] {
 				if !yield(int64(i), interval{i*length - w.Sooner, w}) {
 					return
 				}
+			}
+		}
+		if !l.wait(ctx, l.r.t.Time) {
+			return
+		}
+		for i := (l.r.t.Time + length - 1) / length; l.inOvertime(i * length); i++ {
+			if !yield(int64(i), interval{i * length, Window{At: i * length, For: length}}) {
+				return
 			}
 		}
 	}

@@ -17,7 +17,8 @@ type Test struct {
 	Cluster  Cluster // started and stopped by Run
 	Workload Workload
 	Nemesis  Nemesis // nil: no faults
-	// Time is how long load and faults last, without set-up, recovery and final reads.
+	// Time is how long load and faults last, without set-up, recovery and final reads. The load
+	// continues if the faults take longer than planned: see Stage.HoldLoad.
 	Time    time.Duration
 	Rate    float64 // ops per second, sends and reads together
 	Clients int     // clients at one time

@@ -87,6 +87,10 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	for i := range n.plan.Strikes {
 		begun[n.plan.Strikes[i].ID] = &signal{given: make(chan struct{})}
 	}
+	releaseLoad := func() {}
+	if s.HoldLoad != nil {
+		releaseLoad = s.HoldLoad()
+	}
 	var strikes sync.WaitGroup
 	for _, i := range inTime(n.plan.Strikes) {
 		at := n.plan.Strikes[i]
@@ -118,6 +122,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 		})
 	}
 	strikes.Wait()
+	releaseLoad()
 	c.fail(c.lastRepairs(ctx))
 	c.fail(c.finish(ctx))
 	c.awaitCatchUp(ctx)
