@@ -23,6 +23,10 @@ run() {
 	for pattern; do
 		grep -q "$pattern" "$output" || fail "replication=$replication printed no line that matches $pattern"
 	done
+	# The strength paragraph may wrap anywhere.
+	case $(tr '\n' ' ' <"$output") in
+	*'never read back'* | *'removed by retention'*) fail "replication=$replication left messages unchecked" ;;
+	esac
 	report=$(sed -n 's/^report: //p' "$output")
 	[ -s "$report" ] || fail "replication=$replication wrote no HTML report"
 }
@@ -30,7 +34,7 @@ run() {
 # The number of lost messages is not checked: it can vary where simulations are not byte-exact.
 run async 4 '^PERMITTED .* lost write' '^Cause: never-copied'
 lossy=$report
-run sync 0 '^VALID '
+run sync 0 '^VALID ' '^strength: '
 
 cat <<END
 

@@ -120,7 +120,8 @@ type Op struct {
 	// they were sent. 0: none.
 	Key int64
 	// Nth, from 1, counts the messages of a key. A batch has the number of its first message. A
-	// message that is sent again gets a new value and keeps its Nth. 0: none.
+	// message that is sent again gets a new value and keeps its Nth. In a poll, it numbers the
+	// attempts to read a topic back before its deletion: see IsReadBack. 0: none.
 	Nth int64
 	// Value and Offset are set for a send of one value; a batch uses Msgs alone.
 	Value  int64
@@ -202,3 +203,7 @@ func (h History) Ops() iter.Seq[*Op] {
 		}
 	}
 }
+
+// IsReadBack reports whether op is one of the polls that read a partition from offset 0 to its high
+// watermark before its topic is deleted. If the deletion follows, they replace the final read.
+func (op *Op) IsReadBack() bool { return op.F == Poll && op.Nth > 0 }

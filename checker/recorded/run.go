@@ -129,7 +129,7 @@ type Part struct {
 	// Committed is the last complete read_committed final read; zero if there is none.
 	Committed Chain
 	// Over is the first request to delete its topic that was not refused; zero if there was none.
-	// Later ops say nothing about this partition, and it needs no final read.
+	// Later ops say nothing about this partition, and its read-back replaces the final read.
 	Over Over
 	// Brief: its topic was made or deleted under load, so it existed for part of the load only.
 	Brief bool
@@ -138,6 +138,9 @@ type Part struct {
 
 	full    []int32 // finals and scans, indexes into Run.Reads
 	trimmed int64   // the highest start that a trim has, or may have, brought about
+
+	readBack        []int32 // the polls of the latest read-back, indexes into Run.Reads
+	readBackAttempt int64
 }
 
 // Asked says when the final reads of a partition were asked for. The zero value means never.
@@ -149,7 +152,8 @@ type Asked struct {
 }
 
 // Truth is what a partition holds in the end: the complete final reads, or else the complete scan
-// of its leader. It includes the records of aborted and open transactions.
+// of its leader. For a deleted topic, it is the read-back before the deletion, whose reads are polls.
+// It includes the records of aborted and open transactions.
 type Truth struct {
 	Known  bool
 	Source string // how to name it in a sentence, e.g. "the final read"
@@ -426,6 +430,9 @@ func (v *Run) addRead(inv, done *histories.Op) {
 	}
 	if inv.F != histories.Poll {
 		p.full = append(p.full, i)
+	}
+	if inv.IsReadBack() {
+		p.addReadBack(i, inv)
 	}
 }
 

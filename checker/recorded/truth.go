@@ -57,11 +57,15 @@ func (v *Run) chained(p *Part, f string, readCommitted bool) (all []Chain) {
 			delete(last, o)
 			continue
 		}
-		c := &all[last[o]]
-		c.Reads, c.next = append(c.Reads, i), max(c.next, r.Next(), r.Start)
-		c.End, c.Complete = r.End(), r.End() >= 0 && c.next >= r.End()
+		all[last[o]].add(i, r)
 	}
 	return all
+}
+
+// add appends r, the i-th Read.
+func (c *Chain) add(i int32, r *Read) {
+	c.Reads, c.next = append(c.Reads, i), max(c.next, r.Next(), r.Start)
+	c.End, c.Complete = r.End(), r.End() >= 0 && c.next >= r.End()
 }
 
 // truth is whether the final truth holds a message, and where. The greater one counts if it is
@@ -75,21 +79,20 @@ const (
 )
 
 // findTruth decides what p holds in the end: the union of the complete final reads, or else the
-// complete scan of its leader.
+// complete scan of its leader. A deleted topic has only its read-back.
 //
 // In a cluster that is not well again, final reads that end before the leader's log do not count.
 // A new leader learns from its followers what is committed. With too few of them it keeps an older
 // high watermark (KIP-966), and a fetch cannot say so: only look-ups are refused (KIP-207).
 func (v *Run) findTruth(p *Part) {
 	t := &p.Truth
-	if p.Over.Is() {
-		return
-	}
 	t.Chains = complete(p.Finals)
 	t.Source, t.Client = "the final read", true
 	scan, _ := p.LeaderScan()
 	behind := v.Unwell() && !slices.ContainsFunc(t.Chains, func(c Chain) bool { return c.End >= scan.End })
-	if scan.Complete && (len(t.Chains) == 0 || behind) {
+	if p.Over.Is() {
+		t.Chains, t.Source = complete([]Chain{v.lastReadBack(p)}), "the read before its topic was deleted"
+	} else if scan.Complete && (len(t.Chains) == 0 || behind) {
 		t.Chains = []Chain{scan}
 		t.Source, t.Client = "the final scan of the leader "+scan.Node, false
 	}

@@ -57,8 +57,8 @@ const (
 type Config struct {
 	Partitions int // of each topic; 0 means 3
 	Topics     int // 0 means 1
-	// Remake is the mean life time of the last topic, if there are several. Then it is deleted and
-	// created again. 0: it stays.
+	// Remake is the mean life time of the last topic, if there are several. Then it is read back,
+	// deleted and created again. 0: it stays.
 	Remake   time.Duration
 	Batch    Range // values per send; the zero Range means 1
 	Size     Range // size of a value in bytes; the zero Range lets the client choose
@@ -69,7 +69,7 @@ type Config struct {
 	// Deaths is the share of sends during which the client dies: see harness.Function.Dies.
 	Deaths float64
 	// Hurry is the timeout of the processes of every second producer. With it, the last idle quarter
-	// of the clients only reads, and a topic is in use until its deletion is answered. 0: all wait
+	// of the clients only reads, and a topic is in use while it is being deleted. 0: all wait
 	// and work alike.
 	Hurry time.Duration
 	// Idle leaves the last partition of the first topic alone once it has some messages: it is only

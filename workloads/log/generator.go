@@ -74,6 +74,8 @@ type partition struct {
 	seen   int     // how many there were to choose from
 	leader string  // who acknowledged last
 	former string  // who did before; "": nobody, or it was asked
+
+	readBack *readBack // nil unless its topic is to be deleted
 }
 
 var (
@@ -94,7 +96,7 @@ func newGenerator(cfg *Config, t *topics, groups [][]harness.NodeID, seed uint64
 		g.enter(topic)
 	}
 	if cfg.remakes() && len(all) > 1 {
-		g.remaker = newRemaker(cfg, all[len(all)-1], g.answers)
+		g.remaker = newRemaker(g, all[len(all)-1])
 	}
 	return g
 }
@@ -255,6 +257,9 @@ func (g *generator) Observe(c harness.Context, op histories.Op) {
 		return
 	}
 	p.open--
+	if p.readBack != nil {
+		p.readBack.observe(&op)
+	}
 	switch op.F {
 	case histories.Send:
 		if op.Type == histories.OK {

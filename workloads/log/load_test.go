@@ -97,7 +97,10 @@ func TestTopicIsMadeAgainInSpiteOfErrors(t *testing.T) {
 		if op.F != histories.Create && op.F != histories.Delete {
 			return op, err
 		}
-		if fails++; fails != 3 && fails < 9 { // the first success is that of a Delete
+		if fails++; fails == 1 { // the cluster has deleted the topic, so it cannot have refused
+			return op, io.ErrUnexpectedEOF
+		}
+		if fails != 3 && fails < 9 { // the first success is that of a Delete
 			return op, [...]error{io.ErrUnexpectedEOF, harness.ErrNotApplied}[fails%2]
 		}
 		return op, err
@@ -134,10 +137,10 @@ func TestTopicThatIsNotDeletedLivesOn(t *testing.T) {
 			deletes++
 		}
 		last := op.Part >= 4
-		used = used || last && op.F == histories.Send && deletes >= 3
+		used = used || last && op.F == histories.Send && deletes > 0
 		read = read || last && op.F == histories.Final && op.Type == histories.OK
 	}
-	require.Greater(t, deletes, 3)
+	require.Equal(t, 1, deletes, "its messages have vanished, so the next read-back keeps it")
 	require.True(t, used)
 	require.True(t, read)
 }

@@ -9,12 +9,13 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/workloads/internal/partitions"
 )
 
 const (
-	// drainTime is how long a topic is left alone at most until its open ops have ended and it is
-	// deleted.
-	drainTime = 6 * time.Second
+	// readBackTimeout is how long a deletion attempt waits for open operations. The topic gets no
+	// sends meanwhile, so this is much shorter than a stall.
+	readBackTimeout = time.Second
 	// absence is how long a topic is away at most before it is made again.
 	absence = 2 * time.Second
 	// retryTime is how long the generator waits until it asks again for a topic to be deleted or
@@ -100,7 +101,9 @@ type stage uint8
 
 const (
 	living   stage = iota
+	kept           // a message is missing, so the topic stays for the final reads
 	draining       // nothing new is asked of it, so that its open ops can end
+	readingBack
 	deleting
 	making
 )
@@ -120,28 +123,84 @@ type remaker struct {
 	unclear, idle bool
 }
 
-func newRemaker(cfg *Config, topic harness.Topic, rng *rand.Rand) *remaker {
-	r := &remaker{every: cfg.Remake, rng: rng, topic: topic}
-	r.live(0)
+func newRemaker(g *generator, topic harness.Topic) *remaker {
+	r := &remaker{every: g.cfg.Remake, rng: g.answers, topic: topic}
+	r.live(g, 0)
 	return r
 }
 
 // live begins a life.
-func (r *remaker) live(now time.Duration) {
+func (r *remaker) live(g *generator, now time.Duration) {
 	r.stage, r.idle = living, false
 	r.at = now + r.every/2 + time.Duration(r.rng.Int64N(int64(r.every)))
+	for _, p := range partitions.Numbers(r.topic) {
+		g.parts[p].readBack = &readBack{expected: make(map[histories.Message]int64)}
+	}
 }
 
-// step returns the op that is due, if one is. open tells how many ops of the topic are under way.
-func (r *remaker) step(g *generator, now time.Duration) (op histories.Op, due bool) {
-	if r.stage == living && now >= r.at {
-		if r.stage, r.at = draining, now; g.cfg.Hurry == 0 {
-			r.at += drainTime
-			g.leave(r.topic)
+// postpone abandons a deletion attempt, and uses the topic until the next one.
+func (r *remaker) postpone(g *generator, now time.Duration) {
+	g.use(r.topic)
+	r.stage, r.at = living, now+max(retryTime, r.every/4)
+}
+
+// endReadBacks frees the read-backs of a topic that needs no further one.
+func (r *remaker) endReadBacks(g *generator) {
+	for _, number := range partitions.Numbers(r.topic) {
+		if p := g.parts[number]; p != nil {
+			p.readBack = nil
 		}
 	}
-	if r.stage == draining && (now >= r.at || g.openOps(r.topic) == 0) {
+}
+
+// stepReadBack returns the next poll of the read-back, or moves to the stage that follows it.
+func (r *remaker) stepReadBack(g *generator, now time.Duration) (op histories.Op, due bool) {
+	complete := true
+	for _, p := range partitions.Numbers(r.topic) {
+		switch g.parts[p].readBack.state {
+		case readBackDue:
+			r.at = now + readBackTimeout
+			return g.readBackPoll(p), true
+		case readBackPolling:
+			complete = false
+		case readBackFailed:
+			r.postpone(g, now)
+			return op, false
+		case readBackMissing:
+			r.stage = kept
+			r.endReadBacks(g)
+			g.use(r.topic)
+			return op, false
+		}
+	}
+	if complete {
 		r.stage, r.at, r.refused, r.unclear = deleting, now, 0, false
+		if g.cfg.Hurry > 0 {
+			g.use(r.topic) // so that requests race with the deletion
+		}
+	}
+	return op, false
+}
+
+// step returns the op that is due, if one is.
+func (r *remaker) step(g *generator, now time.Duration) (op histories.Op, due bool) {
+	if r.stage == living && now >= r.at {
+		r.stage, r.at = draining, now+readBackTimeout
+		g.leave(r.topic)
+	}
+	if r.stage == draining && g.openOps(r.topic) == 0 {
+		r.stage = readingBack
+		for _, p := range partitions.Numbers(r.topic) {
+			g.parts[p].readBack.restart()
+		}
+	}
+	if r.stage == readingBack {
+		if poll, due := r.stepReadBack(g, now); due {
+			return poll, true
+		}
+	}
+	if (r.stage == draining || r.stage == readingBack) && now >= r.at {
+		r.postpone(g, now)
 	}
 	if r.stage < deleting || now < r.at {
 		return op, false
@@ -171,8 +230,8 @@ func (r *remaker) pause(op *histories.Op) time.Duration {
 
 // observe takes the completion of a Delete or a Create. What is not known to be done is tried
 // again. A delete that was refused after one without an answer found nothing: the first had done
-// it. Where every delete is refused, the topic lives on: if it has vanished by itself, its messages
-// are lost, and the end of the run has to show that. A create that was refused found the old topic,
+// it. If the first delete is refused, the topic lives on, and the next attempt reads it back again:
+// it may have vanished with its messages. A create that was refused found the old topic,
 // which is deleted once more then.
 func (r *remaker) observe(g *generator, now time.Duration, op *histories.Op) {
 	switch {
@@ -185,14 +244,13 @@ func (r *remaker) observe(g *generator, now time.Duration, op *histories.Op) {
 		r.idle = r.idle || op.Type != histories.Fail
 		if !r.idle {
 			g.topics.add(r.topic)
+			r.postpone(g, now)
+			return
 		}
-		switch {
-		case op.Type == histories.OK || r.unclear && r.refused > 0 || r.refused >= maxDeletes && r.idle:
+		r.endReadBacks(g)
+		if op.Type == histories.OK || r.unclear && r.refused > 0 || r.refused >= maxDeletes {
 			r.stage, r.next = making, g.topics.again(r.topic)
 			r.at = now + harness.LogUniform(r.rng, retrySoon, absence)
-		case r.refused >= maxDeletes:
-			g.use(r.topic)
-			r.live(now)
 		}
 		r.unclear = r.unclear || op.Type == histories.Info
 	case op.F == histories.Create && op.Part == r.next.First && r.stage == making:
@@ -204,7 +262,7 @@ func (r *remaker) observe(g *generator, now time.Duration, op *histories.Op) {
 			r.topic = r.next
 			g.topics.add(r.topic)
 			g.enter(r.topic)
-			r.live(now)
+			r.live(g, now)
 		case op.Type == histories.Fail:
 			r.stage, r.refused, r.unclear = deleting, 0, false
 		}
