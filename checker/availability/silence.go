@@ -89,7 +89,7 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 	}
 	last := first
 	for _, t := range append(p.acks, end) {
-		if w := (Span{last, t}); !j.waits(p, w) && p.owed(w) > j.budget && p.owed(w)-p.owed(j.misled(p, w)) > j.budget {
+		if w := (Span{last, t}); !j.waits(p, w) && p.owed(w) > j.budget && j.proven(p, w) > j.budget {
 			j.silence(p, w)
 		}
 		last = t
@@ -100,6 +100,21 @@ func (j *judge) silences(p *part, others bool) (tried bool) {
 		j.silence(p, Span{first, end})
 	}
 	return slices.ContainsFunc(p.calls, func(i int32) bool { return !p.excuses(j.v.Sends[i].Call) })
+}
+
+// proven returns for how long within w the sends show an outage that nothing excuses, ns.
+func (j *judge) proven(p *part, w Span) int64 {
+	var tried []*recorded.Send
+	for _, i := range p.calls {
+		if s := &j.v.Sends[i]; s.Call >= w.From && s.Call <= w.Until {
+			tried = append(tried, s)
+		}
+	}
+	total := p.owed(w)
+	for _, unproven := range merge([]Span{j.misled(p, w), unobserved(tried, w)}) {
+		total -= p.owed(unproven)
+	}
+	return total
 }
 
 // silence reports that p acknowledged nothing within w, if enough was tried that nothing excuses.

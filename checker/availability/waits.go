@@ -41,7 +41,11 @@ func (j *judge) waits(p *part, w Span) bool {
 		tried = slices.DeleteFunc(tried, func(s *recorded.Send) bool { return s.Node != leader || s.Type == histories.Fail })
 		if n := len(tried); n >= 2 {
 			waited := Span{tried[1].Call, min(tried[n-1].Return, w.Until)}
-			return j.exceeds(p, tried, waited, int64(j.cfg.Follower), leader+" may wait for a follower after "+strike.String())
+			bound := int64(j.cfg.Follower)
+			if p.owed(waited)-p.owed(unobserved(tried, waited)) <= bound {
+				return false
+			}
+			return j.exceeds(p, tried, waited, bound, leader+" may wait for a follower after "+strike.String())
 		}
 	case leader != "" && strike.Stops() && j.v.Timeline.Count(timeline.Between(w.From-settled, w.Until)) == 1:
 		// Clients wait for a dead leader until their own timeout, so only new tries count.
@@ -81,4 +85,19 @@ func (j *judge) exceeds(p *part, tried []*recorded.Send, waited Span, bound int6
 			p.ID, len(tried), histories.Seconds(waited.From), histories.Seconds(waited.Until), histories.Seconds(bound), what),
 	})
 	return true
+}
+
+// unobserved returns the time within an outage w between the last failed send and the next attempt.
+// The partition may have been available then, while all clients were blocked on another one. Earlier
+// pauses count as part of the outage, because the sends after them failed too.
+func unobserved(tried []*recorded.Send, w Span) Span {
+	idle := w
+	for _, s := range tried {
+		if s.Return < w.Until || s.Return == w.Until && !acknowledged(s) {
+			idle.From = max(idle.From, s.Return)
+		} else {
+			idle.Until = min(idle.Until, s.Call)
+		}
+	}
+	return Span{idle.From, max(idle.From, idle.Until)}
 }
