@@ -36,6 +36,10 @@ type canary struct {
 	run  *histories.Run
 	// availability covers the whole run. The recorder updates it until the harness returns.
 	availability *availability
+	// topicGone is closed by the recorder when the current topic is lost.
+	topicGone chan struct{}
+	elapsed   time.Duration // before the current topic
+	stopped   string        // why the canary could not continue, if so
 
 	mu        sync.Mutex // guards the rest: after an error, the run may end during a check
 	windows   int
@@ -47,6 +51,8 @@ type canary struct {
 	incidents []string // directories, oldest first
 	err       error    // the first error of a check
 }
+
+func (p *prepared) isCanary() bool { return p.live != nil && p.live.canary != nil }
 
 // add takes a checked window.
 func (c *canary) add(w *live.Window, j *judge.Judgement) {
@@ -191,6 +197,9 @@ func (c *canary) complete(res *Result, ex *harness.Execution) {
 	}
 	if judge.WorseExit(s.Exit, c.exit) != s.Exit {
 		inconclusive(res, judge.ReasonUndecided, "a window was "+judge.VerdictName(c.exit)+" when it was first checked")
+	}
+	if c.stopped != "" {
+		inconclusive(res, judge.ReasonInterrupted, c.stopped)
 	}
 	if n := totals.Unverified; n > 0 {
 		inconclusive(res, judge.ReasonMissingEvidence, text.Count(n, "acknowledged message")+" could not be read back")

@@ -203,6 +203,7 @@ func (p *prepared) release(ctx context.Context, run *histories.Run, res *Result)
 	keep := res != nil && slices.ContainsFunc(res.Summary.Anomalies, func(a judge.AnomalySummary) bool {
 		return a.Class == checker.LostWrite || !a.Permitted
 	})
+	keep = keep && !wholeTopicGone(res.run)
 	left, err := external.Release(context.WithoutCancel(ctx), p.target, runID(run), keep)
 	if res == nil {
 		return

@@ -181,6 +181,7 @@ func (c Catalog) judge(ctx context.Context, in stored) (*Result, error) {
 	if m := in.manifest; m != nil && m.Env == EnvExternal {
 		res.describeCluster(m, &j)
 	}
+	res.Warnings = append(res.Warnings, lostTopics(run.Events.Notes)...)
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
 	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {

@@ -89,7 +89,8 @@ func (l *liveCheck) tap(history io.Writer, c harness.Cluster, start time.Time) i
 	l.start = start
 	var observe func(*histories.Op)
 	if l.canary != nil {
-		observe = l.canary.availability.observe
+		l.canary.topicGone = make(chan struct{})
+		observe = l.canary.observe
 	}
 	l.monitor = live.New(live.Config{
 		Open: c.Open, Clock: func() time.Duration { return time.Since(start) },

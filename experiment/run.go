@@ -339,6 +339,9 @@ func (p *prepared) execute(ctx context.Context, run *histories.Run, c harness.Cl
 	}
 	rec := histories.NewRecorder(history, func() time.Duration { return time.Since(start) })
 	out.Execution, out.err = p.test(ctx, c, rec, log)
+	if p.isCanary() && out.err == nil {
+		out.err = p.live.canary.continueOnNewTopics(ctx, &out.Execution, log)
+	}
 	out.err = p.withCacheHint(out)
 	return out
 }
@@ -366,6 +369,12 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 	}
 	if p.env.Virtual && !p.here {
 		sim.Align()
+	}
+	if p.isCanary() {
+		var cancel func()
+		ctx, cancel = p.live.canary.whileTopicExists(ctx)
+		defer cancel()
+		t.Time -= p.live.canary.elapsed
 	}
 	if p.Env == EnvExternal { // a drill ends when its operator says so, and still needs a verdict
 		t.Enough, ctx = ctx.Done(), context.WithoutCancel(ctx)

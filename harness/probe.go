@@ -35,7 +35,11 @@ func (r *run) probe(ctx context.Context) error {
 	}
 	x := &probing{r: r, p: p}
 	var all []FinalRead
+	events := histories.EventsOf(r.nemesisOps())
 	for _, part := range p.Probed() {
+		if events.TopicGone(part) {
+			continue
+		}
 		read := x.fresh(part)
 		if _, ok := r.functions[read.Op.F]; !ok {
 			return undeclared(r.t.Workload, read.Op.F)

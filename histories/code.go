@@ -10,6 +10,7 @@ const (
 	CodeContradiction Code = "contradiction" // the response cannot be true
 	CodePastEnd       Code = "past-end"      // the node claims that the log ends before the requested offset
 	CodeLogTruncated  Code = "log-truncated" // the last message that the consumer read is no longer in the log
+	CodeTopicGone     Code = "topic-gone"    // the partition no longer exists: see NoteTopicGone
 
 	CodeStorageError       Code = "KAFKA_STORAGE_ERROR"          // the node reports a disk failure
 	CodeOutOfOrderSequence Code = "OUT_OF_ORDER_SEQUENCE_NUMBER" // the batch does not follow the producer's previous one

@@ -43,6 +43,12 @@ const (
 	// NoteSeen records in Op.Effect the state of an existing cluster: reachable nodes, leaders and
 	// in-sync replicas. No checker reads it.
 	NoteSeen = "seen"
+	// NoteTopicGone records that the healthy nodes Op.Node keep denying that partition Op.Part exists.
+	// While they do, a final read of it is recorded as empty.
+	NoteTopicGone = "topic-gone"
+	// NoteTopicReplaced records that another topic of the same name has replaced that of partition
+	// Op.Part, although the workload did not delete it.
+	NoteTopicReplaced = "topic-replaced"
 	// NoteInterrupted states that the run ended early.
 	NoteInterrupted = "interrupted"
 	// NoteDoubt states, in Op.Err, why the environment may have destroyed more than its faults say.

@@ -296,6 +296,11 @@ func (e *Events) Interrupted() bool {
 	return e.last(func(n *Noted) bool { return n.Note == NoteInterrupted }) != nil
 }
 
+// TopicGone reports whether a partition has a NoteTopicGone.
+func (e *Events) TopicGone(part int32) bool {
+	return e.last(func(n *Noted) bool { return n.Note == NoteTopicGone && n.Part == part }) != nil
+}
+
 // Broken returns why the environment broke during the run; empty if it did not.
 func (e *Events) Broken() string {
 	if n := e.last(func(n *Noted) bool { return n.Note == NoteBroken }); n != nil {

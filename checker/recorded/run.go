@@ -161,6 +161,7 @@ type Truth struct {
 	Done   int64  // index of the completion that ended it
 	At     int64  // time of the invocation that began it, ns: what is absent was gone by then, or soon after
 	Client bool   // it is what a client read, and not a replica's log
+	Gone   bool   // it is empty because the cluster has lost the topic
 	// Chains are complete, and their union is the truth.
 	Chains []Chain
 }

@@ -88,6 +88,9 @@ func (v *Run) findTruth(p *Part) {
 	t := &p.Truth
 	t.Chains = complete(p.Finals)
 	t.Source, t.Client = "the final read", true
+	if len(t.Chains) > 0 && t.Chains[0].End == 0 && v.Events.TopicGone(p.ID) {
+		t.Source, t.Gone = "the cluster, which no longer has the topic", true
+	}
 	scan, _ := p.LeaderScan()
 	behind := v.Unwell() && !slices.ContainsFunc(t.Chains, func(c Chain) bool { return c.End >= scan.End })
 	if p.Over.Is() {

@@ -89,4 +89,9 @@ type View struct {
 	// Partitions has the replicas of the run's partitions. Partitions that no node reported are
 	// omitted.
 	Partitions map[int32]harness.Partition
+	// Missing lists the partitions that do not exist according to every node that answered. A
+	// timeout, an authorization error or the answer of a starting node is no such statement.
+	Missing []int32
+	// Replaced lists the partitions whose topic has a new identity according to all those nodes.
+	Replaced []int32
 }

@@ -118,6 +118,7 @@ func (m *Metrics) observe(op *histories.Op) {
 	if !m.over {
 		m.extendOutages(op)
 	}
+	m.over = m.over && op.Index > 0 // a canary starts a new history on a new topic
 	m.over = m.over || op.F == histories.Note && op.Fault == histories.NoteLoad
 	if op.F != histories.Send {
 		return

@@ -196,6 +196,10 @@ func (c *reader) poll(ctx context.Context, r *reading, oneBatch bool) (ended boo
 	}
 	c.m.post(op)
 	got, err := c.invoke(ctx, op)
+	if harness.CodeOf(err) == histories.CodeTopicGone {
+		r.fence = math.MaxInt64 // no missing send can appear later
+		return true, nil
+	}
 	if err != nil {
 		return true, ignorePastEnd(err)
 	}

@@ -62,12 +62,28 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 			read = c.readOwn
 		}
 		got, err := read(ctx, op)
+		if err != nil && c.watch.isGone(op.Part) {
+			return readOfGoneTopic(op, err)
+		}
 		if err == nil && op.F == histories.Final {
 			err = c.doubt(&got)
 		}
 		return got, err
 	}
 	return c.Client.Invoke(ctx, op)
+}
+
+// readOfGoneTopic completes a read that has failed because its partition is gone. The final contents
+// of such a partition are known: it has no messages.
+func readOfGoneTopic(op histories.Op, err error) (histories.Op, error) {
+	if op.F != histories.Final {
+		return op, harness.WithCode(err, histories.CodeTopicGone)
+	}
+	op.HW = op.From
+	if op.ReadCommitted {
+		op.LSO = op.From
+	}
+	return op, nil
 }
 
 func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error) {
@@ -88,6 +104,7 @@ func (c *client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	if err != nil && !errors.Is(err, harness.ErrWeak) || first == histories.Unset {
 		return got, err
 	}
+	c.watch.refuteDenial(op.Part)
 	if base := c.bases.of(op.Part); c.bases != nil && first < base {
 		return got, fmt.Errorf("stored at offset %d, though the partition ended at %d before the run", first, base)
 	}

@@ -87,7 +87,7 @@ func New(cfg Config) *Cluster {
 	}
 	cfg.name()
 	w := newWatch(cfg.Found.Nodes, cfg.Seen)
-	w.unforced = cfg.Found.Unforced
+	w.unforced, w.shared = cfg.Found.Unforced, cfg.Remote.Existing
 	f := newFaults(cfg.Hook, w, cfg.Logger)
 	f.driver = cfg.Driver
 	return &Cluster{cfg: cfg, watch: w, faults: f, observer: &observer{watch: w}}

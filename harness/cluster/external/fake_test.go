@@ -50,6 +50,8 @@ type fake struct {
 	crowded bool  // another writer's message follows each of the run's
 	stuck   bool  // it deletes no topic
 	fenced  int   // the number of inspections that list only the first node
+	denies  bool  // it says that the topic does not exist
+	renewed bool  // the topic has a new id
 	acked   int
 	late    func() // runs once, after a send is stored and before it is answered
 }
@@ -149,7 +151,12 @@ func (f *fake) attach(_ context.Context, _ target.Config, r target.Remote) (*tar
 		Prepare: func(context.Context) error {
 			if !r.Existing {
 				assert.Contains(f.t, records(f.t), r.Topic, "the record comes before the topic")
-				f.with(func() { f.topics = append(f.topics, r.Topic) })
+				f.with(func() {
+					if f.denies || f.renewed {
+						f.denies, f.renewed, f.logs = false, false, [partitions][]int64{}
+					}
+					f.topics = append(f.topics, r.Topic)
+				})
 			}
 			return nil
 		},
@@ -191,6 +198,13 @@ func (f *fake) survey(context.Context) target.View {
 		p.Leader, p.InSync, p.Behind = p.Behind[0], p.Behind, p.InSync
 	}
 	view.Partitions = map[int32]harness.Partition{0: p, 1: p}
+	f.with(func() {
+		if f.denies {
+			view.Partitions, view.Missing = nil, []int32{0, 1}
+		} else if f.renewed {
+			view.Replaced = []int32{0, 1}
+		}
+	})
 	return view
 }
 
@@ -199,6 +213,9 @@ func (*fake) Close() error { return nil }
 func (f *fake) Invoke(_ context.Context, op histories.Op) (histories.Op, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.denies {
+		return op, harness.ErrNotApplied
+	}
 	log := &f.logs[op.Part]
 	if op.F == histories.Send {
 		op.StoredAt(f.first + int64(len(*log)))

@@ -37,6 +37,7 @@ type watch struct {
 	say   func(line string)
 
 	unforced bool // see target.Found; set before start
+	shared   bool // the topic is the user's; set before start
 
 	mu      sync.Mutex // guards the rest; held for no wait but the writing of an op
 	cancel  func()     // ends the surveys and waits for that; nil: there are none
@@ -50,6 +51,9 @@ type watch struct {
 	shrinks int                        // replicas that have left the in-sync ones so far
 	strays  int                        // of those changes, the ones at the cost of a node that answers
 	number  int                        // of the last seen strike
+
+	missing  denials
+	replaced bool // a NoteTopicReplaced was recorded
 }
 
 // nodeState is what the watch remembers of one node.
@@ -75,6 +79,7 @@ var (
 func newWatch(nodes []harness.NodeID, say func(string)) *watch {
 	w := &watch{nodes: nodes, say: say, next: make(chan struct{}), state: make(map[harness.NodeID]*nodeState), number: firstSeen}
 	w.lagged = make(map[int32][]harness.NodeID)
+	w.missing = make(denials)
 	for _, n := range nodes {
 		w.state[n] = &nodeState{}
 	}
@@ -188,6 +193,7 @@ func (w *watch) take(view target.View, asked time.Time) {
 	for _, text := range w.changes(old) {
 		w.note(text, true)
 	}
+	w.followTopic(view)
 	if !w.unforced { // or else a leader that is cut off sees all others lag, and they elect the next
 		w.doubtElections(old)
 	}
@@ -370,18 +376,23 @@ func (w *watch) up(n harness.NodeID) bool { return slices.Contains(w.view.Up, n)
 
 // behind reports whether a node has a replica that is not in sync.
 func (w *watch) behind(n harness.NodeID) bool {
-	for _, p := range w.view.Partitions {
-		if slices.Contains(p.Behind, n) {
+	for part, p := range w.view.Partitions {
+		if slices.Contains(p.Behind, n) && !w.missing[part].confirmed {
 			return true
 		}
 	}
 	return false
 }
 
-// unled returns the partitions without a leader that answers.
+// unled returns the partitions without a leader that answers. One that is gone needs none.
 func (w *watch) unled() []int32 {
 	all := slices.Sorted(maps.Keys(w.view.Partitions))
-	return slices.DeleteFunc(all, func(part int32) bool { return w.up(w.view.Partitions[part].Leader) })
+	return slices.DeleteFunc(all, func(part int32) bool {
+		if d, denied := w.missing[part]; denied {
+			return d.confirmed
+		}
+		return w.up(w.view.Partitions[part].Leader)
+	})
 }
 
 // whole reports whether all replicas of a partition answer and are in sync.

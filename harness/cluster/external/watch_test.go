@@ -29,3 +29,16 @@ func TestAnElectionOfRaftIsNotDoubted(t *testing.T) {
 		require.Equal(t, !unforced, doubted)
 	}
 }
+
+func TestTopicIsGoneOnlyIfAllReplicasDenyIt(t *testing.T) {
+	nodes := target.NodeNames(3)
+	for up, gone := range map[int]bool{2: false, 3: true} {
+		w, start := New(Config{Found: target.Found{Nodes: nodes}}).watch, time.Now()
+		w.Witness(func(op histories.Op) (histories.Op, error) { return op, nil })
+		w.take(target.View{Up: nodes, Partitions: map[int32]harness.Partition{0: {Leader: "n1", InSync: nodes}}}, start)
+		for _, after := range []time.Duration{0, time.Hour} {
+			w.take(target.View{Up: nodes[:up], Missing: []int32{0}}, start.Add(after))
+		}
+		require.Equal(t, gone, w.isGone(0))
+	}
+}

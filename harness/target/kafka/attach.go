@@ -42,6 +42,7 @@ type attached struct {
 
 	versions kafkaclient.Versions // set by connect; after Inspect, those that all brokers support
 	internal map[string]string    // the settings of internal topics; set by prepare
+	topicID  [16]byte             // set by prepare
 
 	// Inspect sets the rest.
 	addresses []string // of all brokers, so that clients do not depend on those of the bootstrap
@@ -304,7 +305,7 @@ func (a *attached) prepare(ctx context.Context) error {
 	for {
 		t, err := a.usable(ctx)
 		if err == nil {
-			a.internal = a.readInternalTopics(ctx)
+			a.internal, a.topicID = a.readInternalTopics(ctx), t.TopicID
 			return a.config.Topics.Use(a.topic, t.TopicID)
 		}
 		if !kerr.IsRetriable(err) || !harness.Sleep(ctx, retryGap) { // a broker hears of a new topic late
@@ -332,6 +333,14 @@ func (a *attached) survey(ctx context.Context) target.View {
 	for _, p := range v.parts {
 		behind := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
 		view.Partitions[p.number] = harness.Partition{Leader: p.leader(), InSync: names(p.ISR), Behind: names(behind)}
+	}
+	missing, replaced := v.topicMissing(a.topic.Name), v.topicReplaced(a.topic.Name, a.topicID)
+	for part := range int32(a.topic.Partitions) {
+		if missing {
+			view.Missing = append(view.Missing, part)
+		} else if replaced {
+			view.Replaced = append(view.Replaced, part)
+		}
 	}
 	return view
 }

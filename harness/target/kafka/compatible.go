@@ -109,8 +109,7 @@ func (c compatible) State(ctx context.Context, _ int, n harness.NodeID) (harness
 		}
 	}
 	state.CaughtUp = state.Detail == ""
-	// A cluster that has lost its topics still needs a leader, so that the final reads show the loss.
-	if v.chief() == n || len(v.parts) == 0 && state.Up && v.answered()[0] == n {
+	if v.leadsGroup(n) {
 		state.Role, state.Serving = harness.RoleLeader, state.CaughtUp
 	}
 	return state, nil

@@ -231,6 +231,15 @@ func (v *view) chief() (best harness.NodeID) {
 	return best
 }
 
+// leadsGroup reports whether a broker counts as the leader of the replication group. A cluster that
+// has lost its topics needs one too: only after its recovery are they created again and read.
+func (v *view) leadsGroup(n harness.NodeID) bool {
+	if len(v.parts) == 0 {
+		return v.brokers[n] != nil && v.answered()[0] == n
+	}
+	return v.chief() == n
+}
+
 // ready is target.System.Ready. A topic that is made while a broker is fenced begins without it.
 func (o *operator) ready(ctx context.Context) error {
 	v := o.look(ctx)
@@ -262,7 +271,7 @@ func (o *operator) State(ctx context.Context, _ int, n harness.NodeID) (harness.
 			state.End += v.after[n][p.place]
 		}
 	}
-	if v.chief() == n {
+	if v.leadsGroup(n) {
 		state.Role, state.Serving = harness.RoleLeader, state.CaughtUp
 	}
 	return state, nil

@@ -39,8 +39,8 @@ func (p *poller) close() {
 
 // watch implements target.Attached.Survey.
 func (a *attached) watch(ctx context.Context) target.View {
-	leaders, up := a.pollAll(ctx, a.watchers)
-	view := target.View{Up: up, Partitions: make(map[int32]harness.Partition)}
+	leaders, view := a.pollAll(ctx, a.watchers)
+	view.Partitions = make(map[int32]harness.Partition)
 	for part, is := range leaders {
 		view.Partitions[part] = a.partition(&is)
 	}
@@ -60,8 +60,9 @@ func (a *attached) observe(ctx context.Context) (observed []histories.Observatio
 	return observed
 }
 
-// pollAll returns each stream as its leader describes it, and the nodes that are reachable.
-func (a *attached) pollAll(ctx context.Context, pollers []*poller) (leaders map[int32]streamInfo, up []harness.NodeID) {
+// pollAll returns each stream as its leader describes it, and a view with the reachable nodes and
+// the missing streams.
+func (a *attached) pollAll(ctx context.Context, pollers []*poller) (leaders map[int32]streamInfo, view target.View) {
 	replies, reached := make([][]message, len(pollers)), make([]bool, len(pollers))
 	var wg sync.WaitGroup
 	for i, p := range pollers {
@@ -69,19 +70,29 @@ func (a *attached) pollAll(ctx context.Context, pollers []*poller) (leaders map[
 	}
 	wg.Wait()
 	leaders = make(map[int32]streamInfo)
+	denials := make([]int, a.partitions)
 	for i, p := range pollers {
 		if reached[i] {
-			up = append(up, p.node)
+			view.Up = append(view.Up, p.node)
 		}
 		for part, reply := range replies[i] {
 			var is streamInfo
+			err := reply.decode(&is)
+			if reached[i] && codeOf(err) == codeNoStream {
+				denials[part]++
+			}
 			// A former leader has fewer messages.
-			if reply.decode(&is) == nil && is.fromLeader() && is.State.Last >= leaders[int32(part)].State.Last {
+			if err == nil && is.fromLeader() && is.State.Last >= leaders[int32(part)].State.Last {
 				leaders[int32(part)] = is
 			}
 		}
 	}
-	return leaders, up
+	for part, n := range denials {
+		if n > 0 && n == len(view.Up) {
+			view.Missing = append(view.Missing, int32(part))
+		}
+	}
+	return leaders, view
 }
 
 // poll asks about all streams through one node. It skips a node that an earlier call still waits for.

@@ -316,10 +316,13 @@ func (a *attached) prepare(ctx context.Context) error {
 
 // survey is target.Attached.Survey.
 func (a *attached) survey(ctx context.Context) target.View {
-	answers := make([][]broker, len(a.groups))
+	answers, missing := make([][]broker, len(a.groups)), make([]bool, len(a.groups))
 	var wg sync.WaitGroup
 	for group := range a.groups {
-		wg.Go(func() { answers[group] = a.askAll(ctx, group, false) })
+		wg.Go(func() {
+			answers[group] = a.askAll(ctx, group, false)
+			missing[group] = a.topicMissing(ctx, answers[group])
+		})
 	}
 	wg.Wait()
 	view := target.View{Partitions: make(map[int32]harness.Partition)}
@@ -344,9 +347,28 @@ func (a *attached) survey(ctx context.Context) target.View {
 		}
 		for part := group; part < a.topic.Partitions; part += len(a.groups) {
 			view.Partitions[int32(part)] = p
+			if missing[group] {
+				view.Missing = append(view.Missing, int32(part))
+			}
 		}
 	}
 	return view
+}
+
+// topicMissing reports whether all brokers of a group deny that the topic exists. Only a pull tells
+// a missing queue from an empty one.
+func (a *attached) topicMissing(ctx context.Context, brokers []broker) bool {
+	if master := newest(brokers); master.node == "" || master.end > 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	for _, b := range brokers {
+		if _, err := a.call(ctx, a.addrs[b.node], queue{topic: a.remote.Topic}.pull(0)); !refused(err, codeNoTopic) {
+			return false
+		}
+	}
+	return true
 }
 
 // remove is target.Attached.Remove. It tells the masters first, because slaves copy their topics.

@@ -180,3 +180,19 @@ func (t *Topics) Names() []string {
 	}
 	return all
 }
+
+// Recreated returns the topics that brokers have known under more than one id.
+func (t *Topics) Recreated() (all []harness.Topic) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, l := range t.lives {
+		ids := len(l.ids)
+		if slices.Contains(l.ids, uuid.Nil) { // from a response without ids
+			ids--
+		}
+		if ids > 1 {
+			all = append(all, l.Topic)
+		}
+	}
+	return all
+}

@@ -1,0 +1,125 @@
+// What a run reports, and how a canary continues, when the cluster has lost the topic.
+
+package experiment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/histories"
+)
+
+// lostTopics describes the topics that vanished during a run.
+func lostTopics(notes []histories.Noted) (warnings []string) {
+	describe := func(note, format string) {
+		var parts []string
+		for i := range notes {
+			if n := &notes[i]; n.Note == note && !slices.Contains(parts, fmt.Sprint(n.Part)) {
+				parts = append(parts, fmt.Sprint(n.Part))
+			}
+		}
+		if parts != nil {
+			warnings = append(warnings, fmt.Sprintf(format, strings.Join(parts, ",")))
+		}
+	}
+	describe(histories.NoteTopicGone, "the topic of partition %s was gone: healthy brokers kept denying that it exists")
+	describe(histories.NoteTopicReplaced, "the topic of partition %s was gone, and was created again under the same name")
+	return warnings
+}
+
+// wholeTopicGone reports whether nothing is left of a run's topic that could serve as evidence.
+func wholeTopicGone(run *recorded.Run) bool {
+	return len(run.Parts) > 0 && !slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return !p.Truth.Gone })
+}
+
+// observe takes each operation of a canary, in order.
+func (c *canary) observe(op *histories.Op) {
+	if op.Index == 0 { // each topic has its own history and load
+		c.availability.loadEnd = histories.Never
+	}
+	c.availability.observe(op)
+	gone := op.F == histories.Note && (op.Fault == histories.NoteTopicGone || op.Fault == histories.NoteTopicReplaced)
+	if gone && !c.isTopicGone() {
+		close(c.topicGone)
+	}
+}
+
+func (c *canary) isTopicGone() bool {
+	select {
+	case <-c.topicGone:
+		return true
+	default:
+		return false
+	}
+}
+
+// whileTopicExists returns a context that also ends when the current topic is lost.
+func (c *canary) whileTopicExists(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	gone := c.topicGone
+	go func() {
+		select {
+		case <-gone:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// continueOnNewTopics starts the load again each time that it has ended with the loss of its topic,
+// and adds it to total. New clients keep the offsets of the two topics apart.
+func (c *canary) continueOnNewTopics(ctx context.Context, total *harness.Execution, log *slog.Logger) error {
+	p := c.live.p
+	for c.isTopicGone() && ctx.Err() == nil {
+		c.elapsed = time.Since(c.live.start)
+		if c.elapsed+time.Second > p.Time {
+			break
+		}
+		if p.Remote.Topic != "" {
+			c.stopEarly(fmt.Sprintf("topic %s was gone, and assay never creates a topic given with --topic", p.Remote.Topic))
+			break
+		}
+		c.live.say("the canary continues on a new topic")
+		ex, err := c.runOnNewTopic(ctx, log)
+		total.Ops.Add(ex.Ops)
+		total.Took = time.Since(c.live.start)
+		if err != nil && ex.Ops.Total() > 0 {
+			return err
+		}
+		if err != nil { // the loss still decides the verdict
+			c.stopEarly("its topic was gone, and it could not start on a new one: " + judge.OneLine(err))
+			break
+		}
+	}
+	return nil
+}
+
+func (c *canary) stopEarly(reason string) {
+	c.stopped = "the canary stopped early: " + reason
+	c.live.say("%s", c.stopped)
+}
+
+func (c *canary) runOnNewTopic(ctx context.Context, log *slog.Logger) (harness.Execution, error) {
+	p, start := c.live.p, c.live.start
+	// Some partitions may be left, and the run's record has room for only one topic.
+	if _, err := external.Release(context.WithoutCancel(ctx), p.target, runID(c.run), false); err != nil {
+		p.warnings = append(p.warnings, "parts of a lost topic may remain: "+judge.OneLine(err))
+	}
+	cluster, closeLogs, err := p.cluster(c.run, false)
+	if err != nil {
+		return harness.Execution{}, err
+	}
+	rec := histories.NewRecorder(c.live.tap(nil, cluster, start), func() time.Duration { return time.Since(start) })
+	ex, err := p.test(ctx, cluster, rec, log)
+	return ex, errors.Join(err, closeLogs())
+}

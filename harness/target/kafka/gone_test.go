@@ -1,0 +1,51 @@
+package kafka
+
+import (
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/harness"
+)
+
+func TestBrokersMustAgreeThatATopicIsGone(t *testing.T) {
+	type responses = map[harness.NodeID]*kmsg.MetadataResponse
+	response := func(code int16, id byte, brokers ...int32) *kmsg.MetadataResponse {
+		m := &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Topic: new("t"), ErrorCode: code, TopicID: uuid.UUID{id}}}}
+		for _, id := range brokers {
+			m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{NodeID: id})
+		}
+		return m
+	}
+	unknown := kerr.UnknownTopicOrPartition.Code
+	denies, forbids := response(unknown, 0, 1, 2), response(kerr.TopicAuthorizationFailed.Code, 0, 1, 2)
+	same, other := response(0, 1, 1, 2), response(0, 2, 1, 2)
+	for name, tt := range map[string]struct {
+		brokers           responses
+		missing, replaced bool
+	}{
+		"all deny it":               {responses{"n1": denies, "n2": denies}, true, false},
+		"all have a new id":         {responses{"n1": other, "n2": other}, false, true},
+		"one denies it":             {brokers: responses{"n1": denies, "n2": same}},
+		"one has a new id":          {brokers: responses{"n1": other, "n2": same}},
+		"a listed broker is silent": {brokers: responses{"n1": denies}},
+		"the broker is starting":    {brokers: responses{"n1": response(unknown, 0)}},
+		"the ACL was revoked":       {brokers: responses{"n1": forbids, "n2": forbids}},
+		"no broker responds":        {},
+	} {
+		v := &view{brokers: tt.brokers}
+		require.Equal(t, tt.missing, v.topicMissing("t"), name)
+		require.Equal(t, tt.replaced, v.topicReplaced("t", uuid.UUID{1}), name)
+	}
+}
+
+func TestClusterWithoutTopicsHasOneLeader(t *testing.T) {
+	v := &view{brokers: map[harness.NodeID]*kmsg.MetadataResponse{"n1": {}, "n2": {}}}
+	require.True(t, v.leadsGroup("n1"))
+	require.False(t, v.leadsGroup("n2"))
+	v.parts = []*partition{{MetadataResponseTopicPartition: kmsg.MetadataResponseTopicPartition{Leader: -1}}}
+	require.False(t, v.leadsGroup("n1"), "a leaderless partition is an outage")
+}
