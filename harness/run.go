@@ -62,7 +62,7 @@ func (r *run) phases(ctx context.Context) error {
 	}
 	r.sampler = newSampler(r.t)
 	return r.watched(ctx, func(ctx context.Context) error {
-		return r.inTurn(ctx, r.setUp, r.noteSettings, r.actObserved, r.noteRecreatedTopics)
+		return r.inTurn(ctx, r.setUp, r.noteSettings, r.actObserved, r.noteRecreatedTopics, r.noteUnusedDisks)
 	})
 }
 

@@ -49,6 +49,9 @@ const (
 	// NoteTopicReplaced records that another topic of the same name has replaced that of partition
 	// Op.Part, although the workload did not delete it.
 	NoteTopicReplaced = "topic-replaced"
+	// NoteDiskUnused records that the nodes Op.Node stored no message on the disks that faults affect.
+	// Op.Err has the measurement.
+	NoteDiskUnused = "disk-unused"
 	// NoteInterrupted states that the run ended early.
 	NoteInterrupted = "interrupted"
 	// NoteDoubt states, in Op.Err, why the environment may have destroyed more than its faults say.

@@ -80,6 +80,13 @@ func TestKfakeExample(t *testing.T) {
 	require.NoError(t, os.CopyFS(dir, os.DirFS("../examples/kfake")))
 	exits(t, 0, "env", "CGO_ENABLED=0", "go", "build", "-C", dir, "-o", "kfake")
 	t.Run("loss", func(t *testing.T) { requireLossOnlyWith(t, filepath.Join(dir, "kfake.yaml"), "sync=false") })
+	t.Run("data elsewhere", func(t *testing.T) {
+		text, err := os.ReadFile(filepath.Join(dir, "kfake.yaml"))
+		require.NoError(t, err)
+		file := filepath.Join(dir, "elsewhere.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "{{.data}}", t.TempDir())), 0o600))
+		require.Contains(t, exits(t, judge.ExitUnknown, programtest.Assay(t), powerLosses(t, file)...), "{{.data}}")
+	})
 	t.Run("compacted", func(t *testing.T) {
 		exits(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
 			"--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())

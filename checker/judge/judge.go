@@ -236,6 +236,7 @@ func (j *Judgement) gaps(ev *evidence, in *Input) (undecided, empty []string) {
 		}
 	}
 	undecided = append(ev.coded(ReasonUnspecified, undecided...), j.undecided(ev)...)
+	undecided = append(undecided, ev.coded(ReasonNoFaultEffect, unreachedData(ev.run.Events)...)...)
 	empty = ev.emptiness(in, j.Interrupted)
 	if !j.Interrupted && !in.NoScans {
 		unscanned := ev.coded(ReasonMissingEvidence, ev.unscanned(in.Promise.Groups)...)

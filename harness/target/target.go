@@ -336,6 +336,9 @@ type System struct {
 	// FileParts maps a file, by its path relative to a node's disk, to the partitions whose messages
 	// it holds: see histories.DroppedFile. nil: any file may matter to any partition.
 	FileParts func(path string) (parts []int32, unrelated bool)
+	// DataNodes are the nodes that should store the messages, if a user configures where they do so.
+	// Disk faults on them count only if their disks received data. nil: that is not measured.
+	DataNodes []harness.NodeID
 	// StartTime is how long a node may take to become ready. It extends the run's timeouts, and a
 	// restarted node gets no further fault until the operator's State reports it as up. 0: a node
 	// is ready once it listens, within 30 s.

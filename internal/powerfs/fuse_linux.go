@@ -333,6 +333,7 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 			}
 			data = data[:fits]
 		}
+		s.d.counters.Usage.Record(data)
 		return s.d.write(n, data, int64(in.Offset))
 	})
 	return uint32(len(data)), status
@@ -346,10 +347,13 @@ func (s *server) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status 
 
 func (s *server) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	const dataOnly = 1 // FUSE_FSYNC_FDATASYNC
-	if in.FsyncFlags&dataOnly != 0 {
-		return s.with(in.NodeId, s.d.datasync)
-	}
-	return s.with(in.NodeId, s.d.sync)
+	return s.with(in.NodeId, func(n *inode) error {
+		s.d.counters.Usage.Synced = true
+		if in.FsyncFlags&dataOnly != 0 {
+			return s.d.datasync(n)
+		}
+		return s.d.sync(n)
+	})
 }
 
 func (s *server) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {

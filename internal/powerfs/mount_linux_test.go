@@ -250,7 +250,11 @@ func TestProgramsSeeTheFaults(t *testing.T) {
 	if d == nil {
 		return
 	}
-	assert.Equal(t, Counters{FailedSyncs: 2, FailedWrites: 2, SyncAlls: 1, SlowedOps: 5, SlowedTime: 2*slow + 3*slow/slowWrites}, d.Counters())
+	counters := d.Counters()
+	assert.True(t, counters.Usage.Synced)
+	assert.Positive(t, counters.Usage.Written)
+	counters.Usage = Usage{}
+	assert.Equal(t, Counters{FailedSyncs: 2, FailedWrites: 2, SyncAlls: 1, SlowedOps: 5, SlowedTime: 2*slow + 3*slow/slowWrites}, counters)
 	assert.Equal(t, map[string]string{"f": "new" + strings.Repeat("x", sectorSize-3), "mapped": "text"}, contents(t, d))
 	assert.Equal(t, map[string]string{"f": "old"}, afterCut(t, d, worst))
 }

@@ -65,6 +65,7 @@ type Counters struct {
 	SlowedOps    int64
 	SyncAlls     int64 // calls of SyncIoctl
 	SlowedTime   time.Duration
+	Usage        Usage
 }
 
 // Loss says what a power loss destroyed.

@@ -98,6 +98,9 @@ func New(cfg Config) (*Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sys, c.target = sys, cfg.Target.Name
+	if c.drives != nil {
+		c.drives.DataNodes = sys.DataNodes
+	}
 	for i, id := range sys.Nodes {
 		c.nodes = append(c.nodes, newNode(c.runID, id, firstHost+i))
 	}

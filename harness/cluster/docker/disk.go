@@ -178,6 +178,7 @@ func sum(a, b powerfs.Counters) powerfs.Counters {
 	return powerfs.Counters{
 		FailedSyncs: a.FailedSyncs + b.FailedSyncs, FailedWrites: a.FailedWrites + b.FailedWrites,
 		SlowedOps: a.SlowedOps + b.SlowedOps, SlowedTime: a.SlowedTime + b.SlowedTime, SyncAlls: a.SyncAlls + b.SyncAlls,
+		Usage: a.Usage.Plus(b.Usage),
 	}
 }
 

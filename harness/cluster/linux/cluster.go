@@ -103,7 +103,7 @@ func New(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.sys = sys
+	c.sys, c.disks.DataNodes = sys, sys.DataNodes
 	if err := c.Admit(cfg.Target.Name, sys, "a host"); err != nil {
 		return nil, err
 	}

@@ -92,6 +92,10 @@ func (d *definition) newCluster(config target.Config, at target.Place) (*cluster
 		}
 		s.Nodes, s.Helpers = append(s.Nodes, helper.Node), append(s.Helpers, helper)
 	}
+	s.DataNodes = c.brokers
+	if strings.HasPrefix(config.Options[optGuarantee], onAuxiliary) {
+		s.DataNodes = s.Nodes[len(c.brokers):]
+	}
 	c.system = s
 	return c, nil
 }

@@ -27,6 +27,8 @@ type Disks struct {
 	Hold HoldFunc
 	// Log reports whether a file of a node has messages. It is called inside Hold.
 	Log func(n harness.NodeID, file string) bool
+	// DataNodes is target.System.DataNodes.
+	DataNodes []harness.NodeID
 
 	mu    sync.Mutex // guards disks; held for field access only
 	disks map[harness.NodeID]*disk
@@ -53,6 +55,7 @@ var (
 	_ harness.Disks     = (*Disks)(nil)
 	_ harness.SlowDisks = (*Disks)(nil)
 	_ harness.Doubter   = (*Disks)(nil)
+	_ harness.DiskMeter = (*Disks)(nil)
 )
 
 // Faults returns the lasting faults of a node's disk. Of several slow ones, the last applies.
@@ -233,4 +236,21 @@ func (d *Disks) Doubts() (all []string) {
 		}
 	}
 	return all
+}
+
+// UnusedDisks implements harness.DiskMeter. It adds the disks up, because a node need not have a
+// replica of every partition.
+func (d *Disks) UnusedDisks(ctx context.Context, ops int64) ([]harness.NodeID, int64, error) {
+	var total powerfs.Usage
+	for _, n := range d.DataNodes {
+		counters, err := d.turn(ctx, n, nil, false) // changes no fault
+		if err != nil {
+			return nil, 0, err
+		}
+		total = total.Plus(counters.Usage)
+	}
+	if total.MayHold(ops) {
+		return nil, 0, nil
+	}
+	return d.DataNodes, total.Written, nil
 }
