@@ -76,7 +76,7 @@ func TestLossesBeforeTheCopies(t *testing.T) {
 			require.Len(t, got, 1)
 			require.Equal(t, checker.Loss{
 				First: 2, Last: 3, At: f.now, From: from, Until: from + 1e6, Full: full[0],
-				Reason: got[0].Why, Why: got[0].Why,
+				Reason: got[0].Why, Why: got[0].Why, Name: "event-log/never-replicated", Source: got[0].Source,
 			}, got[0])
 		}
 	}
