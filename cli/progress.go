@@ -184,6 +184,7 @@ type tail struct {
 	start  time.Duration
 	final  bool // the recovery is over, and the final reads begin
 
+	loadOver bool // late faults extend the load beyond its planned time
 	lastDone int64
 	lastNow  time.Duration
 	rate     float64
@@ -235,6 +236,7 @@ func (t *tail) add(op *histories.Op) {
 	t.now = time.Duration(op.Time)
 	if op.Process == histories.NemesisProcess {
 		t.final = t.final || op.F == histories.Note && op.Fault == histories.NoteRecovery
+		t.loadOver = t.loadOver || op.F == histories.Note && op.Fault == histories.NoteLoad
 		t.events.Add(op)
 		return
 	}
@@ -273,8 +275,10 @@ func (t *tail) line(total time.Duration, width int) string {
 	switch {
 	case t.final:
 		line += "  final reads"
-	case elapsed > total:
+	case t.loadOver:
 		line += "  recovering"
+	case elapsed > total:
+		line += "  finishing"
 	}
 	if on := t.on(); len(on) > 0 {
 		line += "  faults: " + strings.Join(on, ", ")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // firstActor is the number of the first process of an Actor. Those of the load stay far below it.
@@ -95,6 +96,8 @@ func (r *run) lastWrites(ctx context.Context) (err error) {
 	if !ok || r.actors == nil || r.interrupted(ctx) {
 		return nil
 	}
+	ctx, end := waits.Begin(ctx, "the workload to finish its open work")
+	defer end()
 	ctx, cancel := context.WithTimeout(ctx, actTimeout)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -114,6 +117,8 @@ func (r *run) lastWrites(ctx context.Context) (err error) {
 // await lets the actors finish.
 func (a *acting) await(ctx context.Context) error {
 	close(a.readOver)
+	ctx, end := waits.Begin(ctx, "the workload's consumers to finish")
+	defer end()
 	for began := time.Now(); time.Since(began) < actTimeout; {
 		select {
 		case <-a.ended:

@@ -3,11 +3,13 @@ package harness
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Waits between two tries of a final read: doubled each time.
@@ -21,6 +23,8 @@ const (
 // reads in as many steps as it takes. What cannot be read within finalTimeout stays incomplete in
 // the history, for the checkers to see.
 func (r *run) finals(ctx context.Context) error {
+	ctx, end := waits.Begin(ctx, "the final reads")
+	defer end()
 	stages := r.t.Workload.Finals(r.t.Cluster)
 	for _, reads := range stages {
 		for i := range reads {
@@ -131,6 +135,7 @@ func (x *reading) step(ctx context.Context) (done, progressed bool, err error) {
 		return true, false, errors.Join(err, crash)
 	}
 	if got.Type != histories.OK {
+		waits.Explain(ctx, fmt.Sprintf("%s of partition %d: %s", got.F, got.Part, got.Err))
 		return !x.anew(f) && got.Type == histories.Info, false, nil
 	}
 	if x.Next == nil {

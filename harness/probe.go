@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Prober is a Generator that can also test whether the system works again. After the recovery, the
@@ -46,6 +47,8 @@ func (r *run) probe(ctx context.Context) error {
 		}
 		all = append(all, read)
 	}
+	ctx, end := waits.Begin(ctx, "every partition to accept and return a write")
+	defer end()
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	return r.readAll(ctx, all, x.fresh)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 const (
@@ -60,14 +61,12 @@ func (r *run) awaitWell(ctx context.Context, w *watch) error {
 		return err
 	}
 	first := !r.ex.Recovered
-	var texts []string
 	for _, u := range w.unwell {
-		texts = append(texts, fmt.Sprintf("group %d: %s", u.group, u.text))
 		if err := r.note(u.op()); err != nil {
 			return err
 		}
 	}
-	r.ex.Recovered, r.ex.Unwell = len(w.unwell) == 0, strings.Join(texts, "; ")
+	r.ex.Recovered, r.ex.Unwell = len(w.unwell) == 0, w.describe()
 	switch {
 	case !r.ex.Recovered:
 		op := histories.NewNote(histories.NoteRecovery)
@@ -82,6 +81,8 @@ func (r *run) awaitWell(ctx context.Context, w *watch) error {
 // await looks at the groups until they are well, only stuck followers are left, the bound of the
 // recovery is over, or the run is interrupted. It returns how long that took.
 func (r *run) await(ctx context.Context, w *watch) (time.Duration, error) {
+	ctx, end := waits.Begin(ctx, "the cluster to recover")
+	defer end()
 	start := time.Now()
 	for {
 		if err := w.look(ctx); err != nil {
@@ -95,6 +96,7 @@ func (r *run) await(ctx context.Context, w *watch) (time.Duration, error) {
 		if !mayMend || took >= r.t.Recovery {
 			return took, nil
 		}
+		waits.Explain(ctx, w.describe())
 		r.progress(Recovering, took, r.t.Recovery)
 		if err := r.operate(ctx, w); err != nil {
 			return took, err
@@ -119,6 +121,8 @@ func (r *run) setUpAgain(ctx context.Context) {
 	if len(histories.EventsOf(r.nemesisOps()).Strikes) == 0 {
 		return
 	}
+	ctx, end := waits.Begin(ctx, "the workload to be set up again")
+	defer end()
 	ctx, cancel := context.WithTimeout(ctx, againTimeout)
 	defer cancel()
 	if err := r.t.Workload.Setup(ctx, r.t.Cluster); err != nil {
@@ -133,6 +137,15 @@ type watch struct {
 	groups []watched
 	safe   time.Duration // how long an operator tries a safe promote
 	unwell []reason      // why groups are not well, as of the last look; empty when all are
+}
+
+// describe says why the groups were unhealthy at the last look.
+func (w *watch) describe() string {
+	var texts []string
+	for _, u := range w.unwell {
+		texts = append(texts, fmt.Sprintf("group %d: %s", u.group, u.text))
+	}
+	return strings.Join(texts, "; ")
 }
 
 // reason is one reason why a group is not well.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Run runs t. It starts the cluster, puts load on it and injects faults. Then it heals everything,
@@ -36,7 +37,12 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 		ex.Took = time.Since(start)
 	}()
 	defer Guard("the harness", &err)
-	return ex, r.phases(ctx)
+	tracked, tracker := waits.Track(ctx, func() bool { return r.interrupted(ctx) })
+	r.waits = tracker
+	if t.OnWait != nil {
+		defer tracker.Report(t.OnWait)()
+	}
+	return ex, r.phases(tracked)
 }
 
 // run is one call of Run.
@@ -46,6 +52,7 @@ type run struct {
 	began time.Time
 	notes notebook
 	ends  ends
+	waits *waits.Tracker
 	load  *load
 	next  int // the first process number that was not used yet
 
@@ -77,7 +84,9 @@ func (r *run) inTurn(ctx context.Context, phases ...func(context.Context) error)
 		}
 		if r.interrupted(ctx) {
 			r.ex.Interrupted = true
-			return r.note(histories.NewNote(histories.NoteInterrupted))
+			note := histories.NewNote(histories.NoteInterrupted)
+			note.Err = r.waits.Aborted()
+			return r.note(note)
 		}
 	}
 	return nil
@@ -85,6 +94,8 @@ func (r *run) inTurn(ctx context.Context, phases ...func(context.Context) error)
 
 // start brings the cluster up.
 func (r *run) start(ctx context.Context) error {
+	ctx, end := waits.Begin(ctx, "the cluster to start")
+	defer end()
 	sctx, cancel := context.WithTimeout(ctx, r.slower(setupTimeout))
 	defer cancel()
 	if err := r.t.Cluster.Start(sctx); err != nil && !r.interrupted(ctx) {
@@ -97,6 +108,8 @@ func (r *run) start(ctx context.Context) error {
 // setUp prepares the cluster for the load.
 func (r *run) setUp(ctx context.Context) (err error) {
 	defer func() { r.unstarted = err != nil }()
+	ctx, end := waits.Begin(ctx, "the workload to be set up")
+	defer end()
 	sctx, cancel := context.WithTimeout(ctx, r.slower(setupTimeout))
 	defer cancel()
 	if err := r.t.Workload.Setup(sctx, r.t.Cluster); err != nil && !r.interrupted(ctx) {

@@ -51,6 +51,9 @@ type Test struct {
 	// OnProgress is called about once a second, from one goroutine at a time. It must not wait for
 	// anything in a synctest bubble.
 	OnProgress func(Progress)
+	// OnWait gets a line about each long wait, such as for a start or the recovery. It is called
+	// from one goroutine. nil: waits are not reported.
+	OnWait func(line string)
 	// Stop is polled from several goroutines. When it returns true, the run ends early; faults are
 	// healed and the cluster is stopped. Code outside a synctest bubble uses it to interrupt a run
 	// inside. nil: never.

@@ -52,7 +52,7 @@ const (
 	// NoteDiskUnused records that the nodes Op.Node stored no message on the disks that faults affect.
 	// Op.Err has the measurement.
 	NoteDiskUnused = "disk-unused"
-	// NoteInterrupted states that the run ended early.
+	// NoteInterrupted states that the run ended early. Err says what it was waiting for, if anything.
 	NoteInterrupted = "interrupted"
 	// NoteDoubt states, in Op.Err, why the environment may have destroyed more than its faults say.
 	NoteDoubt = "doubt"

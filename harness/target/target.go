@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/usage"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Target is a system that can be tested. Name, Modes, New and Promise are required.
@@ -75,6 +76,8 @@ type Target struct {
 	// Attach returns a handle for an existing cluster. c has only the options that the user gave,
 	// and no Nodes. nil: existing clusters are not supported.
 	Attach func(ctx context.Context, c Config, r Remote) (*Attached, error)
+	// BootstrapPort is the usual port of Remote.Bootstrap, on which --compose looks. 0: unknown.
+	BootstrapPort int
 	// ReadSettings reads the system's own configuration files, for `assay contract`. version is that
 	// which the user names, or empty. nil: it cannot.
 	ReadSettings func(files []UserFile, version string) (*Settings, error)
@@ -401,6 +404,7 @@ func (s *System) Await(ctx context.Context, poll time.Duration) error {
 		deadline, has := ctx.Deadline()
 		if late := ctx.Err() != nil || has && !time.Now().Before(deadline); !late || last == nil {
 			last = err
+			waits.Explain(ctx, err.Error())
 		}
 		select {
 		case <-ticks.C:

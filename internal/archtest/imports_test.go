@@ -53,6 +53,7 @@ var layers = []layer{
 	{of: "internal/kafkaproxy", may: nil, why: "it knows only the Kafka protocol", libs: true},
 	{of: "internal/text", may: nil, why: "every package may import it"},
 	{of: "internal/usage", may: nil, why: "every package may import it"},
+	{of: "internal/waits", may: nil, why: "every package may import it"},
 	{of: "internal/wallclock", may: nil, why: "it only shifts clocks"},
 	{of: "internal/rows", may: nil, why: "it only keeps numbers"},
 	{of: "internal/extsort", may: nil, why: "it only sorts"},
@@ -175,7 +176,7 @@ func (l layer) forbids(pkg, imp string) string {
 		}
 		return ""
 	}
-	if local == "internal/text" || local == "internal/usage" {
+	if local == "internal/text" || local == "internal/usage" || local == "internal/waits" {
 		return ""
 	}
 	if slices.Contains(outsideStack, local) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // How long the surveys may take to show what the hook has done.
@@ -221,6 +222,7 @@ func (f *faults) Boot(ctx context.Context, n harness.NodeID) error {
 		return err
 	}
 	began := time.Now()
+	waits.Explain(ctx, string(n)+" does not respond yet")
 	f.watch.await(ctx, bootTime, func() bool { return f.watch.asked.After(began) && f.watch.up(n) })
 	return nil
 }

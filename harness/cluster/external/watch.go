@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // surveyPause is the time between two surveys.
@@ -142,6 +143,7 @@ func (w *watch) ready(ctx context.Context, partitions int) error {
 		if silent := without(w.nodes, w.view.Up); len(silent) > 0 {
 			why = "there is no response from " + list(silent)
 		}
+		waits.Explain(ctx, why)
 		return why == ""
 	}) {
 		return fmt.Errorf("after %v, %s", readyTime, why)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Waits of Create.
@@ -26,6 +27,7 @@ func Create(ctx context.Context, maker harness.TopicMaker, t harness.Topic) erro
 		if err = maker.CreateTopic(ctx, t); err == nil {
 			return nil
 		}
+		waits.Explain(ctx, fmt.Sprintf("creating topic %s: %v", t.Name, err))
 		select {
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), err)
