@@ -615,6 +615,9 @@ type Plan struct {
 	// WipesWait: a wipe waits until all nodes of the group that were wiped before have caught up,
 	// so that it does not destroy the last copy by accident.
 	WipesWait bool `json:"wipes_wait,omitempty"`
+	// Sequential keeps faults from overlapping unless they were planned to. An injection waits for
+	// the earlier ones and for their nodes to respond, and delays the rest of the plan.
+	Sequential bool `json:"sequential,omitempty"`
 	// Patient keeps faults from masking a stall. While a partition is unavailable without an
 	// exemption, injections are skipped and heals are delayed. From a Calm injection on, injections
 	// are also skipped until the cluster has recovered.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // Bounds of the engine.
@@ -91,12 +92,17 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	if s.HoldLoad != nil {
 		releaseLoad = s.HoldLoad()
 	}
+	order := sequence{stage: s}
 	var strikes sync.WaitGroup
 	for _, i := range inTime(n.plan.Strikes) {
 		at := n.plan.Strikes[i]
 		var spared error
+		var entry *sequenced
+		if at.After == 0 && n.plan.Sequential {
+			entry, spared = order.admit(ctx, &at, n.faults[at.Fault].kind)
+		}
 		if at.After == 0 {
-			spared = c.await(ctx, &at)
+			spared = cmp.Or(c.await(ctx, &at), spared)
 		}
 		if ctx.Err() != nil {
 			break
@@ -114,6 +120,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 				at.At = time.Since(s.Start)
 			}
 			r := &strike{n: n, s: c.s, at: at, number: i + 1, built: n.faults[at.Fault], struck: begun[at.ID].give, spared: spared}
+			defer entry.finish(r)
 			forRepair := repairTime(r.kind, &at)
 			r.at.For -= forRepair
 			if c.strike(ctx, r) == nil && r.kind.Harm == histories.HarmBits {
@@ -141,6 +148,8 @@ type finisher interface {
 // finish calls the finishers of the plan. What the system refuses shows in the recovery.
 func (c *crew) finish(ctx context.Context) (err error) {
 	defer harness.Guard("retrying a heal", &err)
+	ctx, end := waits.Begin(ctx, "the remaining faults to be healed")
+	defer end()
 	for _, text := range FaultsOf(c.n.plan) {
 		if f, ok := c.n.faults[text].Fault.(finisher); ok && ctx.Err() == nil {
 			if err := f.finish(ctx, c.s); err != nil {
@@ -383,6 +392,9 @@ func (r *strike) draw(ctx context.Context) error {
 		return r.spared
 	}
 	until := min(r.at.At+patience+harness.StartTimeOf(r.s.Cluster), r.n.end)
+	if r.n.plan.Sequential { // earlier victims have started, and the end of the plan may have moved
+		until = r.at.At + patience
+	}
 	if r.at.When != nil {
 		if err := r.await(ctx, r.at.When, patience, true); err != nil {
 			return err
@@ -396,6 +408,9 @@ func (r *strike) draw(ctx context.Context) error {
 	}
 	for {
 		err := r.drawOnce(ctx)
+		if errors.Is(err, errRestarting) {
+			until = max(until, time.Since(r.s.Start)+patience)
+		}
 		if !errors.Is(err, harness.ErrNotNow) || time.Since(r.s.Start) >= until || !harness.Sleep(ctx, drawRetry) {
 			return err
 		}
@@ -515,8 +530,18 @@ func (r *strike) missed(why error) error {
 	return nil
 }
 
+// healGoal says what the heal waits for.
+func (r *strike) healGoal() string {
+	if r.kind.Downs {
+		return join(r.nodes) + " to start after the " + r.at.Fault + " fault"
+	}
+	return "the " + r.at.Fault + " fault to be healed"
+}
+
 // heal undoes the fault, and records its effect.
 func (r *strike) heal(ctx context.Context, undo harness.Undo) error {
+	ctx, end := waits.Begin(ctx, r.healGoal())
+	defer end()
 	hctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTime+harness.StartTimeOf(r.s.Cluster))
 	defer cancel()
 	op := histories.NewHeal(r.at.Fault, r.number, names(r.nodes)...)
@@ -551,12 +576,10 @@ func (r *strike) awaitStart(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	starts := func(s harness.NodeState) bool { return !s.Up && s.Role != harness.RoleFailed }
 	for _, n := range r.nodes {
-		for len(groupsWith(r.s.Cluster, n)) > 0 { // nobody can be asked about a helper
-			states, err := statesOf(ctx, r.s.Cluster, n)
-			if err == nil && !slices.ContainsFunc(states, starts) || !harness.Sleep(ctx, drawRetry) {
-				break
+		for isStarting(ctx, r.s.Cluster, n) {
+			if !harness.Sleep(ctx, drawRetry) {
+				return
 			}
 		}
 	}

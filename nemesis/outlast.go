@@ -21,26 +21,40 @@ func longOutage(election, load time.Duration) time.Duration {
 	return election + newLeaderTime
 }
 
+// longOutage returns the duration of the extended faults of a list.
+func (c PlanConfig) longOutage() time.Duration {
+	if c.AlwaysOutlast && c.Election > 0 {
+		return c.Election + newLeaderTime
+	}
+	return longOutage(c.Election, c.Time)
+}
+
+// allowsElection reports whether a fault lasts, and leaves enough nodes running to elect a leader.
+func (s *Set) allowsElection(fault string) bool {
+	spec, k, err := s.parse(fault)
+	leavesQuorum := !slices.Contains([]string{RoleAll, RoleMajority, RoleInSync, RoleEverything}, spec.Role)
+	return err == nil && (k.Kind == Lasting || k.Downs && leavesQuorum)
+}
+
 // ElectionInterval returns the shortest interval, not below Interval, in which a fault can outlast
 // an election.
 func (c PlanConfig) ElectionInterval() time.Duration {
-	needed := longOutage(c.Election, c.Time) * 5 / 4 // the inverse of span
+	needed := c.longOutage() * 5 / 4 // the inverse of span
 	return max(c.Interval, (needed + time.Second - 1).Truncate(time.Second))
 }
 
 // outlastElections extends every other injection of each of the faults, starting with its first,
-// if the interval has room. The others stay short, and are healed during the failover.
+// if the interval has room. The others stay short, and are healed during the failover, unless
+// cfg.AlwaysOutlast is set.
 func (s *Set) outlastElections(plan *harness.Plan, cfg PlanConfig, faults []string) {
-	long, seen := longOutage(cfg.Election, cfg.Time), make(map[string]int)
+	long, seen := cfg.longOutage(), make(map[string]int)
 	for i := range plan.Strikes {
 		strike := &plan.Strikes[i]
-		spec, k, err := s.parse(strike.Fault)
-		if err != nil || !slices.Contains(faults, strike.Fault) {
+		if !slices.Contains(faults, strike.Fault) || !s.allowsElection(strike.Fault) {
 			continue
 		}
-		leavesQuorum := !slices.Contains([]string{RoleAll, RoleMajority, RoleInSync, RoleEverything}, spec.Role)
 		fits := long <= min(span(cfg.Interval), cfg.Time-tail-strike.At)
-		if fits && seen[strike.Fault]%2 == 0 && (k.Kind == Lasting || k.Downs && leavesQuorum) {
+		if fits && (cfg.AlwaysOutlast || seen[strike.Fault]%2 == 0) {
 			strike.For = max(strike.For, long)
 		}
 		seen[strike.Fault]++

@@ -26,6 +26,9 @@ type PlanConfig struct {
 	Time     time.Duration // duration of the load
 	Interval time.Duration // between the starts of faults
 	Election time.Duration // the target's election timeout; 0: none
+	// AlwaysOutlast extends every injection beyond Election instead of every other one. MakePlan
+	// returns an error if Interval or Time has no room for that.
+	AlwaysOutlast bool
 }
 
 // MakePlan generates a plan; equal configurations give equal plans. After a delay of a quarter
@@ -46,9 +49,12 @@ func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 	if err != nil {
 		return plan, err
 	}
-	least := downMin
+	least, extended := downMin, instants
 	if len(lasting) > 0 {
-		least = lastingMin
+		least, extended = lastingMin, lasting
+	}
+	if cfg.AlwaysOutlast && slices.ContainsFunc(extended, s.allowsElection) {
+		least = max(least, cfg.longOutage())
 	}
 	if span(cfg.Interval) < least {
 		return plan, fmt.Errorf("--interval %v is too short: these faults last at least %v, "+
@@ -76,11 +82,7 @@ func (s *Set) MakePlan(cfg PlanConfig) (harness.Plan, error) {
 			add(&plan, rng, inst[i], begin+in, between(rng, downMin, min(downMax, cfg.Time-tail-begin-in)))
 		}
 	}
-	if len(lasting) > 0 {
-		s.outlastElections(&plan, cfg, lasting)
-	} else {
-		s.outlastElections(&plan, cfg, instants)
-	}
+	s.outlastElections(&plan, cfg, extended)
 	return plan, nil
 }
 

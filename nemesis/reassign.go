@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/waits"
 )
 
 // reassign moves all partitions off a node, which deletes its replicas. With the shape swap they
@@ -96,5 +97,11 @@ func (f *reassign) finish(ctx context.Context, s harness.Stage) error {
 	r, _ := harness.Can[harness.Reassigner](s.Cluster)
 	ctx, cancel := context.WithTimeout(ctx, admitTime)
 	defer cancel()
-	return retry(ctx, func() error { return r.Reassign(ctx, struck(s.Cluster)) })
+	return retry(ctx, func() error {
+		err := r.Reassign(ctx, struck(s.Cluster))
+		if err != nil {
+			waits.Explain(ctx, "reverting the reassignment: "+err.Error())
+		}
+		return err
+	})
 }

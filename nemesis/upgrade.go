@@ -24,6 +24,9 @@ const (
 	versionTime = 10 * time.Second
 )
 
+// errRestarting delays a step until the previous one is over, however long that takes.
+var errRestarting = fmt.Errorf("%w: the node of the previous step is still restarting", harness.ErrNotNow)
+
 func upgradeKind() Kind {
 	return Kind{
 		Info: Info{
@@ -94,7 +97,7 @@ func (f *upgrade) checkPrevious(ctx context.Context, c harness.Cluster) error {
 	case n == "":
 		return nil
 	case f.Nodes.Down(n):
-		return fmt.Errorf("%w: %s is still restarting (try a longer --time)", harness.ErrNotNow, n)
+		return errRestarting
 	case hasExited(ctx, c, n):
 		return fmt.Errorf("%w: %s exited after its version changed", harness.ErrNotNow, n)
 	case f.previous.g == nil || len(groupsWith(c, n)) == 0:
