@@ -10,12 +10,15 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/docker"
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/waits"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -51,9 +54,10 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 	if err := checkOffline(ctx, down.config); err != nil {
 		return nil, err
 	}
+	tracked, tracker := waits.Track(ctx, func() bool { return ctx.Err() != nil })
 	defer func() {
 		if err != nil && ctx.Err() != nil {
-			err = errors.New("interrupted before the cluster was ready")
+			err = errors.New("interrupted while waiting for " + cmp.Or(tracker.Aborted(), "the cluster to start"))
 		}
 		if err != nil {
 			err = fmt.Errorf("--compose %s: %w", s.Remote.Compose, err)
@@ -77,10 +81,8 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 	}
 	fmt.Fprintln(stderr, "starting Compose project", project.Name())
 	s.Remote.project = &composeCluster{Project: project}
-	if err = project.Up(ctx); err == nil {
-		err = s.Remote.project.await(ctx, down.config, stderr)
-	}
-	if err != nil {
+	defer tracker.Report(func(line string) { fmt.Fprintln(stderr, line) })()
+	if err := s.Remote.project.start(tracked, down.config); err != nil {
 		remove()
 		return nil, err
 	}
@@ -103,12 +105,27 @@ func checkOffline(ctx context.Context, cfg external.Config) error {
 	return nil
 }
 
-// await waits until all brokers have joined the cluster, and maps them to containers.
-func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr io.Writer) error {
+// usualPorts returns the ports on which brokers are sought, besides those that a service exposes.
+func usualPorts(t *target.Target) []string {
+	if t.BootstrapPort == 0 {
+		return []string{"9092", "4222", "9876"} // it may speak the protocol of Kafka, NATS or RocketMQ
+	}
+	return []string{strconv.Itoa(t.BootstrapPort)}
+}
+
+// start starts the services, waits until all brokers have joined, and maps them to containers.
+func (c *composeCluster) start(ctx context.Context, cfg external.Config) error {
+	ctx, end := waits.Begin(ctx, "the cluster to start")
+	defer end()
+	waits.Explain(ctx, "Compose is starting the services")
+	if err := c.Up(ctx); err != nil {
+		return err
+	}
+	waits.Explain(ctx, "no broker has responded yet")
 	cfg.Remote.Dial = c.Dial
-	began, changed, size, reported := time.Now(), time.Now(), 0, false
+	began, changed, size := time.Now(), time.Now(), 0
 	for more := true; more; more = harness.Sleep(ctx, time.Second) {
-		candidates, err := c.Endpoints(ctx, "9092", "4222", "9876") // Kafka, NATS, RocketMQ
+		candidates, err := c.Endpoints(ctx, usualPorts(cfg.Target)...)
 		if err != nil {
 			return err
 		}
@@ -126,9 +143,10 @@ func (c *composeCluster) await(ctx context.Context, cfg external.Config, stderr 
 		case err != nil && waited > composeStartTime:
 			return fmt.Errorf("the cluster is not ready after %v (--bootstrap SERVICE:PORT selects a listener): %w",
 				composeStartTime, err)
-		case err != nil && waited > composeJoinTime && !reported:
-			reported = true
-			fmt.Fprintln(stderr, "still waiting for the cluster:", err)
+		case err != nil:
+			waits.Explain(ctx, err.Error())
+		default:
+			waits.Explain(ctx, "more brokers may still join")
 		}
 	}
 	return ctx.Err()
@@ -172,7 +190,9 @@ func (c *composeCluster) probe(ctx context.Context, cfg external.Config, addrs [
 			}
 		}
 		if !r.open {
-			closed = r.err
+			if closed == nil || strings.HasSuffix(r.addr, ":"+usualPorts(cfg.Target)[0]) {
+				closed = r.err
+			}
 		} else if !slices.ContainsFunc(errs, func(err error) bool { return err.Error() == r.err.Error() }) {
 			errs = append(errs, r.err)
 		}

@@ -123,6 +123,9 @@ func (p *prepared) attach() (err error) {
 			m.Functions = slices.DeleteFunc(m.Functions, func(f string) bool { return f == histories.List })
 		}
 	}
+	if election := cfg.Found.Election; election > 0 {
+		p.target.Timeouts = func(target.Config) harness.Timeouts { return harness.Timeouts{Election: election} }
+	}
 	p.target.Configure = func(target.Config) (map[string]string, error) { return maps.Clone(cfg.Found.Options), nil }
 	p.target.Only = with(with(p.target.Only, log.OptTopics, "1"), log.OptPartitions, strconv.Itoa(cfg.Found.Partitions))
 	if p.Options[group.OptProtocol] == histories.ProtocolConsumer { // the brokers choose the timeout
@@ -147,6 +150,7 @@ func (p *prepared) externalConfig() (cfg external.Config, err error) {
 		return cfg, err
 	}
 	cfg.Remote.Transactional = p.Workload == txn.Name
+	cfg.Remote.Faults = p.Remote.Operator != "" || p.Remote.Compose != ""
 	for key, value := range p.Options {
 		switch {
 		case key == log.OptPartitions:

@@ -44,7 +44,9 @@ func (p *prepared) listPlan() (harness.Plan, error) {
 	if err := p.expandAll(); err != nil {
 		return harness.Plan{}, err
 	}
-	return p.drawPlan(squeeze)
+	plan, err := p.drawPlan(squeeze)
+	plan.Sequential = !p.env.Virtual && len(plan.Strikes) > 0 // simulated nodes restart on time
+	return plan, err
 }
 
 // planTimeouts returns the timeouts to which generated plans are scaled. The default times were
@@ -66,6 +68,13 @@ func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
 	cfg := nemesis.PlanConfig{
 		Seed: p.Seed, Faults: p.randomFaults(), Time: p.Time, Interval: p.Interval, Election: timeouts.Election,
 	}
+	if p.Env == EnvExternal && len(cfg.Faults) > 0 && cfg.Election > 0 {
+		plan, err := p.drawOutlastingPlan(cfg)
+		if err == nil {
+			return plan, nil
+		}
+		p.warnings = append(p.warnings, fmt.Sprintf("faults may end before a failover, which can take %v: %v", cfg.Election, err))
+	}
 	if extended := cfg; len(cfg.Faults) > 0 && !p.pins(p.catalog, settingInterval) {
 		extended.Interval = cfg.ElectionInterval()
 		if plan, err := p.faults.MakePlan(extended); err == nil {
@@ -79,6 +88,20 @@ func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
 		if plan, why = p.faults.MakePlan(cfg); why == nil {
 			p.Interval, err = cfg.Interval, nil
 		}
+	}
+	return plan, err
+}
+
+// drawOutlastingPlan generates a plan in which every fault outlasts an election. An existing cluster
+// has long timeouts, so a run has few faults, and none should be wasted.
+func (p *prepared) drawOutlastingPlan(cfg nemesis.PlanConfig) (harness.Plan, error) {
+	cfg.AlwaysOutlast = true
+	if !p.pins(p.catalog, settingInterval) {
+		cfg.Interval = cfg.ElectionInterval()
+	}
+	plan, err := p.faults.MakePlan(cfg)
+	if err == nil {
+		p.Interval = cfg.Interval
 	}
 	return plan, err
 }

@@ -5,6 +5,7 @@ package experiment
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
@@ -41,6 +42,9 @@ type prepared struct {
 
 	// Set by fetch.
 	server target.Location
+
+	// Set by carryOut, outside the simulation.
+	stderr io.Writer // see Hooks.Stderr
 
 	// Set by openLive.
 	live *liveCheck // nil: the run is checked only at its end

@@ -77,7 +77,7 @@ func timedPlan(set *nemesis.Set, run *histories.Run) (*harness.Plan, error) {
 	if m == nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(m.Plan.Strikes, func(s harness.Strike) bool { return waits(set, &s) }) {
+	if !slices.ContainsFunc(m.Plan.Strikes, func(s harness.Strike) bool { return hasTrigger(set, &s) }) {
 		return nil, nil
 	}
 	h, _, err := histories.ReadFile(run.Recorded(histories.HistoryFile))
@@ -90,8 +90,8 @@ func timedPlan(set *nemesis.Set, run *histories.Run) (*harness.Plan, error) {
 	return &harness.Plan{Seed: m.Plan.Seed, Strikes: timed(set, &m.Plan, recorded.Of(h))}, nil
 }
 
-// waits reports whether a strike depends on a moment of a node.
-func waits(set *nemesis.Set, s *harness.Strike) bool {
+// hasTrigger reports whether a strike depends on a moment of a node.
+func hasTrigger(set *nemesis.Set, s *harness.Strike) bool {
 	spec, err := set.Parse(s.Fault)
 	return s.When != nil || s.Until != nil || err == nil && spec.Moment != ""
 }
@@ -113,7 +113,7 @@ func timed(set *nemesis.Set, plan *harness.Plan, run *recorded.Run) []harness.St
 	}
 	all := []harness.Strike{}
 	for i, s := range plan.Strikes {
-		if waits(set, &s) || s.After != 0 {
+		if hasTrigger(set, &s) || s.After != 0 {
 			was := struck[i]
 			if was == nil {
 				continue

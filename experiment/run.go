@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,8 +46,8 @@ type Hooks struct {
 	// checks them.
 	Build *Build
 	// Stderr gets the error output of the child processes of simulations, such as the stacks of one
-	// that hangs, the progress of fetching a server, and the warnings of RunSeeds and Compare.
-	// nil: it is dropped. With several runs at a time, several goroutines write to it.
+	// that hangs, the progress of fetching a server, long waits, and the warnings of RunSeeds and
+	// Compare. nil: it is dropped. With several runs at a time, several goroutines write to it.
 	Stderr io.Writer
 	// Version is the version of the program, and Command its command line, for the manifest.
 	Version string
@@ -114,6 +115,7 @@ func (p *prepared) carryOut(ctx context.Context, run *histories.Run, v view, hoo
 	if p.env.Virtual {
 		out = p.runChild(ctx, run, v, hooks)
 	} else {
+		p.stderr = hooks.Stderr
 		out = p.runHere(ctx, run, v, hooks)
 	}
 	out.wall = time.Since(start)
@@ -359,6 +361,10 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 	}
 	if !p.env.Virtual {
 		t.Settle = settleTime
+		t.OnWait = func(line string) {
+			log.Info(line)
+			fmt.Fprintln(cmp.Or(p.stderr, io.Discard), line)
+		}
 	}
 	if len(p.plan.Strikes) > 0 {
 		n, err := p.faults.New(p.plan)

@@ -2,6 +2,7 @@ package target
 
 import (
 	"context"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
@@ -22,6 +23,8 @@ type Remote struct {
 	Group string
 	// Transactional means that the workload uses transactions. Their IDs start with Group.
 	Transactional bool
+	// Faults means that assay can inject faults, so the run needs Found.Election.
+	Faults bool
 	// Existing: the topic is the user's. It must never be created, deleted, trimmed or reconfigured.
 	Existing bool
 	// Partitions is how many partitions the run uses, from 0. With 0 the target chooses: all of an
@@ -76,6 +79,8 @@ type Found struct {
 	Sources map[string]histories.Source
 	// Ends has, for each partition of an existing topic, the offset after its last message.
 	Ends []int64
+	// Election is how long a leader must be unreachable to be replaced. 0: Target.Timeouts applies.
+	Election time.Duration
 	// Notes are for whoever reads the verdict, one sentence each.
 	Notes []string
 	// Unforced: no operator can make a replica lead that lacks acknowledged messages, as with Raft.

@@ -168,6 +168,9 @@ func (a *attached) inspect(ctx context.Context, p *properties) (found target.Fou
 		found.Notes = append(found.Notes, "this run uses acks=all, because only TLS and SASL settings are read from "+
 			"--client-config; use --set acks to change it")
 	}
+	if a.remote.Faults {
+		found.Election = a.readElectionTimeout(ctx)
+	}
 	return found, a.resolve(ctx, &found, real)
 }
 

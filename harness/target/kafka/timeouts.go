@@ -9,7 +9,7 @@ import (
 )
 
 // timeouts implements target.Target.Timeouts. The broker settings of an existing cluster are not
-// among the options, so its timeouts are not stated.
+// among the options, so see readElectionTimeout.
 func timeouts(c target.Config) harness.Timeouts {
 	return harness.Timeouts{
 		Election: passed.Duration(c.Options[optSession], time.Millisecond, 0),
