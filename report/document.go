@@ -113,6 +113,9 @@ func headline(s *judge.Summary) string {
 		if loss := provenLoss(s); loss != "" {
 			return loss
 		}
+		if s.WaitingFor != "" {
+			return "interrupted while waiting for " + s.WaitingFor
+		}
 		if s.Interrupted {
 			return "the run was interrupted, so it is inconclusive"
 		}

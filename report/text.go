@@ -115,7 +115,7 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 	case "invalid":
 		texts = classTexts(s)
 	case "unknown":
-		texts = []string{headline(s), "the run is inconclusive; see the reason above"}
+		texts = append([]string{headline(s)}, s.Unknown[:min(1, len(s.Unknown))]...) // whole, however long
 	default:
 		texts = []string{headline(s), "the harness failed; see the error above"}
 	}
@@ -411,6 +411,9 @@ func faultText(f *judge.FaultRecord) string {
 		text += " " + lasted(f)
 	case f.HealedMS > f.AtMS:
 		text += " for " + lasted(f)
+	}
+	if f.Failover != nil && !*f.Failover {
+		text += " (no failover)"
 	}
 	return clean(text + scenarioSuffix(f.Scenario) + ": " + effectText(f))
 }

@@ -131,7 +131,9 @@ func TestTextFitsTheTerminal(t *testing.T) {
 			_, life := lifeOf(t, small(), 4, term)
 			summary := summaryOf(t, d, small(), term)
 			for line := range strings.Lines(summary + anomaly.String() + life) {
-				require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), 80, line)
+				if !strings.HasPrefix(line, "UNKNOWN (exit") { // its reason is never cut
+					require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), 80, line)
+				}
 			}
 			require.Contains(t, summary, "forced")
 			require.Regexp(t, `\n`+strings.ToUpper(verdict)+` \(exit \d\): .+\n$`, summary)
@@ -517,4 +519,17 @@ func TestEventsAreToldInWords(t *testing.T) {
 	for _, line := range []string{"fault wipe:leader n1", "note promote n2: epoch 2, leader n2, safe", "healed wipe:leader n1"} {
 		require.Contains(t, told(true), line)
 	}
+}
+
+func TestLastLineOfAnUnknownRunGivesItsReason(t *testing.T) {
+	const reason = "the cluster did not recover after the faults: not healthy after 1m0s: group 0: there is no leader"
+	d := &Document{Summary: judge.Summary{Verdict: "unknown", Exit: judge.ExitUnknown, Unknown: []string{reason}}}
+	require.Regexp(t, `\nUNKNOWN \(exit 2\): `+reason+`\n$`, summaryOf(t, d, small(), Terminal{}))
+	d.Summary.Interrupted, d.Summary.WaitingFor = true, "n2 to start"
+	require.Regexp(t, `: interrupted while waiting for n2 to start\n$`, summaryOf(t, d, small(), Terminal{}))
+}
+
+func TestFaultWithoutFailoverIsMarked(t *testing.T) {
+	require.Contains(t, faultText(&judge.FaultRecord{Name: "pause", Failover: new(false)}), "(no failover)")
+	require.NotContains(t, faultText(&judge.FaultRecord{Name: "pause", Failover: new(true)}), "failover")
 }

@@ -86,7 +86,7 @@ func collect(run *recorded.Run, want Evidence) evidence {
 		ev.ops.Starved = n.Load.Starved
 	}
 	slices.Sort(during.invoked)
-	ev.faults = faultRecords(run.Events.Strikes, during)
+	ev.faults = faultRecords(run.Events, during)
 	return ev
 }
 
@@ -96,6 +96,24 @@ func (ev *evidence) unwell() string {
 		return n.Err
 	}
 	return ""
+}
+
+// waitingFor returns Summary.WaitingFor.
+func waitingFor(events *histories.Events) string {
+	for i := range events.Notes {
+		if n := &events.Notes[i]; n.Note == histories.NoteInterrupted {
+			return n.Err
+		}
+	}
+	return ""
+}
+
+// interruption says that the run was interrupted, and what it was waiting for.
+func (ev *evidence) interruption() string {
+	if what := waitingFor(ev.run.Events); what != "" {
+		return "the run was interrupted while waiting for " + what
+	}
+	return "the run was interrupted"
 }
 
 // partitions returns a reason that lists the matching partitions, if any. The format has a %s for
@@ -166,13 +184,17 @@ func (ev *evidence) tooFewOf(f string) []string {
 	if reasons == nil {
 		return nil
 	}
-	counts, commonest := make(map[string]int), ""
+	counts, commonest, later := make(map[string]int), "", false
 	for inv, done := range ev.run.Walk() {
+		later = later || inv.F == f && inv.Index >= ev.run.LoadOver && done != nil && done.Type == histories.OK
 		if inv.F == f && done != nil && done.Err != "" {
 			if counts[done.Err]++; counts[done.Err] > counts[commonest] {
 				commonest = done.Err
 			}
 		}
+	}
+	if later {
+		reasons[0] += " during the load"
 	}
 	if commonest != "" {
 		reasons[0] += fmt.Sprintf(" (most common error: %.200q)", commonest)

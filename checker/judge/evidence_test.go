@@ -297,3 +297,13 @@ func TestFormat1IsJudgedTheSame(t *testing.T) {
 	require.NotEmpty(t, first.Anomalies)
 	require.Equal(t, stripped(t, &first), stripped(t, &second))
 }
+
+func TestAcknowledgementsAfterTheLoadDoNotCount(t *testing.T) {
+	b := &book{}
+	b.plain(histories.OK, 1, read)
+	b.add(histories.NewLoadNote(histories.Load{Invoked: 1}))
+	b.add(histories.NewNote(histories.NoteRecovery))
+	b.plain(histories.OK, 2, write)
+	got := judge.Judge(t.Context(), judge.Input{History: b.h, Rules: register})
+	require.Equal(t, []string{"no write was acknowledged during the load"}, got.Unknown)
+}

@@ -152,10 +152,10 @@ func (ev *evidence) unnoted(in *Input) []string {
 	})
 }
 
-// beside returns what could not be judged, whatever the verdict. Another run would not help: the
-// system cannot be asked.
+// beside returns what could not be judged, whatever the verdict.
 func (ev *evidence) beside(in *Input, checkers []checker.Checker) []string {
-	var reasons, classes []string
+	var classes []string
+	reasons := untestedFailover(ev.faults)
 	for _, c := range checkers {
 		if s, ok := c.(checker.Scanner); ok && in.NoScans && ev.sends {
 			for _, class := range s.NeedsScans() {

@@ -97,6 +97,8 @@ type Judgement struct {
 	// Gaps are the codes of everything that was inconclusive, whatever the verdict.
 	Gaps []Reason
 
+	waitingFor string // see Summary
+
 	sends     histories.OpCounts // see Summary
 	permits   *permits
 	txns      *TxnSummary
@@ -141,6 +143,7 @@ func (j *Judgement) Fill(s *Summary) {
 	if n := j.Strength.Acknowledged; n > 0 {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
+	s.WaitingFor = j.waitingFor
 	s.Rules, s.Transactions = nil, j.txns
 	for i := range j.Report.Results {
 		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)
@@ -224,6 +227,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	}
 	j.Incomplete = append(reasons, ev.beside(&in, rules.Checkers)...)
 	j.Gaps, j.sends = ev.reasons, ev.awaited
+	j.waitingFor = waitingFor(run.Events)
 	j.CheckTime = time.Since(start)
 	return j
 }
@@ -321,7 +325,7 @@ func (j *Judgement) undecided(ev *evidence) []string {
 	}
 	reasons = ev.coded(ReasonUndecided, reasons...)
 	if j.Interrupted {
-		reasons = append(reasons, ev.coded(ReasonInterrupted, "the run was interrupted")...)
+		reasons = append(reasons, ev.coded(ReasonInterrupted, ev.interruption())...)
 	}
 	if ev.unwell() != "" && j.Report.Count(checker.Stall) == 0 {
 		reasons = append(reasons, ev.coded(ReasonNotRecovered, "the cluster did not recover after the faults: "+ev.unwell())...)

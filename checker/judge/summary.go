@@ -25,16 +25,19 @@ type FaultRecord struct {
 	Err   string `json:"error,omitempty"`
 	// Scenario names the scenario that the fault is a step of; empty if there is none.
 	Scenario string `json:"scenario,omitempty"`
+	// Failover reports whether another node took over from a leader that the fault stopped, paused
+	// or isolated. It is nil for other faults, and if leaders were not sampled.
+	Failover *bool `json:"failover,omitempty"`
 }
 
 // faultRecords returns the strikes of a history for reports, each with the ops tried during it.
-func faultRecords(strikes []histories.Strike, load *during) []FaultRecord {
+func faultRecords(events *histories.Events, load *during) []FaultRecord {
 	var all []FaultRecord
-	for i := range strikes {
-		s := &strikes[i]
+	for i := range events.Strikes {
+		s := &events.Strikes[i]
 		rec := FaultRecord{
 			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: ms(s.From), HealedMS: -1,
-			Effect: s.Effect, Err: s.Err, Scenario: s.Scenario,
+			Effect: s.Effect, Err: s.Err, Scenario: s.Scenario, Failover: failoverOf(events, i),
 		}
 		if !s.Missed {
 			rec.Tried, rec.OK = load.count(s)
@@ -166,6 +169,9 @@ type Summary struct {
 	Seeds       []SeedSummary       `json:"seeds,omitempty"`
 
 	Transactions *TxnSummary `json:"transactions,omitempty"` // nil in a run without transactions
+
+	// WaitingFor is what the run was waiting for when it was interrupted, if anything.
+	WaitingFor string `json:"waiting_for,omitempty"`
 
 	Gate *GateResult `json:"gate,omitempty"` // only with --fail-on or --max-unavailable
 	// Sends counts the load's sends that asked for an acknowledgement.
