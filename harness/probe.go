@@ -36,9 +36,9 @@ func (r *run) probe(ctx context.Context) error {
 	}
 	x := &probing{r: r, p: p}
 	var all []FinalRead
-	events := histories.EventsOf(r.nemesisOps())
+	lost := r.lostPartitions()
 	for _, part := range p.Probed() {
-		if events.TopicGone(part) {
+		if lost[part] {
 			continue
 		}
 		read := x.fresh(part)

@@ -29,3 +29,14 @@ func (r *run) noteRecreatedTopics(context.Context) error {
 	}
 	return nil
 }
+
+// lostPartitions returns the partitions whose topic has been noted as gone or replaced.
+func (r *run) lostPartitions() map[int32]bool {
+	lost := make(map[int32]bool)
+	for op := range r.nemesisOps().Ops() {
+		if op.F == histories.Note && (op.Fault == histories.NoteTopicGone || op.Fault == histories.NoteTopicReplaced) {
+			lost[op.Part] = true
+		}
+	}
+	return lost
+}
