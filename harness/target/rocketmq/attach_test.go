@@ -158,3 +158,19 @@ func TestAttachedMasterWithDuplicationWaitsForNoSlave(t *testing.T) {
 		require.Equal(t, copies, p.Copies)
 	}
 }
+
+func TestSurveyFindsAMissingTopic(t *testing.T) {
+	f, r := running()
+	a, err := attach(t.Context(), target.Config{Mode: modeMasterSlave}, r)
+	require.NoError(t, err)
+	_, err = a.Inspect(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, a.Prepare(t.Context()))
+	missingAfter := func(broker string, code int) []int32 {
+		f.with(broker, func(s *fakeServer) { s.shown, s.answers = 0, map[int]*command{queue{}.pull(0).Code: {Code: code}} })
+		return a.Survey(t.Context()).Missing
+	}
+	require.Empty(t, missingAfter("n1", codeNoTopic), "the slave still has it")
+	require.Empty(t, missingAfter("n2", codeNoPermission))
+	require.Equal(t, []int32{0, 1, 2}, missingAfter("n2", codeNoTopic))
+}
