@@ -96,12 +96,12 @@ func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
 // has long timeouts, so a run has few faults, and none should be wasted.
 func (p *prepared) drawOutlastingPlan(cfg nemesis.PlanConfig) (harness.Plan, error) {
 	cfg.AlwaysOutlast = true
-	if !p.pins(p.catalog, settingInterval) {
+	if !slices.Contains(p.Pinned, settingInterval) { // the CLI has its own default for existing clusters
 		cfg.Interval = cfg.ElectionInterval()
 	}
 	plan, err := p.faults.MakePlan(cfg)
 	if err == nil {
-		p.Interval = cfg.Interval
+		p.Interval, p.asked.Interval = cfg.Interval, cfg.Interval
 	}
 	return plan, err
 }

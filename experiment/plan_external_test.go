@@ -29,8 +29,10 @@ func TestFaultsOfAnOperatorOutlastTheElectionTimeout(t *testing.T) {
 	s.Remote = Remote{Bootstrap: []string{"127.0.0.1:1"}, Operator: filepath.Join(t.TempDir(), "ops.sh")}
 	require.NoError(t, os.WriteFile(s.Remote.Operator, []byte("#!/bin/sh\necho pause resume split heal\n"), 0o700))
 
+	s.Interval = 15 * time.Second
 	p, err := c.prepare(s)
 	require.NoError(t, err)
+	require.Contains(t, p.asked.command(c), "--interval 20s")
 	require.True(t, p.plan.Sequential)
 	require.Len(t, p.plan.Strikes, 5)
 	for _, strike := range p.plan.Strikes {
@@ -38,7 +40,12 @@ func TestFaultsOfAnOperatorOutlastTheElectionTimeout(t *testing.T) {
 	}
 	require.NotContains(t, strings.Join(p.warnings, "\n"), "failover")
 
-	s.Time = 30 * time.Second
+	s.Pinned = []string{settingInterval}
+	p, err = c.prepare(s)
+	require.NoError(t, err)
+	require.Regexp(t, `faults may end before a failover.*--interval 15s is too short`, strings.Join(p.warnings, "\n"))
+
+	s.Time, s.Pinned = 30*time.Second, nil
 	p, err = c.prepare(s)
 	require.NoError(t, err)
 	require.Regexp(t, `faults may end before a failover.*--time 30s is too short.*43.5s`, strings.Join(p.warnings, "\n"))
