@@ -3,6 +3,7 @@ package checker
 import (
 	"context"
 	"fmt"
+	"iter"
 	"runtime/debug"
 	"time"
 
@@ -68,6 +69,19 @@ func (r *Report) Anomalies() []Anomaly {
 		all = append(all, r.Results[i].Result.Anomalies...)
 	}
 	return all
+}
+
+// All iterates over the anomalies without copying them.
+func (r *Report) All() iter.Seq[*Anomaly] {
+	return func(yield func(*Anomaly) bool) {
+		for i := range r.Results {
+			for n := range r.Results[i].Result.Anomalies {
+				if !yield(&r.Results[i].Result.Anomalies[n]) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Reasons returns why checkers are Unknown, each as "name: reason".

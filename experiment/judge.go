@@ -297,8 +297,8 @@ func settingsOf(m *harness.Manifest) []report.Setting {
 		report.Setting{Name: "go", Value: m.Versions.Go + " " + m.Versions.OS})
 }
 
-// maxFindings is how many anomalies of a class, excluded or permitted, a verdict lists. The summary
-// counts all.
+// maxFindings is how many anomalies of one class and ruling a verdict lists, and how many messages of
+// each. All of them are decided and counted.
 const maxFindings = 1000
 
 // findings are the anomalies with the contract's word, in the order of their classes in the
@@ -310,12 +310,13 @@ func findings(j *judge.Judgement) []report.Finding {
 	}
 	listed := make(map[kind]int)
 	var all []report.Finding
-	for _, a := range j.Report.Anomalies() {
-		f := report.Finding{Anomaly: a, Transactions: j.TxnsOf(&a)}
-		f.Exemption, f.Permitted, f.Doubtful = j.Exemption(&a)
-		f.Why = f.Exemption.String()
+	for a := range j.Report.All() {
+		f := report.Finding{Anomaly: *a}
+		f.Exemption, f.Permitted, f.Doubtful = j.Exemption(a)
 		k := kind{a.Class, f.Permitted, f.Doubtful}
 		if listed[k]++; listed[k] <= maxFindings {
+			f.Why, f.Transactions = f.Exemption.String(), j.TxnsOf(a)
+			f.Values, f.Offsets = a.Values[:min(len(a.Values), maxFindings)], a.Offsets[:min(len(a.Offsets), maxFindings)]
 			all = append(all, f)
 		}
 	}

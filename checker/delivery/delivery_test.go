@@ -17,8 +17,7 @@ func TestDelivery(t *testing.T) {
 	oracle.Cases(t, func(string) checker.Checker { return delivery.New() }, func(a *checker.Anomaly) bool { return len(a.Values) > 0 })
 }
 
-// Beyond the limit the anomalies of a partition are counted and not listed; those of another one
-// are.
+// Every loss is listed, because each needs its own exemption.
 func TestManyLost(t *testing.T) {
 	b := histtest.New()
 	for v := range int64(20_003) {
@@ -28,9 +27,9 @@ func TestManyLost(t *testing.T) {
 	b.Whole(0)
 	b.Whole(1)
 	res := delivery.New().Check(t.Context(), b.History())
-	require.Len(t, res.Anomalies, 20_001)
+	require.Len(t, res.Anomalies, 20_004)
 	require.InDelta(t, 20_004, res.Figures["lost-write"], 0)
-	require.Equal(t, []int64{30_000}, res.Anomalies[20_000].Values)
+	require.Equal(t, []int64{30_000}, res.Anomalies[20_003].Values)
 	rep := checker.Run(t.Context(), b.History(), delivery.New())
 	require.Equal(t, 20_004, rep.Count(checker.LostWrite))
 }

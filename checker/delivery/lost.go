@@ -78,14 +78,11 @@ func (j *judge) unseen(p *recorded.Part, s int32) {
 	j.set.Add(a)
 }
 
-// report lists the lost sends. Who read one of them last is looked for only now, and for those that
-// are listed.
+// report lists the lost sends, each with the last read that returned it.
 func (j *judge) report(lost []int32) {
 	listed := make(map[int32]int32) // send -> index of the last read that returned it, + 1
 	for _, s := range lost {
-		if j.set.Count(checker.LostWrite, j.v.Sends[s].Part) {
-			listed[s] = 0
-		}
+		listed[s] = 0
 	}
 	if len(listed) == 0 {
 		return
@@ -103,9 +100,7 @@ func (j *judge) report(lost []int32) {
 		}
 	}
 	for _, s := range lost {
-		if last, ok := listed[s]; ok {
-			j.lostWrite(j.v.Part(j.v.Sends[s].Part), s, last)
-		}
+		j.lostWrite(j.v.Part(j.v.Sends[s].Part), s, listed[s])
 	}
 }
 
@@ -131,7 +126,7 @@ func (j *judge) lostWrite(p *recorded.Part, s, last int32) {
 		b.WriteString(" (its transaction did not commit, so only read_uncommitted consumers are affected)")
 	}
 	a.Explanation = b.String() + j.faults(&a, since, p.Truth.At)
-	j.set.List(a)
+	j.set.Add(a)
 }
 
 // faults names the faults that were on within [since, until], and makes their injections witnesses

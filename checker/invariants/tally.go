@@ -77,11 +77,10 @@ func (t tally) result(run *recorded.Run) checker.Result {
 	var set finding.Set
 	var missing Evidence
 	var violations []violation
+	total := 0
 	for _, r := range t {
 		missing, violations = missing|r.missing, *r.violations
-		for range r.violated {
-			set.Count(checker.Invariant, -1)
-		}
+		total += r.violated
 	}
 	if missing != 0 {
 		set.Undecided("some rules were not checked, because a replica has no record of its " + missing.String())
@@ -89,7 +88,10 @@ func (t tally) result(run *recorded.Run) checker.Result {
 	findWitnesses(run, violations)
 	slices.SortStableFunc(violations, func(a, b violation) int { return cmp.Compare(a.event.Time, b.event.Time) })
 	for i := range violations {
-		set.List(violations[i].anomaly())
+		set.Add(violations[i].anomaly())
+	}
+	if total > len(violations) { // they are all forbidden, so a few examples are enough
+		set.Figure(string(checker.Invariant), float64(total))
 	}
 	result := set.Result()
 	result.Rules = t.counts()

@@ -15,9 +15,6 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// maxSkipped is how many skipped messages one anomaly lists. The last is always among them.
-const maxSkipped = 100
-
 // Checker checks order. Its time is linear in the number of messages sent and read.
 //
 // Figures: the number of anomalies of each class; hw_regressions: how often a process saw the
@@ -243,7 +240,7 @@ func (j *judge) gap(r *recorded.Read, known *offsets, from, to int64) {
 		return
 	}
 	a := checker.Anomaly{Class: checker.PollSkip, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
-	for _, k := range slices.Concat(due[first:min(end, first+maxSkipped)-1], due[end-1:end]) {
+	for _, k := range due[first:end] {
 		h := known.held.Get(k)
 		a.Values, a.Offsets = append(a.Values, h.Value), append(a.Offsets, k)
 		if len(a.Witnesses) < 8 {

@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// maxDiffering is how many messages one anomaly lists.
+// maxDiffering is how many messages one anomaly lists, besides the first of each kind of difference.
 const maxDiffering = 1000
 
 // slot is one offset of a replica's log.
@@ -148,10 +148,10 @@ func (d *difference) add(k *kindOfDifference, m histories.Message, read *recorde
 	if (k == &d.tail || k == &d.behind) && d.late(m) {
 		return
 	}
-	if k.count++; k.count == 1 {
+	if k.count++; k.count == 1 || m.Offset < k.first.Offset {
 		k.first = m
 	}
-	if len(d.a.Values) < maxDiffering {
+	if len(d.a.Values) < maxDiffering || k.first == m {
 		d.a.Values, d.a.Offsets = append(d.a.Values, m.Value), append(d.a.Offsets, m.Offset)
 		d.a.Witnesses = append(d.a.Witnesses, read.Done)
 	}

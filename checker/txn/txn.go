@@ -146,11 +146,9 @@ func (t *transaction) endOps() (ops []int64) {
 // noPart is the partition of an anomaly that is not about a single one.
 const noPart = -1
 
-// report lists an anomaly without finding.Limit, because each needs its own exemption.
 func (k *check) report(a checker.Anomaly, format string, args ...any) {
 	a.Explanation = fmt.Sprintf(format, args...)
-	k.set.Count(a.Class, a.Part)
-	k.set.List(a)
+	k.set.Add(a)
 }
 
 // writer returns the index of the transaction that sent a value, or -1.

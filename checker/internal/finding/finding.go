@@ -13,18 +13,9 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Limit is how many anomalies of one class a result lists of each partition. The true number is the
-// figure of the class's name.
-//
-// The contract is asked about each that is listed, so the limit bounds memory (a listed anomaly
-// takes about half a kilobyte) and no more: with a low one, the losses that one event excuses would
-// hide one that nothing does.
-const Limit = 20_000
-
 // Set is what a checker has found so far. The zero value is ready; it is not for concurrent use.
 type Set struct {
 	anomalies []checker.Anomaly
-	counts    map[place]int
 	figures   map[string]float64
 	reasons   []string
 }
@@ -37,33 +28,10 @@ func OfMessages(v *recorded.Run) (s Set) {
 	return s
 }
 
-// place is what Limit is about.
-type place struct {
-	class checker.Class
-	part  int32
-}
-
-// Add counts an anomaly, and lists it unless the Limit is reached.
+// Add lists an anomaly. There is no limit, because any one may be the only violation among allowed
+// anomalies. It sorts the witnesses, and drops negative and repeated ones.
 func (s *Set) Add(a checker.Anomaly) {
-	if s.Count(a.Class, a.Part) {
-		s.List(a)
-	}
-}
-
-// Count is the first half of Add, for anomalies that are expensive to explain. It reports whether
-// the caller has to List this one.
-func (s *Set) Count(c checker.Class, part int32) bool {
-	if s.counts == nil {
-		s.counts = make(map[place]int)
-	}
-	at := place{c, part}
-	s.counts[at]++
-	return s.counts[at] <= Limit
-}
-
-// List lists an anomaly that was counted. It sorts the witnesses, and drops negative and repeated
-// ones.
-func (s *Set) List(a checker.Anomaly) {
+	s.Figure(string(a.Class), s.figures[string(a.Class)]+1)
 	slices.Sort(a.Witnesses)
 	a.Witnesses = slices.DeleteFunc(slices.Compact(a.Witnesses), func(op int64) bool { return op < 0 })
 	s.anomalies = append(s.anomalies, a)
@@ -87,9 +55,6 @@ func (s *Set) Result() checker.Result {
 	slices.SortStableFunc(s.anomalies, func(a, b checker.Anomaly) int {
 		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Class, b.Class), slices.Compare(a.Witnesses, b.Witnesses))
 	})
-	for at, n := range s.counts {
-		s.Figure(string(at.class), s.figures[string(at.class)]+float64(n))
-	}
 	r := checker.Result{Verdict: checker.Valid, Anomalies: s.anomalies, Figures: s.figures, Reason: strings.Join(s.reasons, "; ")}
 	switch {
 	case len(s.anomalies) > 0:
