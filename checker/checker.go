@@ -160,7 +160,8 @@ type Result struct {
 	// Reason explains an Unknown verdict. With Invalid, it names the checks that were inconclusive.
 	Reason string `json:"reason,omitempty"`
 	// Figures are measurements, e.g. "weak_sends": 12. The figure with the name of a class is the
-	// number of its anomalies, also of those that Anomalies leaves out.
+	// number of its anomalies, also of those that Anomalies leaves out. Those cannot be decided, so
+	// the run is then never permitted.
 	Figures map[string]float64 `json:"figures,omitempty"`
 	// Losses is set by a checker that knows the contents of each disk. Exactly these losses are then
 	// allowed, regardless of the configuration's exemptions. If nil, those exemptions apply.

@@ -107,8 +107,9 @@ type Case struct {
 	Gone *Gone // its Sent and Ack stand for Began and Ack; the rest is without effect
 }
 
-// covers reports whether the permit is about an anomaly.
-func (p *Permit) covers(c *Case) bool {
+// Covers reports whether a case is within the permit's group, period and acknowledgements. It checks
+// neither the class nor the mechanism.
+func (p *Permit) Covers(c *Case) bool {
 	return (p.Group == c.Group || p.Group == AnyGroup || c.Group == AnyGroup) && c.Seen >= p.From && c.Began <= p.Until &&
 		(c.Acked == 0 || c.Acked >= p.Since) &&
 		(p.UpTo == 0 || c.Ack <= p.UpTo) && (!c.Stall && !p.ends || c.Seen <= p.Until) && (!c.Stall || p.Excuse.excuses(c.Down))
@@ -155,7 +156,7 @@ func (k Contract) ExemptsIf(class checker.Class, c Case, reaches func(*Permit) b
 		c.Began, c.Ack = c.Gone.Sent, c.Gone.Ack
 	}
 	for i := range k.permits {
-		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.covers(&c) && reaches(p) {
+		if p := &k.permits[i]; p.Class == class && !p.Doubtful && p.Covers(&c) && reaches(p) {
 			return true, p.Exemption()
 		}
 	}
@@ -166,5 +167,5 @@ func (k Contract) ExemptsIf(class checker.Class, c Case, reaches func(*Permit) b
 // replication group counts as recovered without it.
 func (k Contract) DivergencePermitted(group int) bool {
 	c := Case{Group: group, Seen: math.MaxInt64}
-	return slices.ContainsFunc(k.permits, func(p Permit) bool { return p.Class == checker.ReplicaDivergence && p.covers(&c) })
+	return slices.ContainsFunc(k.permits, func(p Permit) bool { return p.Class == checker.ReplicaDivergence && p.Covers(&c) })
 }

@@ -61,7 +61,7 @@ func (p Promise) Owed(e *histories.Events, part int32, from, until int64) int64 
 	e = &going
 	k, _ := p.After(FactsOf(e)) // a promise that fails permits nothing
 	c := Case{Group: histories.GroupOf(part, len(e.Groups())), Began: from, Seen: until}
-	if slices.ContainsFunc(k.permits, func(x Permit) bool { return x.Class == checker.Stall && x.covers(&c) && until <= x.Until }) {
+	if slices.ContainsFunc(k.permits, func(x Permit) bool { return x.Class == checker.Stall && x.Covers(&c) && until <= x.Until }) {
 		return 0
 	}
 	spans := p.Silence(e)(part)

@@ -5,6 +5,7 @@ package judge
 import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
 )
 
 var (
@@ -28,5 +29,5 @@ var (
 
 // Exemptions returns the exemptions that the judge applies in addition to those of a guarantee.
 func Exemptions() []contract.Definition {
-	return []contract.Definition{coordinatorChange, causedByWorkload}
+	return []contract.Definition{coordinatorChange, causedByWorkload, losses.ReusedEpoch}
 }

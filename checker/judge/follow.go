@@ -10,22 +10,21 @@ type message struct {
 
 // follow finds the classes that only repeat what a more serious one says. One message with a wrong
 // offset is lost, stale and out of order as well, and a reader wants to know where to begin.
-func (j *Judgement) follow(all []checker.Anomaly) {
+func (j *Judgement) follow() {
 	if len(j.Anomalies) < 2 {
 		return
 	}
 	named := make(map[message][]checker.Class) // by whom, each class once
-	for i := range all {
-		for _, v := range all[i].Values {
-			m := message{all[i].Part, v}
-			if by := named[m]; len(by) == 0 || by[len(by)-1] != all[i].Class { // those of a class come together
-				named[m] = append(by, all[i].Class)
+	for a := range j.Report.All() {
+		for _, v := range a.Values {
+			m := message{a.Part, v}
+			if by := named[m]; len(by) == 0 || by[len(by)-1] != a.Class { // those of a class come together
+				named[m] = append(by, a.Class)
 			}
 		}
 	}
 	total, shared := make(map[checker.Class]int), make(map[[2]checker.Class]int)
-	for i := range all {
-		a := &all[i]
+	for a := range j.Report.All() {
 		total[a.Class]++
 		seen := make(map[checker.Class]bool)
 		for _, v := range a.Values {

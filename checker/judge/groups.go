@@ -1,109 +1,82 @@
 package judge
 
+// This file decides about the anomalies of a group coordinator. See contract.Offsets.
+
 import (
 	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
-// ofGroup decides about an anomaly of a consumer group's coordinator. first is the time of the
-// first op that it names. See contract.Offsets.
-func (p *permits) ofGroup(a *checker.Anomaly, c contract.Case, first int64) (bool, exemption) {
-	class := a.Class
-	if ok, why := p.covers(class, c); ok {
-		return true, why
-	}
-	// The group's state need not be where the partition is.
-	anywhere := contract.Case{Group: contract.AnyGroup, Began: first, Seen: c.Seen}
-	log := *p
-	if log.contract = &p.offsets; p.doubts != nil {
-		log.doubts = new(p.offsets.Doubts())
-	}
-	if class == checker.StuckGroup {
-		for _, of := range []*permits{p, &log} {
-			for _, silent := range []checker.Class{checker.Stall, checker.Unseen} { // or no acknowledgement is as promised
-				if ok, why := of.covers(silent, anywhere); ok {
-					return true, why
-				}
-			}
+// ofGroup applies the exemptions that need no loss.
+func (a anomaly) ofGroup(c contract.Case) ruling {
+	class, policy := a.Class, &a.losses.Messages
+	r := policy.Decide(class, c, nil)
+	// The group's state need not be in the partition's replication group.
+	anywhere := contract.Case{Group: contract.AnyGroup, Began: a.began, Seen: a.seen}
+	switch class {
+	case checker.StuckGroup:
+		for _, k := range []*losses.Policy{policy, &a.losses.OffsetsTopic} {
+			r = losses.Any(r, k.Decide(checker.Stall, anywhere, nil), k.Decide(checker.Unseen, anywhere, nil))
 		}
-		return false, exemption{}
+		return r
+	case checker.Reprocessed:
+		class, c.Began = checker.OffsetRegress, a.began
+		r = losses.Any(r, policy.Decide(class, c, nil))
 	}
-	if class == checker.Reprocessed {
-		c.Began = first
-		if ok, why := p.covers(checker.OffsetRegress, c); ok {
-			return true, why
-		}
+	if a.promise.Offsets.Beside {
+		r = losses.Any(r, a.sideOffsets(class, anywhere))
 	}
-	if p.promise.Offsets.Beside {
-		return p.beside(class, anywhere)
-	}
-	if !p.promise.Offsets.InLog {
-		return false, exemption{}
-	}
-	anywhere.Ack = contract.AckFull
-	ok, why := log.lostOffsets(a, anywhere)
-	if ok {
-		why = p.following(why)
-	}
-	return ok, why
+	return r
 }
 
-// beside decides about offsets that are beside the log.
-func (p *permits) beside(class checker.Class, c contract.Case) (bool, exemption) {
-	if class == checker.Reprocessed {
-		class = checker.OffsetRegress
-	}
-	if ok, why := p.covers(class, c); ok || !p.promise.Offsets.Moves {
-		return ok, why
+// sideOffsets decides about offsets that are stored outside the log.
+func (f *facts) sideOffsets(class checker.Class, c contract.Case) ruling {
+	r := f.losses.Messages.Decide(class, c, nil)
+	if r.Status == losses.Allowed || !f.promise.Offsets.Moves {
+		return r
 	}
 	var before string
-	for _, done := range p.run.Walk() {
+	for _, done := range f.run.Walk() {
 		if done == nil || done.Type != histories.OK || done.Time < c.Began || done.Time > c.Seen ||
 			!slices.Contains([]string{histories.Join, histories.Heartbeat, histories.Commit, histories.Committed}, done.F) {
 			continue
 		}
 		if before != "" && done.Node != before {
-			return true, exemption{
-				Reason: "committed offsets are stored outside the log and replicated only every few seconds, and the coordinator changed",
-				Scope:  fmt.Sprintf("%s took the group over from %s", done.Node, before),
-			}
+			scope := fmt.Sprintf("%s took the group over from %s", done.Node, before)
+			return ruling{Status: losses.Allowed, Exemption: coordinatorChange.Exemption(scope)}
 		}
 		before = done.Node
 	}
-	return false, exemption{}
+	return r
 }
 
-// lostOffsets reports whether the topic of offsets may have lost what it stored during a case. A
-// partition that has lost its whole log may be a new one, for which the group has no offset.
-func (p *permits) lostOffsets(a *checker.Anomaly, c contract.Case) (bool, exemption) {
-	if p.losses == nil {
-		return p.covers(checker.LostWrite, c)
+// lostGroupState looks for a loss of the offsets or members that the anomaly is about.
+func (a anomaly) lostGroupState() ruling {
+	if !a.promise.Offsets.InLog || a.promise.Offsets.Beside {
+		return ruling{}
 	}
-	for i := range p.losses {
-		l := &p.losses[i]
-		anew := a.Class == checker.OffsetRegress && slices.Contains(a.Offsets, 0) && l.First == 0 && slices.Contains(l.Parts, a.Part)
-		// Without members and offsets a group may be removed, and counts its generations anew.
-		anew = anew || a.Class == checker.TwoOwners && l.Offsets && l.Full && l.First == 0 && !p.commits(l.At, c.Began)
-		if c.Seen >= max(l.From, l.At) && (anew || l.Offsets && c.Began <= l.Until) {
-			return true, exemptionOf(l)
-		}
+	r := a.losses.Explain(losses.Offsets, losses.AnyPartition, func(l *losses.Loss) bool {
+		// A group without members and offsets is removed, and its generations start again.
+		removed := a.Class == checker.TwoOwners && l.Full && l.First == 0 && !a.committedBetween(l.At, a.began)
+		return l.At <= a.seen && (a.began <= l.Until || removed)
+	})
+	if a.Class != checker.OffsetRegress || !slices.Contains(a.Offsets, 0) {
+		return r
 	}
-	if p.doubts != nil {
-		return p.doubts.Exempts(checker.LostWrite, c)
-	}
-	return false, exemption{}
+	// A partition that lost its whole log may have been recreated, without a committed offset.
+	return losses.Any(r, a.losses.Explain(losses.Partition, a.Part, func(l *losses.Loss) bool {
+		return l.Evidence == losses.Logged && l.Parts != nil && l.First == 0 && l.At <= a.seen
+	}))
 }
 
-// commits reports whether a group's commit was acknowledged within a time.
-func (p *permits) commits(from, to int64) bool {
-	for _, done := range p.run.Walk() {
-		if done != nil && done.F == histories.Commit && done.Type == histories.OK && done.Time >= from && done.Time <= to {
-			return true
-		}
-	}
-	return false
+func (f *facts) committedBetween(from, to int64) bool {
+	return slices.ContainsFunc(f.run.GroupOffsets, func(o recorded.GroupOffset) bool {
+		return o.F == histories.Commit && o.Type == histories.OK && from <= o.Return && o.Return <= to
+	})
 }

@@ -55,12 +55,11 @@ func TestSkipFollowsOnlyTheLossAtItsOffset(t *testing.T) {
 	require.False(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22}, []int64{2})))
 	require.False(t, ruled(contract.Promise{}, nil, anomaly(checker.SkippedMessage, []int64{22, 12}, []int64{2})))
 
-	moved := anomaly(checker.SkippedMessage, []int64{22, 25}, []int64{2}) // 25 is at offset 5 in the end
-	require.False(t, ruled(loses, nil, moved), "only a retry stores a lost message again")
-	loses.Resends = true
-	require.True(t, ruled(loses, nil, moved))
-	require.False(t, ruled(loses, nil, anomaly(checker.SkippedMessage, []int64{22}, []int64{2})))
-	require.False(t, ruled(contract.Promise{Resends: true}, nil, moved))
+	moved := says{Anomalies: []checker.Anomaly{anomaly(checker.SkippedMessage, []int64{25, 15}, []int64{5})}}
+	for _, loses.Resends = range []bool{false, true} {
+		got := judged(judge.Input{History: retried().h, Promise: loses}, moved)
+		require.Equal(t, loses.Resends, got.Anomalies[0].Permitted, "only a retry stores a lost message again")
+	}
 }
 
 func TestDoubtsOfProducersExcuseNoLostCommit(t *testing.T) {

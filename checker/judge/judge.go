@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/checker/stepdown"
@@ -99,17 +100,19 @@ type Judgement struct {
 
 	waitingFor string // see Summary
 
-	sends     histories.OpCounts // see Summary
-	permits   *permits
-	txns      *TxnSummary
-	witnesses map[int64]*TxnWitness // by transaction number
+	sends      histories.OpCounts // see Summary
+	facts      *facts
+	exemptions []ExemptionUse
+	unlisted   []string // why some anomalies could not be decided
+	txns       *TxnSummary
+	witnesses  map[int64]*TxnWitness // by transaction number
 }
 
 // Permits reports whether one anomaly of the Report is permitted, and why. The Judgement must come
 // from Judge.
 func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) {
-	if r := j.permits.rule(a); r.permitted && !r.doubtful {
-		return true, r.why.String()
+	if r := j.facts.rule(a); r.Status == losses.Allowed {
+		return true, r.Exemption.String()
 	}
 	return false, ""
 }
@@ -117,14 +120,14 @@ func (j *Judgement) Permits(a *checker.Anomaly) (bool, string) {
 // Exemption combines Permits and Doubts, and returns the reason as data. As in AnomalySummary,
 // doubtful implies permitted.
 func (j *Judgement) Exemption(a *checker.Anomaly) (why contract.Exemption, permitted, doubtful bool) {
-	r := j.permits.rule(a)
-	return r.why, r.permitted, r.doubtful
+	r := j.facts.rule(a)
+	return r.Exemption, r.Status != losses.Forbidden, r.Status == losses.Unspecified
 }
 
 // Doubts reports whether one anomaly of the Report is covered only by a doubtful permit, and why.
 func (j *Judgement) Doubts(a *checker.Anomaly) (bool, string) {
-	if r := j.permits.rule(a); r.doubtful {
-		return true, r.why.String()
+	if r := j.facts.rule(a); r.Status == losses.Unspecified {
+		return true, r.Exemption.String()
 	}
 	return false, ""
 }
@@ -144,7 +147,10 @@ func (j *Judgement) Fill(s *Summary) {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
 	s.WaitingFor = j.waitingFor
-	s.Rules, s.Transactions = nil, j.txns
+	s.Rules, s.Transactions, s.Exemptions = nil, j.txns, j.exemptions
+	if j.facts != nil {
+		s.Losses, s.LossesOmitted = lossRecords(j.facts.losses)
+	}
 	for i := range j.Report.Results {
 		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)
 	}
@@ -198,10 +204,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 		Contract: k, Checkers: rules.Checkers, Report: in.check(ctx, run, rules.Checkers), Faults: ev.faults, Ops: ev.ops, Ladder: ladder(run),
 		Interrupted: in.Interrupted || run.Events.Interrupted(),
 	}
-	permits := newPermits(run, &in.Promise, &j)
-	permits.load = rules.Permits
+	j.facts = newFacts(run, &in.Promise, &rules, &j)
 	j.describeTxns(run.Whole())
-	excluded := j.sort(permits)
+	forbidden := j.decide()
 	j.Strength = j.strength()
 	undecided, empty := j.gaps(&ev, &in)
 	reasons := append(append([]string{}, undecided...), empty...)
@@ -212,7 +217,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		if ev.invoked == 0 {
 			reasons = nil // nothing was tried, so other reasons add nothing
 		}
-	case excluded:
+	case forbidden:
 		j.Exit = ExitInvalid
 	case len(undecided) > 0:
 		j.Exit = ExitUnknown
@@ -259,62 +264,64 @@ func (j *Judgement) gaps(ev *evidence, in *Input) (undecided, empty []string) {
 // OneLine returns the text of an error in one line, also if it joins several errors.
 func OneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// sort sums up the anomalies by class and by whether they are permitted, and reports whether some
-// are not.
-func (j *Judgement) sort(permits *permits) (excluded bool) {
-	all := j.Report.Anomalies()
-	j.permits = permits
+// decide rules on every anomaly, sums them up by class and ruling, and reports whether any is forbidden.
+func (j *Judgement) decide() (forbidden bool) {
 	type key struct {
-		class               checker.Class
-		permitted, doubtful bool
+		class  checker.Class
+		status losses.Status
 	}
 	at := make(map[key]int)
-	listed := make(map[checker.Class]int64)
-	for i := range all {
-		a := &all[i]
-		r := permits.rule(a)
-		k := key{a.Class, r.permitted, r.doubtful}
+	listed := make(map[checker.Class]int)
+	for a := range j.Report.All() {
+		r := j.facts.rule(a)
+		k := key{a.Class, r.Status}
 		if _, known := at[k]; !known {
 			at[k] = len(j.Anomalies)
 			j.Anomalies = append(j.Anomalies, AnomalySummary{
-				Class: a.Class, Permitted: r.permitted, Doubtful: r.doubtful, Witnesses: append([]int64{}, a.Witnesses...),
-				Explanation: r.sentence(a.Explanation), Why: r.why.String(), Exemption: r.why,
-				FollowsLoss: slices.Contains(permits.follow, a.Class), Transactions: j.TxnsOf(a),
+				Class: a.Class, Permitted: r.Status != losses.Forbidden, Doubtful: r.Status == losses.Unspecified,
+				Witnesses: append([]int64{}, a.Witnesses...), Explanation: withRuling(a.Explanation, r),
+				Why: r.Exemption.String(), Exemption: r.Exemption,
+				FollowsLoss: slices.Contains(j.facts.declared, a.Class), Transactions: j.TxnsOf(a),
 			})
 		}
 		j.Anomalies[at[k]].Count++
 		listed[a.Class]++
-		excluded = excluded || !r.permitted
-	}
-	// A checker lists only some anomalies. The rest count as the worst kind listed.
-	for class, n := range listed {
-		for _, k := range []key{{class, false, false}, {class, true, true}, {class, true, false}} {
-			if i, ok := at[k]; ok {
-				j.Anomalies[i].Count += max(0, int64(j.Report.Count(class))-n)
-				break
-			}
+		if r.Status == losses.Forbidden {
+			forbidden = true
+		} else {
+			j.exemptions = countExemption(j.exemptions, r.Exemption.Name, r.Exemption.Source, a.Class, 1)
 		}
 	}
 	slices.SortStableFunc(j.Anomalies, CompareAnomalies)
-	j.follow(all)
-	return excluded
+	// A checker may count more anomalies than it lists. Any of the others may be forbidden.
+	for i := range j.Anomalies {
+		s := &j.Anomalies[i]
+		n := j.Report.Count(s.Class) - listed[s.Class]
+		s.Count += int64(n)
+		listed[s.Class] += n
+		if n > 0 && s.Permitted {
+			j.unlisted = append(j.unlisted, fmt.Sprintf("%d %s may or may not be allowed: their checker did not list them", n, s.Class))
+		}
+	}
+	j.follow()
+	return forbidden
 }
 
-func (r ruling) sentence(explanation string) string {
+func withRuling(explanation string, r ruling) string {
 	switch {
-	case r.denied != "":
-		return fmt.Sprintf("%s. No exemption applies: %s", explanation, r.denied)
-	case r.why == exemption{}:
-		return explanation
-	case r.doubtful:
-		return fmt.Sprintf("%s. Unspecified: %s", explanation, r.why)
+	case r.Status == losses.Allowed:
+		return fmt.Sprintf("%s. Allowed: %s", explanation, r.Exemption)
+	case r.Status == losses.Unspecified:
+		return fmt.Sprintf("%s. Unspecified: %s", explanation, r.Exemption)
+	case r.Denied != "":
+		return fmt.Sprintf("%s. No exemption applies: %s", explanation, r.Denied)
 	}
-	return fmt.Sprintf("%s. Allowed: %s", explanation, r.why)
+	return explanation
 }
 
 // undecided returns why anomalies may have been missed.
 func (j *Judgement) undecided(ev *evidence) []string {
-	reasons := j.Report.Reasons()
+	reasons := append(j.Report.Reasons(), j.unlisted...)
 	for i := range j.Report.Results {
 		if n := &j.Report.Results[i]; n.Result.Verdict == checker.Invalid && n.Result.Reason != "" {
 			reasons = append(reasons, n.Name+": "+n.Result.Reason)

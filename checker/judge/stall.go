@@ -5,29 +5,29 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/histories"
 )
 
-// stall decides whether a stall is permitted. If the cluster did not recover, each group needs an
-// excuse, and a member that is away is excused only for its recorded cause.
-func (p *permits) stall(a *checker.Anomaly, c contract.Case) (ok bool, why exemption) {
+// stall decides about a stall. If the cluster did not recover, each replication group needs an
+// exemption, and a member that is down is exempt only for its recorded cause.
+func (a anomaly) stall(c contract.Case) ruling {
 	c.Stall = true
-	unwell := p.run.Events.Unwell()
-	if len(unwell) == 0 || !slices.Contains(a.Witnesses, p.run.Events.Recovery().Index) {
-		return p.covers(checker.Stall, c)
+	unwell := a.run.Events.Unwell()
+	if len(unwell) == 0 || !slices.Contains(a.Witnesses, a.run.Events.Recovery().Index) {
+		return a.losses.Messages.Decide(checker.Stall, c, nil)
 	}
+	groups := make([]ruling, len(unwell))
 	for i := range unwell {
 		c.Group = int(unwell[i].Part)
 		if away := downs(unwell, c.Group, histories.NoteAway); len(away) > 0 {
-			ok, why = p.excused(c, away) // nodes that lag behind it need no excuse of their own
-		} else if ok, why = p.covers(checker.Stall, c); !ok {
-			ok, why = p.excused(c, downs(unwell, c.Group, histories.NoteLags))
-		}
-		if !ok {
-			return false, exemption{}
+			groups[i] = a.eachMember(c, away) // nodes that lag behind it need no exemption of their own
+		} else {
+			lagging := downs(unwell, c.Group, histories.NoteLags)
+			groups[i] = losses.Any(a.losses.Messages.Decide(checker.Stall, c, nil), a.eachMember(c, lagging))
 		}
 	}
-	return ok, why
+	return losses.Each(groups...)
 }
 
 // downs returns the members of a group that have a note of this kind.
@@ -40,13 +40,12 @@ func downs(notes []histories.Noted, group int, kind string) (all []contract.Down
 	return all
 }
 
-// excused reports whether there are such members, and each of them is excused.
-func (p *permits) excused(c contract.Case, all []contract.Down) (ok bool, why exemption) {
-	for i := range all {
-		c.Down = &all[i]
-		if ok, why = p.covers(checker.Stall, c); !ok {
-			return false, exemption{}
-		}
+// eachMember returns the strictest ruling on the stall of any of the members.
+func (f *facts) eachMember(c contract.Case, members []contract.Down) ruling {
+	all := make([]ruling, len(members))
+	for i := range members {
+		c.Down = &members[i]
+		all[i] = f.losses.Messages.Decide(checker.Stall, c, nil)
 	}
-	return ok, why
+	return losses.Each(all...)
 }

@@ -3,7 +3,7 @@ package judge
 import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/retention"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -14,64 +14,61 @@ func (j *Judgement) strength() (s Strength) {
 			s.LostInDoubt += a.Count
 		}
 	}
-	p := *j.permits
-	p.doubts = new(p.contract.Doubts())
-	if len(p.run.Sends) > 0 {
-		p.countSends(&s, &j.Report)
+	f := j.facts
+	s.ExposedTransactions = f.exposedTransactions()
+	if len(f.run.Sends) > 0 {
+		f.countSends(&s, &j.Report)
 	} else {
-		p.countWrites(&s, &j.Report)
+		f.countWrites(&s, &j.Report)
 	}
 	return s
 }
 
 // count adds one acknowledged write, whose loss would be the anomaly a.
-func (p *permits) count(s *Strength, readBack bool, a *checker.Anomaly, c contract.Case) {
+func (f *facts) count(s *Strength, readBack bool, a *checker.Anomaly, c contract.Case) {
 	s.Acknowledged++
 	if !readBack {
 		s.Unread++
-	} else if exempt, _ := p.lost(a, c); !exempt && !onlyDoubts(p.loss.denied) && (p.load == nil || p.load(a) == "") {
+	} else if f.losses.Protected(f.run.SendOf(a.Values[0]), c) && f.causedByWorkload(a) == "" {
 		s.Protected++
 	}
 }
 
 // countSends counts the messages of a log. They are read back by the final read of their partition.
-func (p *permits) countSends(s *Strength, report *checker.Report) {
-	lost := make(map[int64]checker.Kind) // by value
-	for _, a := range report.Anomalies() {
+func (f *facts) countSends(s *Strength, report *checker.Report) {
+	lost := make(map[int64]bool) // by value
+	for a := range report.All() {
 		if a.Class == checker.LostWrite && len(a.Values) > 0 {
-			lost[a.Values[0]] = a.Kind
+			lost[a.Values[0]] = true
 		}
 	}
 	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}, Offsets: []int64{0}}
-	p.loss = new(loss)
-	for _, part := range p.run.Parts {
+	for _, part := range f.run.Parts {
 		for _, i := range part.Sends {
-			m := &p.run.Sends[i]
-			if m.Type != histories.OK || m.Removed && m.Txn != 0 && p.promise.Compacts {
+			m := &f.run.Sends[i]
+			if m.Type != histories.OK || m.Removed && m.Txn != 0 && f.promise.Compacts {
 				continue
 			}
-			kind, isLost := lost[m.Value]
-			if m.Removed && !isLost {
+			if m.Removed && !lost[m.Value] {
 				s.Acknowledged++
 				s.Removed++
 				continue
 			}
 			a.Part, a.Values[0], a.Offsets[0] = m.Part, m.Value, m.Offset
-			*p.loss = loss{reach: p.reach, send: i, head: kind == retention.Premature}
-			c := contract.Case{Group: p.group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks)}
+			c := contract.Case{Group: f.losses.Group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks)}
 			c.Seen = max(part.Asked.To, part.Truth.At)
-			p.count(s, part.Truth.Known && m.Done < part.Truth.Began, &a, c)
+			f.count(s, part.Truth.Known && m.Done < part.Truth.Began, &a, c)
 		}
 	}
 }
 
 // countWrites counts the writes to queues and registers. One is read back if an operation returned
 // its value, or a checker missed it. None is if a checker could not decide.
-func (p *permits) countWrites(s *Strength, report *checker.Report) {
+func (f *facts) countWrites(s *Strength, report *checker.Report) {
 	type write struct{ value, call, acked int64 }
 	var writes []write
 	checked, end, spare := make(map[int64]bool), int64(0), int64(0)
-	for inv, done := range p.run.Walk() {
+	for inv, done := range f.run.Walk() {
 		if inv.F == histories.Dequeue && (done == nil || done.Type == histories.Info) {
 			spare++
 		}
@@ -89,21 +86,20 @@ func (p *permits) countWrites(s *Strength, report *checker.Report) {
 				checked[m.Value] = true
 			}
 		}
-		if done.Type == histories.OK && isWrite(inv) {
+		if done.Type == histories.OK && losses.IsWrite(inv) {
 			writes = append(writes, write{inv.Value, inv.Time, done.Time})
 		}
 	}
-	for _, a := range report.Anomalies() {
+	for a := range report.All() {
 		if a.Class == checker.LostWrite && len(a.Values) > 0 {
 			checked[a.Values[0]] = true
 		}
 	}
-	p.loss = &loss{reach: p.reach, send: noSend}
 	decided := len(report.Reasons()) == 0
 	a := checker.Anomaly{Class: checker.LostWrite, Values: []int64{0}}
 	for _, w := range writes {
 		a.Values[0] = w.value
-		p.count(s, decided && checked[w.value], &a, contract.Case{Began: w.call, Acked: w.acked, Seen: end, Ack: contract.AckFull})
+		f.count(s, decided && checked[w.value], &a, contract.Case{Began: w.call, Acked: w.acked, Seen: end, Ack: contract.AckFull})
 	}
 	// A dequeue with an unknown outcome explains one missing message, which may be a protected one.
 	s.Protected = max(0, s.Protected-max(0, spare-s.Unread))

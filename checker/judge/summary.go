@@ -65,8 +65,8 @@ type AnomalySummary struct {
 	Permitted   bool               `json:"permitted"`
 	Witnesses   []int64            `json:"witnesses"` // op indexes of the first one
 	Explanation string             `json:"explanation"`
-	Why         string             `json:"-"` // the contract's reason alone, which Explanation has at its end
-	Exemption   contract.Exemption `json:"-"` // Why, as data
+	Why         string             `json:"-"`                  // the contract's reason alone, which Explanation has at its end
+	Exemption   contract.Exemption `json:"exemption,omitzero"` // Why, as data
 	// Follows is the class to read first: a more serious one about the same messages. Empty: none.
 	Follows checker.Class `json:"follows,omitempty"`
 	// FollowsLoss reports that a checker declares this class a possible consequence of a loss.
@@ -111,6 +111,9 @@ type Strength struct {
 	Removed int64 `json:"removed"`
 	// LostInDoubt counts those that are proven lost, where it is unknown whether that is permitted.
 	LostInDoubt int64 `json:"lost_in_doubt"`
+	// ExposedTransactions counts the transactions in which a proven or possible loss would excuse a
+	// wrong outcome.
+	ExposedTransactions int64 `json:"exposed_transactions,omitempty"`
 }
 
 // NotPromised is a common accident in which the configuration may lose acknowledged messages.
@@ -167,6 +170,10 @@ type Summary struct {
 	WallMS      int64               `json:"wall_ms"`
 	CheckMS     int64               `json:"check_ms"`
 	Seeds       []SeedSummary       `json:"seeds,omitempty"`
+
+	Losses        []LossRecord   `json:"losses,omitempty"`         // the first 100, forbidden ones first
+	LossesOmitted int            `json:"losses_omitted,omitempty"` // the number of further ones
+	Exemptions    []ExemptionUse `json:"exemptions,omitempty"`     // by name
 
 	Transactions *TxnSummary `json:"transactions,omitempty"` // nil in a run without transactions
 

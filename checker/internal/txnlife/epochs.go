@@ -5,6 +5,8 @@ package txnlife
 
 import (
 	"cmp"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
@@ -18,12 +20,19 @@ type epoch struct {
 
 func epochOf(by histories.Transactor) epoch { return epoch{by.ID, by.ProducerID, by.Epoch} }
 
-// SameEpoch reports whether two transactions have the same producer ID and epoch.
-func SameEpoch(t, u *recorded.Txn) bool { return epochOf(t.By) == epochOf(u.By) }
+// follows reports whether a coordinator that remembers an earlier epoch can grant e. It changes the
+// producer ID only when the epoch, a 16-bit number, is exhausted.
+func (e epoch) follows(earlier epoch) bool {
+	if e.producer != earlier.producer {
+		return earlier.number >= math.MaxInt16-1
+	}
+	return e.number > earlier.number
+}
 
 // grant is the assignment of an epoch to one producer instance.
 type grant struct {
 	Life
+	epoch    epoch
 	instance string
 	byEndTxn bool
 	sends    []int32 // only if the epoch has another grant
@@ -34,7 +43,7 @@ func grantsOf(run *recorded.Run) map[epoch][]grant {
 	all := make(map[epoch][]grant)
 	add := func(by histories.Transactor, during Life, byEndTxn bool) {
 		if e := epochOf(by); grantTo(all[e], by.Name) == nil {
-			all[e] = append(all[e], grant{Life: during, instance: by.Name, byEndTxn: byEndTxn})
+			all[e] = append(all[e], grant{Life: during, epoch: e, instance: by.Name, byEndTxn: byEndTxn})
 		}
 	}
 	for i := range run.Inits {
@@ -70,20 +79,27 @@ func grantTo(all []grant, instance string) *grant {
 // reusedEpochs has all grants, and the latest read of each record whose epoch has several.
 type reusedEpochs struct {
 	grants map[epoch][]grant
-	reads  map[int64]sighting // by value
+	byID   map[string][]*grant // in order of acknowledgement
+	reads  map[int64]sighting  // by value
 }
 
 // sighting has the record's offset and the read's invocation index. Both are Unset without a read.
 type sighting struct{ offset, invoke int64 }
 
 func findReused(run *recorded.Run) reusedEpochs {
-	all := reusedEpochs{grantsOf(run), make(map[int64]sighting)}
+	all := reusedEpochs{grantsOf(run), make(map[string][]*grant), make(map[int64]sighting)}
 	for _, grants := range all.grants {
-		for _, g := range grants {
+		for i, g := range grants {
+			all.byID[g.epoch.id] = append(all.byID[g.epoch.id], &grants[i])
 			for _, s := range g.sends {
 				all.reads[run.Sends[s].Value] = sighting{histories.Unset, histories.Unset}
 			}
 		}
+	}
+	for _, grants := range all.byID {
+		slices.SortFunc(grants, func(a, b *grant) int {
+			return cmp.Or(cmp.Compare(a.Settled, b.Settled), cmp.Compare(a.epoch.number, b.epoch.number), cmp.Compare(a.instance, b.instance))
+		})
 	}
 	for i := range run.Reads {
 		r := &run.Reads[i]
@@ -98,96 +114,125 @@ func findReused(run *recorded.Run) reusedEpochs {
 
 // Reuse relates a send to an earlier one with the same epoch and partition, by another instance.
 type Reuse struct {
-	First    Life  // when the coordinator stored the first grant
-	Again    int64 // ns; when the second was acknowledged
-	Earlier  *recorded.Send
-	Offset   int64 // of Earlier, or histories.Unset
-	Survived bool  // a read after the later send returned Earlier
+	Forgotten // the first grant, by the time of the second
+	Earlier   *recorded.Send
+	Offset    int64 // of Earlier, or histories.Unset
+	Survived  bool  // a read after the later send returned Earlier
 }
 
-// Forgotten is a grant that the coordinator must have lost by a time, in ns.
+// Forgotten is state that a coordinator must have lost by a time, in ns.
 type Forgotten struct {
+	ID     string // the transactional ID; empty for a group coordinator
 	Stored Life
 	By     int64
 }
 
-// Unfenced returns the grants whose loss lets a zombie commit t: its own, and those of higher epochs.
-// It returns nil unless the last producer to initialize before the commit got the epoch of t too.
-func (x *Index) Unfenced(t *recorded.Txn) []Forgotten {
-	own, successor := grantTo(x.reused().grants[epochOf(t.By)], t.By.Name), x.successorsGrant(t)
-	if own == nil || successor == nil || own.Settled >= successor.Settled {
-		return nil
+// earlierOf returns the earlier of two grants, which was forgotten by the time of the later one.
+func earlierOf(a, b *grant) Forgotten {
+	if b.Settled < a.Settled {
+		a, b = b, a
 	}
-	all, request := []Forgotten{{own.Life, successor.Settled}}, x.lastAccepted(t)
-	for e, grants := range x.reused().grants {
-		if e.id != t.By.ID || e.producer != t.By.ProducerID || e.number <= t.By.Epoch {
-			continue
-		}
-		for _, g := range grants {
-			retry := g.byEndTxn && e.number == t.By.Epoch+1 // the commit looks like a retry of that EndTxn
-			if !retry && g.Settled > own.Settled && g.Settled < request {
-				all = append(all, Forgotten{g.Life, t.End.Return})
+	return Forgotten{a.epoch.id, a.Life, b.Settled}
+}
+
+// ForgottenEpochs returns the grants after which the same transactional ID got an epoch that was not
+// higher, or another producer ID.
+func (x *Index) ForgottenEpochs() (all []Forgotten) {
+	for _, id := range slices.Sorted(maps.Keys(x.reused().byID)) {
+		var rising []*grant
+		for _, g := range x.reused().byID[id] {
+			n := len(rising)
+			if g.byEndTxn && (n == 0 || !g.epoch.follows(rising[n-1].epoch)) {
+				continue // a zombie's commit is an anomaly, and proves no loss
 			}
+			for n > 0 && rising[n-1].Settled < g.Began && !g.epoch.follows(rising[n-1].epoch) {
+				n--
+			}
+			if n < len(rising) {
+				all = append(all, Forgotten{id, Life{rising[n].Began, x.lastKnown(id, g.Began)}, g.Settled})
+			}
+			rising = append(rising[:n], g)
 		}
 	}
-	slices.SortFunc(all, func(a, b Forgotten) int { return cmp.Compare(a.Stored.Settled, b.Stored.Settled) })
 	return all
 }
 
-// successorsGrant returns the grant of the epoch of t that came with or after the last initialization
-// before its commit, or nil.
-func (x *Index) successorsGrant(t *recorded.Txn) *grant {
-	for _, in := range slices.Backward(x.run.Inits) {
-		if in.Type != histories.OK || in.By.ID != t.By.ID || in.Done > t.Commit.Invoke {
-			continue
-		}
-		if g := grantTo(x.reused().grants[epochOf(t.By)], in.By.Name); g != nil && g.Settled >= in.Return && g.Began <= t.Commit.Return {
-			return g
-		}
-		break
-	}
-	return nil
-}
-
-// lastAccepted returns the call time of the last request of t that a broker must have accepted. That
-// is the commit, unless it was not acknowledged and another one in the epoch can have had its effect.
-func (x *Index) lastAccepted(t *recorded.Txn) int64 {
-	for u := range x.OtherCommits(t, t.Commit.Call) {
-		if t.Outcome == histories.Info && SameEpoch(t, u) && u.Commit.Invoke > t.First.Invoke {
-			return x.lastSend(t)
+// lastKnown returns when a coordinator last acknowledged work for a transactional ID before a time.
+func (x *Index) lastKnown(id string, before int64) (last int64) {
+	for _, s := range x.starts[id] {
+		if s.done < before {
+			last = max(last, s.done)
 		}
 	}
-	return t.Commit.Call
+	return last
 }
 
-// SharedEpoch reports whether the partition of s held a record of another instance with its epoch.
-func (x *Index) SharedEpoch(s *recorded.Send) (Reuse, bool) {
-	return x.reuse(s, func(r Reuse) bool { return r.Survived })
+// SharedEpoch returns nil unless another producer instance was granted the epoch of t before t was over.
+// It then returns the grants that must all be lost for t to proceed: the earlier of the two, and those
+// of higher epochs that would have fenced its commit, or one of its records. record may be nil.
+func (x *Index) SharedEpoch(t *recorded.Txn, record *recorded.Send) (lost []Forgotten) {
+	grants := x.reused().grants[epochOf(t.By)]
+	own := grantTo(grants, t.By.Name)
+	over, accepted := x.Of(t).Settled, t.First.Call
+	if record != nil {
+		accepted = record.Call
+	}
+	if t.Outcome == histories.OK {
+		over, accepted = t.End.Return, t.Commit.Call
+	}
+	other := slices.IndexFunc(grants, func(g grant) bool { return g.instance != t.By.Name && g.Began <= over })
+	if own == nil || other < 0 {
+		return nil
+	}
+	lost = append(lost, earlierOf(own, &grants[other]))
+	for _, g := range x.reused().byID[t.By.ID] {
+		retry := g.byEndTxn && g.epoch.number == t.By.Epoch+1 // the end of t looks like a retry of that EndTxn
+		if g.epoch.follows(own.epoch) && !retry && own.Settled < g.Settled && g.Settled < accepted {
+			lost = append(lost, Forgotten{t.By.ID, g.Life, over})
+		}
+	}
+	return lost
 }
 
 // Deduplicated reports whether a partition may have mistaken a value's send for a retry. The value was
-// never read, and its batch was acknowledged at the offsets of another instance's batch.
+// never read, and its batch was acknowledged at the offsets of another instance's batch with the same
+// sequence numbers.
 func (x *Index) Deduplicated(value int64) (Reuse, bool) {
 	i := x.run.SendOf(value)
 	if i < 0 {
 		return Reuse{}, false
 	}
 	s := &x.run.Whole().Sends[i]
-	r, ok := x.reuse(s, func(r Reuse) bool { return r.Offset == s.Offset && x.batchSize(r.Earlier) == x.batchSize(s) })
+	r, ok := x.reuse(s)
 	return r, ok && s.Offset != histories.Unset && x.reused().reads[value].invoke == histories.Unset
 }
 
-func (x *Index) batchSize(s *recorded.Send) (n int) {
-	for _, i := range x.run.Txn(s.Txn).Sends {
-		if x.run.Sends[i].Invoke == s.Invoke {
-			n++
+// batch describes the request that sent a record. The history has no sequence numbers, but they count
+// from 0 in each epoch and partition. Earlier sends that were not acknowledged may have used some.
+type batch struct{ size, minSequence, maxSequence int }
+
+func (x *Index) batchOf(g *grant, s *recorded.Send) (b batch) {
+	for _, i := range g.sends {
+		switch other := &x.run.Sends[i]; {
+		case other.Part != s.Part, other.Invoke > s.Done && s.Done != histories.Unset:
+		case other.Invoke == s.Invoke:
+			b.size++
+		default:
+			b.maxSequence++
+			if other.Type == histories.OK && other.Done < s.Invoke {
+				b.minSequence++
+			}
 		}
 	}
-	return n
+	return b
 }
 
-// reuse returns the best matching Reuse for s.
-func (x *Index) reuse(s *recorded.Send, matches func(Reuse) bool) (best Reuse, found bool) {
+func (b batch) mayEqual(other batch) bool {
+	return b.size == other.size && b.minSequence <= other.maxSequence && other.minSequence <= b.maxSequence
+}
+
+// reuse returns the send of which s looks like a retry.
+func (x *Index) reuse(s *recorded.Send) (best Reuse, found bool) {
 	t := x.run.Txn(s.Txn)
 	if t == nil {
 		return Reuse{}, false
@@ -198,10 +243,7 @@ func (x *Index) reuse(s *recorded.Send, matches func(Reuse) bool) (best Reuse, f
 		if own == nil || g.instance == own.instance {
 			continue
 		}
-		r := Reuse{First: g.Life, Again: own.Settled}
-		if own.Settled < g.Settled { // s is from a zombie
-			r = Reuse{First: own.Life, Again: g.Settled}
-		}
+		r := Reuse{Forgotten: earlierOf(&g, own)}
 		for _, i := range g.sends {
 			other := &x.run.Whole().Sends[i]
 			read := x.reused().reads[other.Value]
@@ -209,7 +251,8 @@ func (x *Index) reuse(s *recorded.Send, matches func(Reuse) bool) (best Reuse, f
 				r.Offset = read.offset
 			}
 			r.Survived = read.invoke > s.Invoke && read.offset == r.Offset
-			if other.Part == s.Part && other.Call <= s.Return && matches(r) && (!found || r.outranks(best)) {
+			samePlace := other.Part == s.Part && r.Offset == s.Offset && other.Call <= s.Return
+			if samePlace && x.batchOf(&g, other).mayEqual(x.batchOf(own, s)) && (!found || r.outranks(best)) {
 				best, found = r, true
 			}
 		}

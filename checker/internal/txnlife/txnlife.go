@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sort"
 	"sync"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -25,10 +24,11 @@ type Life struct {
 
 // Index finds the lives of a run's transactions.
 type Index struct {
-	run     *recorded.Run
-	starts  map[string][]start         // by transactional ID, in order of call
-	commits map[string][]*recorded.Txn // likewise; those that may have committed
-	reused  func() reusedEpochs
+	run        *recorded.Run
+	starts     map[string][]start         // by transactional ID, in order of call
+	commits    map[string][]*recorded.Txn // likewise; those that may have committed
+	reused     func() reusedEpochs
+	firstReads func() map[int64]int64
 }
 
 // start is a successful initialization, or a transaction whose end was acknowledged.
@@ -38,6 +38,7 @@ type start struct{ call, done int64 }
 func New(run *recorded.Run) *Index {
 	x := &Index{run: run, starts: make(map[string][]start), commits: make(map[string][]*recorded.Txn)}
 	x.reused = sync.OnceValue(func() reusedEpochs { return findReused(run.Whole()) })
+	x.firstReads = sync.OnceValue(func() map[int64]int64 { return firstReads(run.Whole()) })
 	for i := range run.Inits {
 		if in := &run.Inits[i]; in.Type == histories.OK {
 			x.starts[in.By.ID] = append(x.starts[in.By.ID], start{in.Call, in.Return})
@@ -74,23 +75,6 @@ func (x *Index) OtherCommits(t *recorded.Txn, by int64) iter.Seq[*recorded.Txn] 
 			}
 		}
 	}
-}
-
-// EarliestAbort returns the time before which nothing can have aborted a transaction that requested
-// a commit: neither its producer, nor an initialization, nor its timeout.
-func (x *Index) EarliestAbort(t *recorded.Txn) int64 {
-	at := min(t.Commit.Call, t.First.Call+t.By.Timeout*int64(time.Millisecond))
-	for i := range x.run.Inits {
-		if in := &x.run.Inits[i]; in.By.ID == t.By.ID && (in.Type == histories.Info || in.Done > t.First.Invoke) {
-			at = min(at, in.Call)
-		}
-	}
-	for i := range x.run.Events.Strikes {
-		if s := &x.run.Events.Strikes[i]; s.To >= t.First.Call && (s.ClockOffset != 0 || len(s.Late) > 0) {
-			at = min(at, s.From)
-		}
-	}
-	return max(at, t.First.Call)
 }
 
 // lastSend returns the call time of the last send of t, or of its first operation if it has no send.

@@ -245,7 +245,7 @@ func otherRules() []Rule {
 			},
 		},
 		{
-			Name: "master-slave/unreplicated-read",
+			Name: "master-slave/unreplicated-read", mechanism: contract.Failover,
 			Rows: "VMS-04, VMS-14", When: "visible=appended, and the leader lost its tail, or another node was promoted",
 			Reason:  "visible=appended lets consumers read unreplicated messages",
 			Permits: []checker.Class{checker.RolledBackRead}, spans: func(c *conditions) []contract.Span {

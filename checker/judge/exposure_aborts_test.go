@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -35,15 +35,16 @@ func TestACommitMarkerMustBeAbleToReachTheAbortedRecord(t *testing.T) {
 		losses []checker.Loss
 		want   string
 	}{
-		"earlier and repeated":       {1, 0, []checker.Loss{tailLoss(30, 31, 60), stateLoss(10, 31, 60)}, "3 allowed"},
-		"earlier and complete":       {1, 0, []checker.Loss{tailLoss(30, 31, 60), stateLoss(30, 31, 60)}, "3 forbidden"},
-		"earlier, another partition": {1, 1, []checker.Loss{tailLoss(30, 31, 60), stateLoss(10, 31, 60)}, "3 forbidden"},
-		"later":                      {4, 0, []checker.Loss{tailLoss(30, 31, 35)}, "3 allowed"},
-		"complete before the loss":   {4, 0, []checker.Loss{tailLoss(30, 31, 60)}, "3 forbidden"},
-		"later and repeated":         {4, 0, []checker.Loss{tailLoss(30, 31, 60), stateLoss(42, 51, 60)}, "3 allowed"},
-		"later, another partition":   {4, 1, []checker.Loss{tailLoss(30, 31, 35)}, "3 forbidden"},
-		"later and merged":           {6, 1, []checker.Loss{tailLoss(30, 31, 55), stateLoss(30, 51, 55)}, "3 allowed"},
-		"after the read":             {7, 0, []checker.Loss{tailLoss(30, 31, 35)}, "3 forbidden"},
+		"earlier and repeated":     {1, 0, []checker.Loss{tailLoss(30, 31, 60), stateLoss(10, 31, 60)}, "3 allowed"},
+		"earlier, state intact":    {1, 0, []checker.Loss{tailLoss(30, 31, 60)}, "3 forbidden"},
+		"earlier, marker intact":   {1, 0, []checker.Loss{stateLoss(10, 31, 60)}, "3 forbidden"},
+		"no commit at all":         {0, 0, []checker.Loss{tailLoss(30, 31, 35), stateLoss(10, 31, 35)}, "3 forbidden"},
+		"later":                    {4, 0, []checker.Loss{tailLoss(30, 31, 35)}, "3 allowed"},
+		"lost after the read":      {4, 0, []checker.Loss{tailLoss(30, 31, 66)}, "3 forbidden"},
+		"later and repeated":       {4, 0, []checker.Loss{tailLoss(30, 31, 60), stateLoss(42, 51, 60)}, "3 allowed"},
+		"later, another partition": {4, 1, []checker.Loss{tailLoss(30, 31, 35)}, "3 forbidden"},
+		"later and merged":         {6, 1, []checker.Loss{tailLoss(30, 31, 55), stateLoss(30, 51, 55)}, "3 allowed"},
+		"after the read":           {7, 0, []checker.Loss{tailLoss(30, 31, 35)}, "3 forbidden"},
 	} {
 		s := txnStory{histtest.New()}
 		for n := int64(1); n <= 7; n++ {
@@ -62,7 +63,7 @@ func TestACommitMarkerMustBeAbleToReachTheAbortedRecord(t *testing.T) {
 				s.At(65*time.Second).Poll(1, 0, 6).Stable(7).OK(7, histtest.Msgs(6, 3)...)
 			}
 		}
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, c.losses...), name)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, c.losses...), name)
 	}
 }
 
@@ -84,7 +85,7 @@ func TestASkipOfARecordThatWasSeenToCommitIsForbidden(t *testing.T) {
 		s.finals(0, 4, histtest.Msgs(0, 10, 12, 20), histtest.Msgs(0, 10, 12, 20))
 		j := judged(judge.Input{History: s.History(), NoScans: true}, order.New(),
 			says{Verdict: checker.Valid, Losses: []checker.Loss{tailLoss(10, 11, 18)}})
-		require.Equal(t, want, rulingOn(t, j, checker.PollSkip), seen)
+		assert.Equal(t, want, rulingOn(t, j, checker.PollSkip), seen)
 	}
 }
 
@@ -101,7 +102,7 @@ func TestALostMarkerDoesNotExplainALaterSendByAZombie(t *testing.T) {
 	zombie.Commit().Info()
 	visible := append(histtest.Msgs(0, 10, 20), histories.Message{Offset: 3, Value: 11})
 	s.finals(0, 5, visible, visible)
-	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, tailLoss(20, 21, 25)))
+	assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, tailLoss(20, 21, 25)))
 }
 
 func TestCompactionMayRemoveARecordUntilItsAbortMarkerIsLost(t *testing.T) {
@@ -132,7 +133,7 @@ func TestCompactionMayRemoveARecordUntilItsAbortMarkerIsLost(t *testing.T) {
 		in := judge.Input{History: s.History(), NoScans: true, Promise: contract.Promise{Compacts: c.compacts}}
 		j := judged(in, order.New(), linear.New(linear.Config{ReadsUnderLoad: true}),
 			says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
-		require.Equal(t, c.want, rulingOn(t, j, checker.PollSkip), name)
-		require.Equal(t, c.want, rulingOn(t, j, checker.Nonlinearizable), name)
+		assert.Equal(t, c.want, rulingOn(t, j, checker.PollSkip), name)
+		assert.Equal(t, c.want, rulingOn(t, j, checker.Nonlinearizable), name)
 	}
 }

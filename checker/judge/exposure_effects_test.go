@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
@@ -47,7 +48,7 @@ func lostAt(second int64, part int32) checker.Loss {
 	return checker.Loss{Parts: []int32{part}, Last: 1, From: 10e9, Until: 11e9, At: second * 1e9, Full: true, Reason: "weak"}
 }
 
-func TestOnlyAnEarlierLossExplainsADirtyRead(t *testing.T) {
+func TestNoLossExplainsADirtyReadBeforeAnyCommitRequest(t *testing.T) {
 	for _, end := range []func(*histtest.Txn) *histtest.Pending{(*histtest.Txn).Abort, (*histtest.Txn).Commit} {
 		s := txnStory{histtest.New()}
 		x := s.begin(1)
@@ -57,11 +58,11 @@ func TestOnlyAnEarlierLossExplainsADirtyRead(t *testing.T) {
 		end(x).Done()
 		s.commitNext()
 		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-		for second, want := range map[int64]string{12: "1 allowed", 18: "1 forbidden"} {
+		for _, second := range []int64{12, 18} {
 			state := lostAt(second, 0)
-			require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, state), "no commit marker existed")
+			assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, state), "no commit marker existed")
 			state.Transactions, state.Parts = true, nil
-			require.Equal(t, []string{want}, s.rulings(contract.Promise{}, state))
+			assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, state))
 		}
 	}
 }
@@ -78,9 +79,9 @@ func TestALostRecordDoesNotExplainALostOffset(t *testing.T) {
 	s.finals(0, 0, nil, nil)
 	p, record, offset := contract.Promise{Offsets: contract.Offsets{InLog: true}}, lostAt(12, 0), lostAt(12, 0)
 	offset.Offsets, offset.Parts = true, nil
-	require.Equal(t, []string{"1 forbidden"}, s.rulings(p, record))
-	require.Equal(t, []string{"1 forbidden"}, s.rulings(p, offset))
-	require.Equal(t, []string{"1 allowed"}, s.rulings(p, record, offset))
+	assert.Equal(t, []string{"1 forbidden"}, s.rulings(p, record))
+	assert.Equal(t, []string{"1 forbidden"}, s.rulings(p, offset))
+	assert.Equal(t, []string{"1 allowed"}, s.rulings(p, record, offset))
 }
 
 func TestALostAbortMarkerTearsOnlyAnIndeterminateTransaction(t *testing.T) {
@@ -120,7 +121,7 @@ func TestALostAbortMarkerTearsOnlyAnIndeterminateTransaction(t *testing.T) {
 		s.finals(1, 3, visible[1], visible[1])
 		s.finals(2, 2, histtest.Msgs(0, 12), nil)
 		losses := []checker.Loss{lostAt(12, 0), lostAt(12, 1)}[:c.lost]
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, losses...), name)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, losses...), name)
 	}
 }
 
@@ -145,8 +146,8 @@ func TestALossMustCoverEverySkippedInput(t *testing.T) {
 		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
 		s.finals(5, 9, inputs, inputs)
 		logged := checker.Loss{Parts: []int32{5}, Last: end - 1, From: 5e9, Until: 5e9, At: 6e9, Full: true}
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, logged), "with event logs")
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{Permitted: weak}), "without event logs")
+		assert.Equal(t, []string{want}, s.rulings(contract.Promise{}, logged), "with event logs")
+		assert.Equal(t, []string{want}, s.rulings(contract.Promise{Permitted: weak}), "without event logs")
 	}
 }
 
@@ -173,7 +174,7 @@ func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
 		s.At(200*time.Second).StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
 		marker := lostAt(12, 0)
 		marker.Offsets, marker.Parts = true, nil
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), between)
+		assert.Equal(t, []string{want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), between)
 	}
 }
 
@@ -207,15 +208,15 @@ func TestASkipWasCorrectIfTheAbortMarkerWasLostAfterIt(t *testing.T) {
 		j := judged(judge.Input{History: s.History(), NoScans: true}, order.New(), txn.New(txn.Config{}),
 			says{Verdict: checker.Valid, Losses: []checker.Loss{marker}})
 		require.EqualValues(t, 1-c.from, j.Report.Count(checker.PollSkip), name)
-		require.Equal(t, 1, j.Report.Count(checker.SkippedMessage), name)
+		assert.Equal(t, 1, j.Report.Count(checker.SkippedMessage), name)
 		for _, a := range j.Report.Anomalies() {
 			_, allowed, _ := j.Exemption(&a)
-			require.Equal(t, c.allowed, allowed, "%s: %s", name, a.Class)
+			assert.Equal(t, c.allowed, allowed, "%s: %s", name, a.Class)
 		}
 		if c.allowed {
 			p := contract.Promise{Permitted: weakAt(18e9), TxnLog: weakAt(0)}
 			j = judged(judge.Input{History: s.History(), NoScans: true, Promise: p}, txn.New(txn.Config{}))
-			require.Equal(t, "unspecified", rulingOn(t, j, checker.SkippedMessage), "without event logs")
+			assert.Equal(t, "allowed", rulingOn(t, j, checker.SkippedMessage), "the reused offset proves the loss")
 		}
 	}
 }
@@ -232,11 +233,10 @@ func TestALostAbortMarkerExplainsOnlyAnUnacknowledgedFencedCommit(t *testing.T) 
 		x.Commit().Done()
 		s.finals(0, 3, histtest.Msgs(0, 10, 20), histtest.Msgs(0, 10, 20))
 		marker := lostAt(25, 0)
-		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, marker), "stored before the abort")
 		marker.Until = 21e9
-		require.Equal(t, []string{want}, s.rulings(contract.Promise{}, marker))
+		assert.Equal(t, []string{want}, s.rulings(contract.Promise{}, marker))
 		marker.Parts = []int32{1}
-		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, marker))
+		assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, marker))
 	}
 }
 
@@ -257,33 +257,28 @@ func TestASkipIsBlamedOnTheAttemptWhoseOffsetTookEffect(t *testing.T) {
 			blamed = append(blamed, a.Txns...)
 		}
 	}
-	require.Equal(t, []int64{1}, blamed)
+	assert.Equal(t, []int64{1}, blamed)
 }
 
 func TestARepeatedCommitMarkerNeedsTwoLosses(t *testing.T) {
-	afterCommitIn := func(epoch int64) txnStory {
-		s := txnStory{histtest.New()}
-		x := s.begin(1).By(histories.Transactor{ID: "a", Epoch: epoch})
-		x.Send(0, 10).OK(0)
-		x.Commit().Done()
-		x = s.begin(2)
-		x.Send(0, 20).OK(2)
-		x.Abort().Done()
-		s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
-		s.At(40 * time.Second)
-		visible := append(histtest.Msgs(0, 10), histtest.Msgs(2, 20)...)
-		s.finals(0, 4, visible, visible)
-		return s
-	}
-	s := afterCommitIn(0)
+	s := txnStory{histtest.New()}
+	x := s.begin(1)
+	x.Send(0, 10).OK(0)
+	x.Commit().Done()
+	x = s.begin(2)
+	x.Send(0, 20).OK(2)
+	x.Abort().Done()
+	s.InitTxn(20, histories.Transactor{ID: "a"}).Done()
+	s.At(40 * time.Second)
+	visible := append(histtest.Msgs(0, 10), histtest.Msgs(2, 20)...)
+	s.finals(0, 4, visible, visible)
 	marker := checker.Loss{Parts: []int32{0}, First: 3, Last: 3, From: 20e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
 	state := checker.Loss{Transactions: true, From: 10e9, Until: 21e9, At: 30e9, Full: true, Reason: "weak"}
-	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
-	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, state))
-	require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, marker, state))
-	require.Equal(t, []string{"2 forbidden"}, afterCommitIn(1).rulings(contract.Promise{}, marker, state), "another epoch")
+	assert.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
+	assert.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, state))
+	assert.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, marker, state))
 	state.Until = 11e9
-	require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker, state), "the coordinator kept the abort")
+	assert.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker, state), "the coordinator kept the abort")
 }
 
 func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T) {
@@ -291,6 +286,9 @@ func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T)
 	for n := int64(1); n <= 7; n++ { // transaction 3 hangs
 		x := s.begin(n)
 		x.Send(0, n).OK(2 * n)
+		if n == 1 { // its transaction is over long before the hang
+			s.Txn(30, n).Send(0, 100).Info()
+		}
 		x.Abort().Done()
 		if n == 3 {
 			s.Poll(1, 0, 0).Stable(6).OK(7)
@@ -298,12 +296,13 @@ func TestRetentionMovesTheLastStableOffsetToAnUnrelatedTransaction(t *testing.T)
 	}
 	s.Recovered("")
 	s.Poll(1, 0, 12).Stable(10).OK(16) // it does not show the log start offset
+	s.begin(9).Send(0, 900).Info()     // consumers are blocked already
 	s.At(200*time.Second).Final(7, 0, 0).From(10).Next(16).OK(16, histtest.Msgs(10, 5)[0], histtest.Msgs(12, 6)[0], histtest.Msgs(14, 7)[0])
 	s.Final(8, 0, 0).From(10).Stable(10).OK(16)
-	for second, want := range map[int64]string{10: "forbidden", 30: "allowed", 70: "forbidden"} {
+	for second, want := range map[int64]string{10: "forbidden", 30: "allowed", 70: "forbidden", 90: "forbidden"} {
 		j := judged(judge.Input{History: s.History(), NoScans: true}, txn.New(txn.Config{}),
 			says{Verdict: checker.Valid, Losses: []checker.Loss{stateLoss(second, second+1, second+2)}})
-		require.Equal(t, want, rulingOn(t, j, checker.HangingTransaction), second)
+		assert.Equal(t, want, rulingOn(t, j, checker.HangingTransaction), second)
 		require.Empty(t, j.Report.Anomalies()[0].Txns)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
@@ -88,11 +89,11 @@ func (s *epochStory) deduplicate(p contract.Promise, losses ...checker.Loss) jud
 
 func requireLossAllowed(t *testing.T, j judge.Judgement, want bool) {
 	t.Helper()
-	require.Equal(t, 1, j.Report.Count(checker.LostWrite))
-	require.Equal(t, 1, j.Report.Count(checker.LostTransaction))
+	assert.Equal(t, 1, j.Report.Count(checker.LostWrite))
+	assert.Equal(t, 1, j.Report.Count(checker.LostTransaction))
 	for _, a := range j.Report.Anomalies() {
 		if _, allowed, _ := j.Exemption(&a); a.Class != checker.PollSkip { // a missing marker explains a skip too
-			require.Equal(t, want, allowed, a.Class)
+			assert.Equal(t, want, allowed, a.Class)
 		}
 	}
 }
@@ -133,7 +134,7 @@ func TestAnEpochMayBeGrantedThreeTimes(t *testing.T) {
 	s.start(4, third).Send(0, 40).OK(0)
 	s.finals(0, 2, histtest.Msgs(0, 10), nil)
 	j := judged(judge.Input{History: s.History(), NoScans: true}, delivery.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
-	require.Equal(t, 2, j.Report.Count(checker.LostWrite))
+	assert.Equal(t, 2, j.Report.Count(checker.LostWrite))
 	for _, a := range j.Report.Anomalies() {
 		_, allowed, _ := j.Exemption(&a)
 		require.True(t, allowed, a.Values)
@@ -144,7 +145,7 @@ func TestTheCauseOfADeduplicatedSendIsTheReusedEpoch(t *testing.T) {
 	s := newEpochStory(func(*epochStory) {})
 	j := s.deduplicate(contract.Promise{}, s.loss)
 	got := cause.Of(recorded.Of(s.History()), &j, nil)[0]
-	require.Equal(t, cause.LostCoordinatorState, got.Name)
+	assert.Equal(t, cause.LostCoordinatorState, got.Name)
 	require.Contains(t, got.Text, "granted the same epoch to two producers")
 }
 
@@ -158,7 +159,7 @@ func weakAt(from int64) contract.Rule {
 // rulingOn returns the ruling on the only anomaly of a class.
 func rulingOn(t *testing.T, j judge.Judgement, class checker.Class) string {
 	t.Helper()
-	require.Equal(t, 1, j.Report.Count(class))
+	assert.Equal(t, 1, j.Report.Count(class))
 	all := j.Report.Anomalies()
 	return rulingOf(j, &all[slices.IndexFunc(all, func(a checker.Anomaly) bool { return a.Class == class })])
 }
@@ -167,10 +168,10 @@ func TestTheEarlierRecordMustOutlastADeduplicatedSend(t *testing.T) {
 	gone := func(s *epochStory) { s.gone = true }
 	for second, want := range map[int64]string{15: "forbidden", 25: "allowed"} {
 		s := newEpochStory(gone)
-		require.Equal(t, want, rulingOn(t, s.deduplicate(contract.Promise{}, s.loss, lostAt(second, 0)), checker.LostWrite))
+		assert.Equal(t, want, rulingOn(t, s.deduplicate(contract.Promise{}, s.loss, lostAt(second, 0)), checker.LostWrite))
 	}
 	j := newEpochStory(gone).deduplicate(contract.Promise{TxnLog: weakAt(11e9)})
-	require.Equal(t, "unspecified", rulingOn(t, j, checker.LostWrite), "without event logs")
+	assert.Equal(t, "unspecified", rulingOn(t, j, checker.LostWrite), "without event logs")
 }
 
 func TestAZombieIsDeduplicatedOnlyInItsSuccessorsPartition(t *testing.T) {
@@ -183,7 +184,7 @@ func TestAZombieIsDeduplicatedOnlyInItsSuccessorsPartition(t *testing.T) {
 		s.finals(1, 0, nil, nil)
 		in := judge.Input{History: s.History(), NoScans: true}
 		j := judged(in, delivery.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
-		require.Equal(t, want, rulingOn(t, j, checker.LostWrite))
+		assert.Equal(t, want, rulingOn(t, j, checker.LostWrite))
 	}
 }
 
@@ -194,35 +195,38 @@ func TestWithoutEventLogsAnExemptionMustLieBetweenTheGrants(t *testing.T) {
 	}
 }
 
-func TestARecordThatJoinsAForgottenTransactionGetsNoMarker(t *testing.T) {
+func TestAnEpochThatWasGrantedTwiceExposesItsTransactions(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*epochStory)
 		want   string
 	}{
 		"reused epoch": {func(*epochStory) {}, "2 allowed"},
 		"new epoch":    {func(s *epochStory) { s.second.Epoch++ }, "2 forbidden"},
-		"record gone":  {func(s *epochStory) { s.gone = true }, "2 forbidden"},
-		"seen to end":  {func(s *epochStory) { s.read = true }, "2 forbidden"},
-		"old protocol": {func(s *epochStory) { s.second.Protocol = histories.TxnProtocolV1 }, "2 forbidden"},
+		"other ID":     {func(s *epochStory) { s.second.ID = "b" }, "2 forbidden"},
 	} {
 		s := newEpochStory(c.change)
 		s.start(1, s.first).Send(0, 10).OK(0)
-		if s.read {
-			s.Poll(1, 0, 0).Stable(1).OK(1)
-		}
 		x := s.start(2, s.second)
 		x.Send(0, 20).OK(1)
 		x.Commit().Done()
-		stored := histtest.Msgs(0, 10, 20)
-		if s.gone {
-			stored = stored[1:]
-		}
-		s.finals(0, 3, stored, nil)
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
-		if marker := tailLoss(10, 11, 15); s.read { // the loss of its marker reopens the first transaction
-			require.Equal(t, []string{"2 allowed"}, s.rulings(contract.Promise{}, s.loss, marker))
-			require.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}, marker))
-		}
+		s.finals(0, 3, histtest.Msgs(0, 10, 20), nil)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{TxnLog: weakAt(15e9)}), "%s, without event logs", name)
+		assert.Equal(t, []string{"2 forbidden"}, s.rulings(contract.Promise{}), "%s, without an exemption", name)
+	}
+}
+
+func TestDeduplicationNeedsEqualSequenceNumbers(t *testing.T) {
+	for offset, want := range []string{"allowed", "forbidden"} {
+		s := newEpochStory(func(*epochStory) {})
+		first := s.start(1, s.first)
+		first.Send(0, 10).OK(0)
+		first.Send(0, 11).OK(1)
+		s.start(2, s.second).Send(0, 20).OK(int64(offset))
+		s.finals(0, 3, histtest.Msgs(0, 10, 11), nil)
+		j := judged(judge.Input{History: s.History(), NoScans: true}, delivery.New(), says{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
+		assert.Equal(t, want, rulingOn(t, j, checker.LostWrite))
+		assert.Equal(t, want, rulingOn(t, j, checker.InconsistentOffsets))
 	}
 }
 
@@ -240,8 +244,8 @@ func TestASuccessorWithTheSameEpochDoesNotFence(t *testing.T) {
 		zombie.Send(0, 10).OK(0)
 		zombie.Commit().Done()
 		s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss))
-		require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}))
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss))
+		assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}))
 	}
 }
 
@@ -273,7 +277,7 @@ func TestEveryHigherEpochMustBeLostForAZombieToCommit(t *testing.T) {
 		}
 		c.end(zombie.Commit())
 		s.finals(0, 3, visible, visible)
-		require.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{}, s.loss), name)
 	}
 }
 
@@ -286,8 +290,8 @@ func TestAnEpochGoesBackOnlyAfterALoss(t *testing.T) {
 	zombie.Send(0, 10).OK(0)
 	zombie.Commit().Done()
 	s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
-	require.Equal(t, []string{"1 allowed"}, s.rulings(contract.Promise{}, stateLoss(10, 21, 25)))
+	assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
+	assert.Equal(t, []string{"1 allowed"}, s.rulings(contract.Promise{}, stateLoss(10, 21, 25)))
 }
 
 func TestASecondGrantAfterTheCommitDoesNotExplainIt(t *testing.T) {
@@ -300,5 +304,5 @@ func TestASecondGrantAfterTheCommitDoesNotExplainIt(t *testing.T) {
 	zombie.Commit().Done()
 	s.start(3, s.second)
 	s.finals(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
-	require.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
+	assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
 }

@@ -1,4 +1,4 @@
-package judge
+package losses
 
 import (
 	"slices"
@@ -109,6 +109,18 @@ func (o *observed) leaderChanged(leader string, from, to int64) bool {
 	return false
 }
 
+// oneEpoch reports whether a node was seen to lead the same epoch before and after a period.
+func (o *observed) oneEpoch(leader string, from, to int64) bool {
+	before, _ := o.split(from)
+	_, after := o.split(to)
+	i := slices.IndexFunc(after, func(s histories.Observation) bool { return s.Asked >= to })
+	if len(before) == 0 || i < 0 {
+		return false
+	}
+	first, last := &before[len(before)-1], &after[i]
+	return first.Leader == leader && last.Leader == leader && first.Epoch != nil && last.Epoch != nil && *first.Epoch == *last.Epoch
+}
+
 // epochAt returns the epoch in which m's node was seen to lead just before m was sent.
 func (o *observed) epochAt(m *recorded.Send) (epoch int64, ok bool) {
 	before, _ := o.split(m.Call)
@@ -166,9 +178,16 @@ func (e *logEvidence) heldBySuccessors(m *recorded.Send, clean bool) bool {
 	if !ok || e.lastEpoch == histories.Unset || e.terms[e.lastEpoch].until < m.Return || e.damagedIn(epoch) {
 		return false
 	}
+	own, previous := e.terms[epoch], e.terms[epoch-1]
 	for epoch++; epoch <= e.lastEpoch; epoch++ {
 		t := e.terms[epoch]
-		if t == nil || (!clean || t.start <= m.Offset) && !e.holds(t.leader, m) {
+		if t == nil {
+			return false
+		}
+		// The previous leader has its own tail at that offset, until it follows m's leader.
+		_, followed := own.ends[t.leader]
+		ownTail := previous != nil && previous.leader == t.leader && t.leader != own.leader && !followed
+		if (!clean || t.start <= m.Offset || ownTail) && !e.holds(t.leader, m) {
 			return false
 		}
 	}

@@ -1,11 +1,10 @@
-package judge
+package losses
 
 import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -26,6 +25,8 @@ const (
 const (
 	tooLong        = "more data is missing than the power loss dropped"
 	tooOld         = "more data was acknowledged after it than the power loss dropped on any node"
+	noBreak        = "the exemption covers a lost tail, but no leader change or truncation was observed at this message"
+	storedLate     = "the message is in the log again, after one that was sent after its acknowledgement"
 	majorityIntact = "the message was observed on a majority of replicas, none of which was damaged"
 )
 
@@ -65,40 +66,38 @@ func (r *reach) evidence(part int32) *logEvidence {
 	return r.logs[part]
 }
 
-// reachesMarker reports whether a permit's mechanism can have lost a transaction's marker.
-func (r *reach) reachesMarker(p *contract.Permit, part int32, life txnlife.Life) bool {
-	untouched := func(s *histories.Strike, node string) bool {
+// reachesPartition reports whether a permit's mechanism can have removed anything that a partition
+// stored at or after a time.
+func (r *reach) reachesPartition(p *contract.Permit, part int32, stored int64) bool {
+	return !p.Spares(part) && !r.powerLossSpared(p, stored, func(s *histories.Strike, node string) bool {
 		files, measured := s.Dropped.Of(node, part)
 		return measured && len(files) == 0
-	}
-	switch {
-	case p.Spares(part), p.Mechanism == contract.UnflushedData && r.flushed(p, life.Began, untouched):
-		return false
-	case p.Mechanism == contract.Corruption, p.Mechanism == contract.UnflushedReplica:
-		return true
-	}
-	// The other mechanisms lose a tail, so a survivor between the marker and the fault protects it.
-	for _, a := range r.evidence(part).acksFrom(life.Settled) {
-		if a.Return >= p.From-r.lag {
-			break
-		}
-		if a.survived && a.Call >= life.Settled {
-			return false
-		}
-	}
-	return true
+	})
+}
+
+// powerLossSpared reports whether a permit is for unflushed data, and every node kept that data.
+func (r *reach) powerLossSpared(p *contract.Permit, stored int64, kept func(*histories.Strike, string) bool) bool {
+	unflushed := p.Mechanism == contract.UnflushedData || p.Mechanism == contract.UnflushedReplica
+	return unflushed && r.flushed(p, stored, kept)
+}
+
+// leavesHoles reports whether a permit's mechanism can remove entries from the middle of a log.
+func leavesHoles(p *contract.Permit) bool {
+	return p.Mechanism == contract.Corruption || p.Mechanism == contract.UnflushedReplica
 }
 
 // noSend stands for a write to a queue or a register, which has no place in a log.
 const noSend = -1
 
-// loss is the actual or supposed loss of one acknowledged message. A supposed loss takes the rest of
-// its term with it, and is noticed by the final read.
-type loss struct {
+// candidate is the actual or supposed loss of one acknowledged message. A supposed loss takes the
+// rest of its term with it, and is noticed by the final read.
+type candidate struct {
 	*reach
 	send   int32  // index into Run.Sends, or noSend
 	head   bool   // the log start moved past it
 	denied string // why the first permit that was asked does not reach it
+	// doubted is the permit of denied, if that reason only raises a doubt.
+	doubted *contract.Permit
 
 	// examine sets the rest.
 	log        *logEvidence
@@ -107,20 +106,24 @@ type loss struct {
 	everywhere bool   // every replica was seen to hold it
 }
 
-// within reports whether a permit's mechanism can have caused the loss. l may be nil.
-func (l *loss) within(p *contract.Permit) bool {
-	if l == nil || p.Mechanism == "" {
+// within reports whether a permit's mechanism can have caused the loss.
+func (l *candidate) within(p *contract.Permit) bool {
+	if p.Mechanism == "" {
 		return true
 	}
 	why := l.beyond(p)
-	if l.denied == "" || onlyDoubts(why) {
+	if onlyDoubts(why) {
+		l.doubt(p, why)
+	} else if l.denied == "" {
 		l.denied = why
 	}
 	return why == ""
 }
 
+func (l *candidate) doubt(p *contract.Permit, why string) { l.denied, l.doubted = why, p }
+
 // beyond returns why a permit's mechanism cannot have caused the loss, or "" if it can.
-func (l *loss) beyond(p *contract.Permit) string {
+func (l *candidate) beyond(p *contract.Permit) string {
 	if l.send == noSend {
 		if p.Mechanism == contract.UnflushedData && l.flushed(p, 0, droppedNothing) {
 			return onDisk
@@ -161,7 +164,7 @@ func (l *loss) beyond(p *contract.Permit) string {
 
 // beyondReplica is beyond for contract.UnflushedReplica. Such a permit lasts, so only the power loss
 // at its start counts: any other damage needs a permit of its own.
-func (l *loss) beyondReplica(m *recorded.Send, p *contract.Permit) string {
+func (l *candidate) beyondReplica(m *recorded.Send, p *contract.Permit) string {
 	later := l.log.ackedBytesFrom(m.Return+1) - l.log.ackedBytesFrom(p.From)
 	struck, flushed, old := false, true, true
 	for i := range l.run.Strikes {
@@ -189,7 +192,7 @@ func (l *loss) beyondReplica(m *recorded.Send, p *contract.Permit) string {
 }
 
 // examine collects the evidence that does not depend on the permit.
-func (l *loss) examine(m *recorded.Send) {
+func (l *candidate) examine(m *recorded.Send) {
 	l.log = l.evidence(m.Part)
 	gone, actual := l.log.finalRead(), l.run.Lost(l.send)
 	if actual {
@@ -225,7 +228,7 @@ func (r *reach) flushed(p *contract.Permit, sent int64, kept func(s *histories.S
 
 // exceedsDropped reports whether the messages that were lost after m, up to a permit's power loss, take
 // more bytes than all nodes together were measured to drop.
-func (l *loss) exceedsDropped(m *recorded.Send, p *contract.Permit) bool {
+func (l *candidate) exceedsDropped(m *recorded.Send, p *contract.Permit) bool {
 	missing := l.log.lostBytesFrom(m.Return+1) - l.log.lostBytesFrom(p.From)
 	return l.flushed(p, m.Call, func(s *histories.Strike, node string) bool {
 		bytes, measured := droppedBytes(s, node, m.Part)
@@ -243,10 +246,8 @@ func droppedBytes(s *histories.Strike, node string, part int32) (bytes int64, me
 	return bytes, measured
 }
 
-// droppedNothing reports whether a power loss was measured to leave a node's disk unchanged.
 func droppedNothing(s *histories.Strike, node string) bool {
-	return s.Dropped != nil && slices.Contains(s.Dropped.Nodes, node) &&
-		!slices.ContainsFunc(s.Dropped.Files, func(f histories.DroppedFile) bool { return f.Node == node })
+	return (&contract.Damage{Node: node, Harm: s.Harm, Dropped: s.Dropped}).DroppedNothing()
 }
 
 // damages reports whether a fault can remove data from a node.

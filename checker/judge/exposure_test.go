@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
@@ -60,7 +61,7 @@ func (r txnRun) history() histories.History {
 	}
 	b.Did(heal)
 	b.Recovered("")
-	b.Poll(1, 1, 0).Stable(stable[1]).OK(end, visible[1]...)
+	b.At(70*time.Second).Poll(1, 1, 0).Stable(stable[1]).OK(end, visible[1]...)
 	b.At(100 * time.Second)
 	for p := range int32(2) {
 		b.Final(2, p, 0).Next(end).OK(end, stored[p]...)
@@ -115,14 +116,18 @@ func TestALossExcusesOnlyTheTransactionsThatItReaches(t *testing.T) {
 		"weak topic":    {promise: contract.Promise{Permitted: failoverAt33, Offsets: contract.Offsets{Log: contract.All()}}},
 		"weak state":    {promise: contract.Promise{Offsets: contract.Offsets{Log: failoverAt33}}},
 	} {
+		exposed, exit := "3 allowed", judge.ExitPermitted
+		if c.losses == nil { // nothing proves the loss
+			exposed, exit = "3 unspecified", judge.ExitUnknown
+		}
 		for _, fault := range []string{"hidden", "aborted", "open"} {
 			j := txnRun{faults: map[int64]string{3: fault}}.judge(c.promise, c.losses)
-			require.Equal(t, []string{"3 allowed"}, rulings(j), "%s, %s", name, fault)
-			require.Equal(t, judge.ExitPermitted, j.Exit, j.Unknown)
+			assert.Equal(t, []string{exposed}, rulings(j), "%s, %s", name, fault)
+			assert.Equal(t, exit, j.Exit, j.Unknown)
 
 			j = txnRun{faults: map[int64]string{1: "aborted", 3: "hidden", 5: fault}}.judge(c.promise, c.losses)
-			require.ElementsMatch(t, []string{"1 forbidden", "3 allowed", "5 forbidden"}, rulings(j), "%s, %s", name, fault)
-			require.Equal(t, judge.ExitInvalid, j.Exit)
+			require.ElementsMatch(t, []string{"1 forbidden", exposed, "5 forbidden"}, rulings(j), "%s, %s", name, fault)
+			assert.Equal(t, judge.ExitInvalid, j.Exit)
 		}
 	}
 }
@@ -136,18 +141,18 @@ func TestOtherLossesExcuseNoTransaction(t *testing.T) {
 		"state after the markers":  func(l *checker.Loss) { l.Transactions, l.At = true, 50e9 },
 	} {
 		j := txnRun{faults: map[int64]string{3: "hidden"}}.judge(contract.Promise{}, markerLoss(change))
-		require.Equal(t, []string{"3 forbidden"}, rulings(j), name)
+		assert.Equal(t, []string{"3 forbidden"}, rulings(j), name)
 	}
 	j := txnRun{faults: map[int64]string{3: "hidden"}}.judge(contract.Promise{Permitted: failoverAt33}, []checker.Loss{})
-	require.Equal(t, []string{"3 forbidden"}, rulings(j), "the event logs show that nothing was lost")
+	assert.Equal(t, []string{"3 forbidden"}, rulings(j), "the event logs show that nothing was lost")
 }
 
 func TestAMissingRecordNeedsItsOwnExemption(t *testing.T) {
 	run := txnRun{faults: map[int64]string{3: "gone"}}
 	record := markerLoss(func(l *checker.Loss) { l.First, l.From = 6, 30e9 })
 	state := markerLoss(func(l *checker.Loss) { l.First, l.From, l.Transactions, l.Parts = 6, 30e9, true, nil })
-	require.Equal(t, []string{"3 allowed"}, rulings(run.judge(contract.Promise{}, record)))
-	require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(contract.Promise{}, state)))
+	assert.Equal(t, []string{"3 allowed"}, rulings(run.judge(contract.Promise{}, record)))
+	assert.Equal(t, []string{"3 forbidden"}, rulings(run.judge(contract.Promise{}, state)))
 }
 
 func TestWeakAcksOfOtherProducersExcuseNoTransaction(t *testing.T) {
@@ -157,8 +162,12 @@ func TestWeakAcksOfOtherProducersExcuseNoTransaction(t *testing.T) {
 	for _, losses := range [][]checker.Loss{nil, markerLoss(func(l *checker.Loss) { l.First, l.From = 6, 30e9 })} {
 		for _, fault := range []string{"gone", "hidden"} {
 			run := txnRun{faults: map[int64]string{3: fault}}
-			require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(safe, losses)), fault)
-			require.Equal(t, []string{"3 allowed"}, rulings(run.judge(weak, losses)), fault)
+			assert.Equal(t, []string{"3 forbidden"}, rulings(run.judge(safe, losses)), fault)
+			want := "3 allowed"
+			if losses == nil && fault == "hidden" { // nothing shows that its marker was lost
+				want = "3 unspecified"
+			}
+			assert.Equal(t, []string{want}, rulings(run.judge(weak, losses)), fault)
 		}
 	}
 }
@@ -166,7 +175,7 @@ func TestWeakAcksOfOtherProducersExcuseNoTransaction(t *testing.T) {
 func TestUnknownReplicationOfTheStateLog(t *testing.T) {
 	existing := contract.Promise{Offsets: contract.Offsets{Log: contract.Doubtful(failoverAt33)}}
 	j := txnRun{faults: map[int64]string{3: "hidden", 5: "hidden"}}.judge(existing, nil)
-	require.Equal(t, []string{"3 unspecified", "5 forbidden"}, rulings(j))
+	assert.Equal(t, []string{"3 unspecified", "5 forbidden"}, rulings(j))
 }
 
 func TestCausesOfATornTransaction(t *testing.T) {
@@ -194,17 +203,17 @@ func TestCausesOfATornTransaction(t *testing.T) {
 		run := txnRun{map[int64]string{3: "hidden"}, c.protocol, c.late}
 		j := run.judge(contract.Promise{}, markerLoss(func(l *checker.Loss) { l.Transactions = c.late == nil }))
 		got := cause.Of(recorded.Of(run.history()), &j, nil)[0]
-		require.Equal(t, []any{c.exit, c.want, []int64{3}}, []any{j.Exit, got.Name, got.Txns}, c.name)
-		require.Equal(t, c.want == cause.LateRequest, got.Remedy != "", c.name)
+		assert.Equal(t, []any{c.exit, c.want, []int64{3}}, []any{j.Exit, got.Name, got.Txns}, c.name)
+		assert.Equal(t, c.want == cause.LateRequest, got.Remedy != "", c.name)
 	}
 }
 
 func TestTransactionWitness(t *testing.T) {
 	j := txnRun{faults: map[int64]string{3: "aborted"}}.judge(contract.Promise{}, nil)
 	w := j.Anomalies[0].Transactions[0]
-	require.Equal(t, []any{int64(3), "aborted"}, []any{w.Number, w.Outcome})
-	require.Equal(t, []any{"aborted", []string(nil)}, []any{w.Records[0].State, w.Records[0].Readers})
-	require.Equal(t, []any{"visible", []string{"p1", "final read"}}, []any{w.Records[1].State, w.Records[1].Readers})
+	assert.Equal(t, []any{int64(3), "aborted"}, []any{w.Number, w.Outcome})
+	assert.Equal(t, []any{"aborted", []string(nil)}, []any{w.Records[0].State, w.Records[0].Readers})
+	assert.Equal(t, []any{"visible", []string{"p1", "final read"}}, []any{w.Records[1].State, w.Records[1].Readers})
 }
 
 func TestInterleavedTransactionsAreValid(t *testing.T) {
@@ -221,10 +230,10 @@ func TestInterleavedTransactionsAreValid(t *testing.T) {
 	j := judged(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
 	var s judge.Summary
 	j.Fill(&s)
-	require.Equal(t, judge.ExitValid, s.Exit, s.Unknown)
+	assert.Equal(t, judge.ExitValid, s.Exit, s.Unknown)
 	require.Empty(t, s.Anomalies)
 	require.EqualValues(t, 2, s.Transactions.Committed)
-	require.Equal(t, checker.G0, s.Transactions.ByDesign[0].Class)
+	assert.Equal(t, checker.G0, s.Transactions.ByDesign[0].Class)
 	require.Len(t, s.Transactions.ByDesign[0].Transactions, 2)
 }
 
@@ -242,7 +251,7 @@ func TestALostMarkerWithoutEventLogs(t *testing.T) {
 		b.Final(3, 0, 0).Next(2).OK(2, histtest.Msgs(0, 1)...)
 		b.Final(4, 0, 0).Stable(2).OK(2)
 		j := judged(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
-		require.Equal(t, want, cause.Of(recorded.Of(b.History()), &j, nil)[0].Name)
+		assert.Equal(t, want, cause.Of(recorded.Of(b.History()), &j, nil)[0].Name)
 	}
 }
 
@@ -262,16 +271,18 @@ func TestWhichLogExcusesWhichClass(t *testing.T) {
 			}
 			in := judge.Input{History: txnRun{}.history(), Promise: contract.Promise{Offsets: contract.Offsets{InLog: true}}}
 			got := rulings(judged(in, found))
-			require.Equal(t, []any{allowed, "5 forbidden"}, []any{got[0] == "3 allowed", got[1]}, "%s, log %d", class, log)
+			assert.Equal(t, []any{allowed, "5 forbidden"}, []any{got[0] == "3 allowed", got[1]}, "%s, log %d", class, log)
 		}
 	}
 }
 
 func TestAForgottenAbortExcusesASkip(t *testing.T) {
-	h := txnRun{}.history()
+	h := txnRun{faults: map[int64]string{3: "hidden", 5: "hidden"}}.history()
 	read := func(committed bool) []int64 {
-		i := slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Final && op.ReadCommitted == committed })
-		return []int64{int64(i)}
+		i := slices.IndexFunc(h, func(op histories.Op) bool {
+			return op.F == histories.Final && op.Part == 1 && op.ReadCommitted == committed
+		})
+		return []int64{int64(i), int64(i) + 1}
 	}
 	for name, c := range map[string]struct {
 		values, witnesses []int64
@@ -279,7 +290,7 @@ func TestAForgottenAbortExcusesASkip(t *testing.T) {
 		want              bool
 	}{
 		"lost before the commit":   {[]int64{31}, read(true), 30.5e9, true},
-		"lost after the commit":    {[]int64{31}, read(true), 33e9, false},
+		"lost after the markers":   {[]int64{31}, read(true), 50e9, false},
 		"with another transaction": {[]int64{31, 51}, read(true), 30.5e9, false},
 		"read_uncommitted":         {[]int64{31}, read(false), 30.5e9, false},
 	} {
@@ -287,7 +298,7 @@ func TestAForgottenAbortExcusesASkip(t *testing.T) {
 			Anomalies: []checker.Anomaly{{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: c.witnesses}},
 			Losses:    []checker.Loss{{Transactions: true, From: 30.2e9, Until: 30.2e9, At: c.lostAt}},
 		})
-		require.Equal(t, c.want, j.Anomalies[0].Permitted, name)
+		assert.Equal(t, c.want, j.Anomalies[0].Permitted, name)
 	}
 }
 
@@ -312,7 +323,8 @@ func TestALostMarkerExcusesOnlyLaterSkipsOfItsRecords(t *testing.T) {
 	} {
 		h := c.run.history()
 		poll := int64(slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Poll }))
-		skip := checker.Anomaly{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: []int64{poll}}
+		h[poll+1].Msgs = nil
+		skip := checker.Anomaly{Class: checker.PollSkip, Part: 1, Values: c.values, Witnesses: []int64{poll, poll + 1}}
 		for _, value := range c.values {
 			skip.Offsets = append(skip.Offsets, 2*(value/10))
 		}
@@ -320,7 +332,7 @@ func TestALostMarkerExcusesOnlyLaterSkipsOfItsRecords(t *testing.T) {
 		for _, at := range c.lostAt {
 			found.Losses = append(found.Losses, markerLoss(func(l *checker.Loss) { l.At = at })...)
 		}
-		require.Equal(t, c.want, judged(judge.Input{History: h}, found).Anomalies[0].Permitted, name)
+		assert.Equal(t, c.want, judged(judge.Input{History: h}, found).Anomalies[0].Permitted, name)
 	}
 }
 
@@ -333,14 +345,14 @@ func TestALossMustCoverAWholeSkip(t *testing.T) {
 	for last, want := range map[int64]bool{3: false, 150: false, 298: true} {
 		loss := checker.Loss{Last: last, Until: 30e9, At: 33e9, Full: true}
 		j := judged(judge.Input{History: b.History()}, order.New(), says{Losses: []checker.Loss{loss}})
-		require.Equal(t, want, j.Anomalies[0].Permitted, "lost up to offset %d", last)
+		assert.Equal(t, want, j.Anomalies[0].Permitted, "lost up to offset %d", last)
 	}
 }
 
 func TestAWeakOffsetsTopicExcusesNoRecord(t *testing.T) {
 	run := txnRun{faults: map[int64]string{3: "hidden"}}
 	p := contract.Promise{Offsets: contract.Offsets{InLog: true, Log: failoverAt33}, TxnLog: contract.All()}
-	require.Equal(t, []string{"3 forbidden"}, rulings(run.judge(p, nil)))
+	assert.Equal(t, []string{"3 forbidden"}, rulings(run.judge(p, nil)))
 	p.Offsets.Log, p.TxnLog = p.TxnLog, p.Offsets.Log
-	require.Equal(t, []string{"3 allowed"}, rulings(run.judge(p, nil)))
+	assert.Equal(t, []string{"3 unspecified"}, rulings(run.judge(p, nil)))
 }

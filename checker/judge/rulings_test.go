@@ -35,6 +35,14 @@ func torn() *book {
 	return b
 }
 
+// retried is torn, but a retry has stored 15 again, at offset 9.
+func retried() *book {
+	b := torn()
+	final := &b.h[len(b.h)-1]
+	final.Msgs, final.HW = append(final.Msgs, histories.Message{Offset: 9, Value: 15}), 10
+	return b
+}
+
 // anomaly of a class about values and offsets of partition 0.
 func anomaly(class checker.Class, values, offsets []int64) checker.Anomaly {
 	return checker.Anomaly{Class: class, Values: values, Offsets: offsets, Explanation: "x"}
@@ -136,16 +144,19 @@ func TestWhatFollowsFromALoss(t *testing.T) {
 		{anomaly(checker.WeakAckLie, []int64{13}, []int64{3}), true, true},
 		{anomaly(checker.WeakAckLie, []int64{11}, []int64{1}), false, false}, // it is not lost
 		{anomaly(checker.InconsistentOffsets, []int64{13, 23}, []int64{3}), true, true},
-		{anomaly(checker.InconsistentOffsets, []int64{22, 23}, []int64{3}), false, true}, // both are there
-		{anomaly(checker.Duplicate, []int64{23}, []int64{2, 3}), false, true},
+		{anomaly(checker.InconsistentOffsets, []int64{22, 23}, []int64{3}), false, false}, // neither was lost
+		{anomaly(checker.InconsistentOffsets, []int64{15, 25}, []int64{5}), false, true},
+		{anomaly(checker.Duplicate, []int64{15}, []int64{5, 9}), false, true},
+		{anomaly(checker.Duplicate, []int64{15}, []int64{5, 8, 9}), false, false}, // only one copy was lost
+		{anomaly(checker.PollSkip, []int64{23}, []int64{3}), false, false},        // it only took a lost offset
 		{anomaly(checker.NonmonotonicSend, []int64{13}, []int64{3}), false, false},
 		{anomaly(checker.Unseen, []int64{13}, []int64{3}), false, false},
 		{anomaly(checker.Phantom, []int64{13}, []int64{3}), false, false},
 		{anomaly(checker.AbortedRead, []int64{13}, []int64{3}), false, false},
 		{anomaly(checker.Stall, nil, nil), false, false},
 	} {
-		require.Equal(t, c.once, permitted(torn().h, async(), c.a), "%+v", c.a)
-		require.Equal(t, c.resends, permitted(torn().h, resends, c.a), "producers send again: %+v", c.a)
+		require.Equal(t, c.once, permitted(retried().h, async(), c.a), "%+v", c.a)
+		require.Equal(t, c.resends, permitted(retried().h, resends, c.a), "producers send again: %+v", c.a)
 	}
 }
 
@@ -154,7 +165,7 @@ func TestOlderPromiseKeepsItsDuplicates(t *testing.T) {
 	p := contract.Promise{Permits: func(contract.Facts) []contract.Permission { //nolint:staticcheck // that is the test
 		return []contract.Permission{{Span: contract.Always()[0], Class: checker.LostWrite}} //nolint:staticcheck // the same
 	}}
-	got := judged(judge.Input{History: torn().h, Promise: p}, says{Anomalies: []checker.Anomaly{anomaly(checker.Duplicate, []int64{23}, []int64{2, 3})}})
+	got := judged(judge.Input{History: retried().h, Promise: p}, says{Anomalies: []checker.Anomaly{anomaly(checker.Duplicate, []int64{15}, []int64{5, 9})}})
 	require.True(t, got.Anomalies[0].Permitted)
 }
 

@@ -1,0 +1,80 @@
+package losses
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+)
+
+// Status says whether a guarantee allows a loss or an anomaly.
+type Status uint8
+
+// Statuses, from the strictest to the most lenient.
+const (
+	Forbidden   Status = iota // the verdict is INVALID
+	Unspecified               // the verdict is UNKNOWN at best
+	Allowed                   // the verdict is PERMITTED at best
+)
+
+// String returns the status as reports print it.
+func (s Status) String() string { return [...]string{"forbidden", "unspecified", "allowed"}[s] }
+
+// Ruling is the decision about one loss or anomaly. The zero Ruling forbids it.
+type Ruling struct {
+	Status    Status
+	Exemption contract.Exemption // zero if it is forbidden
+	Denied    string             // why an exemption of its period does not apply; may be empty
+}
+
+// Any returns the most lenient ruling: one explanation is enough. Of none, it is the zero Ruling.
+func Any(all ...Ruling) Ruling {
+	if len(all) == 0 {
+		return Ruling{}
+	}
+	return slices.MaxFunc(all, compareRulings)
+}
+
+// Each returns the strictest ruling: every part needs an explanation. Of none, it is the zero Ruling.
+func Each(all ...Ruling) Ruling {
+	if len(all) == 0 {
+		return Ruling{}
+	}
+	return slices.MinFunc(all, compareRulings)
+}
+
+func compareRulings(a, b Ruling) int { return cmp.Compare(a.Status, b.Status) }
+
+// Policy holds the exemptions that a guarantee gives for one log in one run.
+type Policy struct {
+	permits []contract.Permit
+	rulings []Ruling // parallel to permits
+}
+
+// policyOf orders the permits so that the first match is the most lenient.
+func policyOf(permits []contract.Permit) (k Policy) {
+	for _, status := range []Status{Allowed, Unspecified} {
+		for _, p := range permits {
+			if p.Doubtful == (status == Unspecified) {
+				k.permits, k.rulings = append(k.permits, p), append(k.rulings, Ruling{Status: status, Exemption: p.Exemption()})
+			}
+		}
+	}
+	return k
+}
+
+// Decide applies the first permit that covers a case and that applies accepts. applies may be nil.
+func (k *Policy) Decide(class checker.Class, c contract.Case, applies func(*contract.Permit) bool) Ruling {
+	r, _ := k.find(class, c, applies)
+	return r
+}
+
+func (k *Policy) find(class checker.Class, c contract.Case, applies func(*contract.Permit) bool) (Ruling, *contract.Permit) {
+	for i := range k.permits {
+		if p := &k.permits[i]; p.Class == class && p.Covers(&c) && (applies == nil || applies(p)) {
+			return k.rulings[i], p
+		}
+	}
+	return Ruling{}, nil
+}
