@@ -1,0 +1,110 @@
+package forge
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// exception describes violations that only event logs can tell from an allowed loss.
+type exception struct {
+	name, reason string
+	// applies is asked about each anomaly that was wrongly excused. All of them need an exception.
+	applies func(c *comparison, a *checker.Anomaly) bool
+}
+
+func exceptions() []exception {
+	return []exception{
+		{
+			"lost-tail", "the forged loss is the end of a log before a leader change or a disk fault, which is what the exemption allows",
+			(*comparison).forgesLostTail,
+		},
+		{
+			"lost-commit", "the forged response is the first after a coordinator change or a disk fault, which may lose the last commits",
+			(*comparison).forgesLostCommit,
+		},
+		{
+			"extent-of-a-loss", "the anomaly overlaps a real, allowed loss, whose exact time and entries only event logs show",
+			(*comparison).overlapsRealLoss,
+		},
+	}
+}
+
+// forgesLostTail reports whether every forged loss of the partition lies between two surviving records
+// with another leader or a fault between them.
+func (c *comparison) forgesLostTail(*checker.Anomaly) (found bool) {
+	violations, _ := c.violations()
+	for _, a := range violations {
+		if a.Class != checker.LostWrite && a.Class != checker.RolledBackRead {
+			continue
+		}
+		before, after := &recorded.Send{Offset: -1}, &recorded.Send{Offset: histories.Never, Return: histories.Never}
+		for _, i := range c.forged.Part(a.Part).Sends {
+			switch s := &c.forged.Sends[i]; {
+			case !c.forged.InTruth(i) || c.forged.Moved(i):
+			case before.Offset < s.Offset && s.Offset < a.Offsets[0]:
+				before = s
+			case a.Offsets[0] <= s.Offset && s.Offset < after.Offset:
+				after = s
+			}
+		}
+		lost := &c.forged.Sends[c.forged.SendOf(a.Values[0])]
+		oneNode := before.Node == lost.Node && after.Node == lost.Node
+		if oneNode && !c.interrupted(lost.Node, min(before.Call, lost.Call, after.Call), max(lost.Return, after.Return)) {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+func (c *comparison) forgesLostCommit(a *checker.Anomaly) bool {
+	if a.Class != checker.OffsetRegress && a.Class != checker.Reprocessed {
+		return false
+	}
+	for _, o := range slices.Backward(c.forged.GroupOffsets) {
+		if o.Type == histories.OK && o.Part == a.Part && o.Done < c.op.Index {
+			return o.Node != c.op.Node || c.interrupted(o.Node, o.Call, c.op.Time)
+		}
+	}
+	return false
+}
+
+// interrupted reports whether a fault affected a node, or moved leaders, in a period.
+func (c *comparison) interrupted(node string, from, to int64) bool {
+	return c.forged.Timeline.Any(timeline.Between(from, to), func(s *histories.Strike) bool {
+		return slices.Contains(s.Nodes, node) || s.Harm == histories.HarmLeadership
+	})
+}
+
+func (c *comparison) overlapsRealLoss(a *checker.Anomaly) bool {
+	began, seen := c.op.Time, c.op.Time
+	for _, w := range a.Witnesses {
+		if op := c.forged.Op(w); op != nil && c.forged.OfLoad(op) {
+			began, seen = min(began, op.Time), max(seen, op.Time)
+		}
+	}
+	return slices.ContainsFunc(c.base.losses, func(l checker.Loss) bool {
+		if len(a.Txns) > 0 || l.Offsets && len(a.Values) == 0 && c.base.manifest.Workload == "group" {
+			return began <= max(l.Until, l.At)+checker.Fenced && seen >= l.From-checker.Fenced
+		}
+		return slices.Contains(l.Parts, a.Part) && len(a.Offsets) > 0 && slices.Min(a.Offsets) <= l.Last+1 && slices.Max(a.Offsets) >= l.First-1
+	})
+}
+
+// exceptionsFor returns the names of the exceptions that together cover some anomalies, or nil.
+func (c *comparison) exceptionsFor(anomalies []checker.Anomaly) (names []string) {
+	all := exceptions()
+	for i := range anomalies {
+		k := slices.IndexFunc(all, func(x exception) bool { return x.applies(c, &anomalies[i]) })
+		if k < 0 {
+			return nil
+		}
+		names = append(names, all[k].name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
