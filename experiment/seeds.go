@@ -118,6 +118,7 @@ func addStrength(sum *judge.Summary, one judge.Strength) {
 	total.Unread += one.Unread
 	total.Removed += one.Removed
 	total.LostInDoubt += one.LostInDoubt
+	total.ExposedTransactions += one.ExposedTransactions
 	if total.Acknowledged > 0 {
 		sum.Protected = new(float64(total.Protected) / float64(total.Acknowledged))
 	}
@@ -159,6 +160,7 @@ func sumUp(spec *Spec, all []judge.Summary, reproduce string) judge.Summary {
 		sum.Sends.Add(s.Sends)
 		addStrength(&sum, s.Strength)
 		sum.Rules = series.AddRules(sum.Rules, s.Rules)
+		sum.Exemptions = judge.AddExemptions(sum.Exemptions, s.Exemptions)
 		sum.VirtualMS += s.VirtualMS
 		sum.CheckMS += s.CheckMS
 		switch {

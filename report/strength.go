@@ -28,6 +28,9 @@ func strengthText(s *judge.Summary) string {
 	if n.Unread > 0 {
 		line += "; " + text.CountOf(n.Unread, "was", "were") + " never read back"
 	}
+	if n.ExposedTransactions > 0 {
+		line += "; a loss could excuse a wrong outcome of " + text.Count(n.ExposedTransactions, "transaction")
+	}
 	return "strength: " + line
 }
 

@@ -49,6 +49,8 @@ type result struct {
 	Log      string     `json:"log,omitempty"` // the end of what a command wrote that failed
 	Outcomes []outcome  `json:"outcomes"`
 	Rules    ruleCounts `json:"rules,omitempty"` // summed over its seeds
+
+	Exemptions []judge.ExemptionUse `json:"exemptions,omitempty"` // summed over its seeds
 }
 
 // results are those of a night, by the ids of their items.

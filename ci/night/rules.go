@@ -14,12 +14,11 @@ import (
 // ruleCounts are the counts of each invariant, summed over seeds and ordered by rule number.
 type ruleCounts []checker.RuleCount
 
-// rules returns the counts of a swarm item. Other stages repeat seeds or run mutants.
-func (it *item) rules(e *series.Output) ruleCounts {
-	if s, err := e.Summary(); err == nil && it.Stage == stageSwarm {
-		return s.Rules
+// count keeps the invariants and exemptions of a swarm item. Other stages repeat seeds or run mutants.
+func (r *result) count(e *series.Output) {
+	if s, err := e.Summary(); err == nil && r.Item.Stage == stageSwarm {
+		r.Rules, r.Exemptions = s.Rules, s.Exemptions
 	}
-	return nil
 }
 
 // withCatalog adds a zero count for each rule that no seed's configuration enabled.

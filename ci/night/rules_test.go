@@ -18,9 +18,11 @@ func TestSummarySumsRuleCounts(t *testing.T) {
 		printed := seedsOf(it.Args, 0).with("rules", ruleCounts{
 			{Rule: "idle", Number: 909, Missing: "votes"},
 			{Rule: "busy", Number: 902, Checked: 1200, Violated: 1, Exempted: map[string]int{"rare": 1, "unused": 0}},
-		})
+		}).with("exemptions", []map[string]any{{"name": "event-log/x", "anomalies": map[string]int{"lost-write": 4}}})
 		out := &series.Output{Stdout: []byte(printed.String())}
-		require.NoError(t, to.finish(&result{Item: it, Outcomes: it.outcomes(out), Rules: it.rules(out)}))
+		res := &result{Item: it, Outcomes: it.outcomes(out)}
+		res.count(out)
+		require.NoError(t, to.finish(res))
 	}
 	p, done, err := to.load()
 	require.NoError(t, err)
@@ -32,6 +34,8 @@ func TestSummarySumsRuleCounts(t *testing.T) {
 	require.Equal(t, 2, strings.Count(markdown, "Invariants never checked in this mode: idle"))
 	page, err := os.ReadFile(to.path("index.html"))
 	require.NoError(t, err)
+	require.Contains(t, markdown, "| event-log/x | lost-write | 8 |")
+	require.Contains(t, string(page), "<td>event-log/x<td>lost-write<td>8")
 	require.Contains(t, string(page), "<td>busy<td>2,400<td>2<td>rare: 2; unused: 0")
 	require.Contains(t, string(page), "<td>busy<td>1,200<td>1<td>rare: 1; unused: 0")
 }

@@ -108,7 +108,8 @@ func (r *runner) do(ctx context.Context, to store, it *item) (*result, error) {
 	if e.Exit < 0 && it.value("--env") == "docker" {
 		r.clean(ctx)
 	}
-	res := &result{Item: *it, Seconds: time.Since(start).Seconds(), Outcomes: it.outcomes(&e), Rules: it.rules(&e)}
+	res := &result{Item: *it, Seconds: time.Since(start).Seconds(), Outcomes: it.outcomes(&e)}
+	res.count(&e)
 	if slices.ContainsFunc(res.Outcomes, func(o outcome) bool { return o.Kind == series.Error }) {
 		res.Log = e.Stderr[max(0, len(e.Stderr)-4000):]
 	}

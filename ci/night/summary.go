@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 )
 
@@ -22,6 +23,8 @@ type summary struct {
 	skips   map[string]int // index in LeftOut, by reason
 	Tonight trend
 	Nights  []trend // the last ones, this one included
+
+	Exemptions []judge.ExemptionUse // of all modes
 }
 
 // table has what was run of one mode.
@@ -69,6 +72,7 @@ func sum(p *plan, done results) *summary {
 			t := s.table(r.Item.mode())
 			s.Rules, t.Rules = series.AddRules(s.Rules, r.Rules), series.AddRules(t.Rules, r.Rules)
 		}
+		s.Exemptions = judge.AddExemptions(s.Exemptions, r.Exemptions)
 		what := r.Item.what()
 		for _, o := range r.Outcomes {
 			s.table(o.Mode).line(what).add(o)
