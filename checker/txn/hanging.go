@@ -16,6 +16,8 @@ import (
 const (
 	// markerTimeout is how long a healthy cluster may take to write the markers of an ended transaction.
 	markerTimeout = int64(15 * time.Second)
+	// markerDelay is how long that usually takes, at most.
+	markerDelay = int64(time.Second)
 	// defaultExpiryInterval is how often Kafka looks for timed-out transactions by default.
 	defaultExpiryInterval = 10 * time.Second
 )
@@ -166,8 +168,8 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 			why = fmt.Sprintf("exceeded its timeout of %d ms", t.By.Timeout)
 		}
 		cause = fmt.Sprintf("%s %s, but stayed open in partition %d", t, why, part)
-	case !b.final && (s == nil || !pushed):
-	case s != nil || b.last.Start > 0 && b.last.LSO <= b.last.Start: // otherwise it may be another application's
+	case s != nil && (b.final || pushed), b.final && atLogStart(b.last),
+		pushed && k.beganAtOwnRecord(b) && !k.laterMayBlock(b): // otherwise it may be another application's
 		hanging = b.final && k.overdue(k.allEndedBy(since), b.last.Call) || k.stuck(b, k.allEndedBy)
 		cause = fmt.Sprintf("every transaction has ended, but partition %d still has an open one", part)
 	}
@@ -177,6 +179,32 @@ func (k *check) reportBlockage(b blockage, s *recorded.Send) bool {
 			"and the high watermark at %d", cause, histories.Seconds(since), histories.Seconds(b.last.Return), b.last.LSO, b.last.HW)
 	}
 	return hanging
+}
+
+// atLogStart reports whether a read shows that retention has reached its last stable offset.
+func atLogStart(r *recorded.Read) bool { return r.Start > 0 && r.LSO <= r.Start }
+
+// beganAtOwnRecord reports whether b began at an offset that was acknowledged to one of the run's
+// transactions. Unlike the final log, that evidence outlasts retention.
+func (k *check) beganAtOwnRecord(b blockage) bool {
+	return !atLogStart(b.first) && slices.ContainsFunc(k.run.Part(b.first.Part).Sends, func(i int32) bool {
+		s := &k.run.Sends[i]
+		return s.Txn != 0 && s.Offset == b.first.LSO && s.Call <= b.first.Return
+	})
+}
+
+// laterMayBlock reports whether a transaction that began during b may explain its last read. With
+// short retention, overlapping transactions keep the last stable offset at the log start offset.
+func (k *check) laterMayBlock(b blockage) bool {
+	return b.last.LSO != b.first.LSO && slices.ContainsFunc(k.run.Part(b.last.Part).Sends, func(i int32) bool {
+		s := &k.run.Sends[i]
+		if s.Txn == 0 || s.Type == histories.Fail || s.Offset > b.last.LSO || s.Call > b.last.Return {
+			return false
+		}
+		t := &k.txns[k.run.TxnIndex(s.Txn)]
+		ended, _ := k.endedBy(t, min(s.Return, b.last.Return))
+		return t.First.Call > b.first.Return && ended > b.last.Call-markerDelay
+	})
 }
 
 // stuck reports whether b blocked a growing partition of a healthy cluster for too long. The

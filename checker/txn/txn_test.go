@@ -471,6 +471,47 @@ func TestHanging(t *testing.T) {
 	})
 }
 
+func TestAHangThatEndsAndWhoseRecordIsRemoved(t *testing.T) {
+	// Offset 1 blocks consumers until retention has pushed them to lso. Later it removes all records.
+	block := func(s story, lso int64, until time.Duration, meanwhile func()) {
+		s.Poll(0, 0, 1).Stable(1).OK(2)
+		meanwhile()
+		s.At(until).Poll(0, 0, 1).From(lso).Stable(lso).OK(5)
+		s.Final(0, 0, 0).From(6).Next(6).OK(6)
+		s.Final(0, 0, 0).From(6).Stable(6).OK(6)
+	}
+	abortAt := func(s story, offset int64) {
+		x := s.write(1)
+		x.Send(0, 10).OK(offset)
+		x.Abort().Done()
+	}
+	hanging, says := is(checker.HangingTransaction), "every transaction has ended"
+	checkTwins(t, []twins{
+		{"unless it is brief", hanging, says, func(s story) {
+			abortAt(s, 1)
+			block(s, 1, time.Duration(s.either(20, 10))*time.Second, func() { s.commitAt(2) })
+		}},
+		{"unless it is another application's", hanging, says, func(s story) {
+			abortAt(s, s.either(1, 0))
+			block(s, 1, 20*time.Second, func() { s.commitAt(2) })
+		}},
+		{"unless another application's is pushed to the run's record", hanging, says, func(s story) {
+			abortAt(s, s.either(1, 0))
+			block(s, 2, 20*time.Second, func() { s.commitAt(2) })
+		}},
+		{"unless a later transaction is open", hanging, says, func(s story) {
+			abortAt(s, 1)
+			block(s, 3, 20*time.Second, func() {
+				x := s.At(time.Second).Txn(2, 2).By(histories.Transactor{ID: "b", Timeout: 60_000})
+				x.Send(0, 20).OK(2)
+				if s.bad {
+					x.Abort().Done()
+				}
+			})
+		}},
+	})
+}
+
 func TestASlowExpiryIsNotHanging(t *testing.T) {
 	for interval, want := range map[time.Duration]checker.Verdict{0: checker.Invalid, time.Minute: checker.Valid} {
 		s := newStory(false)
