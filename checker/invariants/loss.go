@@ -163,7 +163,7 @@ func (s *state) explainLoss(t, next *term, x *replay.Entry, now int64) *lossReas
 	if s.policy.Undetected == nil {
 		return nil
 	}
-	return s.policy.Undetected(s, t, next.leader, x, now)
+	return s.policy.Undetected.explain(s, t, next.leader, x, now)
 }
 
 // explainDestruction names the fault that destroyed the last copy of an entry. It returns nil if a

@@ -16,7 +16,9 @@ type LossPolicy struct {
 	Undetected UndetectedLoss
 	// Controllers are the nodes that store the list of topics, if each partition has its own log.
 	Controllers []string
-	// VotersLoseTail means that Raft members acknowledge entries before they flush them.
+	// VotersLoseTail has no effect.
+	//
+	// Deprecated: the argument of VoterLostEntries states it.
 	VotersLoseTail bool
 }
 
@@ -35,8 +37,17 @@ const (
 // It returns nil for a regular election.
 type UncleanElection func(s *state, n *node, e *event) *uncleanElection
 
-// UndetectedLoss returns why leader n cannot know that it lacks an entry that t committed, or nil.
-type UndetectedLoss func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason
+// UndetectedLoss recognizes the losses that a replication protocol cannot detect.
+type UndetectedLoss interface {
+	// explain returns why leader n cannot know that it lacks an entry that t committed, or nil.
+	explain(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason
+}
+
+type lossFunc func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason
+
+func (f lossFunc) explain(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
+	return f(s, t, n, x, now)
+}
 
 // uncleanElection is a decision to continue with a log that may lack committed entries.
 type uncleanElection struct {
@@ -139,7 +150,7 @@ func (s *state) intactTail(n *node, now int64) *replay.Entry {
 // replicas acknowledge before they flush. It also allows corruption that looks like a torn write,
 // if a whole quorum of copies was damaged.
 func LeaderLostTail(quorum Quorum, acksUnflushed bool) UndetectedLoss {
-	return func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
+	return lossFunc(func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
 		remainedLeader := n == t.leader && n.Epoch == t.epoch
 		if acksUnflushed && remainedLeader && n.recovery.checkpoint == 0 {
 			if k := s.damageToCopy(n, x, now, destructive()...); k != nil && k.Harm != wipe {
@@ -152,30 +163,32 @@ func LeaderLostTail(quorum Quorum, acksUnflushed bool) UndetectedLoss {
 			return undetectedCorruption.because("")
 		}
 		return nil
-	}
+	})
 }
 
 // VoterLostEntries allows a Raft leader to lack an entry that its voters acknowledged and then
 // lost: a majority with their disks, or one in a power loss if replicas acknowledge before they
 // flush. The exemption ends when a majority has the entry again.
-func VoterLostEntries(acksUnflushed bool) UndetectedLoss {
-	return func(s *state, t *term, n *node, x *replay.Entry, now int64) (reason *lossReason) {
-		intact := func(m *node) bool {
-			return m.Covers(x) && !s.damagedSince(m, m.Opened, now, destroysAcked(acksUnflushed)...)
-		}
-		for voters := range configurations(t.committed, x.End) {
-			members := slices.DeleteFunc(slices.Clone(n.group.nodes), func(m *node) bool { return !m.among(voters) })
-			switch {
-			case count(members, intact) >= majority(voters):
-				return nil
-			case s.damagedCopies(members, x, now, wipe, corruption) >= majority(voters):
-				reason = majorityLostDisks.because("")
-			case acksUnflushed && s.damagedCopies(members, x, now, powerLoss, corruption) > 0:
-				reason = voterLostTail.because("")
-			}
-		}
-		return reason
+func VoterLostEntries(acksUnflushed bool) UndetectedLoss { return voterLoss{acksUnflushed} }
+
+type voterLoss struct{ acksUnflushed bool }
+
+func (v voterLoss) explain(s *state, t *term, n *node, x *replay.Entry, now int64) (reason *lossReason) {
+	intact := func(m *node) bool {
+		return m.Covers(x) && !s.damagedSince(m, m.Opened, now, destroysAcked(v.acksUnflushed)...)
 	}
+	for voters := range configurations(t.committed, x.End) {
+		members := slices.DeleteFunc(slices.Clone(n.group.nodes), func(m *node) bool { return !m.among(voters) })
+		switch {
+		case count(members, intact) >= majority(voters):
+			return nil
+		case s.damagedCopies(members, x, now, wipe, corruption) >= majority(voters):
+			reason = majorityLostDisks.because("")
+		case v.acksUnflushed && s.damagedCopies(members, x, now, powerLoss, corruption) > 0:
+			reason = voterLostTail.because("")
+		}
+	}
+	return reason
 }
 
 // LastReplicaStanding allows the last in-sync replica to lead again without the records that it
@@ -183,7 +196,7 @@ func VoterLostEntries(acksUnflushed bool) UndetectedLoss {
 // eligible is the number of replicas that stay in sync or eligible, or 0 without that feature. A
 // power loss counts only if that many of the possible candidates were restarted.
 func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
-	return func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
+	return lossFunc(func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
 		g := n.group
 		k := s.faults.LastDamage(n.Node, timeline.Between(max(x.Time, g.fullISRAt), now), destructive()...)
 		if k == nil || n.Assignment == nil {
@@ -214,5 +227,5 @@ func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 			return nil
 		}
 		return lastReplicaLostTail.after(k)
-	}
+	})
 }

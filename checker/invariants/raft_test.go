@@ -164,7 +164,7 @@ func TestCommittedNeverTruncated(t *testing.T) {
 
 // raft is how the mode dledger may lose messages.
 func raft(lossy bool) invariants.LossPolicy {
-	return invariants.LossPolicy{Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(lossy), VotersLoseTail: lossy}
+	return invariants.LossPolicy{Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(lossy)}
 }
 
 // A voter that lost an entry may elect n3, and then elect n1 and catch up before n3 learns that it won.

@@ -212,7 +212,8 @@ func (s *state) overtaken(t *term, x *replay.Entry) bool {
 	restored := func(n *node) bool {
 		return n.recovery.kept < x.End && n.Log.Has(x) && s.damageToCopy(n, x, t.began, powerLoss, corruption) != nil
 	}
-	return s.policy.VotersLoseTail && slices.ContainsFunc(g.nodes, restored) &&
+	voters, _ := s.policy.Undetected.(voterLoss)
+	return voters.acksUnflushed && slices.ContainsFunc(g.nodes, restored) &&
 		slices.ContainsFunc(g.terms, func(later *term) bool { return later.epoch > t.epoch && later.log.Has(x) })
 }
 

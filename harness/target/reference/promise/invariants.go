@@ -74,7 +74,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 func (c *Config) elected(events []histories.NodeEvent) checker.Checker {
 	durable := c.Flush == Sync
 	losses := invariants.LossPolicy{
-		Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(!durable), VotersLoseTail: !durable,
+		Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(!durable),
 	}
 	rules := []invariants.Rule{
 		invariants.ElectionSafety(), invariants.OneVotePerTerm(), invariants.ElectionQuorum(),
