@@ -194,7 +194,7 @@ func (v voterLoss) explain(s *state, t *term, n *node, x *replay.Entry, now int6
 // LastReplicaStanding allows the last in-sync replica to lead again without the records that it
 // lost to corruption or, if replicas acknowledge before they flush, in a power loss (KIP-966).
 // eligible is the number of replicas that stay in sync or eligible, or 0 without that feature. A
-// power loss counts only if that many of the possible candidates were restarted.
+// power loss counts only if that many of the possible candidates may have crashed.
 func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 	return lossFunc(func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
 		g := n.group
@@ -206,7 +206,7 @@ func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 			return nil
 		}
 		onlyFault := !s.faults.Any(timeline.Between(min(t.lastCommit, k.From)-s.CatchUpGrace, now), timeline.Except(k))
-		restarted := 1
+		crashed := 1
 		for _, peer := range g.nodes {
 			if peer == n {
 				continue
@@ -217,13 +217,14 @@ func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 				return nil // n was not the last one
 			}
 			// A leader counts a replica until it learns of its restart, and only then proposes it.
-			restartedSince := peer.Opened > x.Time || peer.restarted() && peer.lastProposed < peer.Opened
+			start := peer.recovery.uncleanStart
+			crashedSince := start > min(x.Time, peer.lastProposed) || !peer.restarted() && peer.Opened > x.Time
 			candidate := counted || peer.lastProposed >= x.Time
-			if candidate && (restartedSince || s.logMayBeGone(peer, now)) {
-				restarted++
+			if candidate && (crashedSince || s.logMayBeGone(peer, now)) {
+				crashed++
 			}
 		}
-		if k.Harm == powerLoss && restarted < eligible {
+		if k.Harm == powerLoss && crashed < eligible {
 			return nil
 		}
 		return lastReplicaLostTail.after(k)

@@ -28,6 +28,7 @@ type flush struct{ at, end int64 }
 // recovery compares a log before and after the node's last start.
 type recovery struct {
 	prevStart    int64 // time of the start before; 0: none
+	uncleanStart int64 // time of the last start that may have followed a crash; 0: none
 	end, durable int64 // positions before the start
 	kept         int64 // position up to which the log is unchanged
 	// checkpoint is the flushed position that the node had recorded, if the log now ends before it
@@ -102,7 +103,25 @@ func (s *state) trackRecovery(n *node, e *event) {
 	if checkpoint := s.checkpoint(n, e.Time); r.kept < checkpoint && !e.Joining && s.checkpointSurvived(n, e.Time) {
 		r.checkpoint = checkpoint
 	}
+	r.uncleanStart = n.recovery.uncleanStart
+	if r.prevStart != 0 && !s.completedShutdown(n, e.Time) {
+		r.uncleanStart = e.Time
+	}
 	n.recovery, n.flushes, n.actions = r, nil, 0
+}
+
+// completedShutdown reports whether the previous process of a starting node certainly recorded a
+// clean shutdown. One that followed a crash does so only after it has registered.
+func (s *state) completedShutdown(n *node, now int64) bool {
+	start := n.Prev.Opened
+	stop := s.faults.Last(timeline.Until(now), timeline.With(histories.StopsCleanly), timeline.On(n.Node), startedSince(start))
+	unregistered := n.recovery.uncleanStart == start && n.lastAppend < start
+	if stop == nil || unregistered || n.Prev.DiskFailed || s.suffered(n, start+1, now, destructive()...) {
+		return false
+	}
+	const interrupts = histories.Crashes | histories.Restarts | histories.StopsCleanly | histories.Freezes |
+		histories.HangsDisk | histories.DelaysDisk
+	return !s.faults.Any(timeline.Between(stop.From, now), timeline.On(n.Node), timeline.With(interrupts), timeline.Except(stop))
 }
 
 // checkpoint returns the position up to which a restarting node must know that its log was flushed.

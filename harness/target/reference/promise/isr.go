@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -43,7 +44,7 @@ func InSyncRules() []Rule {
 			Name: "isr/last-replica-standing", mechanism: contract.UnflushedData,
 			Rows: "VKF-06, VKF-08", When: "replicas do not flush (flush.messages), and a node loses power or has a bit " +
 				"flip shortly after other faults. Does not apply with eligible.leader.replicas.enable=true and " +
-				"min.insync.replicas=2 or more, unless another node's process exited",
+				"min.insync.replicas=2 or more, unless another node may have exited without a clean shutdown",
 			Reason:  "the last in-sync replica loses records and becomes leader again; its followers then truncate those records",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool { return c.forgets(d) && c.mayBeLast(d) && !c.replaced(d) })
@@ -156,10 +157,11 @@ func (c *conditions) misjudged(d *contract.Damage) bool {
 }
 
 // replaced reports whether another replica surely takes over from one that lost its tail. Replicas
-// that left an ISR too small to commit stay eligible until their process ends (KIP-966).
+// that left an ISR too small to commit stay eligible until they crash (KIP-966).
 func (c *conditions) replaced(d *contract.Damage) bool {
 	return c.Eligible && !c.Unclean && c.inSync() > 1 && d.Harm == histories.HarmUnsynced && !slices.ContainsFunc(c.Strikes, func(s contract.Strike) bool {
-		return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-timeline.CatchUpGrace && slices.ContainsFunc(s.Nodes, func(n string) bool { return n != d.Node })
+		mayHaveCrashed := func(n string) bool { return n != d.Node && !exempt.StoppedCleanly(c.Facts, &s, n) }
+		return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-timeline.CatchUpGrace && slices.ContainsFunc(s.Nodes, mayHaveCrashed)
 	})
 }
 

@@ -103,6 +103,25 @@ func TestEligibleReplicasReplaceTheLast(t *testing.T) {
 	}
 }
 
+func TestAReplicaStaysEligibleAcrossACleanShutdown(t *testing.T) {
+	cfg, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "eligible.leader.replicas.enable": "true"})
+	require.NoError(t, err)
+	for name, c := range map[string]struct {
+		exit    contract.Strike
+		allowed bool
+	}{
+		"clean shutdown":           {contract.Strike{From: 8 * sec, Until: 11 * sec, Clean: true}, false},
+		"crash":                    {contract.Strike{From: 8 * sec, Until: 11 * sec}, true},
+		"long enough to be killed": {contract.Strike{From: 1 * sec, Until: 12 * sec, Clean: true}, true},
+	} {
+		c.exit.Nodes = []string{"n2", "n3"}
+		f := facts(hit("power", "n1", true, 10, 20))
+		f.Strikes = []contract.Strike{c.exit, {From: 10 * sec, Until: 12 * sec, Nodes: []string{"n1"}}}
+		ok, why := after(cfg, f).Covers(checker.LostWrite, sent(3))
+		require.Equal(t, c.allowed, ok, "%s: %s", name, why)
+	}
+}
+
 // The mode master-slave with failover=controller promises what mode isr does, by other names.
 func TestControllersFailOver(t *testing.T) {
 	parse := func(set map[string]string) promise.Config {
