@@ -196,3 +196,24 @@ func TestLeaderDeposedBeforeItsTermBegins(t *testing.T) {
 		require.Empty(t, result.Losses, twist)
 	}
 }
+
+// A later epoch that began without the entry cannot have restored the voter's copy.
+func TestOnlyALeaderWithTheEntryOvertakesAnother(t *testing.T) {
+	for hasEntry, want := range map[bool]checker.Verdict{true: checker.Valid, false: checker.Invalid} {
+		f := elect()
+		if !hasEntry {
+			f.led("n2", 3)
+		}
+		f.batch(1, 0, "n1", "n2")
+		f.commit("n1", 1)
+		f.now += int64(time.Second)
+		f.healed(histories.HarmUnsynced, "n2")
+		f.reopen("n2", 1, 1)
+		f.batch(1, 0, "n2")
+		if hasEntry {
+			f.led("n1", 3)
+		}
+		f.led("n3", 2)
+		require.Equal(t, want, f.checkWith(t, raft(true), invariants.LeaderCompleteness()).Verdict)
+	}
+}
