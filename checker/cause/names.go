@@ -7,6 +7,7 @@ const (
 	CutOff               = "cut-off"
 	AllCopiesDestroyed   = "all-copies-destroyed"
 	Overwritten          = "overwritten"
+	TopicGone            = "topic-gone"
 	RemovedByRetention   = "removed-by-retention"
 	AnsweredBeforeStored = "answered-before-stored"
 	SkippedByReader      = "skipped-by-reader"
@@ -30,6 +31,7 @@ func Meanings() []Meaning {
 		{CutOff, "A node without the messages became leader while another still had them."},
 		{AllCopiesDestroyed, "Several nodes had the messages, and faults destroyed every copy."},
 		{Overwritten, "The messages were overwritten, or their topic replaced, without an election."},
+		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // observes records the leader, which is alone in the ISR, and the log end of n2.
@@ -162,5 +163,42 @@ func TestOnlyANewEpochProvesThatARestartedNodeLed(t *testing.T) {
 		s.events = nil
 		run, j := s.judged(t)
 		require.Equal(t, want, cause.Explain(run, j, cause.System{})[0].Name, "epoch %d", epoch)
+	}
+}
+
+func TestAVanishedTopic(t *testing.T) {
+	explain := func(denied int32, final ...int64) judge.Cause {
+		s := newScene()
+		s.Send(1, 0, 9).Info()
+		note := histories.NewNote(histories.NoteTopicGone, "n1,n2")
+		note.Part = denied
+		s.At(8 * time.Second).Did(note)
+		s.events = nil
+		run, j := s.judged(t, final...)
+		return cause.Of(run, j, nil)[0]
+	}
+	got := explain(0)
+	require.Equal(t, cause.TopicGone, got.Name)
+	require.Equal(t, "1 message was lost: n1 acknowledged it at 1.0 s, no fault was active, "+
+		"and at 8.0 s n1 and n2 still denied that the topic exists.", got.Text)
+	require.Equal(t, cause.NotKnown, explain(1).Name, "another partition is gone")
+	require.Equal(t, cause.NotKnown, explain(0, 9).Name, "the topic came back")
+}
+
+func TestAStallIsBlamedOnAVanishedTopicOnlyIfItLastsUntilThen(t *testing.T) {
+	for until, want := range map[int]string{0: cause.NotKnown, 1: cause.TopicGone} {
+		s := &scene{Builder: histtest.New()}
+		failAt := func(second int64) int64 {
+			s.At(time.Duration(second)*time.Second).Send(0, 0, second).Fail()
+			return int64(len(s.History()) - 1)
+		}
+		failures := []int64{failAt(1)}
+		note := histories.NewNote(histories.NoteTopicGone, "n1")
+		note.Part = 0
+		s.At(2 * time.Second).Did(note)
+		failures = append(failures, failAt(3))
+		s.found = []checker.Anomaly{{Class: checker.Stall, Explanation: "no progress", Witnesses: failures[:until+1]}}
+		run, j := s.judged(t)
+		require.Equal(t, want, cause.Of(run, j, nil)[0].Name)
 	}
 }

@@ -44,6 +44,9 @@ func (q *inquiry) known(a *checker.Anomaly) *story {
 	}
 	t.head, t.at = recorded.OrSystem(ack.Node)+" acknowledged them"+brackets(q.asked(ack.Acks)), ack.Time
 	t.names(ack.Node)
+	if denial := q.denialOf(a.Part); denial != nil {
+		return q.topicGone(t, denial)
+	}
 	t.rest = ", " + q.faults(t, ack.Time, missed)
 	if s := q.sendOf(a); s != nil {
 		t.rest += q.inTheEnd(t, s)
@@ -169,6 +172,10 @@ func (q *inquiry) unexplained(s *judge.AnomalySummary, a *checker.Anomaly) judge
 	words := a.Explanation
 	if s.Class == checker.Stall {
 		words += q.rejections(a.Part, t.at, t.until)
+		if denial := q.denialOf(a.Part); denial != nil && denial.Time <= t.until {
+			words += "; " + t.blameDenial(denial)
+			return t.whole(s.Class, s.Count, a, sentence(words))
+		}
 	}
 	if t.until > 0 && len(q.run.Strikes) > 0 {
 		words += "; " + q.latestFaults(t, s.Class == checker.Stall || s.Class == checker.ReplicaDivergence)
