@@ -337,14 +337,7 @@ func (a *attached) survey(ctx context.Context) target.View {
 		behind := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
 		view.Partitions[p.number] = harness.Partition{Leader: p.leader(), InSync: names(p.ISR), Behind: names(behind)}
 	}
-	missing, replaced := v.topicMissing(a.topic.Name), v.topicReplaced(a.topic.Name, a.topicID)
-	for part := range int32(a.topic.Partitions) {
-		if missing {
-			view.Missing = append(view.Missing, part)
-		} else if replaced {
-			view.Replaced = append(view.Replaced, part)
-		}
-	}
+	view.Missing, view.Replaced = v.lostPartitions(a.topic, a.topicID)
 	return view
 }
 

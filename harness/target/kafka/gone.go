@@ -21,6 +21,22 @@ func (o *operator) RecreatedTopics() []harness.Topic { return o.config.Topics.Re
 // RecreatedTopics implements harness.TopicTracker.
 func (c compatible) RecreatedTopics() []harness.Topic { return c.admin.RecreatedTopics() }
 
+// lostPartitions returns target.View.Missing and Replaced for a topic that had the given id. A
+// partition is in both if the new topic is too small to have it, as after automatic creation.
+func (v *view) lostPartitions(topic harness.Topic, id uuid.UUID) (missing, replaced []int32) {
+	isMissing, isReplaced := v.topicMissing(topic.Name), v.topicReplaced(topic.Name, id)
+	for part := range int32(topic.Partitions) {
+		tooSmall := func(t kmsg.MetadataResponseTopic) bool { return len(t.Partitions) <= int(part) }
+		if isMissing || isReplaced && v.agreeOn(topic.Name, tooSmall) {
+			missing = append(missing, part)
+		}
+		if isReplaced {
+			replaced = append(replaced, part)
+		}
+	}
+	return missing, replaced
+}
+
 // topicMissing reports whether the brokers agree that a topic does not exist.
 func (v *view) topicMissing(name string) bool {
 	return v.agreeOn(name, func(t kmsg.MetadataResponseTopic) bool {

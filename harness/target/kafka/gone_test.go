@@ -42,6 +42,23 @@ func TestBrokersMustAgreeThatATopicIsGone(t *testing.T) {
 	}
 }
 
+func TestPartitionsThatANewTopicLacksAreMissing(t *testing.T) {
+	v := &view{brokers: map[harness.NodeID]*kmsg.MetadataResponse{"n1": {
+		Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1}},
+		Topics: []kmsg.MetadataResponseTopic{{
+			Topic: new("t"), TopicID: uuid.UUID{2}, Partitions: make([]kmsg.MetadataResponseTopicPartition, 1),
+		}},
+	}}}
+	topic := harness.Topic{Name: "t", Partitions: 3}
+	missing, replaced := v.lostPartitions(topic, uuid.UUID{1})
+	require.Equal(t, []int32{1, 2}, missing)
+	require.Equal(t, []int32{0, 1, 2}, replaced)
+
+	missing, replaced = v.lostPartitions(topic, uuid.UUID{2})
+	require.Empty(t, missing, "the same topic cannot shrink, so the metadata is stale")
+	require.Empty(t, replaced)
+}
+
 func TestClusterWithoutTopicsHasOneLeader(t *testing.T) {
 	v := &view{brokers: map[harness.NodeID]*kmsg.MetadataResponse{"n1": {}, "n2": {}}}
 	require.True(t, v.leadsGroup("n1"))
