@@ -48,6 +48,7 @@ type canary struct {
 	deciding  *live.Window
 	exit      int      // of deciding
 	notable   bool     // deciding is an incident
+	keepTopic bool     // the current topic is evidence of an anomaly
 	incidents []string // directories, oldest first
 	err       error    // the first error of a check
 }
@@ -59,6 +60,7 @@ func (c *canary) add(w *live.Window, j *judge.Judgement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.windows++
+	c.keepTopic = c.keepTopic || slices.ContainsFunc(j.Anomalies, needsEvidence)
 	for _, reason := range j.Gaps {
 		if mattersInWindow(reason) && !slices.Contains(c.gaps, reason) {
 			c.gaps = append(c.gaps, reason)

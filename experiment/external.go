@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
@@ -204,10 +203,7 @@ func (p *prepared) release(ctx context.Context, run *histories.Run, res *Result)
 	if p.Env != EnvExternal {
 		return
 	}
-	keep := res != nil && slices.ContainsFunc(res.Summary.Anomalies, func(a judge.AnomalySummary) bool {
-		return a.Class == checker.LostWrite || !a.Permitted
-	})
-	keep = keep && !wholeTopicGone(res.run)
+	keep := res != nil && p.topicIsEvidence(res)
 	left, err := external.Release(context.WithoutCancel(ctx), p.target, runID(run), keep)
 	if res == nil {
 		return

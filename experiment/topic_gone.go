@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
@@ -35,6 +36,20 @@ func lostTopics(notes []histories.Noted) (warnings []string) {
 	describe(histories.NoteTopicReplaced, "the topic of partition %s was gone, and was created again under the same name")
 	return warnings
 }
+
+// topicIsEvidence reports whether a run's last topic should be kept. A canary's result may describe
+// an earlier topic.
+func (p *prepared) topicIsEvidence(res *Result) bool {
+	if !p.isCanary() {
+		return slices.ContainsFunc(res.Summary.Anomalies, needsEvidence) && !wholeTopicGone(res.run)
+	}
+	c := p.live.canary
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.keepTopic && !c.isTopicGone()
+}
+
+func needsEvidence(a judge.AnomalySummary) bool { return a.Class == checker.LostWrite || !a.Permitted }
 
 // wholeTopicGone reports whether nothing is left of a run's topic that could serve as evidence.
 func wholeTopicGone(run *recorded.Run) bool {
@@ -115,6 +130,9 @@ func (c *canary) runOnNewTopic(ctx context.Context, log *slog.Logger) (harness.E
 	if _, err := external.Release(context.WithoutCancel(ctx), p.target, runID(c.run), false); err != nil {
 		p.warnings = append(p.warnings, "parts of a lost topic may remain: "+judge.OneLine(err))
 	}
+	c.mu.Lock()
+	c.keepTopic = false
+	c.mu.Unlock()
 	cluster, closeLogs, err := p.cluster(c.run, false)
 	if err != nil {
 		return harness.Execution{}, err

@@ -93,6 +93,15 @@ func TestCanaryContinuesOnANewTopic(t *testing.T) {
 	require.Greater(t, r.Summary.Gate.Conditions[0].Value, r.stored, "the new topic is checked too")
 }
 
+func TestCanaryKeepsANewTopicOnlyForItsOwnAnomalies(t *testing.T) {
+	r := runTimeline(t, true, "", timeline{10: replace})
+	require.Empty(t, r.cluster.topics)
+
+	truncate := func(f *fake) { f.logs[0] = nil }
+	r = runTimeline(t, true, "", timeline{10: deny, 55: truncate})
+	require.Len(t, r.cluster.topics, 1)
+}
+
 func TestCanaryStopsWithoutTheUsersTopic(t *testing.T) {
 	for _, change := range []func(*fake){deny, replace} {
 		r := runTimeline(t, true, "orders", timeline{10: change})
