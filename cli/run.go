@@ -139,7 +139,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.StringVar(&s.UpgradeTo, "upgrade-to", "", "upgrade the nodes to this `VERSION` one at a time under load, then roll them back")
 	fl.StringVar(&s.Plan.File, "plan", "", "fault schedule: a plan file, a manifest.json, a run directory, "+
 		"or the name of a built-in plan or scenario, such as figure-8")
-	fl.DurationVar(&s.Time, "time", s.Time, "duration of the load and faults, excluding setup, recovery and final reads")
+	fl.DurationVar(&s.Time, "time", s.Time, "duration of the load and faults, excluding setup, recovery and final reads; late faults extend it")
 	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, split evenly between sends and reads")
 	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients")
 	fl.Uint64Var(&s.Seed, "seed", 0, "seed for all random choices (default: random, printed first)")
