@@ -99,7 +99,7 @@ func (d *drill) judge(m contract.Mechanism, assumed ...string) judge.Judgement {
 	rule := func(f contract.Facts) []contract.Permit {
 		return contract.Through(m, contract.Permits(checker.LostWrite, "a fault", f.StrikeSpans()), "unsafe")
 	}
-	guarantee := contract.Promise{Permitted: rule, Assumed: assumed, Retention: d.retention}
+	guarantee := contract.Promise{Permitted: rule, Assumed: assumed, Retention: d.retention, Resends: true}
 	return judged(judge.Input{History: d.h, NoScans: true, Promise: guarantee}, delivery.New())
 }
 

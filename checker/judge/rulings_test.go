@@ -111,6 +111,7 @@ func TestListedLossesDecide(t *testing.T) {
 		{"what took its offset", []checker.Loss{loss}, anomaly(checker.InconsistentOffsets, []int64{13, 23}, []int64{3}), true},
 		{"the end behind them", []checker.Loss{loss}, anomaly(checker.StaleRead, nil, []int64{6}), true},
 		{"offsets below", []checker.Loss{loss}, anomaly(checker.PollSkip, []int64{11}, []int64{1}), false},
+		{"an end below them", []checker.Loss{loss}, anomaly(checker.StaleRead, nil, []int64{1}), false},
 		{"offsets above", []checker.Loss{loss}, anomaly(checker.PollSkip, []int64{27}, []int64{7}), false},
 		{"replicas that differ from there on", []checker.Loss{loss}, anomaly(checker.ReplicaDivergence, []int64{13}, []int64{3}), true},
 		{"replicas that differ before", []checker.Loss{loss}, anomaly(checker.ReplicaDivergence, []int64{9, 13}, []int64{1, 3}), false},

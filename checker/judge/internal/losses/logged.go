@@ -3,8 +3,6 @@ package losses
 // This file adopts the losses that the invariants found in the event logs, and have already decided.
 
 import (
-	"strings"
-
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
@@ -41,16 +39,6 @@ func (x *List) fromEventLog(found *checker.Loss) Loss {
 		}
 	}
 	return l
-}
-
-// exemptionOf also supports checkers that set only Why.
-func exemptionOf(l *checker.Loss) contract.Exemption {
-	reason := l.Reason
-	if reason == "" {
-		reason, _, _ = strings.Cut(l.Why, " [")
-	}
-	scope := strings.Trim(strings.TrimPrefix(l.Why, reason), " []")
-	return contract.Exemption{Name: l.Name, Source: l.Source, Reason: reason, Scope: scope}
 }
 
 // loggedLoss returns the logged loss that includes a write, or nil.

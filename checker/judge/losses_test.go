@@ -1,0 +1,75 @@
+package judge_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+func TestALostTailNeedsABreakInTheLog(t *testing.T) {
+	for epoch, want := range map[int64]string{1: "unspecified", 3: "allowed"} {
+		d := twoSent().fault("slow", "n3", histories.Event{Harm: histories.HarmNone}).ack("n1", 1, 3).see("n1", epoch).end("n1", 1, 3)
+		assert.Equal(t, want, rulingOn(t, d.judge(contract.LostDisk), checker.LostWrite), "epoch %d", epoch)
+	}
+}
+
+func TestARecordInTheNewLogWasNotLostWithTheOldOne(t *testing.T) {
+	for node, want := range map[string]string{"n1": "allowed", "n2": "unspecified"} {
+		d := twoSent().kill("n1").ack("n2", 2, 3).serve(histories.Poll, node, 1, 2).end("n2", 1, 0, 3)
+		assert.Equal(t, want, rulingOn(t, d.judge(contract.LostDisk), checker.LostWrite), "last read from %s", node)
+	}
+}
+
+func TestAFormerLeaderMayReturnWithItsOwnTail(t *testing.T) {
+	for former, want := range map[string]string{"n2": "allowed", "n3": "forbidden"} {
+		d := newDrill().see(former, 0).see("n1", 1).ack("n1", 0, 1, 2).kill("n1").see("n2", 2)
+		d.sample().Terms = []histories.TermStart{{Epoch: 2, Start: 2}}
+		assert.Equal(t, want, rulingOn(t, d.end("n2", 1).judge(contract.Failover), checker.LostWrite), former)
+	}
+}
+
+func TestALossIsNotBlamedOnAFaultThatItOutlasted(t *testing.T) {
+	d := twoSent().kill("n1").wait().serve(histories.Poll, "n1", 1, 2).wait().failover()
+	assert.Contains(t, worstLoss(t, d.judge(contract.LostDisk)).Exemption.Scope, "all groups, 9.")
+}
+
+// n1 acknowledges a commit and fails. Its record is in the final log, but counts as aborted.
+func TestOnlyAnObservedTruncationProvesALostMarker(t *testing.T) {
+	for name, c := range map[string]struct {
+		successor string
+		watermark int64
+		want      string
+	}{
+		"the marker's offset is reused": {"n2", 2, "1 allowed"},
+		"the marker was never seen":     {"n2", 1, "1 unspecified"},
+		"the leader stayed":             {"n1", 1, "1 forbidden"},
+	} {
+		s := txnStory{histtest.New()}
+		x := s.begin(1)
+		x.Send(0, 10).On("n1").OK(0)
+		x.Commit().Done()
+		s.Poll(1, 0, 0).On("n1").OK(c.watermark, histtest.Msgs(0, 10)...)
+		s.At(10500*time.Millisecond).Send(2, 0, 11).On(c.successor).OK(1)
+		s.Final(7, 0, 0).On(c.successor).Next(3).OK(3, histtest.Msgs(0, 10, 11)...)
+		s.Final(8, 0, 0).On(c.successor).Stable(3).OK(3, histtest.Msgs(1, 11)...)
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{Permitted: weakAt(10.2e9), TxnLog: contract.All()}), name)
+	}
+}
+
+func TestACommitIsProvenLostOnlyIfItsCoordinatorChanged(t *testing.T) {
+	for node, want := range map[string]string{"n1": "unspecified", "n2": "allowed"} {
+		b := histtest.New()
+		b.At(10*time.Second).StableOffset(1, 0).On("n1").OK(4)
+		b.At(12*time.Second).StableOffset(1, 0).On(node).OK(2)
+		regress := checker.Anomaly{Class: checker.OffsetRegress, Offsets: []int64{2, 4}, Witnesses: []int64{0, 3}}
+		in := judge.Input{History: b.History(), Promise: contract.Promise{Offsets: contract.Offsets{InLog: true, Log: weakAt(11e9)}}}
+		assert.Equal(t, want, rulingOn(t, judged(in, says{Anomalies: []checker.Anomaly{regress}}), checker.OffsetRegress), node)
+	}
+}
