@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +18,7 @@ func TestTheManualHasTheTableOfConsequences(t *testing.T) {
 	const page = "../../docs/guarantees.md"
 	var table strings.Builder
 	table.WriteString("<!-- consequences: begin -->\n| Anomaly | Required loss |\n|---|---|\n")
-	for _, c := range consequences {
+	for _, c := range slices.Concat(consequences, txnConsequences) {
 		var classes []string
 		for _, class := range c.classes {
 			classes = append(classes, "`"+string(class)+"`")

@@ -77,6 +77,9 @@ func (f *facts) causedByWorkload(a *checker.Anomaly) string {
 
 // inexcusable reports whether the anomaly is a violation under every guarantee.
 func (a anomaly) inexcusable() bool {
+	if slices.ContainsFunc(a.Txns, func(number int64) bool { return a.run.Txn(number) == nil }) {
+		return true
+	}
 	switch a.Class {
 	case checker.Invariant: // but some systems panic on purpose, to stop when their data is damaged
 		return !slices.ContainsFunc(a.run.Events.Notes, func(n histories.Noted) bool {

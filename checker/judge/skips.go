@@ -13,26 +13,42 @@ import (
 
 // skippedRecords decides about the records that one read passed over.
 func (a anomaly) skippedRecords() ruling {
+	if !a.namesSends() {
+		return a.lostOffsets()
+	}
 	read := a.invokedRead()
 	return a.eachRecord(func(s *recorded.Send, offset int64) ruling {
-		one := a
-		if s.Type == histories.OK { // the witnesses name only the first few sends
-			one.seen = max(a.seen, s.Return)
+		if read == nil || hasOffset(read.Msgs, offset) {
+			return a.lostAt(offset, s.Value)
 		}
-		r := one.lostAt(offset, s.Value)
-		if r.Status == losses.Allowed || read == nil || hasOffset(read.Msgs, offset) {
-			return r
-		}
-		// The read may have seen an older log, with a marker or an aborted record at that offset.
-		older := len(a.run.Txns) > 0 && read.F == histories.Poll && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
-		r = losses.Any(r, one.lostWhere(func(l *losses.Loss) bool {
-			return l.Overlaps(offset, offset) && (l.Holes || older && (read.Call <= l.By || !a.showsFinalLog(read, l.First)))
-		}))
-		if read.ReadCommitted || a.promise.Compacts { // compaction removes a record while it counts as aborted
-			r = losses.Any(r, a.skippedAsAborted(s, read))
+		r := a.skippedRecord(read, s, offset)
+		// The anomaly names the first record at an offset. The read also skipped any that replaced it.
+		if i := a.losses.FinalSend(a.Part, offset); i >= 0 && !a.run.Sends[i].Removed && (!read.ReadCommitted || !a.run.MayHide(i)) {
+			if final := &a.run.Whole().Sends[i]; final != s && final.Invoke < read.Done {
+				r = losses.Each(r, a.skippedRecord(read, final, offset))
+			}
 		}
 		return r
 	})
+}
+
+func (a anomaly) skippedRecord(read *recorded.Read, s *recorded.Send, offset int64) ruling {
+	if s.Type == histories.OK { // the witnesses name only the first few sends
+		a.seen = max(a.seen, s.Return)
+	}
+	r := a.lostAt(offset, s.Value)
+	if r.Status == losses.Allowed {
+		return r
+	}
+	// The read may have seen an older log, with a marker or an aborted record at that offset.
+	older := len(a.run.Txns) > 0 && read.F == histories.Poll && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
+	r = losses.Any(r, a.lostWhere(func(l *losses.Loss) bool {
+		return l.Overlaps(offset, offset) && (l.Holes || older && (read.Call <= l.By || !a.showsFinalLog(read, l.First)))
+	}))
+	if read.ReadCommitted || a.promise.Compacts { // compaction removes a record while it counts as aborted
+		r = losses.Any(r, a.skippedAsAborted(s, read))
+	}
+	return r
 }
 
 // showsFinalLog reports whether a read returned a record of the final log, at or above an offset.
@@ -67,7 +83,7 @@ func (a anomaly) skippedInputs() ruling {
 		return losses.Any(reused, a.skippedAsAborted(s, a.lastSkip(s, offset)))
 	})
 	t := a.subject()
-	if t == nil || !slices.ContainsFunc(t.Inputs, func(in recorded.Input) bool { return hasValue(in.Msgs, a.Values[0]) }) {
+	if t == nil || len(a.Values) == 0 || !slices.ContainsFunc(t.Inputs, func(in recorded.Input) bool { return hasValue(in.Msgs, a.Values[0]) }) {
 		return r
 	}
 	// The transaction that processed them was not atomic.

@@ -22,15 +22,25 @@ func (a anomaly) predates(fault int64, damaged string) bool {
 	case a.Class == checker.Duplicate && a.storedTwice():
 		return a.losses.StoredBy(a.Part, slices.Max(a.Offsets)) < fault
 	case a.Class == checker.ReplicaDivergence:
-		return a.divergedBefore(part, fault, damaged)
+		return slices.ContainsFunc(a.firstDifferences(), func(offset int64) bool { return a.divergedBefore(part, offset, fault, damaged) })
 	}
 	return false
 }
 
-// divergedBefore is predates for the first offset at which two replicas differ. A fault can remove or
+// firstDifferences returns the first offset of a divergence, and the first with a conflicting message.
+func (a anomaly) firstDifferences() []int64 {
+	offsets := []int64{slices.Min(a.Offsets)}
+	for i, offset := range a.Offsets[:min(len(a.Offsets), len(a.Values))] {
+		if a.send(a.Values[i]) != nil && a.losses.FinalSend(a.Part, offset) >= 0 && !a.kept(a.Part, offset, a.Values[i]) {
+			return append(offsets, offset)
+		}
+	}
+	return offsets
+}
+
+// divergedBefore is predates for one offset at which two replicas differ. A fault can remove or
 // corrupt an older message on its own node, but cannot replace it with another older message.
-func (a anomaly) divergedBefore(part *recorded.Part, fault int64, damaged string) bool {
-	offset := slices.Min(a.Offsets)
+func (a anomaly) divergedBefore(part *recorded.Part, offset, fault int64, damaged string) bool {
 	var held []*recorded.Send
 	continued := 0 // replicas that also have a later acknowledged message of the final log
 	for _, c := range part.Scans {
@@ -85,7 +95,7 @@ func (a anomaly) readTwice() bool {
 
 // short reports whether a replica diverges because it lacks a message of the final log.
 func (f *facts) short(a *checker.Anomaly) bool {
-	if len(a.Values) != len(a.Offsets) || len(a.Values) == 0 {
+	if len(a.Values) != len(a.Offsets) || len(a.Values) == 0 || f.run.Part(a.Part) == nil {
 		return false
 	}
 	first := slices.Min(a.Offsets)

@@ -1,6 +1,7 @@
 package forge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -19,11 +20,11 @@ type exception struct {
 func exceptions() []exception {
 	return []exception{
 		{
-			"lost-tail", "the forged loss is the end of a log before a leader change or a disk fault, which is what the exemption allows",
+			"lost-tail", "the forged loss is the end of a log before a leader change or a fault on its leader, which is what the exemption allows",
 			(*comparison).forgesLostTail,
 		},
 		{
-			"lost-commit", "the forged response is the first after a coordinator change or a disk fault, which may lose the last commits",
+			"lost-commit", "the forged response is the first after a coordinator change or a fault on the coordinator, which may lose the last commits",
 			(*comparison).forgesLostCommit,
 		},
 		{
@@ -33,9 +34,9 @@ func exceptions() []exception {
 	}
 }
 
-// forgesLostTail reports whether every forged loss of the partition lies between two surviving records
+// forgesLostTail reports whether an anomaly follows from forged losses, each of which lies between two surviving records
 // with another leader or a fault between them.
-func (c *comparison) forgesLostTail(*checker.Anomaly) (found bool) {
+func (c *comparison) forgesLostTail(excused *checker.Anomaly) (found bool) {
 	violations, _ := c.violations()
 	for _, a := range violations {
 		if a.Class != checker.LostWrite && a.Class != checker.RolledBackRead {
@@ -52,11 +53,11 @@ func (c *comparison) forgesLostTail(*checker.Anomaly) (found bool) {
 			}
 		}
 		lost := &c.forged.Sends[c.forged.SendOf(a.Values[0])]
-		oneNode := before.Node == lost.Node && after.Node == lost.Node
+		oneNode := cmp.Or(before.Node, lost.Node) == lost.Node && cmp.Or(after.Node, lost.Node) == lost.Node
 		if oneNode && !c.interrupted(lost.Node, min(before.Call, lost.Call, after.Call), max(lost.Return, after.Return)) {
 			return false
 		}
-		found = true
+		found = found || len(excused.Txns) > 0 || excused.Part == a.Part
 	}
 	return found
 }
@@ -88,8 +89,14 @@ func (c *comparison) overlapsRealLoss(a *checker.Anomaly) bool {
 		}
 	}
 	return slices.ContainsFunc(c.base.losses, func(l checker.Loss) bool {
-		if len(a.Txns) > 0 || l.Offsets && len(a.Values) == 0 && c.base.manifest.Workload == "group" {
-			return began <= max(l.Until, l.At)+checker.Fenced && seen >= l.From-checker.Fenced
+		inLog := func(i int32) bool { return slices.Contains(l.Parts, c.forged.Sends[i].Part) }
+		switch {
+		case began > max(l.Until, l.At)+checker.Fenced, seen < l.From-checker.Fenced:
+			return false
+		case len(a.Txns) > 0:
+			return l.Transactions || l.Offsets || slices.ContainsFunc(c.forged.Txn(a.Txns[0]).Sends, inLog)
+		case l.Offsets:
+			return usesCoordinator(c.op)
 		}
 		return slices.Contains(l.Parts, a.Part) && len(a.Offsets) > 0 && slices.Min(a.Offsets) <= l.Last+1 && slices.Max(a.Offsets) >= l.First-1
 	})

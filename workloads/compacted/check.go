@@ -211,6 +211,9 @@ func (p *partition) report(class checker.Class, text string, w *write, witnesses
 	}
 	if w != nil {
 		a.Values, witnesses = []int64{w.Value}, append(witnesses, w.Op, w.done)
+		if w.ended(histories.OK) && class != checker.ReplicaDivergence {
+			a.Offsets = []int64{w.done.Offset}
+		}
 	}
 	for _, op := range witnesses {
 		if op != nil {

@@ -128,7 +128,7 @@ func (f Life) LostState(l *checker.Loss) bool {
 
 // LostMarker reports whether a loss can include the marker for a record of the transaction.
 func (f Life) LostMarker(l *checker.Loss, part int32, offset int64) bool {
-	return !l.Transactions && !l.Offsets && (l.Parts == nil || slices.Contains(l.Parts, part)) && f.Overlaps(l) && l.Last > offset
+	return !l.Transactions && !l.Offsets && (l.Parts == nil || slices.Contains(l.Parts, part)) && f.Overlaps(l) && l.Last >= offset
 }
 
 // Late is a held request that a broker accepted.

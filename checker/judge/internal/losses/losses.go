@@ -122,7 +122,7 @@ func Find(run *recorded.Run, promise *contract.Promise, k contract.Contract, rep
 	if report.Verdict != checker.Invalid && len(run.Txns) == 0 {
 		return x // nothing is missing, and nothing needs an explanation
 	}
-	x.addUnobserved()
+	x.addUnobserved(report)
 	x.addPartitions(report)
 	return x
 }

@@ -176,10 +176,15 @@ func (g *partitionLog) reaches(p *contract.Permit, w *write) bool {
 	switch {
 	case moved && !g.Resends(s.Value), !g.reachesPartition(p, w.part, s.Call):
 		return false
-	case p.Mechanism == "" && w.reported, leavesHoles(p) && (w.reported || g.promise.Holes):
+	case p.Mechanism == "" && w.reported:
+		return true
+	case g.goneBy(w) < p.From-g.lag:
+		return false
+	case leavesHoles(p) && (w.reported || g.promise.Holes):
 		return true
 	case !g.inLostTail(p, w):
-		if w.reported && !g.sightings[w.record].below {
+		seen := g.sightings[w.record]
+		if w.reported && !seen.below && !g.evidence(w.part).ledThroughout(seen.node, s.Call, g.goneBy(w)) {
 			w.mechanism.doubt(p, noBreak)
 		}
 		return false
@@ -190,6 +195,17 @@ func (g *partitionLog) reaches(p *contract.Permit, w *write) bool {
 		return false
 	}
 	return !moved || kept < w.offset || s.Type == histories.Info || s.Return >= p.From-g.lag
+}
+
+// goneBy returns when a survivor was acknowledged at or below the offset of a record, after that record
+// was last seen. It returns histories.Never if none was.
+func (g *partitionLog) goneBy(w *write) int64 {
+	seen := max(w.present, g.sightings[w.record].call)
+	i := sort.Search(len(g.survivors), func(i int) bool { return g.survivors[i].Call > seen })
+	if i < len(g.survivors) && g.survivors[i].Offset <= w.offset {
+		return g.survivors[i].Return
+	}
+	return histories.Never
 }
 
 // inLostTail reports whether a record was lost at a break that a permit covers.
@@ -204,6 +220,14 @@ func (x *List) Resends(value int64) bool {
 		return true
 	}
 	return x.promise.Resends || x.promise.Permits != nil //nolint:staticcheck // such promises keep working
+}
+
+// FinalSend returns the index of the send that has an offset in the end, or -1.
+func (x *List) FinalSend(part int32, offset int64) int32 {
+	if g := x.parts[part]; g != nil && g.part.Truth.Known {
+		return g.final.Get(offset) - 1
+	}
+	return noSend
 }
 
 // StoredBy returns a time by which the final log of a partition reached an offset, or histories.Never.

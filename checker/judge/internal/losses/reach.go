@@ -35,8 +35,9 @@ func onlyDoubts(why string) bool { return why == tooLong || why == tooOld || why
 // reach decides which messages a contract.Mechanism can lose. It rules a loss out only by positive
 // evidence, from clients or from observations.
 type reach struct {
-	run  *recorded.Run
-	logs map[int32]*logEvidence // filled on demand
+	run       *recorded.Run
+	logs      map[int32]*logEvidence  // filled on demand
+	compacted map[int32]*compactedLog // filled on demand
 	// lag is how much later than its start a fault may have been recorded. It is 0 unless some faults
 	// were only detected by their symptoms.
 	lag        int64
@@ -44,7 +45,7 @@ type reach struct {
 }
 
 func newReach(run *recorded.Run) *reach {
-	r := &reach{run: run, logs: make(map[int32]*logEvidence)}
+	r := &reach{run: run, logs: make(map[int32]*logEvidence), compacted: make(map[int32]*compactedLog)}
 	for i := range run.Strikes {
 		if run.Strikes[i].Has(histories.Unclassified) {
 			r.lag = checker.Fenced

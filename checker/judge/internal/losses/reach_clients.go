@@ -34,6 +34,7 @@ type ack struct {
 	lowest    int64 // offset of this ack and all later ones
 	bytes     int64 // least size of this message and all later ones
 	lostBytes int64 // the part of bytes that was lost
+	rising    int   // how many acks, from this one on, have ascending offsets
 	handover  int64 // when another node next acknowledged a send
 }
 
@@ -67,7 +68,7 @@ func newLogEvidence(r *reach, p *recorded.Part) *logEvidence {
 		if s := &r.run.Sends[i]; s.Type == histories.OK && s.Offset != histories.Unset {
 			survived := r.run.InTruth(i) && !r.run.Moved(i)
 			size := max(minStoredBytes, r.run.Op(s.Invoke).Bytes)
-			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, bytes: size, handover: histories.Never})
+			e.acks = append(e.acks, ack{Send: s, survived: survived, lowest: s.Offset, rising: 1, bytes: size, handover: histories.Never})
 			if r.run.Lost(i) {
 				e.acks[len(e.acks)-1].lostBytes = size
 			}
@@ -83,6 +84,9 @@ func (e *logEvidence) linkAcks() {
 	for i := len(e.acks) - 2; i >= 0; i-- {
 		a, next := &e.acks[i], &e.acks[i+1]
 		a.handover, a.lowest = next.handover, min(a.lowest, next.lowest)
+		if next.Offset > a.Offset {
+			a.rising += next.rising
+		}
 		a.bytes += next.bytes
 		a.lostBytes += next.lostBytes
 		if a.Node != next.Node {
@@ -166,12 +170,17 @@ func (e *logEvidence) firstAbsence(m *recorded.Send) absence {
 	for _, served := range e.read {
 		present = max(present, served.Get(m.Value))
 	}
-	for _, a := range e.acksFrom(present) {
+	for acks := e.acksFrom(present); len(acks) > 0; acks = acks[1:] {
+		a := &acks[0]
 		if a.lowest > m.Offset || a.Return >= first.at {
 			break
 		}
+		if a.Offset > m.Offset {
+			acks = acks[a.rising-1:]
+			continue
+		}
 		// A deposed leader also assigns low offsets, but its messages do not survive.
-		if a.Call > present && a.Offset <= m.Offset && (a.survived || a.Node == m.Node && a.Node != "") {
+		if a.Call > present && (a.survived || a.Node == m.Node && a.Node != "") {
 			first = absence{a.Return, a.Node}
 			break
 		}

@@ -241,8 +241,11 @@ func (x *List) reaches(p *contract.Permit, w *write) bool {
 	if !w.mechanism.within(p) {
 		return false
 	}
-	if log == nil || p.Mechanism == "" || leavesHoles(p) {
+	if p.Mechanism == "" || leavesHoles(p) {
 		return true
+	}
+	if log == nil {
+		return w.send != noSend || w.offset == histories.Unset || x.inCompactedTail(p, w)
 	}
 	if _, gone := log.sightings[w.record]; gone && !log.inLostTail(p, w) {
 		w.mechanism.doubt(p, noBreak)

@@ -28,6 +28,14 @@ type Ruling struct {
 	Denied    string             // why an exemption of its period does not apply; may be empty
 }
 
+// Unproven returns the ruling, but unspecified at best.
+func (r Ruling) Unproven() Ruling {
+	if r.Status == Allowed {
+		r.Status, r.Exemption.Reason = Unspecified, "possibly "+r.Exemption.Reason
+	}
+	return r
+}
+
 // Any returns the most lenient ruling: one explanation is enough. Of none, it is the zero Ruling.
 func Any(all ...Ruling) Ruling {
 	if len(all) == 0 {

@@ -101,7 +101,7 @@ func (g *partitionLog) interrupted(a, b *recorded.Send) bool {
 	if a.Node != b.Node || g.leaderChanged(a.Node, from, to) || g.damagedBetween(a.Node, from, to) {
 		return true
 	}
-	if g.oneEpoch(a.Node, from, to) {
+	if g.oneEpoch(a.Node, from, to) || g.evidence(g.part.ID).ledThroughout(a.Node, from, to) {
 		return false
 	}
 	// An unobserved failover delays a send, leaves one without a place in the log, or loses a marker.

@@ -11,12 +11,13 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
-func (x *List) addUnobserved() {
+func (x *List) addUnobserved(report *checker.Report) {
 	if len(x.run.Sends) == 0 { // queues, registers, and the operations of extensions
-		x.addState(Partition, &x.Messages, contract.AckNone, nil)
+		x.addState(Partition, &x.Messages, contract.AckNone, x.forgottenDequeues(report))
 	}
 	if len(x.run.Txns) > 0 {
 		x.addState(TxnState, &x.txnState, contract.AckAlone, x.lives.ForgottenEpochs())
@@ -36,13 +37,13 @@ func (x *List) addState(log Log, k *Policy, ack contract.Ack, forgotten []txnlif
 			continue
 		}
 		// Internal topics are not sampled. If the fault spared every sampled partition, it may have spared them too.
-		if !slices.ContainsFunc(x.run.Parts, func(part *recorded.Part) bool { return !p.Spares(part.ID) }) {
-			r.Status = Unspecified
+		if len(x.run.Parts) > 0 && !slices.ContainsFunc(x.run.Parts, func(part *recorded.Part) bool { return !p.Spares(part.ID) }) {
+			r = r.Unproven()
 		}
 		at := max(f.Stored.Settled, p.From) // the loss of later entries is only possible
 		x.add(Loss{
 			Log: log, Group: contract.AnyGroup, TxnID: f.ID, Last: Unbounded, From: f.Stored.Began, Until: at,
-			At: min(at, f.By), By: f.By, Evidence: Missing, Ruling: r,
+			At: min(at, f.By), By: at, Evidence: Missing, Ruling: r,
 		})
 	}
 	for p, r := range x.lossPermits(k) {
@@ -60,6 +61,22 @@ func (x *List) Forgot(f txnlife.Forgotten) Ruling {
 	return x.Explain(TxnState, AnyPartition, func(l *Loss) bool {
 		return l.At <= f.By && l.StoredDuring(f.Stored) && (l.TxnID == "" || l.TxnID == f.ID)
 	})
+}
+
+// forgottenDequeues finds the removals from a queue that were undone across a fault.
+func (x *List) forgottenDequeues(report *checker.Report) (all []txnlife.Forgotten) {
+	for a := range report.All() {
+		var times []int64
+		for _, w := range a.Witnesses {
+			if op := x.run.Op(w); a.Class == checker.Duplicate && op != nil && op.F == histories.Dequeue {
+				times = append(times, op.Time)
+			}
+		}
+		if len(times) > 1 && x.run.Timeline.Any(timeline.Between(slices.Min(times), slices.Max(times))) {
+			all = append(all, txnlife.Forgotten{Stored: txnlife.Life{Began: slices.Min(times), Settled: slices.Min(times)}, By: slices.Max(times)})
+		}
+	}
+	return all
 }
 
 // forgottenOffsets finds the committed offsets that a fetch lacked after the coordinator had changed
