@@ -118,7 +118,7 @@ func (m *Monitor) Watch(ctx context.Context) {
 	due := m.cfg.Clock() + windowTime
 	for harness.Sleep(ctx, tick) {
 		m.announceOutages()
-		if suspicious, _ := m.readTails(ctx, endPatience); suspicious {
+		if suspicious, _ := m.readBack(ctx, scope{patience: endPatience}); suspicious {
 			due = min(due, m.cfg.Clock()+faultDelay)
 		}
 		if m.cfg.Clock() >= due || m.fresh >= windowOps {
@@ -133,7 +133,8 @@ func (m *Monitor) Watch(ctx context.Context) {
 func (m *Monitor) Finish(ctx context.Context) {
 	defer m.disconnect()
 	for deadline := m.cfg.Clock() + lastTime; ; {
-		_, settled := m.readTails(ctx, lastPatience)
+		// Read every message, so that the patience for all missing ones ends before the last window.
+		_, settled := m.readBack(ctx, scope{all: true, patience: lastPatience})
 		late := m.cfg.Clock() >= deadline
 		if (settled || late) && m.cut(ctx, scope{all: true, toEnd: true, patience: lastPatience}) {
 			return
@@ -151,11 +152,11 @@ func (m *Monitor) Finish(ctx context.Context) {
 	}
 }
 
-// readTails reads the newest messages. It reports whether a window would probably show an anomaly,
+// readBack reads tracked messages. It reports whether a window would probably show an anomaly,
 // and whether the outcome of every completed send is known.
-func (m *Monitor) readTails(ctx context.Context, patience time.Duration) (suspicious, settled bool) {
+func (m *Monitor) readBack(ctx context.Context, sc scope) (suspicious, settled bool) {
 	settled = true
-	for _, r := range m.readAll(ctx, m.drain(), scope{patience: patience}) {
+	for _, r := range m.readAll(ctx, m.drain(), sc) {
 		if r.err != nil {
 			settled = false
 			continue

@@ -25,6 +25,8 @@ const hole = -1 // an offset without a message
 
 const marker = -2 // an offset with a transaction marker
 
+const unreadablePart = 7 // a partition that rejects all reads
+
 // rig is a monitored run against one partition in memory, in virtual time.
 type rig struct {
 	t        *testing.T
@@ -97,7 +99,7 @@ func (r *rig) Invoke(_ context.Context, op histories.Op) (histories.Op, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch op.HW = int64(len(r.log)); {
-	case r.unreadable, r.frozen > 0 && op.F == histories.Final:
+	case r.unreadable, op.Part == unreadablePart, r.frozen > 0 && op.F == histories.Final:
 		return op, errors.New("unavailable")
 	case op.From > op.HW:
 		return op, harness.WithCode(errors.New("out of range"), histories.CodePastEnd)
@@ -341,5 +343,23 @@ func TestListenAddress(t *testing.T) {
 		got, err := ListenAddress(given)
 		require.Equal(t, want, got)
 		require.Equal(t, want == "", err != nil, given)
+	}
+}
+
+func TestUnreadablePartitionHidesNoLossInAnother(t *testing.T) {
+	for _, lost := range []int{0, 20} {
+		simulate(t, time.Hour, func(t *testing.T, r *rig) {
+			op := histories.New(histories.Invoke, 1, histories.Send)
+			r.value++
+			op.Part, op.Value = unreadablePart, r.value
+			r.record(op)
+			op.Type, op.Offset = histories.OK, 0
+			r.record(op)
+			r.send(30)
+			r.truncate(lost)
+			totals := r.finish()
+			require.EqualValues(t, lost, totals.Lost)
+			require.EqualValues(t, 1, totals.Unverified)
+		})
 	}
 }
