@@ -53,6 +53,7 @@ func (f *runFlags) remote(given func(flag string) bool) {
 	}
 	if !given("interval") {
 		s.Interval = min(remoteInterval, max(s.Interval, s.Time/2))
+		s.Remote.ExtendInterval = true
 	}
 	if s.Remote.Canary && !given("time") {
 		s.Time = 0

@@ -96,7 +96,7 @@ func (p *prepared) drawPlan(squeeze bool) (harness.Plan, error) {
 // has long timeouts, so a run has few faults, and none should be wasted.
 func (p *prepared) drawOutlastingPlan(cfg nemesis.PlanConfig) (harness.Plan, error) {
 	cfg.AlwaysOutlast = true
-	if !slices.Contains(p.Pinned, settingInterval) { // the CLI has its own default for existing clusters
+	if p.Remote.ExtendInterval || !p.pins(p.catalog, settingInterval) {
 		cfg.Interval = cfg.ElectionInterval()
 	}
 	plan, err := p.faults.MakePlan(cfg)

@@ -29,7 +29,7 @@ func TestFaultsOfAnOperatorOutlastTheElectionTimeout(t *testing.T) {
 	s.Remote = Remote{Bootstrap: []string{"127.0.0.1:1"}, Operator: filepath.Join(t.TempDir(), "ops.sh")}
 	require.NoError(t, os.WriteFile(s.Remote.Operator, []byte("#!/bin/sh\necho pause resume split heal\n"), 0o700))
 
-	s.Interval = 15 * time.Second
+	s.Interval, s.Remote.ExtendInterval = 15*time.Second, true
 	p, err := c.prepare(s)
 	require.NoError(t, err)
 	require.Contains(t, p.asked.command(c), "--interval 20s")
@@ -40,12 +40,14 @@ func TestFaultsOfAnOperatorOutlastTheElectionTimeout(t *testing.T) {
 	}
 	require.NotContains(t, strings.Join(p.warnings, "\n"), "failover")
 
-	s.Pinned = []string{settingInterval}
+	s.Remote.ExtendInterval = false
 	p, err = c.prepare(s)
 	require.NoError(t, err)
 	require.Regexp(t, `faults may end before a failover.*--interval 15s is too short`, strings.Join(p.warnings, "\n"))
 
-	s.Time, s.Pinned = 30*time.Second, nil
+	require.Equal(t, s.Interval, p.Interval)
+
+	s.Time, s.Interval = 30*time.Second, Default().Interval
 	p, err = c.prepare(s)
 	require.NoError(t, err)
 	require.Regexp(t, `faults may end before a failover.*--time 30s is too short.*43.5s`, strings.Join(p.warnings, "\n"))

@@ -32,6 +32,8 @@ type Remote struct {
 	// Compose is a Docker Compose file. Run and RunSeeds start it as a new project, and remove that
 	// afterwards. Bootstrap is then optional, and Validate checks only what needs no cluster.
 	Compose string
+	// ExtendInterval lets any Spec.Interval grow to fit an election, as the default one does.
+	ExtendInterval bool
 	// Canary checks the run in windows, with bounded memory and disk. A Spec.Time of 0 then means no
 	// time limit.
 	Canary bool

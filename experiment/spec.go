@@ -78,8 +78,7 @@ type Spec struct {
 	// TargetFile is the content of the file that Target names. nil: it is read when needed.
 	TargetFile *target.UserFile `json:"target_file,omitempty"`
 	// Pinned names the flags that neither --nemesis swarm (see Drawable) nor Fit may change. It is
-	// needed only for default values, because other values are always kept. The exception is
-	// Interval on an existing cluster, which grows to fit an election unless it is named here.
+	// needed only for default values, because other values are always kept.
 	Pinned []string `json:"pinned,omitempty"`
 	Remote Remote   `json:"-"` // of EnvExternal
 	// Gate is not stored with the run, so checking it again needs the gate again.
