@@ -49,6 +49,12 @@ const (
 	// NoteTopicReplaced records that another topic of the same name has replaced that of partition
 	// Op.Part, although the workload did not delete it.
 	NoteTopicReplaced = "topic-replaced"
+	// NoteUserTopicGone records that a topic that its owner may delete is gone or was replaced.
+	// Event.Age says how long ago it was last seen.
+	NoteUserTopicGone = "user-topic-gone"
+	// NoteFaultsHalted records that no more faults are injected, because the nodes Op.Node did not
+	// catch up.
+	NoteFaultsHalted = "faults-halted"
 	// NoteDiskUnused records that the nodes Op.Node stored no message on the disks that faults affect.
 	// Op.Err has the measurement.
 	NoteDiskUnused = "disk-unused"
@@ -123,6 +129,8 @@ type Event struct {
 	Cause Cause `json:"cause,omitempty"`
 	// Setting holds the name=value of a NoteSetting.
 	Setting string `json:"setting,omitempty"`
+	// Age, in ns, holds the details of a NoteUserTopicGone.
+	Age int64 `json:"age_ns,omitempty"`
 	// Version holds the details of a NoteVersion.
 	Version *VersionChange `json:"version,omitempty"`
 	// Dropped, on a heal, is the data that a power loss destroyed. It is nil if not measured.

@@ -102,6 +102,7 @@ type Noted struct {
 	Cause   Cause          // of a NoteAway, a NoteLags or a rejected NotePromote
 	Setting string         // of a NoteSetting
 	Version *VersionChange // of a NoteVersion
+	Age     int64          // of a NoteUserTopicGone
 	Err     string
 }
 
@@ -157,7 +158,7 @@ func (r *EventReader) Add(op *Op) {
 		}
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part, Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load,
-			Err: op.Err, Cause: e.Cause, Setting: e.Setting, Version: e.Version,
+			Err: op.Err, Cause: e.Cause, Setting: e.Setting, Version: e.Version, Age: e.Age,
 		})
 	}
 }
