@@ -371,6 +371,12 @@ func (p *prepared) test(ctx context.Context, c harness.Cluster, rec *histories.R
 		if err != nil {
 			return harness.Execution{}, err
 		}
+		switch {
+		case p.Remote.Compose != "": // a disposable cluster has no maintenance window
+			n.Protect(0)
+		case p.Env == EnvExternal:
+			n.Protect(p.Time)
+		}
 		t.Nemesis = n
 	}
 	if p.env.Virtual && !p.here {

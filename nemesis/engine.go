@@ -32,6 +32,8 @@ type Nemesis struct {
 	nodes  *Nodes
 	faults map[string]built // by spelling
 
+	protection protection
+
 	mu sync.Mutex // guards on; held for slice operations only
 	on []string
 }
@@ -92,7 +94,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	if s.HoldLoad != nil {
 		releaseLoad = s.HoldLoad()
 	}
-	order := sequence{stage: s}
+	order := sequence{stage: s, protection: &n.protection}
 	var strikes sync.WaitGroup
 	for _, i := range inTime(n.plan.Strikes) {
 		at := n.plan.Strikes[i]
@@ -101,7 +103,9 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 		if at.After == 0 && n.plan.Sequential {
 			entry, spared = order.admit(ctx, &at, n.faults[at.Fault].kind)
 		}
-		if at.After == 0 {
+		if refusal := n.protection.refusal(at.At); refusal != nil { // waiting would only extend the load
+			spared = cmp.Or(spared, refusal)
+		} else if at.After == 0 {
 			spared = cmp.Or(c.await(ctx, &at), spared)
 		}
 		if ctx.Err() != nil {
@@ -407,6 +411,9 @@ func (r *strike) draw(ctx context.Context) error {
 		return r.catch(ctx, until)
 	}
 	for {
+		if err := r.n.protection.refusal(time.Since(r.s.Start)); err != nil {
+			return err
+		}
 		err := r.drawOnce(ctx)
 		if errors.Is(err, errRestarting) {
 			until = max(until, time.Since(r.s.Start)+patience)

@@ -15,10 +15,11 @@ const sequenceGap = 2 * time.Second
 
 // sequence implements harness.Plan.Sequential. Only the goroutine of Run calls its methods.
 type sequence struct {
-	stage   harness.Stage
-	delay   time.Duration // of the rest of the plan
-	pending []*sequenced
-	stopped []harness.NodeID // stopped by earlier faults, and not seen to respond since
+	stage      harness.Stage
+	protection *protection
+	delay      time.Duration // of the rest of the plan
+	pending    []*sequenced
+	stopped    []harness.NodeID // stopped by earlier faults, and not seen to respond since
 }
 
 // sequenced is an injection that later ones wait for.
@@ -62,6 +63,13 @@ func (q *sequence) admit(ctx context.Context, at *harness.Strike, k *Kind) (entr
 		q.stopped, waited = distinct(append(q.stopped, earlier.stopped...)), true
 	}
 	q.pending = overlapping
+	if waited && q.protection.enabled {
+		for _, active := range overlapping[1:] { // their victims cannot catch up before the heal
+			active.over.await(ctx)
+		}
+		err = q.protection.awaitInSync(ctx, q.stage, planned+q.delay)
+		q.stopped, q.delay = nil, max(q.delay, time.Since(q.stage.Start)-planned)
+	}
 	if waited && len(q.stopped) > 0 {
 		q.awaitVictims(ctx)
 		q.delay = max(q.delay, time.Since(q.stage.Start)-planned)
@@ -70,7 +78,7 @@ func (q *sequence) admit(ctx context.Context, at *harness.Strike, k *Kind) (entr
 	if k.Downs && len(q.stopped) > 0 {
 		return entry, fmt.Errorf("%w: %s has not come back from an earlier fault", harness.ErrNotNow, join(q.stopped))
 	}
-	return entry, nil
+	return entry, err
 }
 
 // awaitVictims waits a limited time for the stopped nodes to respond.

@@ -1,0 +1,92 @@
+package nemesis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/waits"
+)
+
+// This file limits the faults on a user's cluster.
+
+const (
+	rejoinTime = time.Minute // how long a fault waits for the nodes to catch up
+	// stableTime is how long they must stay in sync. A resumed node may first report a stale ISR.
+	stableTime = 2 * time.Second
+)
+
+var (
+	errTimeOver = fmt.Errorf("%w: --time is over", harness.ErrNotNow)
+	errHalted   = fmt.Errorf("%w: the cluster did not catch up after an earlier fault", harness.ErrNotNow)
+)
+
+// protection holds the limits of Nemesis.Protect. The zero value has none.
+type protection struct {
+	enabled  bool
+	deadline time.Duration
+	halted   atomic.Bool
+}
+
+// Protect limits the faults on a user's cluster. Call it before Run.
+//
+// After a heal, a sequential plan continues only when every node has caught up. If that takes more
+// than a minute, the remaining faults are skipped. No fault of any plan starts after the deadline,
+// which counts from the start of the load. 0 means no deadline.
+func (n *Nemesis) Protect(deadline time.Duration) {
+	n.protection.enabled, n.protection.deadline = true, deadline
+}
+
+// refusal returns why no fault may start at or after a time, or nil.
+func (p *protection) refusal(at time.Duration) error {
+	switch {
+	case p.halted.Load():
+		return errHalted
+	case p.deadline > 0 && at >= p.deadline:
+		return errTimeOver
+	}
+	return nil
+}
+
+// awaitInSync waits until a fault is due and the nodes have been in sync for stableTime, or until
+// the fault is refused.
+func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.Duration) error {
+	if p.refusal(due) != nil || !harness.Sleep(ctx, due-stableTime-time.Since(s.Start)) {
+		return nil
+	}
+	ctx, end := waits.Begin(ctx, "all nodes to catch up before the next fault")
+	defer end()
+	began, lagged := time.Now(), time.Now()
+	for p.refusal(time.Since(s.Start)) == nil && harness.Sleep(ctx, drawRetry) {
+		nodes := outOfSync(ctx, s.Cluster)
+		switch {
+		case len(nodes) == 0 && time.Since(lagged) >= stableTime:
+			return nil
+		case len(nodes) == 0:
+		case time.Since(began) < rejoinTime:
+			lagged = time.Now()
+			waits.Explain(ctx, "not in sync: "+join(nodes))
+		default:
+			p.halted.Store(true)
+			note := histories.NewNote(histories.NoteFaultsHalted, names(nodes)...)
+			note.Err = fmt.Sprintf("%s did not catch up within %.0f s", join(nodes), rejoinTime.Seconds())
+			_, err := s.Record(note)
+			return err
+		}
+	}
+	return nil
+}
+
+// outOfSync returns the nodes that are not known to be up and in sync. A network partition can leave
+// any node behind, so it checks all of them.
+func outOfSync(ctx context.Context, c harness.Cluster) []harness.NodeID {
+	lags := func(s harness.NodeState) bool { return !s.Up || !s.Serving && !s.CaughtUp }
+	return slices.DeleteFunc(slices.Clone(c.Nodes()), func(n harness.NodeID) bool {
+		states, err := statesOf(ctx, c, n)
+		return err == nil && len(states) > 0 && !slices.ContainsFunc(states, lags)
+	})
+}
