@@ -51,8 +51,9 @@ var (
 	unconfirmedShutdown = contract.Definition{
 		Name:    "kafka/unconfirmed-shutdown",
 		Classes: []checker.Class{checker.LostWrite},
-		Condition: "`kafka/last-replica-standing` applies only if a restart by SIGTERM counts as a crash, and that " +
-			"restart took 10 s or more or closely followed another",
+		Condition: "as for `kafka/last-replica-standing`, but too few brokers are known to have crashed. The others were " +
+			"stopped with SIGTERM, and may not have shut down cleanly: each was down for 10 s or more, or was still " +
+			"recovering from an earlier fault",
 		Reason: "the last in-sync replica may have lost acknowledged messages, and it is unknown whether an eligible " +
 			"leader replica completed its clean shutdown",
 		Source:      kip966,
