@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -23,6 +24,9 @@ const (
 
 	unobserved     = "assay does not manage this cluster and cannot observe every change to it"
 	externalSource = "docs/targets/running-cluster.md"
+
+	// metadataLag is how long a broker may still list a deleted topic.
+	metadataLag = int64(5 * time.Second)
 )
 
 var (
@@ -40,6 +44,16 @@ var (
 		Reason:    unobserved,
 		Source:    externalSource,
 	}
+	topicDeleted = contract.Definition{
+		Name:    "existing-cluster/topic-deleted",
+		Classes: []checker.Class{checker.LostWrite},
+		Condition: "a topic given with `--topic` is gone or was replaced. Does not cover losses that were evident " +
+			"more than 5 s before the topic was last seen",
+		Reason:      "the topic's owner may have deleted it",
+		Source:      externalSource,
+		Mechanism:   contract.TopicDeletion,
+		Unspecified: true,
+	}
 	unknownInternalTopic = contract.Definition{
 		Name:    "existing-cluster/unknown-internal-topic",
 		Classes: []checker.Class{checker.LostWrite},
@@ -53,7 +67,7 @@ var (
 )
 
 func externalExemptions() []contract.Definition {
-	return []contract.Definition{unobservedOutage, unreadTail, unknownInternalTopic}
+	return []contract.Definition{unobservedOutage, unreadTail, topicDeleted, unknownInternalTopic}
 }
 
 // externalGuarantee keeps a target's guarantee of durability and drops that of availability: assay
@@ -87,7 +101,20 @@ func refineExternalGuarantee(p contract.Promise, t *target.Target, m *harness.Ma
 		unread := func(contract.Facts) []contract.Permit { return unreadTail.Permits(contract.Always()) }
 		p.Permitted = contract.All(unread, p.Permitted)
 	}
+	p.Permitted = contract.All(deletionByOwner(run.Events.Notes), p.Permitted)
 	return p
+}
+
+// deletionByOwner leaves losses unspecified from the time when the user's topic may have been deleted.
+func deletionByOwner(notes []histories.Noted) contract.Rule {
+	var spans []contract.Span
+	for i := range notes {
+		if n := &notes[i]; n.Note == histories.NoteUserTopicGone {
+			from := max(0, n.Time-n.Age-metadataLag)
+			spans = append(spans, contract.Span{Group: contract.AnyGroup, From: from, Until: histories.Never})
+		}
+	}
+	return func(contract.Facts) []contract.Permit { return topicDeleted.Permits(spans) }
 }
 
 // outages allows the cluster to be unavailable, and any of its nodes to stay down.

@@ -53,7 +53,7 @@ var (
 		Name:    "generic/unreliable-environment",
 		Classes: []checker.Class{checker.LostWrite, checker.Stall},
 		Condition: "any guarantee: the environment reports that it may have destroyed durable data, as when it cannot " +
-			"intercept `syncfs`, or a topic given with `--topic` is gone. Only a node that lost power may stay down",
+			"intercept `syncfs`. Only a node that lost power may stay down",
 		Reason:      "the environment may have destroyed data that the system had synced",
 		Source:      "docs/environments.md",
 		Unspecified: true,

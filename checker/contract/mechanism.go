@@ -25,6 +25,8 @@ const (
 	LostDisk Mechanism = "lost-disk"
 	// Corruption can lose any message, also from the middle of a log.
 	Corruption Mechanism = "corruption"
+	// TopicDeletion loses every message that the topic still had.
+	TopicDeletion Mechanism = "topic-deletion"
 )
 
 // Through returns the permits, marked as resting on a mechanism and on the values of some settings.

@@ -99,4 +99,6 @@ type View struct {
 	Missing []int32
 	// Replaced lists the partitions whose topic has a new identity according to all those nodes.
 	Replaced []int32
+	// Disputed means that some node denies the topic or reports a new identity, so Partitions may be stale.
+	Disputed bool
 }

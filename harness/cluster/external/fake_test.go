@@ -44,14 +44,16 @@ type fake struct {
 	mu      sync.Mutex
 	topics  []string // that exist
 	logs    [partitions][]int64
-	start   int64 // of each log
-	hidden  int64 // so many messages at the end of each log are not committed
-	first   int64 // the offset of each log's first element
-	crowded bool  // another writer's message follows each of the run's
-	stuck   bool  // it deletes no topic
-	fenced  int   // the number of inspections that list only the first node
-	denies  bool  // it says that the topic does not exist
-	renewed bool  // the topic has a new id
+	start   int64  // of each log
+	hidden  int64  // so many messages at the end of each log are not committed
+	first   int64  // the offset of each log's first element
+	crowded bool   // another writer's message follows each of the run's
+	stuck   bool   // it deletes no topic
+	fenced  int    // the number of inspections that list only the first node
+	denies  bool   // it says that the topic does not exist
+	renewed bool   // the topic has a new id
+	stale   bool   // some nodes still list the old topic
+	node    string // that responses name
 	acked   int
 	late    func() // runs once, after a send is stored and before it is answered
 }
@@ -199,9 +201,12 @@ func (f *fake) survey(context.Context) target.View {
 	}
 	view.Partitions = map[int32]harness.Partition{0: p, 1: p}
 	f.with(func() {
-		if f.denies {
+		switch {
+		case f.stale:
+			view.Disputed = true
+		case f.denies:
 			view.Partitions, view.Missing = nil, []int32{0, 1}
-		} else if f.renewed {
+		case f.renewed:
 			view.Replaced = []int32{0, 1}
 		}
 	})
@@ -217,6 +222,7 @@ func (f *fake) Invoke(_ context.Context, op histories.Op) (histories.Op, error) 
 		return op, harness.ErrNotApplied
 	}
 	log := &f.logs[op.Part]
+	op.Node = f.node
 	if op.F == histories.Send {
 		op.StoredAt(f.first + int64(len(*log)))
 		if *log = append(*log, op.Sent()...); f.crowded {

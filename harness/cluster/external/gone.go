@@ -59,9 +59,9 @@ func (w *watch) followTopic(view target.View) {
 func (w *watch) noteTopic(note string, parts []int32, text string) {
 	w.note(text, true)
 	if w.shared {
-		doubt := histories.NewNote(histories.NoteDoubt)
-		doubt.Err = "the topic's owner may have deleted it"
-		w.write(doubt)
+		op := histories.NewNote(histories.NoteUserTopicGone)
+		op.Event = &histories.Event{Age: int64(time.Since(w.topicSeen))}
+		w.write(op)
 	}
 	for _, part := range parts {
 		op := histories.NewNote(note, list(w.view.Up))

@@ -112,3 +112,26 @@ func TestCanaryStopsWithoutTheUsersTopic(t *testing.T) {
 		require.Less(t, r.Summary.VirtualMS, goneRunTime.Milliseconds())
 	}
 }
+
+func TestDeletionOfTheUsersTopicExcusesNoEarlierLoss(t *testing.T) {
+	nameLeader := func(f *fake) { f.node = "n1" }
+	truncate := func(f *fake) { f.logs[0] = f.logs[0][:len(f.logs[0])-4] }
+	for _, change := range []func(*fake){deny, replace} {
+		r := runTimeline(t, false, "orders", timeline{1: nameLeader, 45: change})
+		require.Equal(t, "unknown", r.Summary.Gate.Verdict, r.Why())
+		require.Equal(t, "existing-cluster/topic-deleted", r.Summary.Anomalies[0].Exemption.Name)
+
+		r = runTimeline(t, false, "orders", timeline{1: nameLeader, 10: truncate, 45: change})
+		require.Equal(t, "invalid", r.Summary.Gate.Verdict, r.Why())
+		require.Regexp(t, `lost-write \(forbidden\)`, r.Why())
+		require.Regexp(t, `lost-write \(unspecified\)`, r.Why())
+	}
+}
+
+func TestStaleMetadataDoesNotProveThatTheTopicExists(t *testing.T) {
+	r := runTimeline(t, false, "orders", timeline{
+		10: func(f *fake) { replace(f); f.stale = true },
+		45: func(f *fake) { f.stale = false },
+	})
+	require.Equal(t, "unknown", r.Summary.Gate.Verdict, r.Why())
+}

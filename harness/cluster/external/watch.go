@@ -53,8 +53,9 @@ type watch struct {
 	strays  int                        // of those changes, the ones at the cost of a node that answers
 	number  int                        // of the last seen strike
 
-	missing  denials
-	replaced bool // a NoteTopicReplaced was recorded
+	topicSeen time.Time // start of the last survey that found the whole original topic
+	missing   denials
+	replaced  bool // a NoteTopicReplaced was recorded
 }
 
 // nodeState is what the watch remembers of one node.
@@ -186,6 +187,9 @@ func (w *watch) take(view target.View, asked time.Time) {
 	maps.Copy(w.view.Partitions, old.Partitions)
 	maps.Copy(w.view.Partitions, view.Partitions)
 	w.admit(view)
+	if len(view.Partitions) == len(w.view.Partitions) && len(view.Missing)+len(view.Replaced) == 0 && !view.Disputed {
+		w.topicSeen = asked
+	}
 	close(w.next)
 	w.next = make(chan struct{})
 	if w.record == nil {

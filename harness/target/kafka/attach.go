@@ -338,6 +338,7 @@ func (a *attached) survey(ctx context.Context) target.View {
 		view.Partitions[p.number] = harness.Partition{Leader: p.leader(), InSync: names(p.ISR), Behind: names(behind)}
 	}
 	view.Missing, view.Replaced = v.lostPartitions(a.topic, a.topicID)
+	view.Disputed = v.topicDisputed(a.topic.Name, a.topicID)
 	return view
 }
 

@@ -51,6 +51,19 @@ func (v *view) topicReplaced(name string, id uuid.UUID) bool {
 	})
 }
 
+// topicDisputed reports whether any broker fails to confirm the topic with the given id.
+func (v *view) topicDisputed(name string, id uuid.UUID) bool {
+	confirms := func(t kmsg.MetadataResponseTopic) bool {
+		return t.Topic != nil && *t.Topic == name && t.ErrorCode == 0 && (id == uuid.Nil || t.TopicID == id)
+	}
+	for _, m := range v.brokers {
+		if !slices.ContainsFunc(m.Topics, confirms) {
+			return true
+		}
+	}
+	return false
+}
+
 // agreeOn reports whether every broker's metadata of a topic matches. The brokers that responded
 // must be exactly those that each of them lists: a starting or isolated broker has stale metadata.
 func (v *view) agreeOn(name string, match func(kmsg.MetadataResponseTopic) bool) bool {

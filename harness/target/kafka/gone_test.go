@@ -39,6 +39,7 @@ func TestBrokersMustAgreeThatATopicIsGone(t *testing.T) {
 		v := &view{brokers: tt.brokers}
 		require.Equal(t, tt.missing, v.topicMissing("t"), name)
 		require.Equal(t, tt.replaced, v.topicReplaced("t", uuid.UUID{1}), name)
+		require.Equal(t, len(tt.brokers) > 0, v.topicDisputed("t", uuid.UUID{1}), name)
 	}
 }
 
@@ -57,6 +58,7 @@ func TestPartitionsThatANewTopicLacksAreMissing(t *testing.T) {
 	missing, replaced = v.lostPartitions(topic, uuid.UUID{2})
 	require.Empty(t, missing, "the same topic cannot shrink, so the metadata is stale")
 	require.Empty(t, replaced)
+	require.False(t, v.topicDisputed("t", uuid.UUID{2}))
 }
 
 func TestClusterWithoutTopicsHasOneLeader(t *testing.T) {
