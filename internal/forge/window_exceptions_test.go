@@ -42,6 +42,10 @@ func (c *comparison) forgesLostTail(excused *checker.Anomaly) (found bool) {
 		if a.Class != checker.LostWrite && a.Class != checker.RolledBackRead {
 			continue
 		}
+		lost := &c.forged.Sends[c.forged.SendOf(a.Values[0])]
+		if lost.Value != c.forged.Op(lost.Invoke).Sent()[0] && found {
+			continue // it shares the fate of its batch
+		}
 		before, after := &recorded.Send{Offset: -1}, &recorded.Send{Offset: histories.Never, Return: histories.Never}
 		for _, i := range c.forged.Part(a.Part).Sends {
 			switch s := &c.forged.Sends[i]; {
@@ -52,7 +56,6 @@ func (c *comparison) forgesLostTail(excused *checker.Anomaly) (found bool) {
 				after = s
 			}
 		}
-		lost := &c.forged.Sends[c.forged.SendOf(a.Values[0])]
 		oneNode := cmp.Or(before.Node, lost.Node) == lost.Node && cmp.Or(after.Node, lost.Node) == lost.Node
 		if oneNode && !c.interrupted(lost.Node, min(before.Call, lost.Call, after.Call), max(lost.Return, after.Return)) {
 			return false

@@ -189,8 +189,10 @@ func (g *partitionLog) reaches(p *contract.Permit, w *write) bool {
 		}
 		return false
 	}
-	// A producer stops retrying once it has a response, so only a delayed request is stored after that.
-	if previous := g.final.Get(kept - 1); moved && s.Type != histories.Info && previous != 0 && g.whole.Sends[previous-1].Invoke > s.Done {
+	// A producer stops retrying once it has a response, so a later copy needs a delayed request.
+	previous := g.final.Get(kept - 1)
+	afterResponse := s.Offset == w.offset && kept > w.offset || previous != 0 && g.whole.Sends[previous-1].Invoke > s.Done
+	if moved && s.Type != histories.Info && afterResponse {
 		w.mechanism.doubt(p, storedLate)
 		return false
 	}

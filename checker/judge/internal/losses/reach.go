@@ -26,7 +26,7 @@ const (
 	tooLong        = "more data is missing than the power loss dropped"
 	tooOld         = "more data was acknowledged after it than the power loss dropped on any node"
 	noBreak        = "the exemption covers a lost tail, but no leader change or truncation was observed at this message"
-	storedLate     = "the message is in the log again, after one that was sent after its acknowledgement"
+	storedLate     = "the message was stored again after its acknowledgement, which only a delayed request explains"
 	majorityIntact = "the message was observed on a majority of replicas, none of which was damaged"
 )
 

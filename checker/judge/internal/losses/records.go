@@ -266,6 +266,9 @@ func (x *List) lossOf(w *write, d decision) Loss {
 	if w.offset == histories.Unset {
 		l.First, l.Last = 0, Unbounded
 	}
+	if log := x.parts[w.part]; log != nil && w.offset != histories.Unset {
+		l.By = min(l.By, Later(log.goneBy(w), checker.Fenced))
+	}
 	if d.permit == nil {
 		return l
 	}

@@ -31,8 +31,12 @@ func (g *partitionLog) breaksOf(w *write) (all []*logBreak) {
 	if seen.below {
 		return nil
 	}
+	s := &g.whole.Sends[w.send]
+	inNewLog := func(b *logBreak) bool {
+		return seen.call > g.firstAck(seen.node, b) || s.Offset == w.offset && s.Return > g.firstAck(s.Node, b)
+	}
 	next := sort.Search(len(g.breaks), func(i int) bool { return g.breaks[i].before.Offset >= w.offset })
-	for i := next - 1; i >= 0 && seen.call <= g.firstAck(seen.node, &g.breaks[i]); i-- {
+	for i := next - 1; i >= 0 && !inNewLog(&g.breaks[i]); i-- {
 		// The record continued the old log, which a deposed leader may extend for any length of time.
 		b := &g.breaks[i]
 		if w.sent <= b.until || seen.node == b.before.Node {
@@ -45,7 +49,7 @@ func (g *partitionLog) breaksOf(w *write) (all []*logBreak) {
 	for i := next; i < len(g.breaks) && g.breaks[i].before.Call <= max(seen.call, w.present); i++ {
 		// A leader with a shorter log wrote it, before a replica with the longer log took over again.
 		b := &g.breaks[i]
-		if w.present >= b.before.Return && seen.call <= min(b.until, g.firstAck(seen.node, b)) {
+		if w.present >= b.before.Return && seen.call <= b.until && !inNewLog(b) {
 			all = append(all, b)
 		}
 	}
@@ -102,6 +106,11 @@ func (g *partitionLog) interrupted(a, b *recorded.Send) bool {
 		return true
 	}
 	if g.oneEpoch(a.Node, from, to) || g.evidence(g.part.ID).ledThroughout(a.Node, from, to) {
+		return false
+	}
+	// Unless a fault aims at it, a leader is not deposed and elected again within a moment.
+	aimed := func(s *histories.Strike) bool { return affects(s, a.Node) || s.Harm == histories.HarmLeadership }
+	if a.Node != "" && to-from <= termGap && !g.run.Timeline.Any(timeline.Between(from, to), aimed) {
 		return false
 	}
 	// An unobserved failover delays a send, leaves one without a place in the log, or loses a marker.
@@ -185,6 +194,7 @@ func (x *List) addTruncations(g *partitionLog) {
 		if b.last >= 0 {
 			proven := l
 			proven.Last, proven.Until, proven.Evidence = b.last, min(l.Until, b.stored), Truncated
+			proven.By = min(l.By, Later(b.stored, checker.Fenced))
 			x.add(proven)
 		}
 		l.First = min(l.First, b.shortest)
@@ -206,7 +216,11 @@ func (r *reach) damagedBetween(node string, from, to int64) bool {
 	flipped := false
 	for i := range r.run.Strikes {
 		s := &r.run.Strikes[i]
-		if s.From-r.lag > to || !affects(s, node) {
+		began := s.From
+		if s.Has(histories.Unclassified) && s.Harm == histories.HarmDisk { // an outage that was only detected
+			began -= r.lag
+		}
+		if began > to || !affects(s, node) {
 			continue
 		}
 		flipped = flipped || s.Harm == histories.HarmBits
