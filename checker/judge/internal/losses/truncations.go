@@ -49,7 +49,11 @@ func (g *partitionLog) breaksOf(w *write) (all []*logBreak) {
 	for i := next; i < len(g.breaks) && g.breaks[i].before.Call <= max(seen.call, w.present); i++ {
 		// A leader with a shorter log wrote it, before a replica with the longer log took over again.
 		b := &g.breaks[i]
-		if w.present >= b.before.Return && seen.call <= b.until && !inNewLog(b) {
+		written := w.present
+		if s.Type != histories.Info {
+			written = min(written, s.Return)
+		}
+		if written >= b.before.Return && seen.call <= b.until && !inNewLog(b) {
 			all = append(all, b)
 		}
 	}
