@@ -82,9 +82,9 @@ func (r *reach) powerLossSpared(p *contract.Permit, stored int64, kept func(*his
 	return unflushed && r.flushed(p, stored, kept)
 }
 
-// leavesHoles reports whether a permit's mechanism can remove entries from the middle of a log.
+// leavesHoles reports whether a permit's mechanism can remove other entries than the tail of a term.
 func leavesHoles(p *contract.Permit) bool {
-	return p.Mechanism == contract.Corruption || p.Mechanism == contract.UnflushedReplica
+	return p.Mechanism == contract.Corruption || p.Mechanism == contract.UnflushedReplica || p.Mechanism == contract.TopicDeletion
 }
 
 // noSend stands for a write to a queue or a register, which has no place in a log.
