@@ -85,10 +85,10 @@ func (a anomaly) lostAt(offset, value int64) ruling {
 	if own != nil && a.follows(own) {
 		return own.Explains(own.Ruling)
 	}
-	if s == nil || own == nil && a.run.Part(s.Part).Truth.Known {
+	if s == nil || own == nil && a.run.Part(s.Part).Truth.Known && offset >= a.run.Part(s.Part).Start {
 		return ruling{}
 	}
-	// An earlier loss may have taken it from one replica. Without a final read, any record may be lost.
+	// An earlier loss may have taken it from one replica. Any record that no final read covers may be lost.
 	return a.lostWhere(func(l *losses.Loss) bool { return l.Overlaps(offset, offset) && s.Call <= l.Until })
 }
 

@@ -167,6 +167,9 @@ func classOf(f string) checker.Class {
 // all its other entries. No value is shorter than valueLeast.
 const batchMost, recordMost, otherMost, valueLeast = 256, 64, 8 << 10, 24
 
+// stateMost bounds the bytes of one entry of an internal topic.
+const stateMost = 512
+
 // log bounds how much was appended to the log of a group, by what clients sent.
 type log struct{ begun, over []sum } // sends by the time of their invocation, and of their completion
 
@@ -185,22 +188,57 @@ func emptyLogs(groups int) []*log {
 // logs returns the log of each group.
 func (c *retention) logs() []*log {
 	all := emptyLogs(c.groups)
-	size := make(map[int]int64) // of the open send of each process
+	size := make(map[int]int64) // of the records of each process's open op
 	for op := range c.v.Ops() {
-		if op.F != histories.Send || op.Type == histories.Info { // a send in doubt may be stored at any time
+		state := coordinatorEntries(op) * stateMost
+		if op.F != histories.Send && state == 0 || op.Type == histories.Info { // an indeterminate op may be stored at any time
 			continue
 		}
-		l := all[histories.GroupOf(op.Part, c.groups)]
-		sums := &l.over
 		if op.Type == histories.Invoke {
-			sums, size[op.Process] = &l.begun, batchMost+int64(max(1, len(op.Msgs)))*(recordMost+max(valueLeast, op.Bytes))
-			if op.Txn != 0 {
-				size[op.Process] += batchMost // its marker, which a new coordinator may repeat
+			size[op.Process] = recordBytes(op)
+		}
+		for group, l := range all {
+			sums, bytes := &l.over, state // the coordinator may be in any group
+			if op.Type == histories.Invoke {
+				sums = &l.begun
+			}
+			if group == histories.GroupOf(op.Part, c.groups) {
+				bytes += size[op.Process]
+			}
+			if bytes > 0 {
+				*sums = append(*sums, sum{op.Time, (*sums)[len(*sums)-1].bytes + bytes})
 			}
 		}
-		*sums = append(*sums, sum{op.Time, (*sums)[len(*sums)-1].bytes + size[op.Process]})
 	}
 	return all
+}
+
+// recordBytes bounds what an op appends to its own partition.
+func recordBytes(op *histories.Op) int64 {
+	if op.F != histories.Send {
+		return 0
+	}
+	bytes := batchMost + int64(max(1, len(op.Msgs)))*(recordMost+max(valueLeast, op.Bytes))
+	if op.Txn != 0 {
+		bytes += batchMost // its marker, which a new coordinator may repeat
+	}
+	return bytes
+}
+
+// coordinatorEntries bounds how many entries an op appends to the internal topics, which may share a
+// log with the messages.
+func coordinatorEntries(op *histories.Op) int64 {
+	switch {
+	case op.F == histories.InitTxn: // it may abort a transaction first
+		return 3
+	case op.F == histories.Commit && op.Txn != 0: // AddOffsetsToTxn, the offset and its marker
+		return 3
+	case op.F == histories.CommitTxn, op.F == histories.AbortTxn: // prepare and complete
+		return 2
+	case op.F == histories.Commit, op.F == histories.Join, op.F == histories.Send && op.Txn != 0:
+		return 1
+	}
+	return 0
 }
 
 // between returns how many bytes may have been appended between two times, at most.

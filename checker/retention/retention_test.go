@@ -262,3 +262,17 @@ func TestRepeatsWithoutEvents(t *testing.T) {
 		require.Equal(t, want, retention.New(run, rule, 1).Check(t.Context(), run).Verdict, "%d repeats", repeats)
 	}
 }
+
+func TestCoordinatorStateCountsTowardsTheSizeOfALog(t *testing.T) {
+	for transactions, want := range map[int64]checker.Verdict{1: checker.Invalid, 20: checker.Valid} {
+		b := histtest.New()
+		b.Send(0, 0, 1).OK(0)
+		for n := range transactions {
+			b.Txn(1, n+1).Abort().Done()
+		}
+		b.Final(2, 0, 0).From(1).OK(1)
+		run := recorded.Of(b.History())
+		got := retention.New(run, contract.Retention{Removes: true, Bytes: 20_000, Age: -1}, 1).Check(t.Context(), run)
+		require.Equal(t, want, got.Verdict, "%d transactions", transactions)
+	}
+}
