@@ -54,5 +54,5 @@ func absent(page string, files map[string]bool) []string {
 func TestPageNamesFilesThatExist(t *testing.T) {
 	files := goFiles(t)
 	require.Empty(t, absent(architecture(t), files))
-	require.Equal(t, []string{"harness/no_such_file.go", "no_such_file.go"}, absent("`harness/no_such_file.go`, `no_such_file.go`, `harness/run.go`, `leader.go`", files), "it can fail")
+	require.Equal(t, []string{"harness/gone.go", "nowhere.go"}, absent("`harness/gone.go`, `nowhere.go`, `harness/run.go`, `leader.go`", files), "it can fail")
 }
