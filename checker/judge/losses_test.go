@@ -73,3 +73,9 @@ func TestACommitIsProvenLostOnlyIfItsCoordinatorChanged(t *testing.T) {
 		assert.Equal(t, want, rulingOn(t, judged(in, says{Anomalies: []checker.Anomaly{regress}}), checker.OffsetRegress), node)
 	}
 }
+
+// A follower returns message 4 a second time, in place of message 5.
+func TestAResponseFromTheNewLogProvesNoLoss(t *testing.T) {
+	d := twoSent().kill("n1").ack("n2", 2, 3, 4, 5).serve(histories.Poll, "n3", 1, 2, 3, 4, 4).end("n2", 1, 2, 3, 4, 5)
+	assert.Equal(t, "forbidden", rulingOn(t, d.judge(contract.Failover), checker.InconsistentOffsets))
+}

@@ -24,7 +24,7 @@ func exceptions() []exception {
 			(*comparison).forgesLostTail,
 		},
 		{
-			"lost-commit", "the forged response is the first after a coordinator change or a fault on the coordinator, which may lose the last commits",
+			"lost-commit", "the offset goes back in the first response after a coordinator change or a fault on the coordinator, which may lose the last commits",
 			(*comparison).forgesLostCommit,
 		},
 		{
@@ -69,9 +69,14 @@ func (c *comparison) forgesLostCommit(a *checker.Anomaly) bool {
 	if a.Class != checker.OffsetRegress && a.Class != checker.Reprocessed {
 		return false
 	}
+	var fetch *recorded.GroupOffset
 	for _, o := range slices.Backward(c.forged.GroupOffsets) {
-		if o.Type == histories.OK && o.Part == a.Part && o.Done < c.op.Index {
-			return o.Node != c.op.Node || c.interrupted(o.Node, o.Call, c.op.Time)
+		switch {
+		case o.Type != histories.OK || o.Part != a.Part:
+		case fetch != nil:
+			return o.Node != fetch.Node || c.interrupted(o.Node, o.Call, fetch.Return)
+		case slices.Contains(a.Witnesses, o.Done):
+			fetch = &o
 		}
 	}
 	return false

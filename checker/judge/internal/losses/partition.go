@@ -36,6 +36,8 @@ type sighting struct {
 	call int64 // of the request, ns
 	// below means that the response also had a later record that this node acknowledged and never lost.
 	below bool
+	// newest is when the last survivor in the response was sent, ns.
+	newest int64
 }
 
 func (x *List) readPartition(p *recorded.Part) *partitionLog {
@@ -102,6 +104,9 @@ func (g *partitionLog) compareReads() {
 			switch i := g.sendOf(m); {
 			case i == noSend:
 			case g.displaced(i, m.Offset, r.Done):
+				if seen.newest == 0 {
+					seen.newest = g.newestSurvivor(r)
+				}
 				g.lose(i, m.Offset, r.Return, seen)
 			case !seen.below && g.whole.InTruth(i):
 				s := &g.whole.Sends[i]
@@ -109,6 +114,17 @@ func (g *partitionLog) compareReads() {
 			}
 		}
 	}
+}
+
+// newestSurvivor returns when the last survivor in a read was sent, or -1 if it has none.
+func (g *partitionLog) newestSurvivor(r *recorded.Read) int64 {
+	newest := int64(-1)
+	for _, m := range r.Msgs {
+		if i := g.sendOf(m); i != noSend && g.whole.InTruth(i) && g.final.Get(m.Offset) == i+1 {
+			newest = max(newest, g.whole.Sends[i].Call)
+		}
+	}
+	return newest
 }
 
 // lose records that the i-th send is gone from an offset that it had at some time.

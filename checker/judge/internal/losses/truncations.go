@@ -33,7 +33,8 @@ func (g *partitionLog) breaksOf(w *write) (all []*logBreak) {
 	}
 	s := &g.whole.Sends[w.send]
 	inNewLog := func(b *logBreak) bool {
-		return seen.call > g.firstAck(seen.node, b) || s.Offset == w.offset && s.Return > g.firstAck(s.Node, b)
+		served := seen.call > g.firstAck(seen.node, b) || seen.newest > b.after.Return
+		return served || s.Offset == w.offset && s.Return > g.firstAck(s.Node, b)
 	}
 	next := sort.Search(len(g.breaks), func(i int) bool { return g.breaks[i].before.Offset >= w.offset })
 	for i := next - 1; i >= 0 && !inNewLog(&g.breaks[i]); i-- {
