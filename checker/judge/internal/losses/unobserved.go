@@ -43,7 +43,7 @@ func (x *List) addState(log Log, k *Policy, ack contract.Ack, forgotten []txnlif
 		at := max(f.Stored.Settled, p.From) // the loss of later entries is only possible
 		x.add(Loss{
 			Log: log, Group: contract.AnyGroup, TxnID: f.ID, Last: Unbounded, From: f.Stored.Began, Until: at,
-			At: min(at, f.By), By: at, Evidence: Missing, Ruling: r,
+			At: min(at+1, f.By), By: at + 1, Evidence: Missing, Ruling: r,
 		})
 	}
 	for p, r := range x.lossPermits(k) {
