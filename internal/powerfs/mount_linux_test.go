@@ -201,7 +201,10 @@ func TestItIsAnOrdinaryFileSystem(t *testing.T) {
 	}
 	assert.Equal(t, map[string]string{"c/hard": "0\x00\x00345678\x00\x00\x00"}, afterCut(t, d, worst))
 	assert.Equal(t, time.Unix(1e9, 0), d.Files()[0].Modified)
-	assert.Equal(t, Counters{SyncAlls: 1}, d.Counters())
+	counters := d.Counters()
+	assert.GreaterOrEqual(t, counters.Usage.Written, int64(10), "O_TMPFILE adds more where the kernel has it")
+	counters.Usage.Written = 0
+	assert.Equal(t, Counters{SyncAlls: 1}, counters)
 	for path, want := range map[string]os.FileMode{"c/b": os.ModeDir, "c/soft": os.ModeSymlink, "fifo": os.ModeNamedPipe, "socket": os.ModeSocket} {
 		info, err := os.Lstat(filepath.Join(d.dir, Tree, path))
 		require.NoError(t, err)
