@@ -101,8 +101,17 @@ var txnConsequences = []consequence{
 	},
 }
 
+// onlyIfDeclared are general classes. A loss explains them only if a checker of the run says that it can.
+var onlyIfDeclared = []checker.Class{
+	checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset, checker.NonmonotonicPoll, checker.PollSkip, checker.ReplicaDivergence,
+}
+
 // consequence decides whether a loss explains the anomaly.
 func (a anomaly) consequence() ruling {
+	declared := slices.Contains(a.declared, a.Class)
+	if !declared && slices.Contains(onlyIfDeclared, a.Class) {
+		return ruling{}
+	}
 	ofClass := func(c consequence) bool { return slices.Contains(c.classes, a.Class) }
 	if i := slices.IndexFunc(consequences, ofClass); i >= 0 {
 		return consequences[i].explain(a)
@@ -110,7 +119,7 @@ func (a anomaly) consequence() ruling {
 	if i := slices.IndexFunc(txnConsequences, ofClass); i >= 0 && a.transactional() {
 		return txnConsequences[i].explain(a)
 	}
-	return only(slices.Contains(a.declared, a.Class), a.lostOffsets())
+	return only(declared, a.lostOffsets())
 }
 
 func only(condition bool, r ruling) ruling {
