@@ -203,6 +203,9 @@ func (x *List) addTruncations(g *partitionLog) {
 			x.add(proven)
 		}
 		l.First = min(l.First, b.shortest)
+		if !g.part.Truth.Known { // no record is known to have survived
+			l.First = 0
+		}
 		x.add(l)
 	}
 	for p, r := range x.lossPermits(&x.Messages) {
