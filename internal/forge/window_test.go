@@ -64,6 +64,10 @@ func TestWindowsOfPlannedRuns(t *testing.T) {
 			ran := false
 			t.Run(fmt.Sprintf("%s-%s-%s", plan.mode, plan.name, workload), func(t *testing.T) {
 				s := simulate(t, plan.spec(t, workload, *firstSeed))
+				// A power loss keeps a random part of the unflushed data, and sometimes all of it.
+				for next := uint64(1); next < 8 && plan.loses && s.inside.Report.Count(checker.LostWrite) == 0; next++ {
+					s = simulate(t, plan.spec(t, workload, *firstSeed+next))
+				}
 				assert.Equal(t, plan.loses, s.inside.Report.Count(checker.LostWrite) > 0, "whether the plan loses messages")
 				open, _ := s.inside.Contract.Permits(checker.LostWrite)
 				assert.True(t, open, "the plan opens no exemption window")
