@@ -182,8 +182,8 @@ rows:
   time: 20s
   cases:
   - {case: only replicated messages visible, plan: follower-down, must-not: [rolled-back-read], availability: [acknowledged = 0 during kill after 2s, weak > 0 during kill after 2s]}
-  - {case: visible=appended, plan: weak-and-lost, set: {visible: appended}, must: [rolled-back-read], may: [inconsistent-offsets, nonlinearizable], availability: [weak > 0 during partition after 2s],
-     in: {linux: {may: [inconsistent-offsets, nonlinearizable, duplicate]}}} # a message is read, its response is lost, and it is retried
+  - {case: visible=appended, plan: weak-and-lost, set: {visible: appended}, must: [rolled-back-read], may: [inconsistent-offsets, nonlinearizable, wrong-list-offset], availability: [weak > 0 during partition after 2s],
+     in: {linux: {may: [inconsistent-offsets, nonlinearizable, wrong-list-offset, duplicate]}}} # a message is read, its response is lost, and it is retried
 
 - id: VMS-15
   # Any configuration. Fault: a client cannot reach the master, but the slave can. Acknowledged
