@@ -48,7 +48,7 @@ integration systems race clients bench fuzz: export ASSAY_INTEGRATION = 1
 # The race detector makes tests eight times slower. So the first pass leaves out the PLAIN packages, whose goroutines
 # share little memory, and shortens the longest tests. The second pass runs both in full, the LONG packages first.
 # Real systems run in real time, so they come last, when the machine is quiet.
-PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal/archtest|internal/forge|masterslave/protocol|systems
+PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal/archtest|internal/forge|masterslave/protocol
 LONG  = ./harness/cluster/docker ./experiment ./cli ./ci/outside ./ci/mutants ./ci/released
 integration: build
 	$(RACE) -p 4 -skip '^TestReal' $$($(GO) list ./... | grep -vE '/($(PLAIN))(/|$$)')
