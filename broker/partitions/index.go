@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"iter"
 	"sort"
+
+	"github.com/assay-project/assay/broker/commitlog"
 )
 
 // chunkEntries is how many batches a closed part of an index has. A look-up unpacks one part, which
@@ -21,6 +23,9 @@ type Entry struct {
 
 // End is the log position after the frame.
 func (e Entry) End() int64 { return e.Start + int64(e.Size) }
+
+// BatchBytes is the size of the batch without its frame, as a fetch returns it.
+func (e Entry) BatchBytes() int { return int(e.Size) - commitlog.FrameOverhead - batchPayloadHead }
 
 // Next is the first offset after the batch.
 func (e Entry) Next() int64 { return e.BaseOffset + int64(e.LastDelta) + 1 }

@@ -166,7 +166,7 @@ func (p *Index) highWatermark(committed int64) int64 {
 }
 
 // Batches returns index entries, starting with the batch that contains offset. All are below limit.
-// Their frames have at most maxBytes in total, but there is at least one if there is any. These are
+// The batches have at most maxBytes in total, but there is at least one if there is any. These are
 // the batches as they were written, from Logged on. Consumers get AppendKept first.
 func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	p.mu.RLock()
@@ -177,7 +177,7 @@ func (p *Index) Batches(offset, limit int64, maxBytes int) []Entry {
 	out := make([]Entry, 0, 32) // on the stack, so that most results are allocated once
 	sum := 0
 	for e := range p.index.from(func(next, _ int64) bool { return next > offset }) {
-		sum += int(e.Size)
+		sum += e.BatchBytes()
 		if e.Next() > limit || len(out) > 0 && sum > maxBytes {
 			break
 		}

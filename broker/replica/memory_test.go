@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
@@ -41,7 +42,7 @@ func newMemory(t *testing.T) *memory {
 
 func (m *memory) apply(kind uint8, payload []byte) error {
 	start := m.end
-	m.end += int64(len(payload))
+	m.end += int64(commitlog.FrameOverhead + len(payload))
 	m.frames[start] = payload
 	return m.machine.Apply(partitions.Frame{Kind: kind, Epoch: 1, Start: start, End: m.end, Payload: payload})
 }
