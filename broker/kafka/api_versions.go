@@ -39,7 +39,31 @@ func apiVersions(_ context.Context, s *Server, req *kmsg.ApiVersionsRequest, res
 	}
 	if req.Version == unsupportedVersion {
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
-	} else if s.cfg.Transactions != nil {
-		describeFeatures(resp, s.cfg.Transactions.Version())
+		return
+	}
+	resp.FinalizedFeaturesEpoch = 1
+	addFeature(resp, "metadata.version", metadataVersion, metadataVersion, metadataVersion)
+	if s.cfg.Groups != nil {
+		addFeature(resp, "group.version", 0, 1, 1) // level 1 enables KIP-848
+	}
+	if s.cfg.Transactions != nil {
+		addFeature(resp, "transaction.version", 0, 2, s.cfg.Transactions.Version())
+	}
+}
+
+// metadataVersion is 4.0-IV3, the level of the first Kafka release that has group.version and
+// transaction.version.
+const metadataVersion = 25
+
+// addFeature advertises a feature's supported range and its finalized level. As in Kafka, level 0
+// is not listed, and a range from 0 needs ApiVersions 4 (KAFKA-17011).
+func addFeature(resp *kmsg.ApiVersionsResponse, name string, lowest, highest, level int16) {
+	if lowest > 0 || resp.Version >= 4 {
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: lowest, MaxVersion: highest})
+	}
+	if level > 0 {
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
 }

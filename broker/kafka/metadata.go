@@ -113,11 +113,11 @@ func (s *Server) topicAsked(ctx context.Context, version int16, asked *kmsg.Meta
 	}
 	err := validTopic(name)
 	if err == nil && create && notInternal(name) == nil {
-		var t replication.Topic
-		if t, _, err = s.backend.CreateTopic(ctx, replication.TopicSpec{Name: name}); err == nil {
-			return topicMetadata(&t)
-		}
-	} else if err == nil {
+		// Kafka creates the topic in the background, so this response still reports it as unknown
+		// (DefaultAutoTopicCreationManager).
+		_, _, err = s.backend.CreateTopic(ctx, replication.TopicSpec{Name: name})
+	}
+	if err == nil {
 		err = refuse(kerr.UnknownTopicOrPartition, "unknown topic %q", name)
 	}
 	out := kmsg.NewMetadataResponseTopic()

@@ -72,15 +72,17 @@ func TestMetadataCreatesTopics(t *testing.T) {
 	r := w.raw(0)
 	unknown := kerr.UnknownTopicOrPartition.Code
 	require.Equal(t, unknown, metadata(r, 9, false, "x").Topics[0].ErrorCode)
-	require.Zero(t, metadata(r, 9, true, "x").Topics[0].ErrorCode)
+	require.Equal(t, unknown, metadata(r, 9, true, "x").Topics[0].ErrorCode)
 	require.Zero(t, metadata(r, 9, false, "x").Topics[0].ErrorCode)
-	require.Zero(t, metadata(r, 3, false, "y").Topics[0].ErrorCode, "before version 4 every client allows it")
+	require.Equal(t, unknown, metadata(r, 3, false, "y").Topics[0].ErrorCode)
+	require.Zero(t, metadata(r, 9, false, "y").Topics[0].ErrorCode, "before version 4 every client allows it")
 
 	cfg := defaultConfig()
 	cfg.AutoCreateTopics = false
 	off := loopback(t, 1, cfg).raw(0)
 	require.Equal(t, unknown, metadata(off, 9, true, "x").Topics[0].ErrorCode)
 	require.Equal(t, unknown, metadata(off, 1, true, "x").Topics[0].ErrorCode)
+	require.Empty(t, metadata(off, 9, false).Topics)
 }
 
 func TestTopicNames(t *testing.T) {
@@ -91,7 +93,8 @@ func TestTopicNames(t *testing.T) {
 		require.Equal(t, kerr.InvalidTopicException.Code, createOne(r, name, 1, 1).ErrorCode, "%q", name)
 	}
 	for _, name := range []string{"a", "...", "A.b_c-9", strings.Repeat("x", 249)} {
-		require.Zero(t, metadata(r, 9, true, name).Topics[0].ErrorCode, "%q", name)
+		metadata(r, 9, true, name)
+		require.Zero(t, metadata(r, 9, false, name).Topics[0].ErrorCode, "%q", name)
 	}
 }
 

@@ -39,15 +39,3 @@ func transactionAPIs() []api {
 		of(kmsg.ListTransactions, 2, 0, plainList(str()), plainList(i64), i64.from(1), str().from(2)),
 	}
 }
-
-// describeFeatures advertises transaction.version, by which clients choose their protocol. As in
-// Kafka, level 0 is not listed, and a range from 0 needs ApiVersions 4 (KAFKA-17011).
-func describeFeatures(resp *kmsg.ApiVersionsResponse, level int16) {
-	const name = "transaction.version"
-	if resp.Version >= 4 {
-		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: name, MaxVersion: 2}}
-	}
-	if resp.FinalizedFeaturesEpoch = 1; level > 0 {
-		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: name, MinVersionLevel: level, MaxVersionLevel: level}}
-	}
-}
