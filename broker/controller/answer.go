@@ -162,8 +162,8 @@ func (c *Controller) beat(ctx context.Context, h *Heartbeat) Response {
 		case <-changed:
 		case <-over.C:
 			return Response{Update: &Update{At: h.Have}}
-		case <-ctx.Done():
-			return Response{Update: &Update{At: h.Have}}
+		case <-ctx.Done(): // after an empty update, the broker would ask this stopping node again at once
+			return Response{Refused: notActive(consensus.ErrNotLeader)}
 		}
 	}
 }

@@ -471,3 +471,20 @@ func TestOldCommandsAreRemoved(t *testing.T) {
 		w.until("all count again", func() bool { return w.nodes[2].c.Server().IsMember() })
 	})
 }
+
+// A broker repeats an accepted heartbeat without a pause, so a node that no longer waits for
+// updates must reject it.
+func TestStoppingControllerRejectsHeartbeats(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.until("a controller is active", func() bool { return w.active() != 0 })
+		c := w.nodes[w.active()-1].c
+		c.mu.Lock()
+		cluster, _ := c.log.committed()
+		req := Request{Heartbeat: &Heartbeat{Process: Process{Broker: 1, Epoch: cluster.Brokers[1].Epoch}, Have: c.log.place()}}
+		c.mu.Unlock()
+		stopped, stop := context.WithCancel(context.Background())
+		stop()
+		require.Equal(w.t, notActive(consensus.ErrNotLeader), c.Answer(stopped, req).Refused)
+		require.Nil(w.t, c.Answer(context.Background(), req).Refused)
+	})
+}
