@@ -9,7 +9,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/semver"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -77,21 +77,11 @@ func (s *Spec) upgrade() *target.Location {
 // created by a newer version may use formats that the older one cannot read.
 func (p *prepared) checkUpgradeOrder(to string) error {
 	from := strings.TrimPrefix(p.config.Options[target.OptVersion], "v")
-	if from == to || slices.Compare(versionNumbers(to), versionNumbers(from)) < 0 {
+	if from == to || semver.Compare(to, from) < 0 {
 		return fmt.Errorf("--upgrade-to %s is not newer than the initial version %s: name the older one with --target %s@VERSION",
 			to, from, p.target.Name)
 	}
 	return nil
-}
-
-// versionNumbers returns the numbers of a valid version, without its pre-release suffix.
-func versionNumbers(version string) (numbers []int) {
-	version, _, _ = strings.Cut(version, "-")
-	for part := range strings.SplitSeq(version, ".") {
-		n, _ := strconv.Atoi(part) // an overflow gives the largest number
-		numbers = append(numbers, n)
-	}
-	return numbers
 }
 
 // fetchUpgrade makes the program of the newer version ready, unless that is done.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // mostVersions is how many versions a range may have.
@@ -97,17 +97,12 @@ func versionList(text string) (list []string, err error) {
 	return list, nil
 }
 
-// release returns the three numbers of a version; nil: it is something else.
-func release(version string) (numbers []int) {
-	parts := strings.Split(strings.TrimPrefix(version, "v"), ".")
-	for _, part := range parts {
-		n, err := strconv.ParseUint(part, 10, 31)
-		if err != nil || len(parts) != 3 {
-			return nil
-		}
-		numbers = append(numbers, int(n))
+// release returns the numbers of a MAJOR.MINOR.PATCH version, or nil for any other text.
+func release(version string) []int {
+	if numbers, suffix := semver.Parse(version); len(numbers) == 3 && suffix == "" {
+		return numbers
 	}
-	return numbers
+	return nil
 }
 
 // between returns the releases from one to another, in order and each once.

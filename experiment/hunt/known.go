@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // Resemblance names a finding with the same signature as a failure. They may still be different bugs.
@@ -98,26 +98,13 @@ func (k *knownFailures) resemblances(res *experiment.Result, f *failure) (all []
 func fixedIn(f *findings.Finding, version string) bool {
 	_, bad, _ := strings.Cut(f.Bad.Target, "@")
 	_, fixed, _ := strings.Cut(f.Fixed.Target, "@")
-	direction := compareVersions(fixed, bad)
-	return bad != "" && fixed != "" && direction != 0 && compareVersions(version, fixed) != -direction
-}
-
-var (
-	digits        = regexp.MustCompile(`\d+`)
-	releaseNumber = regexp.MustCompile(`^v?\d+\.\d`)
-)
-
-func compareVersions(a, b string) int {
-	numbers := func(version string) (all []int64) {
-		if !releaseNumber.MatchString(version) {
-			return []int64{math.MaxInt64}
-		}
-		for _, n := range digits.FindAllString(version, 3) {
-			all = append(all, sum(n))
-		}
-		return all
+	switch {
+	case bad == "" || fixed == "":
+		return false
+	case semver.Before(bad, fixed):
+		return !semver.Before(version, fixed)
 	}
-	return slices.Compare(numbers(a), numbers(b))
+	return semver.Before(fixed, bad) && !semver.Before(fixed, version)
 }
 
 func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
@@ -130,7 +117,7 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 	return s.Class == f.Class && is(s.Cause, f.Cause) && is(s.Mode, f.Mode) && is(s.Workload, res.Summary.Workload) &&
 		(len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })) &&
 		(len(s.After) == 0 || slices.Contains(s.After, f.faultType)) &&
-		(s.Before == "" || compareVersions(res.Summary.Version, s.Before) < 0) &&
+		(s.Before == "" || semver.Before(res.Summary.Version, s.Before)) &&
 		(s.Dropped == "" || f.followsDrop(res, s.Dropped)) &&
 		(s.Log == "" || logged(res.Summary.Run, s.Log))
 }

@@ -51,6 +51,7 @@ var layers = []layer{
 	{of: "internal/netsim", may: nil, why: "the network knows nobody", libs: true},
 	{of: "internal/kafkacodec", may: nil, why: "it only compresses records", libs: true},
 	{of: "internal/kafkaproxy", may: nil, why: "it knows only the Kafka protocol", libs: true},
+	{of: "internal/semver", may: nil, why: "every package may import it"},
 	{of: "internal/text", may: nil, why: "every package may import it"},
 	{of: "internal/usage", may: nil, why: "every package may import it"},
 	{of: "internal/waits", may: nil, why: "every package may import it"},
@@ -180,7 +181,8 @@ func (l layer) forbids(pkg, imp string) string {
 		}
 		return ""
 	}
-	if local == "internal/serverlog" || local == "internal/text" || local == "internal/usage" || local == "internal/waits" || local == "internal/yamlfile" && l.libs {
+	utilities := []string{"internal/semver", "internal/serverlog", "internal/text", "internal/usage", "internal/waits"}
+	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.libs {
 		return ""
 	}
 	if slices.Contains(outsideStack, local) {

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 	"github.com/assay-project/assay/harness/target/internal/server"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // Names of the options. Those with a dot are Kafka's own.
@@ -253,9 +254,7 @@ func parse(c target.Config) (settings, error) {
 
 // since reports whether the version is that release, or a later one.
 func (s *settings) since(major, minor int) bool {
-	var has [2]int
-	_, _ = fmt.Sscanf(s.all[target.OptVersion], "%d.%d", &has[0], &has[1]) // what is missing is 0
-	return slices.Compare(has[:], []int{major, minor}) >= 0
+	return semver.Compare(s.all[target.OptVersion], fmt.Sprintf("%d.%d", major, minor)) >= 0
 }
 
 func (s *settings) unclean() bool { return s.all[optUnclean] == "true" }

@@ -1,10 +1,8 @@
 package nats
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // configChanges is target.Target.Changes. Syncing comes first, because replicas that do not sync can
@@ -29,7 +27,5 @@ func configChanges(c target.Config) []target.Change {
 // lacksSyncInterval reports whether a version is known to be older than 2.10. JetStream came
 // in 2.2, so 2.0 stands for the image tag "2".
 func lacksSyncInterval(version string) bool {
-	var minor int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "2.%d", &minor)
-	return err == nil && minor > 0 && minor < 10
+	return semver.Before(version, "2.10") && !semver.Before(version, "2.1")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/harness/target/internal/passed"
 	"github.com/assay-project/assay/harness/target/internal/server"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 const (
@@ -152,13 +153,11 @@ func isLog(file string) bool {
 
 // directives returns the command line of a node, with the role that it has now.
 func (s *system) directives(n harness.NodeID, dir string, values map[string]string) ([]string, error) {
-	var major, minor int
-	known, _ := fmt.Sscanf(values[target.OptVersion], "%d.%d", &major, &minor)
-	if known == 2 && s.stream && major < 7 {
+	if s.stream && semver.Before(values[target.OptVersion], "7.0") {
 		return nil, fmt.Errorf("%s mode needs Redis 7.0 or newer, and this is %s: specify another executable with --program",
 			modeStream, values[target.OptVersion])
 	}
-	if known == 2 && s.synced > 0 && (major < 7 || major == 7 && minor < 2) {
+	if s.synced > 0 && semver.Before(values[target.OptVersion], "7.2") {
 		return nil, fmt.Errorf("%s needs Redis 7.2 or newer, and this is %s: specify another executable with --program",
 			optWaitAOF, values[target.OptVersion])
 	}

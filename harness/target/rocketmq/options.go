@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/server"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // Options, and other properties of a broker that the code reads.
@@ -147,9 +148,8 @@ func count(options fields, key string) int {
 
 // before5 reports whether the options are for RocketMQ 4 or older.
 func before5(options fields) bool {
-	major, _, _ := strings.Cut(strings.TrimPrefix(options[target.OptVersion], "v"), ".")
-	n, err := strconv.Atoi(major)
-	return err == nil && n < 5
+	numbers, _ := semver.Parse(options[target.OptVersion])
+	return len(numbers) > 0 && numbers[0] < 5
 }
 
 func configure(c target.Config) (map[string]string, error) {

@@ -6,11 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 // Series returns the major and minor number of a version, such as 4.1.
@@ -27,17 +27,7 @@ func ChangesSeries(c target.Config) bool {
 // Crosses reports whether a configuration upgrades from a version below one release to a version at or
 // above another.
 func Crosses(c target.Config, below, atLeast string) bool {
-	return c.Upgrade != nil && olderRelease(c.Options[target.OptVersion], below) && !olderRelease(c.Upgrade.Version, atLeast)
-}
-
-// olderRelease ignores suffixes such as -rc1. A missing number is 0.
-func olderRelease(a, b string) bool {
-	numbers := func(version string) []int {
-		v := make([]int, 3)
-		_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &v[0], &v[1], &v[2])
-		return v
-	}
-	return slices.Compare(numbers(a), numbers(b)) < 0
+	return c.Upgrade != nil && semver.Compare(c.Options[target.OptVersion], below) < 0 && semver.Compare(c.Upgrade.Version, atLeast) >= 0
 }
 
 // LoggedVersion returns a target.Upgrades.Version for servers that log their version at each start,
