@@ -18,11 +18,11 @@ func (a anomaly) interimDivergence() ruling {
 	lost := a.lostWhere(func(l *losses.Loss) bool { return l.At <= a.seen && atOffsets(l) })
 	// The final log may no longer show a loss: retention or another loss may have removed its place.
 	c := contract.Case{Group: a.losses.Group(a.Part), Began: a.began, Seen: a.seen, Ack: contract.AckFull}
-	mayLose := a.losses.Messages.Decide(checker.LostWrite, c, nil)
+	mayLose := a.losses.Messages.Decide(checker.LostWrite, c, reaches(a.Part))
 	if a.witnessesSurvived() {
 		mayLose = mayLose.Unproven()
 	}
-	return losses.Any(a.losses.Messages.Decide(a.Class, c, nil), lost, mayLose)
+	return losses.Any(a.losses.Messages.Decide(a.Class, c, reaches(a.Part)), lost, mayLose)
 }
 
 // witnessesSurvived reports whether the final log has the acknowledged writes among the witnesses.

@@ -143,3 +143,18 @@ func TestADivergenceOnAForbiddenLossIsForbidden(t *testing.T) {
 		require.Equal(t, []bool{!acknowledged}, got)
 	}
 }
+
+func TestAnInterimDivergenceInASparedPartitionIsForbidden(t *testing.T) {
+	for spared := range int32(2) {
+		b := sixAcknowledged()
+		wipeN2(b)
+		interimScan(b, 0).OK(6, histtest.Msgs(0, 10, 99, 12, 13, 14, 15)...)
+		p := contract.Promise{Groups: 1, Permitted: func(f contract.Facts) []contract.Permit {
+			permits := allowedAfterWipe(checker.LostWrite).Permitted(f)
+			permits[0].Spare([]int32{spared})
+			return permits
+		}}
+		intact := []int64{10, 11, 12, 13, 14, 15}
+		require.Equal(t, []bool{spared != 0}, divergences(t, b, p, intact, intact))
+	}
+}

@@ -15,7 +15,7 @@ func (a anomaly) stall(c contract.Case) ruling {
 	c.Stall = true
 	unwell := a.run.Events.Unwell()
 	if len(unwell) == 0 || !slices.Contains(a.Witnesses, a.run.Events.Recovery().Index) {
-		return a.losses.Messages.Decide(checker.Stall, c, func(p *contract.Permit) bool { return !p.Spares(a.Part) })
+		return a.losses.Messages.Decide(checker.Stall, c, reaches(a.Part))
 	}
 	groups := make([]ruling, len(unwell))
 	for i := range unwell {
@@ -24,10 +24,37 @@ func (a anomaly) stall(c contract.Case) ruling {
 			groups[i] = a.eachMember(c, away) // nodes that lag behind it need no exemption of their own
 		} else {
 			lagging := downs(unwell, c.Group, histories.NoteLags)
-			groups[i] = losses.Any(a.losses.Messages.Decide(checker.Stall, c, nil), a.eachMember(c, lagging))
+			groups[i] = losses.Any(a.eachPartition(c), a.eachMember(c, lagging))
 		}
 	}
 	return losses.Each(groups...)
+}
+
+// reaches selects the permits that apply to a partition.
+func reaches(part int32) func(*contract.Permit) bool {
+	return func(p *contract.Permit) bool { return !p.Spares(part) }
+}
+
+// eachPartition returns the strictest ruling on a group that did not recover, and on each of its
+// partitions that was then offline or under-replicated.
+func (f *facts) eachPartition(c contract.Case) ruling {
+	rulings := []ruling{f.losses.Messages.Decide(checker.Stall, c, nil)}
+	for _, p := range f.run.Parts {
+		if f.losses.Group(p.ID) == c.Group && !p.Over.Is() && unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
+			rulings = append(rulings, f.losses.Messages.Decide(checker.Stall, c, reaches(p.ID)))
+		}
+	}
+	return losses.Each(rulings...)
+}
+
+// unhealthyAt reports whether the last sample up to a time lacks a leader or an in-sync replica.
+func unhealthyAt(samples []histories.Observation, at int64) bool {
+	for _, o := range slices.Backward(samples) {
+		if o.Answered <= at {
+			return o.Leaderless || o.ISR != nil && len(o.ISR) < len(o.Replicas)
+		}
+	}
+	return false
 }
 
 // downs returns the members of a group that have a note of this kind.

@@ -46,13 +46,15 @@ func TestAPartitionMayStayOfflineOnlyIfItsISRWasWiped(t *testing.T) {
 	}
 }
 
-func TestAWipedISRExemptsNoOtherPartition(t *testing.T) {
+// wipedISRRun leaves partition 0 offline after its ISR was wiped, and partition 1 in the given state.
+// It returns whether each one's stall is allowed. The key -1 is the failed recovery.
+func wipedISRRun(t *testing.T, otherLeader string, otherISR ...string) map[int32]bool {
 	b := histtest.New()
 	b.Did(histories.NewGroupNote(0, "n1", "n2", "n3"))
 	observe := func(at time.Duration, part int32, leader string, isr ...string) {
 		o := histories.Observation{
 			Part: part, Asked: int64(at), Answered: int64(at), Epoch: new(int64(at.Seconds())),
-			Leader: leader, Leaderless: leader == "", ISR: isr,
+			Leader: leader, Leaderless: leader == "", ISR: isr, Replicas: []string{"n1", "n2", "n3"},
 		}
 		b.At(at).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
 	}
@@ -61,17 +63,27 @@ func TestAWipedISRExemptsNoOtherPartition(t *testing.T) {
 	b.At(2 * time.Second).Did(histories.NewInject("wipe", histories.Event{Strike: 1, Harm: histories.HarmDisk}, "n1"))
 	b.At(3 * time.Second).Did(histories.NewHeal("wipe", 1, "n1"))
 	observe(4*time.Second, 0, "")
-	observe(4*time.Second, 1, "")
+	observe(4*time.Second, 1, otherLeader, otherISR...)
 	witnesses := make(map[int32]int64)
 	for part := range int32(2) {
 		b.At(time.Duration(60+part)*time.Second).Send(0, part, int64(1+part)).Fail()
 		witnesses[part] = int64(len(b.History()) - 1)
 	}
+	b.Did(histories.NewNote(histories.NoteLags, "n2"))
+	b.Recovered("not healthy")
+	witnesses[-1] = int64(b.Len() - 1)
 	j := judge.Judge(t.Context(), judge.Input{
 		History: b.History(), Promise: promiseOf(t, ""), Rules: func(contract.Terms) judge.Rules { return judge.Rules{} },
 	})
+	allowed := make(map[int32]bool)
 	for part, witness := range witnesses {
-		allowed, _ := j.Permits(&checker.Anomaly{Class: checker.Stall, Part: part, Witnesses: []int64{witness}})
-		require.Equal(t, part == 0, allowed, "partition %d", part)
+		allowed[part], _ = j.Permits(&checker.Anomaly{Class: checker.Stall, Part: part, Witnesses: []int64{witness}})
 	}
+	return allowed
+}
+
+func TestAWipedISRExemptsNoOtherPartition(t *testing.T) {
+	require.Equal(t, map[int32]bool{0: true, 1: false, -1: false}, wipedISRRun(t, ""))
+	require.False(t, wipedISRRun(t, "n2", "n2", "n3")[-1], "partition 1 is under-replicated")
+	require.True(t, wipedISRRun(t, "n2", "n1", "n2", "n3")[-1], "partition 1 is healthy")
 }
