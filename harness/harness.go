@@ -317,6 +317,8 @@ type NodeState struct {
 	// Stuck: it has not caught up, and the system's own state proves that it never will. The
 	// recovery does not wait for such a follower, and fails.
 	Stuck bool
+	// DiskUnknown means that it responds, but cannot say at present whether its disk has failed.
+	DiskUnknown bool
 }
 
 // NoGroup is the group number for nodes without a group, such as dedicated controllers.

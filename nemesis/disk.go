@@ -79,7 +79,7 @@ func (f *disk) inject(ctx context.Context, s harness.Stage, nodes []harness.Node
 	undo, err := InjectEach(ctx, nodes, breaks)
 	return func(ctx context.Context) (harness.Effect, error) {
 		effect, err := undo(ctx)
-		restarted, rerr := f.restart(ctx, s, nodes)
+		restarted, rerr := f.restart(ctx, s, nodes, effect.Count > 0)
 		return saying(effect, restarted), errors.Join(err, rerr)
 	}, err
 }
@@ -88,7 +88,7 @@ func (f *disk) inject(ctx context.Context, s harness.Stage, nodes []harness.Node
 // they do not tell. Nor does it start nodes that another strike keeps down: that strike does. It
 // waits for that, because one that was started before its disk was healed may have ended by itself
 // again: also while the other strike has it take part again.
-func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.NodeID) (string, error) {
+func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.NodeID, hadErrors bool) (string, error) {
 	// It has its own time: the disk's heal may have waited long for a node that was being stopped.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTime+harness.StartTimeOf(s.Cluster))
 	defer cancel()
@@ -105,7 +105,7 @@ func (f *disk) restart(ctx context.Context, s harness.Stage, nodes []harness.Nod
 		if err != nil {
 			return err
 		}
-		started, text, err = restartFailed(ctx, s.Cluster, free)
+		started, text, err = restartFailed(ctx, s.Cluster, free, hadErrors)
 		text = and(hung.Text, text)
 		return err
 	})
@@ -146,12 +146,12 @@ func (f *disk) restartIfHung(ctx context.Context, c harness.Cluster, n harness.N
 
 // restartFailed restarts those of the nodes whose disk failed, says which, and returns those that
 // run. Such a node had ended by itself, or ran on without writing.
-func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (started []harness.NodeID, text string, err error) {
+func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeID, hadErrors bool) (started []harness.NodeID, text string, err error) {
 	k, ok := harness.Can[harness.Killer](c)
 	if !ok {
 		return nil, "", nil
 	}
-	states, err := failedStates(ctx, c, nodes)
+	states, err := failedStates(ctx, c, nodes, hadErrors)
 	if err != nil {
 		return nil, "", err
 	}
@@ -161,7 +161,11 @@ func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeI
 				return started, text, err
 			}
 		}
-		text = and(text, fmt.Sprintf("restarted %s, which had marked its disk as failed", s.Node))
+		why := "had marked its disk as failed"
+		if s.Role != harness.RoleFailed {
+			why = "could not report the state of its disk"
+		}
+		text = and(text, fmt.Sprintf("restarted %s, which %s", s.Node, why))
 		up, refused, err := boot(ctx, c, []harness.NodeID{s.Node})
 		if err != nil {
 			return started, text, err
@@ -172,8 +176,8 @@ func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeI
 }
 
 // failedStates returns the state of each of the nodes that has given up its disk in one of its
-// groups. It asks all nodes at once.
-func failedStates(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) ([]harness.NodeState, error) {
+// groups. It asks all nodes at once. If the disks had errors, a node that cannot tell counts too.
+func failedStates(ctx context.Context, c harness.Cluster, nodes []harness.NodeID, hadErrors bool) ([]harness.NodeState, error) {
 	states := make([][]harness.NodeState, len(nodes))
 	_, err := each(nodes, func(i int) (effect harness.Effect, err error) {
 		states[i], err = statesOf(ctx, c, nodes[i])
@@ -181,7 +185,7 @@ func failedStates(ctx context.Context, c harness.Cluster, nodes []harness.NodeID
 	})
 	var failed []harness.NodeState
 	for _, of := range states {
-		if i := slices.IndexFunc(of, func(s harness.NodeState) bool { return s.Role == harness.RoleFailed }); i >= 0 {
+		if i := slices.IndexFunc(of, func(s harness.NodeState) bool { return s.Role == harness.RoleFailed || hadErrors && s.DiskUnknown }); i >= 0 {
 			failed = append(failed, of[i])
 		}
 	}

@@ -152,3 +152,27 @@ func TestLateHealOfAFrozenNode(t *testing.T) {
 		require.NotEmpty(t, strikesOf(h)[0].Effect)
 	})
 }
+
+// countedSyncs reports a fixed number of failed syncs.
+type countedSyncs struct {
+	*fakecluster.Cluster
+	failed int64
+}
+
+func (c countedSyncs) FailSync(context.Context, harness.NodeID) (harness.Undo, error) {
+	return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: c.failed}, nil }, nil
+}
+
+func TestNodeWithAnUnknownDiskStateIsRestartedAfterErrors(t *testing.T) {
+	for failed, want := range map[int64]int{0: 0, 4: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := started(t, fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+				s.DiskUnknown = s.Node == "n2"
+				return s
+			}}, 3)
+			_, err := stage(t.Context(), t, countedSyncs{c, failed}, strike("fsync:all", time.Second, 2*time.Second))
+			require.NoError(t, err)
+			require.Equal(t, want, boots(c))
+		})
+	}
+}

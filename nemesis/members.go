@@ -142,7 +142,7 @@ func (f *replace) Inject(ctx context.Context, s harness.Stage, _ harness.Strike,
 	if len(out) == 0 { // an operator empties no disk of a node that may still be a member
 		return func(ctx context.Context) (harness.Effect, error) {
 			// They counted as down, so that the heal of a broken disk has left them to this one.
-			_, restarted, err := restartFailed(ctx, s.Cluster, nodes)
+			_, restarted, err := restartFailed(ctx, s.Cluster, nodes, false)
 			if err != nil {
 				return saying(effect, restarted), err
 			}
@@ -210,7 +210,7 @@ func admit(ctx context.Context, s harness.Stage, all *Nodes, nodes []harness.Nod
 		}
 	}
 	if x.said != "" { // a node that has given up its disk meanwhile joins after its next start
-		failed, _ := failedStates(ctx, s.Cluster, nodes) // or else after the load
+		failed, _ := failedStates(ctx, s.Cluster, nodes, false) // or else after the load
 		for _, state := range failed {
 			all.owe([]harness.NodeID{state.Node}, true)
 		}

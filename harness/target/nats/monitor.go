@@ -85,6 +85,8 @@ type view struct {
 	sync     syncConfig
 	apiLevel int                 // 0 before 2.11
 	raft     map[string]raftNode // by Raft group; set by readRaft
+
+	storageUnknown bool // set by checkStorage
 }
 
 // raftNode is a server's member of a Raft group.
@@ -142,11 +144,16 @@ func (s *system) monitor(ctx context.Context, n harness.NodeID) view {
 // checkStorage sets v.err if a write error has stopped one of a node's replicas. It skips servers
 // before 2.11, where a health check can restart streams and so change the system under test.
 func (s *system) checkStorage(ctx context.Context, n harness.NodeID, v *view) {
-	var health struct{ Errors []struct{ Error string } }
-	if v.apiLevel == 0 || s.get(ctx, n, "/healthz?details=true", &health) != nil {
+	if v.apiLevel == 0 {
 		return
 	}
+	var health struct {
+		Errors []struct{ Type, Error string }
+	}
+	v.storageUnknown = s.get(ctx, n, "/healthz?details=true", &health) != nil
 	for _, e := range health.Errors {
+		// While its metadata group is unhealthy, a server does not check its streams.
+		v.storageUnknown = v.storageUnknown || e.Type == "JETSTREAM"
 		if strings.Contains(e.Error, "write error") {
 			v.err = fmt.Errorf("%w: %s", errStorageFailed, e.Error)
 			return

@@ -74,3 +74,16 @@ func TestServerWithFailedStorageAsksForARestart(t *testing.T) {
 		require.Equal(t, c.role, state.Role, c.health)
 	}
 }
+
+func TestUnhealthyMetadataHidesTheStateOfTheDisk(t *testing.T) {
+	for health, want := range map[string]bool{
+		`{"errors":[{"type":"JETSTREAM","error":"JetStream is not current with the meta leader"}]}`: true,
+		`{"errors":[{"type":"STREAM","error":"stream catching up"}]}`:                               false,
+		`{"status":"ok"}`: false,
+	} {
+		s := monitored(t, map[string]string{"n1/jsz": jsz("n2", 7, `{"name":"n2"},{"name":"n3"}`), "n1/healthz": health})
+		state, err := s.Operator.(harness.Groups).State(t.Context(), 0, "n1")
+		require.NoError(t, err)
+		require.Equal(t, want, state.DiskUnknown, health)
+	}
+}

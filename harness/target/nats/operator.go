@@ -135,7 +135,7 @@ func (s *system) State(ctx context.Context, _ int, n harness.NodeID) (harness.No
 	if own.err != nil {
 		return harness.NodeState{Detail: own.err.Error()}, nil
 	}
-	state := harness.NodeState{Up: true, Role: harness.RoleFollower}
+	state := harness.NodeState{Up: true, Role: harness.RoleFollower, DiskUnknown: own.storageUnknown}
 	if s.nodeOf(own.meta.Leader) == n {
 		state.Role = harness.RoleLeader
 	}
