@@ -78,8 +78,11 @@ func Explain(run *recorded.Run, j *judge.Judgement, system System) (causes []jud
 	var all []judge.Cause
 	for r := excluded; r <= permitted; r++ {
 		for _, c := range q.causes(r) {
-			if c.Class == checker.LostWrite || !slices.ContainsFunc(all, func(o judge.Cause) bool { return o.Name == c.Name }) {
+			switch i := slices.IndexFunc(all, func(o judge.Cause) bool { return o.Name == c.Name }); {
+			case i < 0 || c.Class == checker.LostWrite:
 				all = append(all, c)
+			case r == excluded:
+				all[i].Repeats = append(all[i].Repeats, c)
 			}
 		}
 	}

@@ -208,6 +208,19 @@ func TestCausesOfATornTransaction(t *testing.T) {
 	}
 }
 
+func TestOneCauseExplainsSeveralClasses(t *testing.T) {
+	late := histories.LateRequest{API: "EndTxn", TransactionalID: "a", Held: 21e9, Delivered: 30.5e9}
+	h := txnRun{map[int64]string{3: "hidden", 5: "aborted"}, 1, &late}.history()
+	late.Held, late.Delivered, late.Commit = 41e9, 50.5e9, true
+	held := h[slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Heal })].Event.Late
+	held.Requests = append(held.Requests, late)
+	j := judged(judge.Input{History: h, NoScans: true}, txn.New(txn.Config{}))
+	causes := cause.Of(recorded.Of(h), &j, nil)
+	require.Len(t, causes, 1)
+	require.Len(t, causes[0].Repeats, 1)
+	assert.Equal(t, checker.AbortedRead, causes[0].Repeats[0].Class)
+}
+
 func TestTransactionWitness(t *testing.T) {
 	j := txnRun{faults: map[int64]string{3: "aborted"}}.judge(contract.Promise{}, nil)
 	w := j.Anomalies[0].Transactions[0]

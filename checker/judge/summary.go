@@ -104,6 +104,8 @@ type Cause struct {
 	LogNode string `json:"log_node,omitempty"`
 	// Location is where the anomalies first became visible; nil if the run has no evidence of that.
 	Location *Location `json:"location,omitempty"`
+	// Repeats has the same cause for the violations of other classes. Reports state it only once.
+	Repeats []Cause `json:"-"`
 }
 
 // Strength says how much a verdict proves about acknowledged writes.

@@ -41,7 +41,7 @@ func newKnownFailures(accept []string) (*knownFailures, error) {
 	}
 	k := &knownFailures{findings: all, accepted: make(map[string]bool)}
 	for _, word := range accept {
-		if groupID.MatchString(word) {
+		if k.isGroupID(word) {
 			k.accepted[word] = true
 			continue
 		}
@@ -60,6 +60,16 @@ func newKnownFailures(accept []string) (*knownFailures, error) {
 	return k, nil
 }
 
+// isGroupID reports whether a word is a symptom's ID, alone or with a finding's suffix.
+func (k *knownFailures) isGroupID(word string) bool {
+	return groupID.MatchString(word) || slices.ContainsFunc(k.findings, func(f findings.Finding) bool {
+		return groupID.MatchString(strings.TrimSuffix(word, idSuffix(f.Name)))
+	})
+}
+
+// idSuffix distinguishes the runs that match a finding from others with the same symptom.
+func idSuffix(finding string) string { return "-" + unsafeInID.ReplaceAllString(finding, "-") }
+
 // classify returns a run's first failure that is not accepted, or else its first one, with an empty
 // group for it.
 func (k *knownFailures) classify(res *experiment.Result, failures []failure) (*failure, *Group) {
@@ -75,8 +85,8 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 	g := &Group{ID: f.id(), Title: f.title(), Symptom: f.Symptom, Resembles: k.resemblances(res, f), Also: make(map[string]string)}
 	g.Accepted = k.accepted[g.ID]
 	for _, r := range g.Resembles {
-		if !g.Accepted && k.accepted[r.Name] { // another run with this symptom may not match the finding
-			g.ID, g.Accepted = g.ID+"-"+unsafeInID.ReplaceAllString(r.Name, "-"), true
+		if id := g.ID + idSuffix(r.Name); !g.Accepted && (k.accepted[r.Name] || k.accepted[id]) {
+			g.ID, g.Accepted = id, true
 		}
 	}
 	return g

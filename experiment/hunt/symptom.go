@@ -204,6 +204,9 @@ func causesOfViolations(res *experiment.Result) (all []*judge.Cause) {
 		if j := slices.IndexFunc(res.Findings, func(a report.Finding) bool { return isExample(&a, c) }); j < 0 || !res.Findings[j].Permitted {
 			all = append(all, c)
 		}
+		for j := range c.Repeats {
+			all = append(all, &c.Repeats[j])
+		}
 	}
 	return all
 }

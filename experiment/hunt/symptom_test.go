@@ -167,3 +167,26 @@ func TestSignatureNeedsAnEarlierDrop(t *testing.T) {
 	require.False(t, accepted("msgs/2.blk", time.Second))
 	require.False(t, accepted("tav.idx", time.Minute))
 }
+
+func TestPrintedIDAcceptsOnlyRunsThatMatchItsFinding(t *testing.T) {
+	f := natsLoss(logStart, "restart")
+	id := f.id() + "-nats-6888"
+	known, err := newKnownFailures([]string{id})
+	require.NoError(t, err)
+	var res experiment.Result
+	res.Summary.Version = "2.10.9"
+	require.Equal(t, id, known.newGroup(&res, &f).ID)
+	require.True(t, known.newGroup(&res, &f).Accepted)
+	res.Summary.Version = "2.10.23"
+	require.False(t, known.newGroup(&res, &f).Accepted)
+	_, err = newKnownFailures([]string{f.id() + "-nats-1"})
+	require.Error(t, err)
+}
+
+func TestEachClassKeepsARepeatedCause(t *testing.T) {
+	res := scannedRun(nil, nil, findingOf(checker.TornTransaction, 10, 0), findingOf(checker.AbortedRead, 11, 1))
+	res.Summary.Causes = []judge.Cause{{Name: "late-request", Class: checker.TornTransaction}}
+	require.Empty(t, failuresOf(res)[1].Cause)
+	res.Summary.Causes[0].Repeats = []judge.Cause{{Name: "late-request", Class: checker.AbortedRead}}
+	require.Equal(t, "late-request", failuresOf(res)[1].Cause)
+}
