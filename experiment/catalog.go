@@ -41,6 +41,8 @@ type Workload struct {
 	// Options are the workload's --set keys. If the target has the same key, the target determines
 	// the valid values.
 	Options []harness.Option
+	// Safest has the options under which the clients cause no anomalies themselves. It may be nil.
+	Safest map[string]string
 	// New makes the workload of one run.
 	New func(c WorkloadConfig) (harness.Workload, error)
 	// Judging returns the rules for checking a history. The terms are the guarantees that still

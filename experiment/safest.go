@@ -12,7 +12,8 @@ import (
 
 // Safest returns a spec with the settings under which its target and mode can lose the least. It
 // keeps the version, and every setting that the spec has chosen. The settings come from
-// Target.Changes. For a target without those, they are the safest of each option's Swarm values.
+// Workload.Safest and Target.Changes. For a target without changes, they are the safest of each
+// option's Swarm values.
 //
 // risk sums the severity of the losses that remain, to compare modes. Lower is safer.
 func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
@@ -22,7 +23,7 @@ func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
 		return s, 0, err
 	}
 	for range 2 { // one change can make another applicable
-		for _, change := range p.saferChanges() {
+		for _, change := range append(p.saferChanges(), target.Change{Set: p.kind.Safest}) {
 			if change.Set[target.OptVersion] != "" || p.Nodes < change.NeedsNodes {
 				continue
 			}

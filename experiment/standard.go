@@ -64,7 +64,8 @@ func logWorkload() Workload {
 func keyedWorkload() Workload {
 	return Workload{
 		Name: keyed.Name, Options: keyed.Options(), Judging: keyed.Judging,
-		Doc: "produces messages partitioned by key; checks the message order of each key",
+		Safest: map[string]string{keyed.OptOrder: keyed.Strict},
+		Doc:    "produces messages partitioned by key; checks the message order of each key",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			cfg, err := keyed.ParseConfig(c.Options)
 			if err != nil {

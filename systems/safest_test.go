@@ -31,3 +31,14 @@ func TestSafestSettings(t *testing.T) {
 	}
 	require.Equal(t, options{"sync_interval": "always"}, safest("nats", nil), "from the guarantee alone")
 }
+
+func TestSafestKeyedProducersDoNotReroute(t *testing.T) {
+	c := systems.Catalog()
+	for want, given := range map[string]map[string]string{"strict": nil, "normal": {"order": "normal"}} {
+		s := c.Default()
+		s.Target, s.Workload, s.Options = "kafka", "keyed", given
+		s, _, err := c.Safest(s)
+		require.NoError(t, err)
+		require.Equal(t, want, s.Options["order"])
+	}
+}

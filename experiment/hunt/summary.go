@@ -4,6 +4,7 @@ package hunt
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed" // for the index page
 	"fmt"
 	"html/template"
@@ -99,6 +100,13 @@ func (r *Result) Text() string {
 	linef("")
 	for _, p := range r.Problems {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), shorten(p.Why, 300))
+	}
+	for _, use := range r.Exemptions {
+		var counts []string
+		for _, class := range slices.Sorted(maps.Keys(use.Anomalies)) {
+			counts = append(counts, fmt.Sprintf("%d %s", use.Anomalies[class], class))
+		}
+		linef("exemption %s: %s", cmp.Or(use.Name, "without a name"), strings.Join(counts, ", "))
 	}
 	linef("index, with %s never reached: %s", text.Count(len(r.NeverReached), "item"), filepath.Join(r.Out, indexFile))
 	linef("%s: %s", strings.ToUpper(r.Verdict), r.headline())
