@@ -240,3 +240,22 @@ func TestServerTextStaysTextInMarkdown(t *testing.T) {
 	m.block("```", "a\nb")
 	require.Equal(t, `**\<b\>\[a\](b) \# \_x\_ sync_interval\| **`+"\n\n````\n```\na b\n````\n", m.String())
 }
+
+func TestRunWithAFurtherSymptomIsKept(t *testing.T) {
+	o := testOptions(t)
+	o.Seeds, o.Budget = 1, time.Minute
+	s := &fakeSystem{faulty: 1000}
+	h := &hunter{Options: o, catalog: s.catalog(), known: &knownFailures{}, result: s.hunt(t, o, time.Hour)}
+	g := h.result.Groups[0]
+	synctest.Test(t, func(t *testing.T) {
+		spec := h.result.Configurations[0].spec
+		for _, seed := range []uint64{2, 3} {
+			run := &searchRun{Result: h.run(t.Context(), spec), spec: spec}
+			run.spec.Seed = seed
+			_, err := h.addFailure(t.Context(), run, []failure{{Symptom: g.Symptom}, natsLoss(logStart, "restart")})
+			require.NoError(t, err)
+		}
+	})
+	require.FileExists(t, h.path(g.ID, "seed-2", "verdict.json"))
+	require.NoDirExists(t, h.path(g.ID, "seed-3"))
+}

@@ -162,12 +162,16 @@ func (h *hunter) addFailure(ctx context.Context, run *searchRun, failures []fail
 	if len(g.Seeds) < maxListedSeeds {
 		g.Seeds = append(g.Seeds, run.spec.Seed)
 	}
+	listed := len(g.Also)
 	for i := range failures {
 		if other := failures[i].Symptom; other != g.Symptom {
 			g.Also[other.id()] = other.title()
 		}
 	}
-	return g.ID, h.writeReport(g)
+	if g.Count > 1 && len(g.Also) > listed && !g.Accepted { // no stored run of the group has that symptom
+		_, err = h.keep(run.Result, run.spec, path.Join(g.ID, fmt.Sprint("seed-", run.spec.Seed)))
+	}
+	return g.ID, errors.Join(err, h.writeReport(g))
 }
 
 // open saves the first run of a group, and starts to investigate it.
@@ -191,7 +195,7 @@ func (h *hunter) open(ctx context.Context, g *Group, run *searchRun, f *failure)
 }
 
 // addProblem counts a run without a verdict, and keeps the first one for each reason.
-func (h *hunter) addProblem(res *experiment.Result, spec experiment.Spec) error {
+func (h *hunter) addProblem(res *experiment.Result, spec experiment.Spec) (err error) {
 	r, s := h.result, &res.Summary
 	p := &Problem{
 		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(spec),
@@ -210,13 +214,18 @@ func (h *hunter) addProblem(res *experiment.Result, spec experiment.Spec) error 
 		return nil
 	}
 	p.Run = fmt.Sprintf("%s-%d", s.Verdict, len(r.Problems))
+	p.Reproduce, err = h.keep(res, spec, p.Run)
+	return err
+}
+
+// keep moves a run to a name in the output directory, and returns the command that repeats it.
+func (h *hunter) keep(res *experiment.Result, spec experiment.Spec, name string) (command string, err error) {
 	if !h.virtual { // the seed alone does not give the plan, which depends on the earlier runs
-		stated, err := experiment.RerunSpec(s.Run)
-		if err != nil {
-			return err
+		if spec, err = experiment.RerunSpec(res.Summary.Run); err != nil {
+			return "", err
 		}
-		stated.Plan.File = h.path(p.Run)
-		p.Reproduce = h.catalog.Command(stated)
+		spec.Plan.File = h.path(name)
 	}
-	return res.MoveTo(h.path(p.Run), p.Reproduce)
+	command = h.catalog.Command(spec)
+	return command, res.MoveTo(h.path(name), command)
 }
