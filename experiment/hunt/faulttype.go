@@ -73,7 +73,7 @@ func precedingFaults(res *experiment.Result, f *failure) []histories.Strike {
 	if l := f.location(); l != nil {
 		intact = time.Duration(l.Intact.AtMS) * time.Millisecond
 	}
-	faults := slices.DeleteFunc(slices.Clone(res.Recorded().Strikes), func(s histories.Strike) bool {
+	faults := slices.DeleteFunc(res.Recorded().Events.Struck(), func(s histories.Strike) bool {
 		return time.Duration(s.From).Truncate(time.Millisecond) > visible
 	})
 	if len(faults) == 0 {

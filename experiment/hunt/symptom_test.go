@@ -190,3 +190,11 @@ func TestEachClassKeepsARepeatedCause(t *testing.T) {
 	res.Summary.Causes[0].Repeats = []judge.Cause{{Name: "late-request", Class: checker.AbortedRead}}
 	require.Equal(t, "late-request", failuresOf(res)[1].Cause)
 }
+
+func TestFaultOnClientsCountsAsAFault(t *testing.T) {
+	b := histtest.New()
+	traits := histories.DelaysNetwork | histories.SelectsMessages | histories.SelectsClients | histories.ReordersRequests
+	b.Did(histories.NewInject("hold", histories.Event{Strike: 1, Harm: histories.HarmNone, Traits: traits}, "n1"))
+	b.Did(histories.NewHeal("hold", 1, "n1"))
+	require.Len(t, precedingFaults(&experiment.Result{History: b.History()}, &failure{}), 1)
+}
