@@ -13,6 +13,11 @@ signatures:
   - {class: lost-write, workload: register, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
   - {class: stall, detail: [no-recovery], after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
   - {class: duplicate, workload: queue, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/C-*/msgs/*.blk"}
+  # A replica that loses the stream's own block continues after a gap.
+  - {class: poll-skip, after: [posix-power-loss], dropped: "data/jetstream/$G/streams/*/msgs/*.blk"}
+  - {class: replica-divergence, after: [posix-power-loss], dropped: "data/jetstream/$G/streams/*/msgs/*.blk"}
+  # Without the block of the metadata group, the servers delete the streams.
+  - {class: stall, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/_meta_/msgs/*.blk", log: Detected orphaned stream}
 bad: {target: nats@2.15.3, label: disk=posix, run: --set disk=posix, seen: 9/10}
 fixed: {target: nats@2.15.3, label: disk=ext4, run: --set disk=ext4, seen: 0/10}
 why: >-

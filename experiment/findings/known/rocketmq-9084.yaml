@@ -10,7 +10,9 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, after: [restart], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: lost-write, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: duplicate, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: replica-divergence, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
 bad: {target: rocketmq@5.5.0, seen: 10/10}
 fixed: {target: rocketmq@5.1.4, seen: 0/10}
 why: >-
