@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment"
@@ -26,7 +27,7 @@ const socketEnv = "ASSAY_CLUSTER"
 type clusterFlags struct {
 	testcluster.Config
 	set, topics    []string
-	users          []string
+	users, ids     []string
 	socket         string
 	json, untilEOF bool
 }
@@ -77,12 +78,10 @@ Exit codes:
 	fl.StringArrayVar(&f.set, "set", nil, "broker option, as `KEY=VALUE`; may be repeated; see assay list options")
 	fl.StringArrayVar(&f.topics, "topic", nil, "topic to create, as `NAME[:PARTITIONS]`; may be repeated (default: "+
 		"create topics on first use)")
-	fl.IntVar(&f.Listener.Port, "port", 0, "`PORT` of n1; the other brokers use the following ports (default: free ports)")
-	fl.StringVar(&f.Listener.Bind, "listen", "127.0.0.1", "`HOST` to listen on; 0.0.0.0 accepts clients from other machines")
-	fl.StringVar(&f.Listener.Advertise, "advertise", "", "`HOST` that clients are told to connect to (default: as --listen, "+
-		"or 127.0.0.1 for 0.0.0.0)")
-	fl.StringVar(&f.Listener.TLSDir, "tls-dir", "", "require TLS, with tls.crt and tls.key in `DIR`; generates them if missing")
-	fl.StringArrayVar(&f.users, "user", nil, "require SASL (PLAIN or SCRAM), and accept `NAME:PASSWORD`; may be repeated")
+	f.bindListener(fl)
+	fl.StringArrayVar(&f.ids, "id", nil, "`RULE` that gives a message's ID; may be repeated, and the first match counts\n"+
+		"json:FIELD: a field of the value, such as json:order.id\n"+
+		"regexp:PATTERN: its first group, or else the match, in the value\nkey\nvalue")
 	fl.DurationVar(&f.Patience, "patience", f.Patience, "how long a check waits without progress before it fails")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed that selects the data lost in a power loss (default: random)")
 	fl.BoolVar(&f.untilEOF, "until-eof", false, "also stop when standard input closes, such as when the parent test exits")
@@ -94,7 +93,22 @@ Exit codes:
 	return cmd
 }
 
+func (f *clusterFlags) bindListener(fl *pflag.FlagSet) {
+	fl.IntVar(&f.Listener.Port, "port", 0, "`PORT` of n1; the other brokers use the following ports (default: free ports)")
+	fl.StringVar(&f.Listener.Bind, "listen", "127.0.0.1", "`HOST` to listen on; 0.0.0.0 accepts clients from other machines")
+	fl.StringVar(&f.Listener.Advertise, "advertise", "", "`HOST` that clients are told to connect to (default: as --listen, "+
+		"or 127.0.0.1 for 0.0.0.0)")
+	fl.StringVar(&f.Listener.TLSDir, "tls-dir", "", "require TLS, with tls.crt and tls.key in `DIR`; generates them if missing")
+	fl.StringArrayVar(&f.users, "user", nil, "require SASL (PLAIN or SCRAM), and accept `NAME:PASSWORD`; may be repeated")
+}
+
 func (f *clusterFlags) finish(cmd *cobra.Command) (err error) {
+	if len(f.ids) > 0 {
+		f.RequireID = true
+		if f.ID, err = testcluster.ParseID(f.ids); err != nil {
+			return err
+		}
+	}
 	if f.Options, err = parseSet("set", f.set); err != nil {
 		return err
 	}

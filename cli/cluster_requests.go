@@ -39,10 +39,11 @@ func clusterRequests() []clusterRequest {
 		{"status", "", "Print the nodes and the partitions"},
 		{"expect ID...", "order-1", "Declare messages that your program must send, by value or key"},
 		{"handled [ID...]", "order-1", "Report processed messages; offset commits then no longer count as processing"},
-		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were processed"},
+		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were handled or, without reports, committed"},
 		{"stored [TOPIC...]", "orders", "Check that the brokers store all sent messages"},
 		{"stored-once [TOPIC...]", "orders", "Check that each sent message is stored exactly once"},
 		{"processed-once [TOPIC...]", "orders", "Check that each group handled each message exactly once"},
+		{"processed-before-commit [TOPIC...]", "orders", "Check that no group committed past a message before handling it"},
 		{"ordered [TOPIC...]", "orders", "Check that messages were stored and handled in order"},
 		{"stop", "", "Stop the brokers. Fails if an injected error, delay or drop was never triggered"},
 	}
@@ -138,7 +139,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 	case "handled":
 		command.Flags().StringSliceVar(&topics, "topic", nil, "`TOPIC` of the messages; \"topics\" in the socket request")
 		fallthrough
-	case "processed", "processed-once", "ordered":
+	case "processed", "processed-once", "processed-before-commit", "ordered":
 		command.Flags().StringVar(&group, "group", "", "only this consumer `GROUP`; \"group\" in the socket request")
 	}
 	return command

@@ -56,8 +56,12 @@ func (l Ledger) Expect(ids ...string) { l.inner.Expect(ids...) }
 // reported messages count as processed.
 func (l Ledger) MustBeProcessed(t testing.TB) {
 	t.Helper()
-	if v := l.inner.Processed(context.Background(), l.scope); !v.OK {
+	v := l.inner.Processed(context.Background(), l.scope)
+	if !v.OK {
 		t.Fatal(v.Text)
+	}
+	if v.CommitsOnly {
+		t.Logf("%s", v.Text)
 	}
 }
 
@@ -85,6 +89,15 @@ func (l Ledger) MustBeStoredOnce(t testing.TB) {
 func (l Ledger) MustBeProcessedOnce(t testing.TB) {
 	t.Helper()
 	if v := l.inner.ProcessedOnce(context.Background(), l.scope); !v.OK {
+		t.Fatal(v.Text)
+	}
+}
+
+// MustBeProcessedBeforeCommit is like [Ledger.MustBeProcessed], but also fails if a group committed
+// past a message before reporting it, unless it did so in a transaction. It requires [Ledger.Handled].
+func (l Ledger) MustBeProcessedBeforeCommit(t testing.TB) {
+	t.Helper()
+	if v := l.inner.ProcessedBeforeCommit(context.Background(), l.scope); !v.OK {
 		t.Fatal(v.Text)
 	}
 }

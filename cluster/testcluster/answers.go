@@ -23,7 +23,7 @@ type Answer struct {
 	API   string        // such as Produce or OffsetCommit
 	On    string        // TOPIC or TOPIC/PARTITION; "": all requests
 	Times int           // requests that get it, to any broker; or Always
-	Code  int16         // the request is refused with this error, and has no effect
+	Code  int16         // the request is rejected with this error, and has no effect (but see appends)
 	Delay time.Duration // the request is done, and its answer waits
 	Drop  bool          // the request is done, and the connection ends instead of its answer
 	Hold  bool          // the request is delivered late: see kafkaproxy.Held

@@ -130,10 +130,34 @@ func filterList(list reflect.Value, keep func(reflect.Value) bool) bool {
 	return kept.Len() > 0
 }
 
+// appends reports whether Kafka returns the injected error only after it has appended the records.
+func (a *Answer) appends(req kmsg.Request) bool {
+	return req.Key() == kmsg.Produce.Int16() && a.Code == kerr.NotEnoughReplicasAfterAppend.Code
+}
+
+// failAppended replaces the acknowledgements in scope with the injected error.
+func (a *Answer) failAppended(resp *kmsg.ProduceResponse) {
+	at := a.aim
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			inScope := at.topic == "" ||
+				at.topicOf(reflect.ValueOf(t).Elem()) == at.topic && (at.partition == anyPartition || at.partition == p.Partition)
+			if inScope && p.ErrorCode == 0 {
+				p.ErrorCode = a.Code
+			}
+		}
+	}
+}
+
 // reject applies the injected error to a request. It returns the frame to forward, or nil.
 func (a *Answer) reject(r kafkaproxy.Request) []byte {
 	at := a.aim
 	if r.Body.Key() == kmsg.Metadata.Int16() { // without the list of brokers, a client could not retry
+		return r.Frame
+	}
+	if a.appends(r.Body) {
 		return r.Frame
 	}
 	if at.topic == "" {
@@ -151,6 +175,10 @@ func (a *Answer) reject(r kafkaproxy.Request) []byte {
 
 // addError puts the injected error into the response to the request that reject forwarded.
 func (a *Answer) addError(req kmsg.Request, resp kmsg.Response) {
+	if a.appends(req) {
+		a.failAppended(resp.(*kmsg.ProduceResponse))
+		return
+	}
 	at, code := a.aim, a.Code
 	metadata, ok := resp.(*kmsg.MetadataResponse)
 	if !ok {

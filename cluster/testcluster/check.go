@@ -27,6 +27,8 @@ type Verdict struct {
 	Messages int       `json:"messages"` // that were checked
 	Missing  []Missing `json:"missing"`
 	Text     string    `json:"text"` // for people, in several lines
+	// CommitsOnly is true if the check took offset commits as proof of processing.
+	CommitsOnly bool `json:"commits_only,omitempty"`
 }
 
 // Missing is a message that fails a check.
@@ -60,12 +62,14 @@ type check struct {
 	allSends bool   // every send must be stored, even if its producer was told that it failed
 	Verdict
 	txnCheck
-	inFlight bool // a message may still be acknowledged
-	hints    []string
-	byID     map[uint64][]*message
-	appended map[partition]bool       // caches allAppended
-	keys     map[recordKey]keyHistory // built by keyHistory
-	passed   map[passedKey][]commit
+	blockedUntil  time.Time // when the session of the last disconnected member expires
+	unknownReport string    // the first reported ID, if none matches a message
+	inFlight      bool      // a message may still be acknowledged
+	hints         []string
+	byID          map[uint64][]*message
+	appended      map[partition]bool       // caches allAppended
+	keys          map[recordKey]keyHistory // built by keyHistory
+	passed        map[passedKey][]commit
 }
 
 type passedKey struct {
@@ -87,7 +91,8 @@ func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
 }
 
 // await looks at the ledger until nothing is missing, or nothing was ticked off for the time of the
-// patience. Without allSends or transactions, the logs are read only once progress stalls.
+// patience since the sessions of killed members expired. Without allSends or transactions, the logs are
+// read only once progress stalls.
 func (c *Cluster) await(ctx context.Context, scope Scope, allSends bool, what string, judge func(*check, *message)) Verdict {
 	var before time.Duration
 	c.ledger.mu.Lock()
@@ -103,18 +108,21 @@ func (c *Cluster) await(ctx context.Context, scope Scope, allSends bool, what st
 		return k
 	}
 	// A producer that never stops must not keep the check going. Its newest messages have had no time.
-	done, limit := -1, time.Now().Add(30*c.cfg.Patience)
+	done, progressed, limit := -1, time.Now(), time.Now().Add(30*c.cfg.Patience)
 	for end := limit; ; {
 		began := time.Now()
-		k := look(allSends || time.Until(end) < c.cfg.Patience*9/10)
+		k := look(allSends || time.Since(progressed) > c.cfg.Patience/10)
 		if ticked := k.Messages - len(k.Missing); ticked > done {
-			done, end = ticked, time.Now().Add(c.cfg.Patience)
+			done, progressed, end = ticked, time.Now(), time.Now().Add(c.cfg.Patience)
 		}
 		if k.Messages > 0 && len(k.Missing) == 0 && !k.inFlight {
 			return k.verdict(what)
 		}
+		if rebalanced := k.blockedUntil.Add(c.cfg.Patience); rebalanced.After(end) {
+			end = rebalanced
+		}
 		if now := time.Now(); now.After(end) || now.After(limit) || ctx.Err() != nil {
-			if now.After(limit) && now.Before(end) {
+			if now.After(limit) && now.Sub(progressed) < c.cfg.Patience {
 				before = now.Sub(c.ledger.start) - c.cfg.Patience
 			}
 			return look(true).verdict(what)
@@ -142,7 +150,18 @@ func (k *check) run(judge func(*check, *message)) {
 		}
 	}
 	for _, m := range mine {
-		judge(k, m)
+		if !m.lacksID {
+			judge(k, m)
+			continue
+		}
+		k.Messages++
+		k.miss(m, nil, "it cannot be checked, because no ID rule matches it")
+		k.hint("Add an --id rule for these messages, or specify the topics to check.")
+	}
+	if k.patience > 0 && !k.allSends {
+		k.CommitsOnly = !k.reports
+		k.unknownReport = k.firstUnknownReport()
+		k.findDeadMembers()
 	}
 	if k.patience > 0 { // a check that cannot wait follows one that has waited
 		k.checkTransactions()
@@ -192,11 +211,22 @@ func (k *check) when(m moment) string {
 // since names the first fault after a moment, as the end of a sentence.
 func (k *check) since(m moment) string {
 	for _, f := range k.faults {
-		if f.n > m.n && f.what != "heal" {
+		if f.n > m.n && f.what != healFault {
 			return "; followed by " + f.String()
 		}
 	}
 	return ""
+}
+
+// faultNear ends a sentence about a failure with the last fault since the message was sent. Only if
+// there is none, it names the next fault.
+func (k *check) faultNear(m *message, failure moment) string {
+	for _, f := range slices.Backward(k.faults) {
+		if m.sent.n < f.n && f.n < failure.n && f.what != healFault {
+			return "; preceded by " + f.String()
+		}
+	}
+	return k.since(failure)
 }
 
 func (f fault) String() string { return f.what + " (" + text.Seconds(f.at, 3) + ")" }
@@ -423,6 +453,14 @@ func (k *check) verdict(what string) Verdict {
 		if len(k.topics) > 0 {
 			b.WriteString(" in " + harness.OneOf(k.topics))
 		}
+	case len(k.Missing) == 0 && k.CommitsOnly:
+		k.OK, k.hints = true, []string{"Only offset commits were checked, not processing. To check that, report each handled message."}
+		fmt.Fprintf(&b, "all messages were read and committed: %d checked", k.Messages)
+	case len(k.Missing) > 0 && k.unknownReport != "":
+		k.Text = "cannot check processing: no reported ID matches a message. The test reported " + k.unknownReport +
+			", and a message has the ID " + k.Missing[0].Message + ". By default, an ID is a message's whole value or its key: " +
+			"define another with --id, or with the ID option in Go."
+		return k.Verdict
 	case len(k.Missing) == 0:
 		k.OK, k.hints = true, nil
 		fmt.Fprintf(&b, "no messages missing: %d checked", k.Messages)

@@ -52,6 +52,10 @@ type Config struct {
 	Patience time.Duration
 	// ID returns the id by which a test reports a message. nil: its value, or its key.
 	ID func(key, value []byte) string
+	// RequireID makes every check fail for a message whose ID is "".
+	RequireID bool
+	// Intercept sees every client request. It may be nil.
+	Intercept Interceptor
 
 	Listener Listener
 }
@@ -104,7 +108,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{cfg: cfg, ledger: newLedger(cfg.ID), turn: make(chan struct{}, 1), state: map[harness.NodeID]condition{}}
+	c := &Cluster{cfg: cfg, ledger: newLedger(&cfg, brokers.Options), turn: make(chan struct{}, 1), state: map[harness.NodeID]condition{}}
 	if c.sessionLifetime, err = cfg.sessionLifetime(); err != nil {
 		return nil, err
 	}

@@ -78,7 +78,8 @@ func (c *Cluster) actions() map[string]action {
 		"fail": c.choose, "delay": c.choose, "drop": c.choose, "hold": c.choose, "create": c.create, "status": c.status,
 		"handled": c.handled, "expect": c.expect, "processed": check(c.Processed), "stored": check(c.Stored),
 		"processed-once": check(c.ProcessedOnce), "stored-once": check(c.StoredOnce), "ordered": check(c.Ordered),
-		"stop": func(context.Context, *Request, *Reply) error { return c.AllUsed() },
+		"processed-before-commit": check(c.ProcessedBeforeCommit),
+		"stop":                    func(context.Context, *Request, *Reply) error { return c.AllUsed() },
 	}
 }
 

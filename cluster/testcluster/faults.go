@@ -184,7 +184,7 @@ func (c *Cluster) Heal(ctx context.Context) error {
 	if c.ctx.Err() != nil {
 		return errors.New("heal: the cluster has stopped")
 	}
-	c.ledger.fault("heal")
+	c.ledger.fault(healFault)
 	c.answers.end()
 	err := errors.Join(c.undo(ctx), c.boot(ctx, c.sim.Nodes()))
 	for _, held := range c.proxy.Undelivered() {

@@ -85,6 +85,7 @@ func (f *front) relay(client net.Conn) {
 	if c.tls != nil {
 		client = abruptTLS{tls.Server(client, c.tls)}
 	}
+	defer c.ledger.trackConnection(client)()
 	s := session{front: f, client: client, sasl: saslSession{users: c.cfg.Listener.Users, lifetime: c.sessionLifetime}}
 	c.proxy.Relay(c.ctx, kafkaproxy.Link{Client: client, Broker: broker, Handle: s.handle})
 }

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -52,6 +53,7 @@ type message struct {
 	senders   map[sender]bool
 
 	tombstone bool
+	lacksID   bool         // see Config.RequireID
 	plain     bool         // an attempt was outside any transaction
 	lastTxn   *transaction // the last that had an attempt; nil: none
 }
@@ -113,6 +115,9 @@ type fault struct {
 	moment
 }
 
+// healFault is how Heal appears among the faults.
+const healFault = "heal"
+
 // copyAt names a copy of a message.
 type copyAt struct {
 	place
@@ -125,13 +130,17 @@ type ledger struct {
 	seed  maphash.Seed
 	id    func(key, value []byte) string
 
-	mu       sync.Mutex // guards what follows; never held across a wait
-	moments  int
-	topics   map[[16]byte]string // by their ids
-	messages []*message          // in the order of their first tries
-	byText   map[content]*message
-	copies   map[content][]*stored // that were acknowledged or read
-	at       map[copyAt]*stored    // the same
+	requireID              bool          // see Config
+	consumerSessionTimeout time.Duration // of KIP-848 members
+
+	mu           sync.Mutex // guards what follows; never held across a wait
+	moments      int
+	topics       map[[16]byte]string // by their ids
+	messages     []*message          // in the order of their first tries
+	byText       map[content]*message
+	messagesByID map[uint64][]*message // by the first of their IDs
+	copies       map[content][]*stored // that were acknowledged or read
+	at           map[copyAt]*stored    // the same
 	// groups has the commits of each group, by topic and partition. A topic is there once the group
 	// has subscribed to it.
 	groups   map[string]map[string]map[int32][]commit
@@ -152,6 +161,10 @@ type ledger struct {
 	isolated map[partition]bool           // a client has fetched it with read_committed
 	readEnd  map[partition]int64          // the offset after the highest that a client has read
 	deleted  moment                       // of the last request that deletes committed offsets
+
+	connections    map[net.Conn]time.Time // that are open, with the time of their last request
+	members        map[memberKey]*memberSession
+	txnConnections map[string]net.Conn // the last that each transactional ID used
 }
 
 // meant is an id that the test expects to be sent.
@@ -161,15 +174,18 @@ type meant struct {
 	moment
 }
 
-func newLedger(id func(key, value []byte) string) *ledger {
+func newLedger(cfg *Config, options map[string]string) *ledger {
+	sessionMillis, _ := strconv.Atoi(options["group.consumer.session.timeout.ms"]) // the brokers have validated it
 	return &ledger{
-		start: time.Now(), seed: maphash.MakeSeed(), id: id, topics: map[[16]byte]string{}, byText: map[content]*message{},
+		requireID: cfg.RequireID, consumerSessionTimeout: time.Duration(sessionMillis) * time.Millisecond,
+		start: time.Now(), seed: maphash.MakeSeed(), id: cfg.ID, topics: map[[16]byte]string{}, byText: map[content]*message{},
 		copies: map[content][]*stored{}, at: map[copyAt]*stored{}, expected: map[uint64]bool{},
 		groups: map[string]map[string]map[int32][]commit{}, handled: map[uint64][]report{},
 		claims: map[place][]*stored{}, numbered: map[numbering][]content{},
 		placed: map[partition]int{}, unplaced: map[partition][]*message{},
 		current: map[incarnation]*transaction{}, marked: map[partition]bool{}, isolated: map[partition]bool{},
-		readEnd: map[partition]int64{},
+		readEnd: map[partition]int64{}, messagesByID: map[uint64][]*message{},
+		connections: map[net.Conn]time.Time{}, members: map[memberKey]*memberSession{}, txnConnections: map[string]net.Conn{},
 	}
 }
 
@@ -242,6 +258,7 @@ func (l *ledger) acknowledged(m *message, ack stored) {
 func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) func(resp kmsg.Response, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.trackRequest(client, req)
 	ended := func(kmsg.Response, bool) {}
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
@@ -278,6 +295,7 @@ func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) f
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		ended(resp, reached)
+		l.trackMembership(client, req, resp)
 	}
 }
 
@@ -417,11 +435,15 @@ func (l *ledger) try(topic string, r *kgo.Record) *message {
 		switch {
 		case l.id != nil:
 			id := l.id(bytes.Clone(r.Key), bytes.Clone(r.Value))
-			m.name, m.ids = shortened(id), []uint64{maphash.String(l.seed, id)}
+			m.lacksID = id == "" && l.requireID
+			if !m.lacksID {
+				m.name, m.ids = shortened(id), []uint64{maphash.String(l.seed, id)}
+			}
 		case len(r.Key) > 0 && what.key != what.value:
 			m.name, m.ids = m.name+" (key "+shortened(string(r.Key))+")", append(m.ids, what.key)
 		}
 		l.byText[what], l.messages = m, append(l.messages, m)
+		l.messagesByID[m.ids[0]] = append(l.messagesByID[m.ids[0]], m)
 	}
 	m.tries++
 	m.open++

@@ -3,6 +3,7 @@ package testcluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -96,13 +97,13 @@ func (c *Cluster) readOffsets(ctx context.Context, group string, l *logs) bool {
 
 func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int32, of partition, l *logs) error {
 	if l.visible != nil { // first, so that a record that is removed between the reads does not seem aborted
-		read, err := c.scan(ctx, leader, of, readCommitted, func(r *kgo.Record) { l.visible[place{of, r.Offset}] = true })
+		read, err := c.scan(ctx, leader, of, 0, readCommitted, func(r *kgo.Record) { l.visible[place{of, r.Offset}] = true })
 		if err != nil {
 			return err
 		}
 		l.stable[of] = read.committed
 	}
-	read, err := c.scan(ctx, leader, of, readUncommitted, func(r *kgo.Record) {
+	read, err := c.scan(ctx, leader, of, 0, readUncommitted, func(r *kgo.Record) {
 		what, at := c.ledger.contentOf(of.topic, r), place{of, r.Offset}
 		if l.at[at] = what; !r.Attrs.IsTransactional() || l.visible[at] {
 			l.has[what] = append(l.has[what], at)
@@ -118,10 +119,37 @@ func (c *Cluster) readLog(ctx context.Context, leader harness.NodeID, epoch int3
 	return err
 }
 
+// ReadCommitted passes a topic's new messages to f, and advances next, which has an offset for each
+// partition. The ledger does not count these reads. An unreadable partition does not stop the others.
+// blocked is true if an open transaction hides further records.
+func (c *Cluster) ReadCommitted(ctx context.Context, topic string, next map[int32]int64, f func(*kgo.Record)) (blocked bool, err error) {
+	all, failed := c.Partitions(ctx)
+	for _, p := range all {
+		if p.Topic != topic {
+			continue
+		}
+		of, err := partition{topic, int32(p.Partition)}, errors.New("it has no leader")
+		if p.Leader != "" {
+			var read ends
+			read, err = c.scan(ctx, harness.NodeID(p.Leader), of, next[of.number], readCommitted, func(r *kgo.Record) {
+				next[of.number] = r.Offset + 1
+				if !r.Attrs.IsControl() {
+					f(r)
+				}
+			})
+			blocked = blocked || read.committed < read.log
+		}
+		if err != nil {
+			failed = fmt.Errorf("read %s/%d: %w", topic, p.Partition, err)
+		}
+	}
+	return blocked, failed
+}
+
 // scan reads a partition as a consumer does. With read_committed, it returns the last stable offset
-// in place of the high watermark.
-func (c *Cluster) scan(ctx context.Context, leader harness.NodeID, of partition, isolation int8, f func(*kgo.Record)) (ends, error) {
-	for from := int64(0); ; {
+// in place of the high watermark. A consumer's log ends at the high watermark.
+func (c *Cluster) scan(ctx context.Context, leader harness.NodeID, of partition, from int64, isolation int8, f func(*kgo.Record)) (ends, error) {
+	for {
 		want := kmsg.NewFetchRequestTopicPartition()
 		want.Partition, want.FetchOffset, want.PartitionMaxBytes = of.number, from, 16<<20
 		req := kmsg.NewPtrFetchRequest()
@@ -154,7 +182,7 @@ func (c *Cluster) scan(ctx context.Context, leader harness.NodeID, of partition,
 			end = got.LastStableOffset
 		}
 		if next <= from || next >= end {
-			return ends{start: got.LogStartOffset, committed: end}, nil
+			return ends{start: got.LogStartOffset, committed: end, log: got.HighWatermark}, nil
 		}
 		from = next
 	}

@@ -18,17 +18,22 @@ func (c *Cluster) StoredOnce(ctx context.Context, scope Scope) Verdict {
 
 // ProcessedOnce is like Processed, but also fails if a group reported a message more than once.
 func (c *Cluster) ProcessedOnce(ctx context.Context, scope Scope) Verdict {
+	return c.inspectReports(ctx, scope, "duplicate processing", "processed more than once", (*check).processedOnce)
+}
+
+// inspectReports waits until all messages are processed, and then runs a check that needs reports.
+func (c *Cluster) inspectReports(ctx context.Context, scope Scope, subject, what string, judge func(*check, *message)) Verdict {
 	if v := c.Processed(ctx, scope); !v.OK {
 		return v
 	}
 	if !c.ledger.reporting() {
-		return Verdict{Missing: []Missing{}, Text: "offset commits cannot show duplicate processing: report each handled message"}
+		return Verdict{Missing: []Missing{}, Text: "offset commits cannot show " + subject + ": report each handled message"}
 	}
 	var read logs
 	if c.ledger.transactional() {
 		read = c.readLogs(ctx, scope.Topics)
 	}
-	return c.inspect(read, scope, "processed more than once", (*check).processedOnce)
+	return c.inspect(read, scope, what, judge)
 }
 
 func (l *ledger) reporting() bool {

@@ -127,9 +127,6 @@ func (k *check) unhandled(m *message) string {
 		i = slices.IndexFunc(m.acks, func(s *stored) bool { return !k.lost(s) })
 		return k.unread(m, m.acks[max(i, 0)])
 	}
-	if len(k.hints) == 0 && len(k.handled) > 0 && !k.anyReportMatches() {
-		k.hint("No reported ID matches a message. An ID is a message's whole value, or its key.")
-	}
 	s := m.acks[i]
 	groups, _ := k.unreported(m)
 	if slices.ContainsFunc(k.reportsOf(m), func(r report) bool { return r.Group == "" }) {
@@ -138,7 +135,7 @@ func (k *check) unhandled(m *message) string {
 	for _, group := range groups {
 		if c, ok := k.firstBeyond(group, s, s.read); ok {
 			return fmt.Sprintf("group %q committed offset %d at %s, but never handled the message: "+
-				"it committed before processing%s", group, c.offset, text.Seconds(c.at, 3), k.since(c.moment))
+				"it committed before processing%s", group, c.offset, text.Seconds(c.at, 3), k.faultNear(m, c.moment))
 		}
 	}
 	who := ""
@@ -148,11 +145,17 @@ func (k *check) unhandled(m *message) string {
 	return "a client read it at " + text.Seconds(s.read.at, 3) + ", but " + who + "never handled it" + k.since(s.read)
 }
 
-func (k *check) anyReportMatches() bool {
-	for id := range k.handled {
-		if k.byID[id] != nil {
-			return true
+// firstUnknownReport returns the first reported ID if no report matches any message, and else "".
+func (k *check) firstUnknownReport() string {
+	isReported := func(id uint64) bool { return len(k.handled[id]) > 0 }
+	if slices.ContainsFunc(k.messages, func(m *message) bool { return slices.ContainsFunc(m.ids, isReported) }) {
+		return ""
+	}
+	var first report
+	for _, reports := range k.handled {
+		if len(reports) > 0 && (first.n == 0 || reports[0].n < first.n) {
+			first = reports[0]
 		}
 	}
-	return false
+	return first.name
 }

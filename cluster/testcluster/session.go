@@ -26,11 +26,30 @@ func (s *session) handle(r kafkaproxy.Request) (do kafkaproxy.Action) {
 	if s.isFranzGo = isFranzGo; isFranzGo {
 		s.createRetried(r.Body)
 	}
+	var decision Decision
+	if c.cfg.Intercept != nil {
+		decision = c.cfg.Intercept(c.ledger.describeRequest(string(s.node), r.Body))
+	}
+	if decision.DropRequest {
+		return kafkaproxy.Action{Drop: true}
+	}
 	settle := c.ledger.asked(s.node, s.client, r.Body)
-	if do.Settle = settle; r.OneWay() {
+	do.Settle = func(resp kmsg.Response, reached bool) {
+		settle(resp, reached)
+		if !reached {
+			resp = nil
+		}
+		if decision.Done != nil {
+			decision.Done(resp)
+		}
+	}
+	if r.OneWay() {
 		return do
 	}
-	chosen := c.take(r)
+	chosen := decision.answer(c.ledger)
+	if chosen == nil {
+		chosen = c.take(r)
+	}
 	if chosen != nil && chosen.Hold {
 		return kafkaproxy.Action{Hold: c.proxy.Hold(r, s.dial, func(d kafkaproxy.Delivery) {
 			settle(d.Response, false)

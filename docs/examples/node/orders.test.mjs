@@ -22,8 +22,13 @@ test("each order is billed", async (t) => {
   await place(cluster.brokers, ["order-3"]);
   const billing = kafka(cluster.brokers).consumer({ groupId: "billing", maxWaitTimeInMs: 100 });
   await billing.subscribe({ topics: ["orders"], fromBeginning: true });
-  await billing.run({ eachMessage: async () => {} });
-  await cluster.do("processed").finally(() => billing.disconnect());
+  const billed = new Set();
+  await new Promise((done) => {
+    billing.run({ eachMessage: async ({ message }) => billed.add(String(message.value)).has("order-3") && done() });
+  });
+  await billing.disconnect();
+  await cluster.do("handled", { ids: [...billed] }); // without reports, "processed" checks only the commits
+  await cluster.do("processed");
 });
 
 test("one retry is too few", async (t) => {

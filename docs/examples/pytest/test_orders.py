@@ -9,10 +9,11 @@ def place(brokers, ids, retries=1000):
     producer.flush(60)
 
 
-def bill(brokers, count):
+def bill(brokers, count, charge):
     consumer = Consumer({"bootstrap.servers": brokers, "group.id": "billing", "auto.offset.reset": "earliest"})
     consumer.subscribe(["orders"])
-    consumer.consume(count, timeout=60)
+    for order in consumer.consume(count, timeout=60):
+        charge(order.value().decode())
     consumer.close()  # commits
 
 
@@ -20,7 +21,8 @@ def test_each_order_is_billed(cluster):
     place(cluster.brokers, ["order-1", "order-2"])
     cluster.do("kill", nodes=["leader:orders/0"])
     place(cluster.brokers, ["order-3"])
-    bill(cluster.brokers, 3)
+    cluster.do("handled")  # without reports, "processed" checks only the commits
+    bill(cluster.brokers, 3, lambda id: cluster.do("handled", ids=[id]))
     cluster.do("processed")
 
 

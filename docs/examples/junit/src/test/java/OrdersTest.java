@@ -3,6 +3,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -23,12 +24,14 @@ class OrdersTest {
         }
     }
 
-    static void bill(String brokers, int count) {
+    static List<String> bill(String brokers, int count) {
         Map<String, Object> settings = Map.of("bootstrap.servers", brokers, "group.id", "billing", "auto.offset.reset", "earliest");
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of("orders"));
-            while (count > 0) count -= consumer.poll(Duration.ofSeconds(1)).count();
+            var billed = new ArrayList<String>();
+            while (billed.size() < count) consumer.poll(Duration.ofSeconds(1)).forEach(order -> billed.add(order.value()));
             consumer.commitSync();
+            return billed;
         }
     }
 
@@ -39,7 +42,9 @@ class OrdersTest {
             cluster.request("""
                 {"do": "kill", "nodes": ["leader:orders/0"]}""");
             place(cluster.brokers, 1000, "order-3");
-            bill(cluster.brokers, 3);
+            // Without reports, "processed" checks only the commits.
+            cluster.request("""
+                {"do": "handled", "ids": ["%s"]}""".formatted(String.join("\", \"", bill(cluster.brokers, 3))));
             cluster.request("""
                 {"do": "processed"}""");
         }
