@@ -1,0 +1,13 @@
+//go:build !unix
+
+package proctree
+
+import "syscall"
+
+// This file only lets importers compile. Start fails here, because there is no /bin/sh.
+
+const sigStop, sigCont = syscall.Signal(0), syscall.Signal(0)
+
+func ownGroup() *syscall.SysProcAttr { return nil }
+func groupOf(int) (int, bool)        { return 0, false }
+func kill(int, syscall.Signal)       {}
