@@ -58,6 +58,7 @@ var layers = []layer{
 	{of: "internal/yamlfile", may: nil, why: "it only reads YAML", libs: true},
 	{of: "internal/wallclock", may: nil, why: "it only shifts clocks"},
 	{of: "internal/serverlog", may: nil, why: "it only reads log lines"},
+	{of: "internal/proctree", may: []string{"internal/osproc"}, why: "it only signals processes"},
 	{of: "internal/rows", may: nil, why: "it only keeps numbers"},
 	{of: "internal/extsort", may: nil, why: "it only sorts"},
 	{of: "internal/gateway", may: nil, why: "it only forwards connections", libs: true},
@@ -94,6 +95,7 @@ var layers = []layer{
 	{of: "cluster/testcluster", may: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/kafkacodec", "internal/kafkaproxy", "internal/netsim"}, why: "it must stay light: users' tests import it", libs: true},
 	{of: "cluster", may: []string{"internal/again"}, why: "it must stay light: users' tests import it", libs: true},
 
+	{of: "experiment/service", may: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafkaproxy", "internal/proctree"}, why: "it knows the brokers only through the test cluster", libs: true},
 	{of: "experiment/series", may: []string{"=checker", "checker/judge", "=report"}, why: "its callers decide what to run"},
 	{of: "experiment", may: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/filelock", "internal/program"}, why: "it joins the parts, and no code of a system", libs: true},
 	{of: "assaytest", may: []string{"experiment", "checker/judge", "histories", "internal/again"}, why: "it stands on experiment", libs: true},

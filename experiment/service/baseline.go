@@ -1,0 +1,210 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// This file runs the service without faults. Whatever fails here is inconclusive, and never a loss.
+
+const (
+	baselineName = "baseline"
+	// startNotice is when the user is first told what assay is waiting for.
+	startNotice = 10 * time.Second
+)
+
+// profile is how the service behaves without faults. All waits are scaled to it.
+type profile struct {
+	hasGroup bool
+	startup  time.Duration // until it fetches the input
+	latency  time.Duration // the longest from an input to its output
+	// commitDelay is the longest time from an input to its commit, or 0 if the service does not commit.
+	commitDelay time.Duration
+	topics      []string // the output topics that it uses, as opposed to those for dead letters
+}
+
+// baseline measures the service, and returns a summary.
+func (d *driver) baseline() string {
+	d.Log("starting the service; its log is " + d.logPath(0))
+	began := time.Now()
+	d.startInstance(0)
+	if !d.awaitFirstFetch() {
+		return ""
+	}
+	d.profile.startup = time.Since(began)
+	d.profile.hasGroup = len(d.cluster.Members()) > 0
+	d.sendToAll(d.feeder.plain, 2, false)
+	firstInputs := len(d.inputs)
+	d.awaitBaselineOutput()
+	commits := d.awaitCommit(0)
+	// The second wave begins just after a commit, and so shows a whole commit interval.
+	secondWave := len(d.inputs)
+	d.feeder.rate = busyRate
+	d.wait(busyTime)
+	if commits {
+		d.awaitCommit(secondWave)
+	}
+	d.feeder.rate = 0
+	d.sendToAll(d.feeder.plain, 1, false)
+	d.awaitBaselineOutput()
+	d.checkOutputShape(firstInputs)
+	if d.ctx.Err() != nil {
+		return ""
+	}
+	d.measure(secondWave)
+	summary := fmt.Sprintf("starts in %s, writes within %s", text.Seconds(d.profile.startup, 1), text.Seconds(d.profile.latency, 1))
+	if d.profile.commitDelay == 0 {
+		return summary + ", and commits no offsets"
+	}
+	return summary + ", and commits within " + text.Seconds(d.profile.commitDelay, 1)
+}
+
+// awaitFirstFetch waits until the service fetches all input partitions. Earlier input could be
+// skipped by a service that starts at the end of the log.
+func (d *driver) awaitFirstFetch() bool {
+	ready := func() bool { return d.abortCrashLoop() || d.whyNotReady() == "" }
+	timeout := d.Cluster.Patience
+	if timeout > startNotice && !d.await(startNotice, ready) && d.ctx.Err() == nil {
+		timeout -= startNotice
+		d.Log(fmt.Sprintf("waiting up to %v more: %s", timeout, d.whyNotReady()))
+	}
+	// A process that is still computing, such as a JVM on a busy machine, gets more time.
+	const maxPeriods, busyShare = 5, 10
+	for range maxPeriods {
+		before := d.cpuTime()
+		if d.await(timeout, ready) {
+			return d.ctx.Err() == nil
+		}
+		if d.cpuTime()-before < timeout/busyShare {
+			break
+		}
+	}
+	d.abort(inconclusive(d.whyNotReady() + ". If it starts slowly, raise --patience"))
+	return false
+}
+
+func (d *driver) cpuTime() time.Duration {
+	if p := d.instances[0].process; p != nil {
+		return p.CPUTime()
+	}
+	return 0
+}
+
+// whyNotReady returns "" once the service fetches all input partitions.
+func (d *driver) whyNotReady() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case len(d.fetched) >= d.partitions:
+		return ""
+	case !d.connected:
+		return fmt.Sprintf("the service has not connected. It must use $ASSAY_BROKERS (%s), or you must match its "+
+			"settings with --port and --tls-dir", strings.Join(d.cluster.Brokers(), ","))
+	case len(d.fetched) > 0:
+		return fmt.Sprintf("the service fetches only %d of the %d partitions of %s. Set their number with --topic %[3]s:%[1]d",
+			len(d.fetched), d.partitions, d.In)
+	case len(d.consumed) > 0:
+		return fmt.Sprintf("the service fetches %q, but not %s. Check --in", d.consumed, d.In)
+	}
+	return fmt.Sprintf("the service has connected, but does not fetch %s. Check --in and --user, and create "+
+		"its other topics with --topic", d.In)
+}
+
+// abortCrashLoop ends the run if the service keeps exiting, and reports whether it did.
+func (d *driver) abortCrashLoop() bool {
+	in := d.instances[0]
+	if in.exits >= crashLoopExits {
+		d.abort(inconclusive(fmt.Sprintf("the service exited %d times without any fault (%s). It must keep running in "+
+			"the foreground, and accept the --message", in.exits, in.lastExit)))
+	}
+	return in.exits >= crashLoopExits
+}
+
+func (d *driver) awaitBaselineOutput() {
+	complete := func() bool { return d.abortCrashLoop() || d.tally().missing() == 0 }
+	d.awaitProgress(d.Cluster.Patience, func() bool { return complete() || d.tally().pending == 0 })
+	if d.tally().pending == 0 {
+		d.awaitProgress(2*d.Grace, complete)
+	}
+	t := d.tally()
+	if t.missing() == 0 {
+		return
+	}
+	reason := fmt.Sprintf("%d of %d inputs have no output, even without faults. ", t.missing(), len(d.inputs))
+	if d.outputs.err != nil {
+		d.abort(inconclusive(reason + d.outputs.err.Error()))
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.produced) > 0 {
+		reason += fmt.Sprintf("The service produces to %q. ", d.produced)
+	}
+	slow := "--grace"
+	if t.pending > 0 {
+		slow = "--patience"
+	}
+	d.abort(inconclusive(reason + "Each input needs an output that contains its ID, so filters and aggregates are out of scope. " +
+		"Check --message, --out and --out-command. If the output is only late, raise " + slow))
+}
+
+// awaitCommit waits until the service commits past any input from the given index on. The input goes
+// on, because some services commit only after a number of messages.
+func (d *driver) awaitCommit(from int) bool {
+	d.feeder.rate = steadyRate
+	timeout := d.Cluster.Patience + d.Grace // the default outlasts the 30 s of Kafka Streams
+	if !d.profile.hasGroup {
+		timeout = d.Grace + time.Second
+	}
+	committed := func(delivery testcluster.Delivery) bool { return delivery.Committed }
+	return d.await(timeout, func() bool {
+		return slices.ContainsFunc(d.deliveries[min(from, len(d.deliveries)):], committed)
+	})
+}
+
+func (d *driver) measure(secondWave int) {
+	t := &d.profile
+	for i, h := range d.cluster.DeliveryHistories(d.In, d.inputIDs()) {
+		if len(h.Reported) > 0 {
+			t.latency = max(t.latency, h.Reported[0]-h.Acknowledged)
+		}
+		if h.Committed > 0 && i >= secondWave {
+			t.commitDelay = max(t.commitDelay, h.Committed-h.Acknowledged, time.Millisecond)
+		}
+	}
+}
+
+// checkOutputShape learns from the first inputs where the service writes.
+func (d *driver) checkOutputShape(firstInputs int) {
+	if d.ctx.Err() != nil {
+		return
+	}
+	destinations := d.outputs.destinations
+	if main := destinations[0]; len(main.counts) == 0 {
+		d.abort(inconclusive(fmt.Sprintf("no input reached the main output (%s), even without faults. If all went to a dead-letter "+
+			"topic, correct --message. Otherwise, name the main output first", main.name())))
+	}
+	for _, to := range destinations {
+		if to.topic != "" && len(to.counts) > 0 {
+			d.profile.topics = append(d.profile.topics, to.topic)
+		}
+		to.required = true
+		for i := range firstInputs {
+			to.required = to.required && to.counts[i+1] > 0
+		}
+	}
+	d.poll()
+	d.awaitBaselineOutput()
+	if slices.ContainsFunc(d.deliveries, func(delivery testcluster.Delivery) bool { return delivery.Reports < 2 }) {
+		return
+	}
+	if d.Guarantee == ExactlyOnce {
+		d.abort(inconclusive("every input has several outputs, even without faults. To check exactly-once, assay needs one"))
+	}
+	d.note("Every input has several outputs, even without faults. One is enough to pass, and the others count as duplicates.")
+}

@@ -1,0 +1,142 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
+)
+
+// tick is the pause between two steps of a wait.
+const tick = 25 * time.Millisecond
+
+// inconclusive is a reason for the verdict UNKNOWN.
+type inconclusive string
+
+func (reason inconclusive) Error() string { return string(reason) }
+
+// driver is the state of a run.
+type driver struct {
+	Options
+	plan       []round
+	ids        ids
+	template   *recordTemplate
+	partitions int // of the input topic
+	cluster    *testcluster.Cluster
+	dir        *histories.Run
+	// Once ctx has ended, all waits return false at once. Its cause is the reason.
+	ctx   context.Context
+	abort context.CancelCauseFunc
+
+	// These belong to the driving goroutine.
+	rng         *rand.Rand
+	instances   []*instance
+	feeder      feeder
+	outputs     outputs
+	deliveries  []testcluster.Delivery // of the inputs at the last poll
+	profile     profile
+	rounds      []report.ServiceRound // so far, beginning with the baseline
+	outcome     outcome               // of the last settle
+	confirmedAt time.Duration         // when its failure was confirmed; later signals are not faults
+	notes       []string
+	rejected    *process // got a non-retriable error in this round
+
+	hook    atomic.Pointer[hook]
+	crashed atomic.Pointer[process] // see cutOff
+
+	mu                  sync.Mutex // guards what follows; never held across a wait
+	inputs              []*input   // by sequence number minus 1; only the driving goroutine appends
+	events              []event
+	connected           bool           // a client has sent a request
+	fetched             map[int32]bool // input partitions
+	consumed            []string       // all fetched topics
+	claims, firstClaims []string       // see reusedID
+	produced            []string
+	commits             int // requests that advance input offsets
+	lastCommit          time.Time
+}
+
+// eventKind classifies the events that stories refer to.
+type eventKind int
+
+const (
+	otherEvent eventKind = iota
+	faultEvent           // a fault other than a signal that ends the service
+	killEvent
+	terminateEvent
+	exitEvent // the service exited without being asked to
+)
+
+// event is something that happened to the service or the cluster.
+type event struct {
+	at   time.Time
+	kind eventKind
+	text string
+}
+
+func (d *driver) record(kind eventKind, format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.events = append(d.events, event{time.Now(), kind, fmt.Sprintf(format, args...)})
+}
+
+// note adds a remark to the result.
+func (d *driver) note(text string) {
+	d.notes = appendNew(d.notes, text)
+}
+
+// check ends the run if the harness has failed, and reports whether the run goes on.
+func (d *driver) check(err error) bool {
+	if err != nil {
+		d.abort(err)
+	}
+	return d.ctx.Err() == nil
+}
+
+// await keeps the run going until done returns true. It returns false after the timeout.
+func (d *driver) await(timeout time.Duration, done func() bool) bool {
+	for deadline := time.Now().Add(timeout); d.ctx.Err() == nil; harness.Sleep(d.ctx, tick) {
+		expired := time.Now().After(deadline) // before the poll, which may be slow
+		d.supervise()
+		d.pollIfDue()
+		if done() {
+			return true
+		}
+		if expired {
+			break
+		}
+		d.feed()
+	}
+	return false
+}
+
+// wait keeps the run going for a while.
+func (d *driver) wait(duration time.Duration) { d.await(duration, never) }
+
+// elapsed converts a time to the ledger's clock.
+func (d *driver) elapsed(at time.Time) time.Duration { return at.Sub(d.cluster.Started()) }
+
+// run runs the baseline and the rounds, up to the first failure.
+func (d *driver) run() {
+	if !d.check(d.connectFeeder()) {
+		return
+	}
+	defer d.feeder.close()
+	d.runRound(baselineName, func() (report.RoundStatus, string) { return report.RoundBaseline, d.baseline() })
+	for _, r := range d.plan {
+		if d.ctx.Err() != nil || d.failed() {
+			break
+		}
+		d.runRound(r.name, func() (report.RoundStatus, string) { return d.injectAndSettle(r) })
+	}
+	if d.ctx.Err() == nil && d.outcome == completed {
+		d.stopAndPoll() // a shutdown can still write duplicates
+	}
+}

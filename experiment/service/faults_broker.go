@@ -1,0 +1,106 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/report"
+)
+
+// This file has the faults of brokers. Each kills one broker while all replicas are in sync, so no
+// write with acks=all is lost.
+
+// brokerTimeout limits each wait for the brokers.
+const brokerTimeout = time.Minute
+
+// failOverOutput kills a leader that has appended an output, but not replicated it.
+func (d *driver) failOverOutput(*process) (report.RoundStatus, string) {
+	var claimed atomic.Bool
+	isolated := make(chan string, 1)
+	d.feeder.rate = busyRate
+	defer d.install(func(r *request) testcluster.Decision {
+		if !d.isMainOutput(r) || claimed.Swap(true) {
+			return testcluster.Decision{}
+		}
+		_, err := d.cluster.Split(d.ctx, r.node)
+		d.check(err)
+		if r.output.acks == 1 { // the leader responds without its followers
+			return testcluster.Decision{Done: func(kmsg.Response) { isolated <- r.node }}
+		}
+		isolated <- r.node
+		return testcluster.Decision{}
+	})()
+	d.await(d.triggerTimeout(), claimed.Load)
+	if !claimed.Swap(true) {
+		return report.RoundNotFired, noOutput
+	}
+	node := <-isolated
+	harness.Sleep(d.ctx, 2*tick) // for the append
+	d.feeder.rate = steadyRate
+	return d.failOver(node, "a leader of the output")
+}
+
+func (d *driver) failOverInput(*process) (report.RoundStatus, string) {
+	d.sendBurst()
+	return d.failOver(fmt.Sprintf("leader:%s/%d", d.In, d.rng.IntN(d.feeder.partitions)), "a leader of the input")
+}
+
+func (d *driver) failOverCoordinator(*process) (report.RoundStatus, string) {
+	members := d.cluster.Members()
+	if len(members) == 0 {
+		return report.RoundNotFired, "the service had left its group"
+	}
+	d.sendBurst()
+	return d.failOver("coordinator:"+members[0].Group, "the group coordinator")
+}
+
+// failOver kills a broker, and restarts it once its replicated partitions have new leaders.
+func (d *driver) failOver(node, role string) (report.RoundStatus, string) {
+	names, err := d.cluster.Kill(d.ctx, node)
+	if !d.check(err) {
+		return report.RoundUnfinished, ""
+	}
+	d.record(faultEvent, "broker %s, %s, was killed", names[0], role)
+	d.awaitPartitions(func(p testcluster.Partition) bool { return p.Leader != "" || len(p.Replicas) == 1 })
+	d.wait(busyTime)
+	d.check(d.cluster.Heal(d.ctx))
+	d.record(otherEvent, "broker %s was restarted", names[0])
+	d.awaitPartitions(func(p testcluster.Partition) bool { return p.Leader != "" && len(p.InSync) == len(p.Replicas) })
+	d.expireIdleConnections()
+	return report.RoundFired, ""
+}
+
+// expireIdleConnections shortens a wait that Kafka would end after ten minutes. librdkafka can wait for
+// a dead coordinator until another of its connections changes state.
+func (d *driver) expireIdleConnections() {
+	d.feeder.rate = 0
+	timeout := d.triggerTimeout()
+	caughtUp := func() bool { return d.tally().pending == 0 }
+	d.sendToAll(d.feeder.plain, 1, false)
+	if d.awaitProgress(timeout, caughtUp) || d.cluster.ExpireConnections(timeout/2) == 0 {
+		return
+	}
+	d.record(otherEvent, "the brokers closed the service's idle connections")
+	if d.awaitProgress(timeout, caughtUp) {
+		d.note(fmt.Sprintf("After a failover, the service hung for %s, until assay closed its idle connections. Kafka does that only "+
+			"after ten minutes. With transactions, see https://github.com/confluentinc/librdkafka/issues/5511.", text.Seconds(timeout, 0)))
+	}
+}
+
+func (d *driver) awaitPartitions(ready func(testcluster.Partition) bool) {
+	allReady := func() bool {
+		all, err := d.cluster.Partitions(d.ctx)
+		return err == nil && !slices.ContainsFunc(all, func(p testcluster.Partition) bool { return !ready(p) })
+	}
+	if !d.await(brokerTimeout, allReady) {
+		d.abort(errors.New("the brokers did not recover from a failover"))
+	}
+}

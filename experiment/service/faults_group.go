@@ -1,0 +1,128 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/report"
+)
+
+// This file has the faults that need a second instance.
+
+// rebalanceTimeout covers two rebalances with the default heartbeat interval, as cooperative assignors need.
+const rebalanceTimeout = 12 * time.Second
+
+// hasNewMember reports whether a group has a member that is not among the earlier ones.
+func (d *driver) hasNewMember(earlier []testcluster.Member, assigned bool) bool {
+	return slices.ContainsFunc(d.cluster.Members(), func(m testcluster.Member) bool {
+		return m.Connected && (m.Assigned || !assigned) && !slices.ContainsFunc(earlier, func(e testcluster.Member) bool { return e.ID == m.ID })
+	})
+}
+
+// startSecond starts a second instance, and waits for its assignment. It explains why that failed.
+func (d *driver) startSecond(earlier []testcluster.Member) (second *instance, failure string) {
+	d.mu.Lock()
+	if len(d.instances) == 1 {
+		d.firstClaims = d.claims
+	}
+	d.claims = nil
+	d.mu.Unlock()
+	second = d.startInstance(1)
+	crashes := func() bool { return second.exits >= 2 }
+	joined := d.await(d.Cluster.Patience+3*d.profile.startup, func() bool { return crashes() || d.hasNewMember(earlier, false) })
+	if joined {
+		d.feeder.rate = busyRate
+		d.await(rebalanceTimeout, func() bool { return crashes() || d.hasNewMember(earlier, true) })
+	}
+	switch {
+	case crashes():
+		return second, "a second instance keeps exiting; derive its ports, directories and IDs from $ASSAY_INSTANCE"
+	case !joined:
+		return second, "a second instance did not join the group"
+	}
+	d.record(faultEvent, "instance 1 joined the group")
+	return second, ""
+}
+
+// reusedID reports whether a transactional or static member ID that the first instance had claimed alone
+// has been claimed again since the second started.
+func (d *driver) reusedID() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.claims, func(id string) bool { return slices.Contains(d.firstClaims, id) })
+}
+
+// stopSecond stops the second instance. If that has fenced the first, the first need not recover by itself.
+func (d *driver) stopSecond(second *instance, first *process, fenced bool) {
+	d.stop(second)
+	d.wait(busyTime)
+	d.expire(false) // on a busy machine, the proxy notices a disconnect late
+	if fenced && !first.reaped.Load() {
+		d.note("Both instances used the same transactional.id or group.instance.id, so assay restarted the fenced one. " +
+			"Derive these IDs from $ASSAY_INSTANCE.")
+		d.kill(first, "because instance 1 had fenced it")
+	}
+}
+
+// rebalance adds an instance while the service is busy, and removes it again.
+func (d *driver) rebalance(p *process) (report.RoundStatus, string) {
+	second, failure := d.startSecond(d.cluster.Members())
+	d.makeBusy()
+	d.feeder.rate = steadyRate
+	d.stopSecond(second, p, d.reusedID())
+	return firedIf(failure == "", failure)
+}
+
+// pauseAndReplace pauses the service with unfinished work, until another instance has done that work.
+// The first then continues as a zombie.
+func (d *driver) pauseAndReplace(p *process) (report.RoundStatus, string) {
+	resume := d.pauseWithWork(p)
+	d.record(faultEvent, "instance 0 was paused, and its session expired")
+	members, before := d.cluster.Members(), d.tally()
+	d.check(d.cluster.ExpireSessions(d.ctx, true))
+	// The zombie's transaction stays open, so that the service's own fencing has to stop it. That can
+	// block the successor, as can a lock in a database, so the pause is limited.
+	second, failure := d.startSecond(members)
+	d.feeder.rate = steadyRate
+	if failure == "" {
+		d.await(3*time.Second+2*d.profile.commitDelay, func() bool { return d.tally().committed > before.committed })
+		d.wait(busyTime)
+	}
+	members, fenced := d.cluster.Members(), d.reusedID()
+	resume()
+	d.record(faultEvent, "instance 0 was resumed")
+	d.await(3*time.Second, func() bool { return p.reaped.Load() || d.hasNewMember(members, false) })
+	d.stopSecond(second, p, fenced)
+	if failure != "" {
+		return report.RoundFired, "without a takeover: " + failure
+	}
+	return report.RoundFired, ""
+}
+
+// pauseWithWork pauses the service as it sends an output, which then arrives after the pause. Without
+// an output topic, it chooses a busy moment.
+func (d *driver) pauseWithWork(p *process) (resume func()) {
+	var paused atomic.Bool
+	held, release := context.WithCancel(d.ctx)
+	remove := d.install(func(r *request) testcluster.Decision {
+		if d.isMainOutput(r) && !paused.Swap(true) {
+			p.Pause()
+			<-held.Done()
+			p.Resume()
+		}
+		return testcluster.Decision{}
+	})
+	if len(d.profile.topics) == 0 || !d.await(d.triggerTimeout(), paused.Load) {
+		paused.Store(true)
+		d.makeBusy()
+		p.Pause()
+	}
+	return func() {
+		remove()
+		release()
+		p.Resume()
+	}
+}

@@ -1,0 +1,102 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/report"
+)
+
+// This file has the faults that affect messages instead of processes. They spare dead-letter topics.
+
+const noOutput = "the service sent no output that awaits a response"
+
+func (d *driver) isMainOutput(r *request) bool {
+	return r.output != nil && slices.Contains(d.profile.topics, r.output.topic)
+}
+
+// withholdOutput blocks one producer connection, and kills the service when it commits past the blocked
+// output, or after two commit intervals.
+func (d *driver) withholdOutput(p *process) (report.RoundStatus, string) {
+	var withheld atomic.Bool
+	held, discard := context.WithCancel(d.ctx)
+	defer discard()
+	go func() { // the proxy notices a disconnect only after the hook has returned
+		select {
+		case <-p.Exited():
+			discard()
+		case <-held.Done():
+		}
+	}()
+	defer d.install(func(r *request) testcluster.Decision {
+		switch {
+		case d.isMainOutput(r) && !withheld.Swap(true):
+			d.record(faultEvent, "the network began to withhold output for %s", r.node)
+			<-held.Done()
+			return testcluster.Decision{DropRequest: true}
+		case r.output == nil && withheld.Load() && len(d.unwritten(r)) > 0:
+			return d.killAfter(p, atEarlyCommit)
+		}
+		return testcluster.Decision{}
+	})()
+	if !d.await(d.triggerTimeout(), withheld.Load) {
+		return report.RoundNotFired, noOutput
+	}
+	d.await(time.Second+2*d.profile.commitDelay, func() bool { return held.Err() != nil })
+	d.kill(p, "while its output was withheld")
+	return report.RoundFired, ""
+}
+
+func (d *driver) rejectOutputOnce(p *process) (report.RoundStatus, string) {
+	d.rejected = p
+	return d.rejectOutput(kerr.InvalidRecord, 1)
+}
+
+func (d *driver) rejectOutputRepeatedly(p *process) (report.RoundStatus, string) {
+	d.rejected = p
+	return d.rejectOutput(kerr.InvalidRecord, 3)
+}
+
+func (d *driver) failOutputRetriably(*process) (report.RoundStatus, string) {
+	return d.rejectOutput(kerr.NotEnoughReplicas, 3)
+}
+
+func (d *driver) rejectOutput(with *kerr.Error, times int64) (report.RoundStatus, string) {
+	return d.disturbOutput(testcluster.Decision{Reject: with.Code}, times, "rejected output with "+with.Message)
+}
+
+func (d *driver) dropAcknowledgement(*process) (report.RoundStatus, string) {
+	return d.disturbOutput(testcluster.Decision{DropResponse: true}, 1, "stored output, but its response was lost")
+}
+
+// disturbOutput applies a decision to the next outputs. It stops early if the service shuts down.
+func (d *driver) disturbOutput(decision testcluster.Decision, times int64, what string) (report.RoundStatus, string) {
+	var seen atomic.Int64
+	defer d.install(func(r *request) testcluster.Decision {
+		if !d.isMainOutput(r) || r.output.acks == 0 || seen.Add(1) > times {
+			return testcluster.Decision{}
+		}
+		d.record(faultEvent, "%s %s", r.node, what)
+		scoped := decision
+		scoped.RejectTopic = r.output.topic
+		return scoped
+	})()
+	d.await(d.triggerTimeout(), func() bool { return seen.Load() >= times || seen.Load() > 0 && d.cluster.Connections() == 0 })
+	return firedIf(seen.Load() > 0, noOutput)
+}
+
+// abortInput alternates aborted and committed transactions. Both leave gaps in the offsets.
+func (d *driver) abortInput(*process) (report.RoundStatus, string) {
+	d.record(faultEvent, "the input's producer began to abort every second transaction")
+	for range 3 {
+		d.sendTransaction(kgo.TryAbort)
+		d.sendTransaction(kgo.TryCommit)
+	}
+	return report.RoundFired, ""
+}

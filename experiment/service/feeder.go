@@ -1,0 +1,157 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+)
+
+// Rates of input, in messages per second. A slow service gets less: see feed.
+const (
+	steadyRate = 50
+	busyRate   = 600
+)
+
+const (
+	burst = 5
+	// maxRoundInputs ends the busy rate in a long round, and twice as many end the input.
+	maxRoundInputs = 2_500
+	// produceTimeout limits the wait for the acknowledgements of inputs.
+	produceTimeout = time.Minute
+)
+
+// input is a message for the service. The driver's lock guards the fields from offset on.
+type input struct {
+	id        string
+	round     int // its index in driver.rounds
+	partition int32
+	aborted   bool
+
+	offset    int64 // -1 until it is acknowledged
+	outputs   int   // at the last poll
+	firstSeen time.Time
+	attempts  []*attempt
+}
+
+// feeder produces the input.
+type feeder struct {
+	plain, transactional *kgo.Client
+	partitions           int // that get input; see killBeforeFirstCommit
+	rate                 int
+	lastSent             time.Time
+}
+
+func (d *driver) connectFeeder() (err error) {
+	f := &d.feeder
+	f.partitions = d.partitions
+	if slices.ContainsFunc(d.plan, func(r round) bool { return r.needs&needsUnusedPartition != 0 }) {
+		f.partitions = max(d.partitions-1, 1)
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(d.cluster.Brokers()...), kgo.Dialer(d.cluster.DialDirect), kgo.DefaultProduceTopic(d.In),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond), kgo.UnknownTopicRetries(-1),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), // not every client has every codec
+		kgo.MetadataMinAge(100 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+	}
+	if f.plain, err = kgo.NewClient(options...); err == nil {
+		f.transactional, err = kgo.NewClient(append(options, kgo.TransactionalID("assay-input"))...)
+	}
+	return err
+}
+
+func (f *feeder) close() {
+	f.plain.Close()
+	f.transactional.Close()
+}
+
+// feed sends the bursts that are due. It limits the backlog to what the service has processed in the
+// last second, so that a slow service is always busy, and still catches up quickly.
+func (d *driver) feed() {
+	f, sent := &d.feeder, d.rounds[len(d.rounds)-1].Inputs
+	rate := f.rate
+	if sent > maxRoundInputs {
+		rate = min(rate, steadyRate)
+	}
+	due := int(min(time.Since(f.lastSent), 200*time.Millisecond).Seconds() * float64(rate))
+	if due < burst || sent > 2*maxRoundInputs {
+		return
+	}
+	backlog, processed := len(d.inputs)-len(d.deliveries), 0
+	for i, delivery := range d.deliveries {
+		if delivery.State == testcluster.Pending {
+			backlog++
+		} else if time.Since(d.inputs[i].firstSeen) < time.Second {
+			processed++
+		}
+	}
+	for room := min(due, max(processed, 2*burst)-backlog); room >= burst; room -= burst {
+		d.sendBurst()
+		f.lastSent = time.Now()
+	}
+}
+
+// sendBurst sends several inputs to one partition, so that a commit can pass over some of them.
+func (d *driver) sendBurst() {
+	partition := d.rng.IntN(d.feeder.partitions)
+	for range burst {
+		d.send(d.feeder.plain, partition, false)
+	}
+}
+
+// sendToAll sends n inputs to each partition, and waits until all inputs are acknowledged.
+func (d *driver) sendToAll(client *kgo.Client, n int, aborted bool) {
+	for i := range n * d.feeder.partitions {
+		d.send(client, i%d.feeder.partitions, aborted)
+	}
+	ctx, cancel := context.WithTimeout(d.ctx, produceTimeout)
+	defer cancel()
+	if err := client.Flush(ctx); err != nil {
+		d.abort(fmt.Errorf("the brokers do not acknowledge the input: %w", err))
+	}
+}
+
+func (d *driver) sendTransaction(end kgo.TransactionEndTry) {
+	if client := d.feeder.transactional; d.check(client.BeginTransaction()) {
+		d.sendToAll(client, 2, end == kgo.TryAbort)
+		d.check(client.EndTransaction(d.ctx, end))
+	}
+}
+
+func (d *driver) send(client *kgo.Client, partition int, aborted bool) {
+	sequence := len(d.inputs) + 1
+	if sequence > maxInputs {
+		d.abort(inconclusive("the run has used all its message IDs: select fewer rounds"))
+	}
+	if d.ctx.Err() != nil {
+		return
+	}
+	in := &input{id: d.ids.name(sequence), round: len(d.rounds) - 1, partition: int32(partition), aborted: aborted, offset: -1}
+	d.rounds[in.round].Inputs++
+	d.mu.Lock()
+	d.inputs = append(d.inputs, in)
+	d.mu.Unlock()
+	record := d.template.render(sequence)
+	record.Partition = in.partition
+	client.Produce(d.ctx, record, func(r *kgo.Record, err error) {
+		if err != nil {
+			d.abort(fmt.Errorf("produce to %s: %w", d.In, err))
+			return
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		in.offset = r.Offset
+	})
+}
+
+func (d *driver) inputIDs() []string {
+	all := make([]string, len(d.inputs))
+	for i, in := range d.inputs {
+		all[i] = in.id
+	}
+	return all
+}

@@ -1,0 +1,196 @@
+package service
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/assay-project/assay/internal/proctree"
+	"github.com/assay-project/assay/internal/text"
+)
+
+const (
+	pollInterval = 70 * time.Millisecond
+	// maxCommandOutput limits what one execution of --out-command may print.
+	maxCommandOutput = 64 << 20
+)
+
+// counts has the number of outputs by the input's sequence number.
+type counts map[int]int
+
+func (c counts) add(sequences []int) {
+	for _, sequence := range sequences {
+		c[sequence]++
+	}
+}
+
+// destination is an output topic, or the output command.
+type destination struct {
+	topic    string          // "" for the command
+	next     map[int32]int64 // offsets to read
+	counts   counts
+	required bool // it gets every input when nothing fails
+}
+
+func (to *destination) name() string { return cmp.Or(to.topic, "--out-command") }
+
+// outputs is the service's output so far.
+type outputs struct {
+	destinations []*destination // the main one first
+	err          error          // of the last poll
+	topicsRead   bool           // to their ends, by the last poll
+	duration     time.Duration  // of the last successful poll
+	nextPoll     time.Time
+}
+
+func newOutputs(o *Options) (all outputs) {
+	if o.OutCommand != "" {
+		all.destinations = append(all.destinations, &destination{})
+	}
+	for i, topic := range o.Out {
+		if slices.Index(o.Out, topic) == i {
+			all.destinations = append(all.destinations, &destination{topic: topic, next: map[int32]int64{}, counts: counts{}})
+		}
+	}
+	return all
+}
+
+// count returns how often an input was processed. One output in each required destination counts as
+// once, and so does one in any other.
+func (o *outputs) count(sequence int) int {
+	required, others, complete := 0, 0, true
+	for _, to := range o.destinations {
+		if n := to.counts[sequence]; to.required {
+			required, complete = max(required, n), complete && n > 0
+		} else {
+			others += n
+		}
+	}
+	if !complete {
+		return others
+	}
+	return required + others
+}
+
+// reached returns the names of the destinations that have an output for an input.
+func (o *outputs) reached(sequence int) (names []string) {
+	for _, to := range o.destinations {
+		if to.counts[sequence] > 0 {
+			names = append(names, to.name())
+		}
+	}
+	return names
+}
+
+func (d *driver) pollIfDue() {
+	if len(d.inputs) > 0 && time.Now().After(d.outputs.nextPoll) {
+		d.poll()
+	}
+}
+
+// poll reads the output, reports it to the ledger, and updates d.deliveries.
+func (d *driver) poll() {
+	o, began := &d.outputs, time.Now()
+	o.err = cmp.Or(d.pollCommand(), d.pollTopics())
+	for i, in := range d.inputs {
+		n := o.count(i + 1)
+		if n == in.outputs {
+			continue
+		}
+		d.cluster.SetHandled(d.In, in.id, n)
+		d.mu.Lock()
+		in.outputs, in.firstSeen = n, cmp.Or(in.firstSeen, time.Now())
+		d.mu.Unlock()
+	}
+	d.deliveries = d.cluster.Deliveries(d.In, d.inputIDs())
+	if o.err == nil {
+		o.duration = time.Since(began)
+	}
+	o.nextPoll = time.Now().Add(max(pollInterval, min(3*time.Since(began), 500*time.Millisecond)))
+}
+
+func (d *driver) pollTopics() (failed error) {
+	o := &d.outputs
+	o.topicsRead = true
+	for _, to := range o.destinations {
+		if to.topic != "" {
+			blocked, err := d.cluster.ReadCommitted(d.ctx, to.topic, to.next, func(r *kgo.Record) { to.counts.add(d.ids.inRecord(r)) })
+			failed, o.topicsRead = cmp.Or(failed, err), o.topicsRead && !blocked && err == nil
+		}
+	}
+	return failed
+}
+
+func (d *driver) pollCommand() error {
+	if d.OutCommand == "" {
+		return nil
+	}
+	timeout := d.Cluster.Patience
+	if d.hook.Load() != nil { // the service may be paused, and block the command
+		timeout = d.pausedCommandTimeout()
+	}
+	printed, err := d.runOutCommand(timeout)
+	if err != nil {
+		return err
+	}
+	command := d.outputs.destinations[0]
+	if d.instances[0].stopped { // the command may need the service, and then print nothing
+		for sequence, n := range command.counts {
+			printed[sequence] = max(printed[sequence], n)
+		}
+	}
+	command.counts = printed
+	return nil
+}
+
+func (d *driver) pausedCommandTimeout() time.Duration { return time.Second + 3*d.outputs.duration }
+
+// runOutCommand counts the outputs that the command prints. Any goroutine may call it.
+func (d *driver) runOutCommand(timeout time.Duration) (counts, error) {
+	var stdout, stderr limitedBuffer
+	cmd := exec.Command("/bin/sh", "-c", d.OutCommand)
+	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, d.environment()
+	tree, err := proctree.Start(cmd)
+	if err != nil {
+		return nil, fmt.Errorf("--out-command: %w", err)
+	}
+	defer func() { d.check(tree.Close()) }()
+	select {
+	case <-d.ctx.Done():
+		return nil, d.ctx.Err()
+	case <-time.After(timeout):
+		return nil, fmt.Errorf("--out-command did not exit within %v", timeout)
+	case <-tree.Exited():
+	}
+	if stdout.full {
+		return nil, fmt.Errorf("--out-command printed more than %d MiB", maxCommandOutput>>20)
+	}
+	if err := tree.Wait(); err != nil {
+		return nil, fmt.Errorf("--out-command failed (%w): %.300s", err, cmp.Or(text.LastLine(string(stderr.data)), "no error message"))
+	}
+	printed := counts{}
+	for line := range bytes.Lines(stdout.data) {
+		printed.add(d.ids.find(line))
+	}
+	return printed, nil
+}
+
+// limitedBuffer collects up to maxCommandOutput bytes.
+type limitedBuffer struct {
+	data []byte
+	full bool
+}
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if len(b.data)+len(p) > maxCommandOutput {
+		b.full = true
+		return 0, bytes.ErrTooLarge
+	}
+	b.data = append(b.data, p...)
+	return len(p), nil
+}

@@ -1,0 +1,158 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/usage"
+	"github.com/assay-project/assay/report"
+)
+
+// requirements are what a round needs from the service and the cluster.
+type requirements int
+
+const (
+	needsOutputTopic requirements = 1 << iota
+	needsCommits
+	needsGroup
+	needsUnusedPartition
+	needsThreeBrokers
+)
+
+// round is one fault.
+type round struct {
+	name  string
+	needs requirements
+	// repeats is how often a fault fires at most. Its effect may depend on timing.
+	repeats int
+	// inject injects the fault into a running process, and ends it. It explains any status but RoundFired.
+	inject func(*driver, *process) (report.RoundStatus, string)
+}
+
+// allRounds has the rounds in their default order. Those that find an early commit come first, because
+// other faults expose that bug too, with a less clear story. Slow rounds come last.
+func allRounds() []round {
+	return []round{
+		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput},
+		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit},
+		{"kill-before-commit", needsCommits, 1, (*driver).killBeforeCommit},
+		{"rejected-output", needsOutputTopic, 1, (*driver).rejectOutputOnce},
+		{"sigterm", 0, 2, (*driver).terminateWhileBusy},
+		{"kill-after-commit", needsCommits, 1, (*driver).killAfterCommit},
+		{"kill-while-busy", 0, 2, (*driver).killWhileBusy},
+		{"repeated-rejections", needsOutputTopic, 1, (*driver).rejectOutputRepeatedly},
+		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably},
+		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement},
+		{"aborted-input", 0, 1, (*driver).abortInput},
+		{"kill-before-first-commit", needsUnusedPartition, 1, (*driver).killBeforeFirstCommit},
+		{"rebalance", needsGroup, 1, (*driver).rebalance},
+		{"pause", needsGroup, 1, (*driver).pauseAndReplace},
+		{"output-failover", needsOutputTopic | needsThreeBrokers, 1, (*driver).failOverOutput},
+		{"input-failover", needsThreeBrokers, 1, (*driver).failOverInput},
+		{"coordinator-failover", needsGroup | needsThreeBrokers, 1, (*driver).failOverCoordinator},
+	}
+}
+
+// RoundNames returns the names of all rounds, in their default order.
+func RoundNames() (names []string) {
+	for _, r := range allRounds() {
+		names = append(names, r.name)
+	}
+	return names
+}
+
+func selectRounds(names, skip []string) (plan []round, err error) {
+	known := RoundNames()
+	for _, name := range slices.Concat(names, skip) {
+		if !slices.Contains(known, name) {
+			return nil, usage.Unknown("round", name, known)
+		}
+	}
+	if len(names) == 0 {
+		names = known
+	}
+	for _, name := range names {
+		if !slices.Contains(skip, name) {
+			plan = append(plan, allRounds()[slices.Index(known, name)])
+		}
+	}
+	if len(plan) == 0 {
+		return nil, errors.New("--skip leaves no round to run")
+	}
+	return plan, nil
+}
+
+// unmet explains why a round cannot run, or returns "".
+func (d *driver) unmet(needs requirements) string {
+	commits, _ := d.commitsSoFar()
+	switch {
+	case needs&needsOutputTopic != 0 && len(d.profile.topics) == 0:
+		return "the output is not a topic"
+	case needs&needsCommits != 0 && commits == 0:
+		return "the service commits no offsets"
+	case needs&needsGroup != 0 && len(d.cluster.Members()) == 0:
+		return "the service is not in a consumer group"
+	case needs&needsUnusedPartition != 0 && d.feeder.partitions == d.partitions:
+		return "no input partition is unused"
+	case needs&needsThreeBrokers != 0 && d.Cluster.Nodes < 3:
+		return "a failover needs three brokers"
+	}
+	return ""
+}
+
+// runRound records a round, and prints a line about it.
+func (d *driver) runRound(name string, run func() (report.RoundStatus, string)) {
+	began, duplicated := time.Now(), d.tally().duplicated
+	d.rounds = append(d.rounds, report.ServiceRound{Name: name, StartMS: d.elapsed(began).Milliseconds()})
+	d.rejected = nil
+	for _, in := range d.instances {
+		in.exits = 0
+	}
+	r := &d.rounds[len(d.rounds)-1]
+	r.Status, r.Detail = run()
+	r.DurationMS, r.Duplicated = time.Since(began).Milliseconds(), max(0, d.tally().duplicated-duplicated)
+	if d.ctx.Err() != nil {
+		r.Status, r.Detail = report.RoundUnfinished, ""
+	} else if r.Inputs > 0 {
+		d.Log(fmt.Sprintf("%s: %s, %s", name, strings.ReplaceAll(string(r.Status), "-", " "), text.Count(r.Inputs, "input")))
+	}
+}
+
+func (d *driver) injectAndSettle(r round) (status report.RoundStatus, detail string) {
+	if why := d.unmet(r.needs); why != "" {
+		return report.RoundNotApplicable, why
+	}
+	for i := range r.repeats {
+		p := d.running()
+		if p == nil {
+			break
+		}
+		d.feeder.rate = steadyRate
+		result, why := r.inject(d, p)
+		if i == 0 {
+			status, detail = result, why
+		}
+		d.outcome = d.settle()
+		if result != report.RoundFired || d.failed() {
+			break
+		}
+	}
+	return status, detail
+}
+
+// firedIf returns the result of a fault that waits for its moment.
+func firedIf(fired bool, otherwise string) (report.RoundStatus, string) {
+	if fired {
+		return report.RoundFired, ""
+	}
+	return report.RoundNotFired, otherwise
+}
+
+// triggerTimeout limits the wait for the service's next output or commit.
+func (d *driver) triggerTimeout() time.Duration {
+	return d.Cluster.Patience/2 + 3*max(d.profile.latency, d.profile.commitDelay)
+}

@@ -1,0 +1,132 @@
+// Package service tests whether a user's Kafka service loses or duplicates messages. It runs the
+// unmodified command against the test cluster, first without faults and then with one fault per round.
+//
+// Every input has a unique ID (message.go). The IDs in the output (outputs.go) are reported to the
+// cluster's ledger, which decides the state of each input. This package decides only how long to wait
+// (settle.go), and explains the result (story.go).
+//
+// One goroutine drives a run: whenever it waits, it restarts the service, sends input and polls the
+// output (driver.go). Faults that depend on a request run on the proxy's goroutines (traffic.go).
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
+	"github.com/assay-project/assay/report"
+)
+
+// The guarantees that a service can be held to.
+const (
+	AtLeastOnce = "at-least-once"
+	ExactlyOnce = "exactly-once"
+)
+
+// defaultPartitions is the size of input and output topics that Options.Cluster does not define.
+const defaultPartitions = 3
+
+// Options describes a test. Start from Default.
+type Options struct {
+	Command    []string
+	In         string
+	Out        []string // topics
+	OutCommand string   // a shell command that prints all output so far
+	Message    Message
+	Guarantee  string
+	Rounds     []string // none: all
+	Skip       []string
+	// Grace is the minimum wait for the output of a committed input, before it counts as lost.
+	Grace time.Duration
+	// Cluster also has the seed, and the patience for a service that makes no progress.
+	Cluster testcluster.Config
+	Store   string
+
+	// Reproduce returns the command line that runs the given rounds, or else the same ones again.
+	Reproduce func(rounds ...string) string
+	// Log receives progress lines.
+	Log func(line string)
+}
+
+// Default returns the default options.
+func Default() Options {
+	o := Options{
+		Message: Message{Value: `{"id":"{{.id}}"}`, Key: "{{.id}}"}, Guarantee: AtLeastOnce, Grace: 5 * time.Second,
+		Cluster: testcluster.Default(), Store: "runs", Reproduce: func(...string) string { return "" }, Log: func(string) {},
+	}
+	o.Cluster.Patience = 30 * time.Second
+	return o
+}
+
+func (o *Options) validate() error {
+	switch {
+	case len(o.Command) == 0:
+		return errors.New("no service to run: put its command after --")
+	case o.In == "" || strings.ContainsAny(o.In, ",:"):
+		return fmt.Errorf("--in %q (want the one topic that the service consumes; --topic sets its partitions)", o.In)
+	case len(o.Out) == 0 && strings.TrimSpace(o.OutCommand) == "":
+		return errors.New("no output to check: specify --out TOPIC or --out-command COMMAND")
+	case slices.Contains(o.Out, o.In):
+		return fmt.Errorf("topic %q is both --in and --out, so every input would count as its own output", o.In)
+	case o.Guarantee != AtLeastOnce && o.Guarantee != ExactlyOnce:
+		return usage.Unknown("guarantee", o.Guarantee, []string{AtLeastOnce, ExactlyOnce})
+	case o.Grace <= 0:
+		return fmt.Errorf("--grace %v (want more than 0)", o.Grace)
+	}
+	if _, err := exec.LookPath(o.Command[0]); err != nil {
+		return fmt.Errorf("cannot run the service: %w (for shell syntax, use sh -c 'COMMAND')", err)
+	}
+	return nil
+}
+
+// Run tests a service, and saves the run. An error means that nothing was run, or nothing was saved.
+// If ctx ends, the result is that of the rounds so far. No process outlives the call.
+func Run(ctx context.Context, o Options) (*report.Service, error) {
+	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	plan, err := selectRounds(o.Rounds, o.Skip)
+	if err != nil {
+		return nil, err
+	}
+	d := &driver{Options: o, plan: plan, ids: newIDs(), outputs: newOutputs(&o), rng: rand.New(rand.NewPCG(o.Cluster.Seed, 0))}
+	if d.template, err = o.Message.compile(d.ids); err != nil {
+		return nil, err
+	}
+	d.ctx, d.abort = context.WithCancelCause(ctx)
+	defer d.abort(nil)
+	if err := d.startCluster(); err != nil {
+		return nil, err
+	}
+	name := histories.RunName{Time: time.Now(), Mode: "service", Workload: o.In, Seed: o.Cluster.Seed}
+	if d.dir, err = histories.NewStore(o.Store).Create(name); err != nil {
+		return nil, errors.Join(err, d.cluster.Stop())
+	}
+	d.run()
+	ended := context.Cause(d.ctx)
+	d.abort(nil) // releases the requests that a fault holds
+	result := d.result(ended, errors.Join(d.killAll(), d.cluster.Stop()))
+	return result, d.save(result)
+}
+
+func (d *driver) startCluster() (err error) {
+	cfg := d.Cluster
+	cfg.Topics = map[string]int{d.In: defaultPartitions}
+	for _, topic := range d.Out {
+		cfg.Topics[topic] = defaultPartitions
+	}
+	maps.Copy(cfg.Topics, d.Cluster.Topics)
+	cfg.ID, cfg.Intercept = d.ids.ofMessage, d.intercept
+	d.partitions, d.fetched = cfg.Topics[d.In], map[int32]bool{}
+	d.cluster, err = testcluster.Start(d.ctx, cfg)
+	return err
+}

@@ -1,0 +1,150 @@
+package service
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/internal/kafkaproxy"
+)
+
+// This file observes the service's requests, and passes its outputs and commits to the current fault.
+
+// attempt is a Produce request for an output topic. The driver's lock guards the fields from
+// forwarded on.
+type attempt struct {
+	topic         string
+	acks          int16
+	transactional bool
+	sent          time.Time
+
+	forwarded bool
+	ended     time.Time // zero while it is in flight, and if it was never forwarded
+	responded bool
+	code      int16 // the first error in the response
+}
+
+// request is an output or a commit of the service.
+type request struct {
+	node    string
+	output  *attempt        // nil for a commit
+	offsets map[int32]int64 // of the input partitions that a commit advances
+}
+
+// hook is the part of a fault that acts on requests. It is called concurrently, and may block.
+type hook func(*request) testcluster.Decision
+
+// install makes h the current hook until remove is called. Calls that have begun may go on.
+func (d *driver) install(h hook) (remove func()) {
+	d.hook.Store(&h)
+	return func() { d.hook.Store(nil) }
+}
+
+// cutOff discards all outputs and commits until p has ended, as the crash of its machine would.
+// Otherwise, the requests in its socket buffers would still arrive.
+func (d *driver) cutOff(p *process) { d.crashed.Store(p) }
+
+func (d *driver) isCutOff() bool {
+	p := d.crashed.Load()
+	return p != nil && !p.reaped.Load()
+}
+
+func (d *driver) intercept(from *testcluster.ClientRequest) (decision testcluster.Decision) {
+	r := d.observe(from)
+	if r.output == nil && len(r.offsets) == 0 {
+		return decision
+	}
+	if d.isCutOff() {
+		return testcluster.Decision{DropRequest: true}
+	}
+	if h := d.hook.Load(); h != nil {
+		decision = (*h)(r)
+	}
+	if r.output == nil || decision.DropRequest {
+		return decision
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r.output.forwarded = true
+	done := decision.Done
+	decision.Done = func(resp kmsg.Response) {
+		d.recordResponse(r.output, resp)
+		if done != nil {
+			done(resp)
+		}
+	}
+	return decision
+}
+
+func (d *driver) recordResponse(a *attempt, resp kmsg.Response) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	a.ended, a.responded = time.Now(), resp != nil
+	if resp != nil {
+		a.code = kafkaproxy.ErrorCode(resp)
+	}
+}
+
+func (d *driver) observe(from *testcluster.ClientRequest) *request {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.connected = true
+	if from.Claims != nil {
+		d.claims = append(d.claims, *from.Claims)
+	}
+	r := &request{node: from.Node, offsets: from.Commits[d.In]}
+	if len(r.offsets) > 0 {
+		d.commits, d.lastCommit = d.commits+1, time.Now()
+	}
+	for topic := range from.Fetches {
+		d.consumed = appendNew(d.consumed, topic)
+	}
+	for partition := range from.Fetches[d.In] {
+		d.fetched[partition] = true
+	}
+	for _, record := range from.Records {
+		d.produced = appendNew(d.produced, record.Topic)
+		for _, sequence := range d.ids.inRecord(record) {
+			if !slices.Contains(d.Out, record.Topic) || sequence < 1 || sequence > len(d.inputs) {
+				continue
+			}
+			if r.output == nil {
+				r.output = &attempt{topic: record.Topic, acks: from.Acks, transactional: record.Attrs.IsTransactional(), sent: time.Now()}
+			}
+			in := d.inputs[sequence-1]
+			in.attempts = appendNew(in.attempts, r.output)
+		}
+	}
+	return r
+}
+
+func appendNew[T comparable](list []T, item T) []T {
+	if slices.Contains(list, item) {
+		return list
+	}
+	return append(list, item)
+}
+
+// unwritten returns the inputs that a commit covers, although no output of theirs was seen or forwarded.
+func (d *driver) unwritten(commit *request) (sequences []int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, in := range d.inputs {
+		if in.outputs > 0 || in.aborted || in.offset < 0 || in.offset >= commit.offsets[in.partition] {
+			continue
+		}
+		if !slices.ContainsFunc(in.attempts, func(a *attempt) bool { return a.forwarded }) {
+			sequences = append(sequences, i+1)
+		}
+	}
+	return sequences
+}
+
+// commitsSoFar returns the number of commits, and the time of the last.
+func (d *driver) commitsSoFar() (n int, last time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.commits, d.lastCommit
+}

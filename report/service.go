@@ -1,0 +1,243 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// Service is the result of `assay service`. Times count from the start of the cluster.
+type Service struct {
+	Verdict     string           `json:"verdict"`
+	Exit        int              `json:"exit"`
+	Error       string           `json:"error,omitempty"`
+	Unknown     []string         `json:"unknown"`
+	Interrupted bool             `json:"interrupted,omitempty"`
+	Seed        uint64           `json:"seed"`
+	Command     []string         `json:"command,omitempty"`
+	Guarantee   string           `json:"guarantee"`
+	Inputs      int              `json:"inputs"`
+	Anomalies   []ServiceAnomaly `json:"anomalies"`
+	Rounds      []ServiceRound   `json:"rounds"`
+	Events      []ServiceEvent   `json:"events,omitempty"` // faults, starts and exits
+	Notes       []string         `json:"notes,omitempty"`
+	LastLines   []string         `json:"last_lines,omitempty"` // of the service, if it did not work
+	WallMS      int64            `json:"wall_ms"`
+	Run         string           `json:"run"`
+	Reproduce   string           `json:"reproduce"`
+}
+
+// ServiceClass says what went wrong with an input.
+type ServiceClass string
+
+// The anomaly classes of a service.
+const (
+	ServiceLost             ServiceClass = "lost"                  // committed without an output
+	ServiceDuplicated       ServiceClass = "duplicated"            // has several outputs
+	ServiceAbortedProcessed ServiceClass = "aborted-but-processed" // has an output, although its transaction was aborted
+	ServiceStalled          ServiceClass = "stalled"               // has no output, and the service makes no progress
+)
+
+// ServiceAnomaly is the inputs of one class, with the story of one of them.
+type ServiceAnomaly struct {
+	Class     ServiceClass `json:"class"`
+	Count     int          `json:"count"`
+	Permitted bool         `json:"permitted"`
+	IDs       []string     `json:"ids"` // the first hundred
+	Example   string       `json:"example"`
+	Round     string       `json:"round"`
+	Cause     string       `json:"cause"`
+	Story     string       `json:"story"`
+	Remedy    string       `json:"remedy"`
+}
+
+// RoundStatus says whether a round's fault fired.
+type RoundStatus string
+
+// The statuses of a round. Only RoundFired and RoundAvoided are evidence about the service.
+const (
+	RoundBaseline      RoundStatus = "no-fault"
+	RoundFired         RoundStatus = "fired"
+	RoundAvoided       RoundStatus = "avoided"        // the fault waits for a mistake that the service did not make
+	RoundNotFired      RoundStatus = "not-fired"      // its moment never came
+	RoundNotApplicable RoundStatus = "not-applicable" // to this service or cluster
+	RoundUnfinished    RoundStatus = "unfinished"     // the run ended during the round
+	RoundNotRun        RoundStatus = "not-run"        // the run ended before it
+)
+
+// ServiceRound is the result of one round.
+type ServiceRound struct {
+	Name       string      `json:"name"`
+	Status     RoundStatus `json:"status"`
+	Detail     string      `json:"detail,omitempty"`
+	StartMS    int64       `json:"start_ms"`
+	DurationMS int64       `json:"duration_ms"`
+	Inputs     int         `json:"inputs"`
+	Duplicated int         `json:"duplicated"`
+}
+
+// ServiceEvent is a line of a timeline.
+type ServiceEvent struct {
+	AtMS int64  `json:"at_ms"`
+	Text string `json:"text"`
+}
+
+// ServiceMessage is what happened to one input.
+type ServiceMessage struct {
+	ID      string         `json:"id"`
+	Round   string         `json:"round"`
+	Class   ServiceClass   `json:"class,omitempty"`
+	Outputs int            `json:"outputs"`
+	Events  []ServiceEvent `json:"events"`
+}
+
+func spaced[T ~string](name T) string { return strings.ReplaceAll(string(name), "-", " ") }
+
+func (a *ServiceAnomaly) counted() string { return text.Thousands(a.Count) + " " + spaced(a.Class) }
+
+func (a *ServiceAnomaly) title() string {
+	return fmt.Sprintf("%s in round %s (%s)", a.counted(), a.Round, a.Cause)
+}
+
+// failures returns the anomalies that the guarantee forbids.
+func (s *Service) failures() []ServiceAnomaly {
+	return slices.DeleteFunc(slices.Clone(s.Anomalies), func(a ServiceAnomaly) bool { return a.Permitted })
+}
+
+func (s *Service) countRounds(status RoundStatus) (n int) {
+	for _, r := range s.Rounds {
+		if r.Status == status {
+			n++
+		}
+	}
+	return n
+}
+
+// headline is the verdict in one line.
+func (s *Service) headline() string {
+	switch {
+	case s.Exit == judge.ExitInvalid:
+		var counts []string
+		for _, a := range s.failures() {
+			counts = append(counts, a.counted())
+		}
+		return fmt.Sprintf("%s: %s", text.Count(s.Inputs, "input"), strings.Join(counts, ", "))
+	case s.Exit == judge.ExitUnknown && len(s.Unknown) > 0:
+		reason, _, _ := strings.Cut(s.Unknown[0], ". ")
+		return reason
+	case s.Exit != judge.ExitValid:
+		return "the harness failed: " + s.Error
+	}
+	duplicated := "0 duplicated"
+	if len(s.Anomalies) > 0 {
+		duplicated = s.Anomalies[0].counted() + " (allowed)"
+	}
+	return fmt.Sprintf("%s, %s: 0 lost, %s", text.Count(s.Inputs, "input"), text.Count(s.countRounds(RoundFired), "fault"), duplicated)
+}
+
+// roundRows is the table of the rounds that have sent input.
+func (s *Service) roundRows() [][]string {
+	rows := [][]string{{"round", "inputs", "duplicated", "result"}}
+	for _, r := range s.Rounds {
+		if r.Inputs == 0 {
+			continue
+		}
+		result := spaced(r.Status)
+		switch r.Status {
+		case RoundFired:
+			result = strings.TrimSpace("passed " + r.Detail)
+		case RoundBaseline:
+			result = r.Detail
+		}
+		if a := s.failureIn(r.Name); a != nil {
+			result = a.counted()
+		}
+		rows = append(rows, []string{fmt.Sprintf("%2d %s", len(rows), r.Name), text.Thousands(r.Inputs), text.Thousands(r.Duplicated), result})
+	}
+	return rows
+}
+
+func (s *Service) failureIn(round string) *ServiceAnomaly {
+	for _, a := range s.failures() {
+		if a.Round == round {
+			return &a
+		}
+	}
+	return nil
+}
+
+// neverFired lists the faults that never fired, with one line for each reason.
+func (s *Service) neverFired() (lines []string) {
+	var reasons []string
+	names := map[string][]string{}
+	for _, r := range s.Rounds {
+		if slices.Contains([]RoundStatus{RoundAvoided, RoundNotFired, RoundNotApplicable}, r.Status) {
+			if names[r.Detail] == nil {
+				reasons = append(reasons, r.Detail)
+			}
+			names[r.Detail] = append(names[r.Detail], r.Name)
+		}
+	}
+	for _, reason := range reasons {
+		lines = append(lines, strings.Join(names[reason], ", ")+": "+reason)
+	}
+	if n := s.countRounds(RoundNotRun); n > 0 {
+		lines = append(lines, text.Count(n, "later round")+": the run had ended")
+	}
+	return lines
+}
+
+// timeline merges a message's events with the faults from its round's start to the end of its last round.
+func (s *Service) timeline(m *ServiceMessage) [][]string {
+	events := slices.Clone(m.Events)
+	for _, r := range s.Rounds {
+		end := r.StartMS + r.DurationMS
+		if len(m.Events) == 0 || end < m.Events[0].AtMS || r.StartMS > m.Events[len(m.Events)-1].AtMS {
+			continue
+		}
+		for _, e := range s.Events {
+			if r.StartMS <= e.AtMS && e.AtMS < end {
+				events = append(events, e)
+			}
+		}
+	}
+	slices.SortStableFunc(events, func(a, b ServiceEvent) int { return cmp.Compare(a.AtMS, b.AtMS) })
+	return serviceEventRows(events)
+}
+
+func serviceEventRows(events []ServiceEvent) [][]string {
+	rows := [][]string{{"time", "event"}}
+	for _, e := range events {
+		rows = append(rows, []string{text.Seconds(ms(e.AtMS), 3), clean(e.Text)})
+	}
+	return rows
+}
+
+// Line returns the run's line in a list of runs.
+func (s *Service) Line(name string) RunLine {
+	about := fmt.Sprintf("service · %s · seed %d", strings.Join(s.Command, " "), s.Seed)
+	return RunLine{Name: name, Verdict: s.Verdict, Text: s.headline(), About: about}
+}
+
+// JUnit writes a test case for the verdict, and one for each round.
+func (s *Service) JUnit(w io.Writer) error {
+	suite := JUnitSuite{Name: "assay service"}
+	verdict := map[int]RowStatus{judge.ExitValid: RowPass, judge.ExitInvalid: RowFail}[s.Exit]
+	details := strings.Join(slices.Concat(s.Unknown, s.LastLines, []string{s.Run, s.Reproduce}), "\n")
+	suite.Add("verdict", fmt.Sprintf("%.3f", ms(s.WallMS).Seconds()), verdict, JUnitReason{Message: s.headline(), Details: details})
+	for _, r := range s.Rounds {
+		status, why := RowUnsupported, JUnitReason{Message: cmp.Or(r.Detail, spaced(r.Status))}
+		if a := s.failureIn(r.Name); a != nil {
+			status, why = RowFail, JUnitReason{Message: a.title(), Details: a.Story + "\n" + a.Remedy + "\n" + s.Reproduce}
+		} else if slices.Contains([]RoundStatus{RoundBaseline, RoundFired, RoundAvoided}, r.Status) {
+			status = RowPass
+		}
+		suite.Add(r.Name, fmt.Sprintf("%.3f", ms(r.DurationMS).Seconds()), status, why)
+	}
+	return WriteJUnit(w, suite)
+}

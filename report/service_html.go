@@ -1,0 +1,82 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"github.com/assay-project/assay/internal/text"
+)
+
+// HTML writes the result as one page, without scripts or external resources.
+func (s *Service) HTML(w io.Writer, messages []ServiceMessage) error {
+	list := func(title string, items []string) g.Node {
+		return g.If(len(items) > 0, section(title, noteList(items)))
+	}
+	verbatim := func(title, content string) g.Node {
+		return g.If(content != "", section(title, h.Pre(h.Class("cmd"), g.Text(content))))
+	}
+	return write(w, frame("assay: "+s.Verdict+", service test",
+		header(s.Verdict, fmt.Sprint("exit ", s.Exit), s.headline(), definitions("facts", []Setting{
+			{"service", strings.Join(s.Command, " ")}, {"guarantee", s.Guarantee}, {"seed", fmt.Sprint(s.Seed)},
+			{"wall time", seconds(ms(s.WallMS))},
+		})),
+		h.Main(
+			list("Inconclusive", s.Unknown),
+			g.Map(s.failures(), func(a ServiceAnomaly) g.Node { return s.anomalySection(&a, messages) }),
+			verbatim("The service's last lines", strings.Join(s.LastLines, "\n")),
+			g.If(len(messages) > 0, section("Rounds", s.chart(messages), columns("lrrl").plain(s.roundRows()))),
+			list("Faults that never fired", s.neverFired()),
+			list("Notes", s.Notes),
+			section("Events", h.Details(h.Summary(g.Text("All faults, starts and exits")), columns("rl").plain(serviceEventRows(s.Events)))),
+			verbatim("Reproduce", s.Reproduce))))
+}
+
+func (s *Service) anomalySection(a *ServiceAnomaly, messages []ServiceMessage) g.Node {
+	example := slices.IndexFunc(messages, func(m ServiceMessage) bool { return m.ID == a.Example })
+	return section(a.title(),
+		h.P(g.Text(a.Story)),
+		h.P(h.B(g.Text("Usual remedy: ")), g.Text(a.Remedy)),
+		g.Iff(example >= 0, func() g.Node { return columns("rl").plain(s.timeline(&messages[example])) }),
+		h.Details(h.Summary(g.Textf("%d of %d IDs", len(a.IDs), a.Count)), remark(g.Text(strings.Join(a.IDs, " ")))))
+}
+
+// chart has a row of bars for the inputs and for each anomaly, by send time, with the rounds across.
+func (s *Service) chart(messages []ServiceMessage) g.Node {
+	const bins, ticks = 200, 4
+	length := s.WallMS + 1
+	label := func(part float64) string { return text.Seconds(ms(int64(part*float64(length))), 1) }
+	var lines, marks, axis g.Group
+	for _, r := range s.Rounds {
+		if r.Inputs > 0 {
+			left := h.Style(fmt.Sprintf("left:%.2f%%", 100*float64(r.StartMS)/float64(length)))
+			lines = append(lines, h.Div(h.Class("cursor"), left))
+			marks = append(marks, h.A(left, h.Title(r.Name), g.Text(fmt.Sprint(len(marks)+1))))
+		}
+	}
+	bars := func(name, colour string, class ServiceClass) g.Node {
+		counts := make([]int64, bins)
+		for _, m := range messages {
+			if len(m.Events) > 0 && (class == "" || m.Class == class) {
+				counts[m.Events[0].AtMS*bins/length]++
+			}
+		}
+		return chartRow(name, "plot bins "+colour, binBars(counts, label), lines)
+	}
+	rows := g.Group{chartRow("round", "marks", marks), bars("inputs", "ok", "")}
+	for _, a := range s.Anomalies {
+		colour := "fail"
+		if a.Permitted {
+			colour = "weak"
+		}
+		rows = append(rows, bars(spaced(a.Class), colour, a.Class))
+	}
+	for i := range ticks + 1 {
+		axis = append(axis, h.Span(h.Style(fmt.Sprintf("left:%d%%", 100*i/ticks)), g.Text(label(float64(i)/ticks))))
+	}
+	return g.Group{remark(g.Text("Inputs by send time. Each row has its own scale.")), rows, chartRow("", "xaxis ends", axis)}
+}
