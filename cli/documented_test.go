@@ -41,7 +41,7 @@ func parseCommandLine(line string) error {
 	cmd.InitDefaultHelpFlag()
 	err = cmd.ParseFlags(append(args, "1"))
 	rest := cmd.Flags().Args()
-	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 && cmd.Name() != "service" {
 		return cmp.Or(err, parseCommandLine("run "+strings.Join(rest[dash:], " ")))
 	}
 	if cmd.HasSubCommands() && len(rest) > 1 {

@@ -72,11 +72,15 @@ func (f *gateFlags) resetJUnit() error {
 
 // writeJUnit writes the file that --junit names, if any.
 func (f *gateFlags) writeJUnit(s *judge.Summary) error {
+	return f.writeJUnitWith(func(w io.Writer) error { return report.SummaryJUnit(w, s) })
+}
+
+func (f *gateFlags) writeJUnitWith(write func(io.Writer) error) error {
 	if f.junit == "" {
 		return nil
 	}
 	var b bytes.Buffer
-	if err := cmp.Or(report.SummaryJUnit(&b, s), os.WriteFile(f.junit, b.Bytes(), 0o666)); err != nil {
+	if err := cmp.Or(write(&b), os.WriteFile(f.junit, b.Bytes(), 0o666)); err != nil {
 		return fmt.Errorf("--junit: %w", err)
 	}
 	return nil

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -131,11 +129,8 @@ func (a *app) hunt(ctx context.Context, f *huntFlags) error {
 	if err != nil {
 		return err
 	}
-	if file := f.run.gate.junit; file != "" {
-		var b bytes.Buffer
-		if err := cmp.Or(r.JUnit(&b), os.WriteFile(file, b.Bytes(), 0o666)); err != nil {
-			return fmt.Errorf("--junit: %w", err)
-		}
+	if err := f.run.gate.writeJUnitWith(r.JUnit); err != nil {
+		return err
 	}
 	return a.answer(f.run.json, r, r.Exit, func() error { return a.say("%s", r.Text()) })
 }

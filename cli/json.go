@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/hunt"
+	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -52,6 +53,8 @@ func (a *app) printError(args []string, failure error) error {
 		spec := a.skim(args).spec
 		spec.Seed = s.Seed
 		return a.printJSON(hunt.FailedResult(spec, failure))
+	case args[command] == "service":
+		return a.printJSON(service.FailedResult(message))
 	case args[command] == "compare":
 		return a.printJSON(failedComparison(&s))
 	case args[command] == "fixed":

@@ -125,7 +125,7 @@ func jsonResults() map[string]any {
 		"run": judge.Summary{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
 		"check --as": asResult{}, "matrix": report.Matrix{}, "matrix --target": table.Table{},
 		"bisect": fixed.Found{}, "findings run": findingsResult{}, "contract": experiment.Risks{}, "cluster": testcluster.Reply{},
-		"contract --bootstrap": target.Audit{}, "hunt": hunt.Result{}, "hunt runs.jsonl": hunt.Record{},
+		"contract --bootstrap": target.Audit{}, "service": report.Service{}, "hunt": hunt.Result{}, "hunt runs.jsonl": hunt.Record{},
 		"bench broker": benchResult{}, "bench failover": failoverResult{}, "bench recovery": recoveryResult{},
 		"admin status dledger": groupsStatus[node.Status]{}, "admin status isr": clusterStatus{}, "admin status master-slave": groupsStatus[node.GroupStatus]{},
 	}

@@ -129,6 +129,9 @@ func (a *app) main(ctx context.Context, args []string) int {
 
 // wantsJSON looks for --json on a command line that perhaps cannot be parsed.
 func wantsJSON(args []string) bool {
+	if dash := slices.Index(args, "--"); dash > 0 && args[0] == "service" { // the rest is the service's command
+		args = args[:dash]
+	}
 	return slices.ContainsFunc(args, func(arg string) bool {
 		value, ok := strings.CutPrefix(arg, "--json=")
 		yes, err := strconv.ParseBool(value)
@@ -201,7 +204,7 @@ Exit codes:
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(help)
 	addCommands(root, "Common commands",
-		a.runCommand(), a.huntCommand(), a.checkCommand(), a.showCommand(), a.explainCommand(), a.listCommand())
+		a.runCommand(), a.huntCommand(), a.serviceCommand(), a.checkCommand(), a.showCommand(), a.explainCommand(), a.listCommand())
 	addCommands(root, "Evaluate configurations", a.withAudit(a.contractCommand()), a.compareCommand(), a.matrixCommand())
 	addCommands(root, "Investigate failures",
 		a.replayCommand(), a.shrinkCommand(), a.fixedCommand(), a.bisectCommand(), a.findingsCommand())

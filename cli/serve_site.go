@@ -21,6 +21,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -98,8 +99,12 @@ func (s *runSite) runs() ([]report.RunLine, error) {
 	var all []report.RunLine
 	lines := make(map[fileVersion]report.RunLine, len(entries))
 	for _, e := range slices.Backward(entries) {
-		name := e.Name()
+		name, readLine := e.Name(), s.readLine
 		info, err := s.root.Stat(path.Join(name, histories.VerdictFile))
+		if err != nil {
+			readLine = s.readServiceLine
+			info, err = s.root.Stat(path.Join(name, service.ResultFile))
+		}
 		if err != nil {
 			if s.has(name, histories.ManifestFile) || s.has(name, histories.HistoryFile) {
 				all = append(all, report.NewRunLine(name, nil, "no verdict: the run is in progress, or was killed"))
@@ -108,7 +113,7 @@ func (s *runSite) runs() ([]report.RunLine, error) {
 		}
 		line, ok := s.lines[fileVersionOf(name, info)]
 		if !ok {
-			line = s.readLine(name)
+			line = readLine(name)
 		}
 		if line.Report == "" && s.has(name, histories.ReportFile) { // it is written after the verdict
 			line.Report = "/runs/" + url.PathEscape(name) + "/"
@@ -135,6 +140,19 @@ func (s *runSite) readLine(run string) report.RunLine {
 		return report.NewRunLine(run, nil, fmt.Sprintf("%s cannot be read: %v", histories.VerdictFile, err))
 	}
 	return report.NewRunLine(run, summary, "")
+}
+
+func (s *runSite) readServiceLine(run string) report.RunLine {
+	var result report.Service
+	f, _, err := s.open(run, service.ResultFile)
+	if err == nil {
+		defer f.Close()
+		err = json.NewDecoder(f).Decode(&result)
+	}
+	if err != nil {
+		return report.NewRunLine(run, nil, fmt.Sprintf("%s cannot be read: %v", service.ResultFile, err))
+	}
+	return result.Line(run)
 }
 
 // readSummary reads a verdict as far as its summary. The findings after it may have megabytes.

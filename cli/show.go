@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/report"
 )
 
@@ -34,6 +35,9 @@ func (a *app) showCommand() *cobra.Command {
 				if cmd.Flags().Changed(name) {
 					asked++
 				}
+			}
+			if asked <= 1 && service.IsRun(args[0]) {
+				return a.showService(args[0], cmd.Flags().Changed, message, anomaly)
 			}
 			if asked != 1 {
 				return errors.New("show needs one of --message VALUE, --anomaly N or --topology (see assay show --help)")
@@ -63,7 +67,7 @@ func (a *app) showCommand() *cobra.Command {
 			return life.Text(a.stdout, a.term)
 		},
 	}
-	cmd.Flags().Int64Var(&message, "message", 0, "show the message with this value")
+	cmd.Flags().Var((*messageValue)(&message), "message", "show the message with this value, or a service's input with this ID")
 	cmd.Flags().StringVar(&anomaly, "anomaly", "", "show anomaly number `N` of the report, or the first anomaly of a class")
 	cmd.Flags().BoolVar(&roles, "topology", false, "show each partition's leader changes and final replica contents")
 	a.bindAssume(cmd, &assume)

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/assay-project/assay/experiment/service"
+	"github.com/assay-project/assay/report"
+)
+
+// messageValue is the value of `show --message`: a number, or the ID of a service's input.
+type messageValue int64
+
+func (v *messageValue) String() string { return strconv.FormatInt(int64(*v), 10) }
+func (v *messageValue) Type() string   { return "int64" }
+
+func (v *messageValue) Set(word string) error {
+	n, err := strconv.ParseInt(strings.TrimPrefix(word, "m-"), 0, 64)
+	*v = messageValue(n)
+	return err
+}
+
+// showService shows a saved service test: one message, one anomaly, or else the result.
+func (a *app) showService(dir string, given func(flag string) bool, message int64, anomaly string) error {
+	r, err := service.ReadResult(dir)
+	id := fmt.Sprint("m-", message)
+	switch {
+	case err != nil:
+		return err
+	case given("topology"):
+		return errors.New("a service test records no topology: use --message or --anomaly")
+	case given("anomaly"):
+		n, err := strconv.Atoi(anomaly)
+		if err != nil {
+			n = 1 + slices.IndexFunc(r.Anomalies, func(a report.ServiceAnomaly) bool { return string(a.Class) == anomaly })
+		}
+		if n < 1 || n > len(r.Anomalies) {
+			return fmt.Errorf("bad --anomaly %q (want an anomaly number or class from this run, which has %d)", anomaly, len(r.Anomalies))
+		}
+		id = r.Anomalies[n-1].Example
+	case !given("message"):
+		return r.Text(a.stdout, a.term)
+	}
+	m, err := service.ReadMessage(dir, id)
+	if err != nil {
+		return err
+	}
+	return r.MessageText(a.stdout, m, a.term)
+}
+
+// checkService repeats the verdict of a saved service test. It has no history to check again.
+func (a *app) checkService(dir string, gate *gateFlags, asJSON bool) error {
+	if len(gate.FailOn) > 0 || gate.MaxUnavailable > 0 {
+		return errors.New("--fail-on and --max-unavailable do not apply to a service test: run it with --guarantee")
+	}
+	r, err := service.ReadResult(dir)
+	if err != nil {
+		return err
+	}
+	return a.serviceResult(r, gate, asJSON)
+}
