@@ -74,7 +74,7 @@ func (f *serviceFlags) bind(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Message.Placeholder, "placeholder", "", "`TEXT` in the sample to replace with an ID of the same length; at least 12 bytes")
 	fl.StringVar(&f.Message.Key, "key", f.Message.Key, "`TEMPLATE` of an input's key; empty for none")
 	fl.StringArrayVar(&f.Message.Headers, "header", nil, "header of each input, as `NAME=TEMPLATE`; may be repeated")
-	fl.StringSliceVar(&f.Rounds, "rounds", nil, "comma-separated `ROUNDS` to run (default: all)\n"+strings.Join(service.RoundNames(), "\n"))
+	fl.StringSliceVar(&f.Rounds, "rounds", nil, "comma-separated `ROUNDS` to run (default: all but the last)\n"+strings.Join(service.RoundNames(), "\n"))
 	fl.StringSliceVar(&f.Skip, "skip", nil, "comma-separated `ROUNDS` to leave out")
 	fl.DurationVar(&f.Grace, "grace", f.Grace, "minimum wait for the output of a committed input, before it is lost")
 	c := &f.cluster

@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -91,6 +92,7 @@ type Cluster struct {
 
 	proxy       kafkaproxy.Proxy
 	autoCreator autoCreator
+	listFenced  atomic.Bool // see ListFencedBrokers
 
 	turn    chan struct{} // a lock for faults, which wait; it guards lasting
 	lasting []harness.Undo

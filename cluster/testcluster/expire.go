@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -39,7 +38,7 @@ func (c *Cluster) ExpireTransactions(ctx context.Context, all bool) error {
 	expired := maps.Clone(l.current)
 	maps.DeleteFunc(expired, func(_ incarnation, t *transaction) bool {
 		conn, tracked := l.txnConnections[t.id]
-		return t.told != txnOpen || t.fenced || !tracked || l.isOpen(conn) && !all
+		return t.told != txnOpen || t.fenced || !tracked || l.connections[conn] && !all
 	})
 	l.mu.Unlock()
 	for _, t := range expired {
@@ -53,20 +52,6 @@ func (c *Cluster) ExpireTransactions(ctx context.Context, all bool) error {
 		l.mu.Unlock()
 	}
 	return nil
-}
-
-// ExpireConnections closes the connections without a recent request, as connections.max.idle.ms does,
-// and returns their number.
-func (c *Cluster) ExpireConnections(maxIdle time.Duration) (closed int) {
-	c.ledger.mu.Lock()
-	open := maps.Clone(c.ledger.connections)
-	c.ledger.mu.Unlock()
-	for conn, lastRequest := range open {
-		if time.Since(lastRequest) > maxIdle && conn.Close() == nil {
-			closed++
-		}
-	}
-	return closed
 }
 
 // askCoordinator retries a request until the response has no retriable error. role is as for Find.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -96,6 +97,19 @@ type abruptTLS struct{ *tls.Conn }
 // Close implements net.Conn.
 func (c abruptTLS) Close() error { return c.NetConn().Close() }
 
+// ListFencedBrokers sets whether Metadata responses still list a broker that is down. To clients, that
+// is a broker which has lost its leaderships and is unreachable, but is still registered.
+func (c *Cluster) ListFencedBrokers(list bool) { c.listFenced.Store(list) }
+
+func (c *Cluster) addFencedBrokers(r *kmsg.MetadataResponse) {
+	for i, f := range c.fronts {
+		id := int32(i + 1)
+		if !slices.ContainsFunc(r.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+			r.Brokers = append(r.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: string(f.node)})
+		}
+	}
+}
+
 // advertise puts the addresses of the fronts in the place of the brokers' own, and adds the APIs
 // that the fronts implement. It reports whether it changed the response.
 func (c *Cluster) advertise(resp kmsg.Response) (changed bool) {
@@ -110,6 +124,9 @@ func (c *Cluster) advertise(resp kmsg.Response) (changed bool) {
 	case *kmsg.ApiVersionsResponse:
 		return c.offerSASL(r)
 	case *kmsg.MetadataResponse:
+		if c.listFenced.Load() {
+			c.addFencedBrokers(r)
+		}
 		for i := range r.Brokers {
 			put(&r.Brokers[i].Host, &r.Brokers[i].Port)
 		}

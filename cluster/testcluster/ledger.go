@@ -162,7 +162,7 @@ type ledger struct {
 	readEnd  map[partition]int64          // the offset after the highest that a client has read
 	deleted  moment                       // of the last request that deletes committed offsets
 
-	connections    map[net.Conn]time.Time // that are open, with the time of their last request
+	connections    map[net.Conn]bool // that are open
 	members        map[memberKey]*memberSession
 	txnConnections map[string]net.Conn // the last that each transactional ID used
 }
@@ -185,7 +185,7 @@ func newLedger(cfg *Config, options map[string]string) *ledger {
 		placed: map[partition]int{}, unplaced: map[partition][]*message{},
 		current: map[incarnation]*transaction{}, marked: map[partition]bool{}, isolated: map[partition]bool{},
 		readEnd: map[partition]int64{}, messagesByID: map[uint64][]*message{},
-		connections: map[net.Conn]time.Time{}, members: map[memberKey]*memberSession{}, txnConnections: map[string]net.Conn{},
+		connections: map[net.Conn]bool{}, members: map[memberKey]*memberSession{}, txnConnections: map[string]net.Conn{},
 	}
 }
 
@@ -258,7 +258,9 @@ func (l *ledger) acknowledged(m *message, ack stored) {
 func (l *ledger) asked(node harness.NodeID, client net.Conn, req kmsg.Request) func(resp kmsg.Response, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.trackRequest(client, req)
+	if id := (kafkaproxy.Request{Body: req}).TransactionalID(); id != "" && l.connections[client] {
+		l.txnConnections[id] = client
+	}
 	ended := func(kmsg.Response, bool) {}
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/assay-project/assay/internal/kafkaproxy"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -42,24 +41,11 @@ func (s *memberSession) expiry() time.Time { return s.lastSeen.Add(s.timeout) }
 func (l *ledger) trackConnection(client net.Conn) (closed func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.connections[client] = time.Now()
+	l.connections[client] = true
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.connections, client)
-	}
-}
-
-func (l *ledger) isOpen(client net.Conn) bool { return !l.connections[client].IsZero() }
-
-// trackRequest records the use of a tracked connection.
-func (l *ledger) trackRequest(client net.Conn, req kmsg.Request) {
-	if !l.isOpen(client) {
-		return
-	}
-	l.connections[client] = time.Now()
-	if id := (kafkaproxy.Request{Body: req}).TransactionalID(); id != "" {
-		l.txnConnections[id] = client
 	}
 }
 
@@ -147,7 +133,7 @@ func (c *Cluster) Members() (all []Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, s := range l.members {
-		all = append(all, Member{key.group, key.id, s.assigned, l.isOpen(s.conn)})
+		all = append(all, Member{key.group, key.id, s.assigned, l.connections[s.conn]})
 	}
 	return all
 }
@@ -164,7 +150,7 @@ func (c *Cluster) Connections() int {
 func (k *check) findDeadMembers() {
 	for key, s := range k.members {
 		subscribed := func(m Missing) bool { return slices.Contains(k.groupsOf(m.Topic), key.group) }
-		if k.isOpen(s.conn) || !slices.ContainsFunc(k.Missing, subscribed) {
+		if k.connections[s.conn] || !slices.ContainsFunc(k.Missing, subscribed) {
 			continue
 		}
 		if s.expiry().After(k.blockedUntil) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // killAfterRead has a member of group "g" read from "in", and then cuts it off without a LeaveGroup.
@@ -79,14 +80,17 @@ func TestExpireTransactions(t *testing.T) {
 	})
 }
 
-func TestExpireConnections(t *testing.T) {
-	inShopWith(t, "only idle ones", Default(), func(s *shop) {
-		s.send(s.client(), "in", "a")
-		require.Zero(s.t, s.ExpireConnections(time.Second))
-		time.Sleep(2 * time.Second)
-		require.Positive(s.t, s.ExpireConnections(time.Second))
-		synctest.Wait()
-		require.Zero(s.t, s.Connections())
+func TestListFencedBrokers(t *testing.T) {
+	inShopWith(t, "after a kill", Default(), func(s *shop) {
+		_, err := s.Kill(s.t.Context(), "n3")
+		require.NoError(s.t, err)
+		time.Sleep(10 * time.Second)
+		for list, want := range map[bool]int{false: 2, true: 3} {
+			s.ListFencedBrokers(list)
+			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(s.t.Context(), s.client())
+			require.NoError(s.t, err)
+			require.Len(s.t, resp.Brokers, want)
+		}
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report"
 )
 
@@ -62,6 +61,15 @@ func (d *driver) failOverCoordinator(*process) (report.RoundStatus, string) {
 	return d.failOver("coordinator:"+members[0].Group, "the group coordinator")
 }
 
+// removeCoordinator is failOverCoordinator, but the broker also disappears from the metadata. It is no
+// default round, because it hangs correct transactional services at random:
+// https://github.com/confluentinc/librdkafka/issues/5511.
+func (d *driver) removeCoordinator(p *process) (report.RoundStatus, string) {
+	d.cluster.ListFencedBrokers(false)
+	defer d.cluster.ListFencedBrokers(true)
+	return d.failOverCoordinator(p)
+}
+
 // failOver kills a broker, and restarts it once its replicated partitions have new leaders.
 func (d *driver) failOver(node, role string) (report.RoundStatus, string) {
 	names, err := d.cluster.Kill(d.ctx, node)
@@ -74,25 +82,7 @@ func (d *driver) failOver(node, role string) (report.RoundStatus, string) {
 	d.check(d.cluster.Heal(d.ctx))
 	d.record(otherEvent, "broker %s was restarted", names[0])
 	d.awaitPartitions(func(p testcluster.Partition) bool { return p.Leader != "" && len(p.InSync) == len(p.Replicas) })
-	d.expireIdleConnections()
 	return report.RoundFired, ""
-}
-
-// expireIdleConnections shortens a wait that Kafka would end after ten minutes. librdkafka can wait for
-// a dead coordinator until another of its connections changes state.
-func (d *driver) expireIdleConnections() {
-	d.feeder.rate = 0
-	timeout := d.triggerTimeout()
-	caughtUp := func() bool { return d.tally().pending == 0 }
-	d.sendToAll(d.feeder.plain, 1, false)
-	if d.awaitProgress(timeout, caughtUp) || d.cluster.ExpireConnections(timeout/2) == 0 {
-		return
-	}
-	d.record(otherEvent, "the brokers closed the service's idle connections")
-	if d.awaitProgress(timeout, caughtUp) {
-		d.note(fmt.Sprintf("After a failover, the service hung for %s, until assay closed its idle connections. Kafka does that only "+
-			"after ten minutes. With transactions, see https://github.com/confluentinc/librdkafka/issues/5511.", text.Seconds(timeout, 0)))
-	}
 }
 
 func (d *driver) awaitPartitions(ready func(testcluster.Partition) bool) {

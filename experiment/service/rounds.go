@@ -33,9 +33,9 @@ type round struct {
 	inject func(*driver, *process) (report.RoundStatus, string)
 }
 
-// allRounds has the rounds in their default order. Those that find an early commit come first, because
+// defaultRounds has the rounds in their order. Those that find an early commit come first, because
 // other faults expose that bug too, with a less clear story. Slow rounds come last.
-func allRounds() []round {
+func defaultRounds() []round {
 	return []round{
 		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput},
 		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit},
@@ -57,7 +57,11 @@ func allRounds() []round {
 	}
 }
 
-// RoundNames returns the names of all rounds, in their default order.
+func allRounds() []round {
+	return append(defaultRounds(), round{"coordinator-removal", needsGroup | needsThreeBrokers, 3, (*driver).removeCoordinator})
+}
+
+// RoundNames returns the names of all rounds, the default ones first.
 func RoundNames() (names []string) {
 	for _, r := range allRounds() {
 		names = append(names, r.name)
@@ -73,7 +77,7 @@ func selectRounds(names, skip []string) (plan []round, err error) {
 		}
 	}
 	if len(names) == 0 {
-		names = known
+		names = known[:len(defaultRounds())]
 	}
 	for _, name := range names {
 		if !slices.Contains(skip, name) {

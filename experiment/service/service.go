@@ -43,7 +43,7 @@ type Options struct {
 	OutCommand string   // a shell command that prints all output so far
 	Message    Message
 	Guarantee  string
-	Rounds     []string // none: all
+	Rounds     []string // none: the default rounds
 	Skip       []string
 	// Grace is the minimum wait for the output of a committed input, before it counts as lost.
 	Grace time.Duration
@@ -127,6 +127,8 @@ func (d *driver) startCluster() (err error) {
 	maps.Copy(cfg.Topics, d.Cluster.Topics)
 	cfg.ID, cfg.Intercept = d.ids.ofMessage, d.intercept
 	d.partitions, d.fetched = cfg.Topics[d.In], map[int32]bool{}
-	d.cluster, err = testcluster.Start(d.ctx, cfg)
+	if d.cluster, err = testcluster.Start(d.ctx, cfg); err == nil {
+		d.cluster.ListFencedBrokers(true) // see removeCoordinator
+	}
 	return err
 }

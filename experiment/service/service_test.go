@@ -44,7 +44,7 @@ func requireVerdict(ctx context.Context, t *testing.T, o Options, verdict string
 func TestCorrectServicePassesEveryRound(t *testing.T) {
 	trials.Integration(t, "runs a service in real time")
 	t.Parallel()
-	r := requireVerdict(t.Context(), t, relayOptions(t, "correct"), "valid")
+	r := requireVerdict(t.Context(), t, relayOptions(t, "correct", RoundNames()...), "valid")
 	require.Len(t, r.Rounds, 1+len(RoundNames()))
 	for _, round := range r.Rounds[1:] {
 		require.Contains(t, []report.RoundStatus{report.RoundFired, report.RoundAvoided}, round.Status, round.Name)
