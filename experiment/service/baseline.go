@@ -74,7 +74,7 @@ func (d *driver) awaitFirstFetch() bool {
 		d.Log(fmt.Sprintf("waiting up to %v more: %s", timeout, d.whyNotReady()))
 	}
 	// A process that is still computing, such as a JVM on a busy machine, gets more time.
-	const maxPeriods, busyShare = 5, 10
+	const maxPeriods, busyShare = 5, 50
 	for range maxPeriods {
 		before := d.cpuTime()
 		if d.await(timeout, ready) {
