@@ -117,12 +117,25 @@ func (d *driver) pauseWithWork(p *process) (resume func()) {
 	})
 	if len(d.profile.topics) == 0 || !d.await(d.triggerTimeout(), paused.Load) {
 		paused.Store(true)
-		d.makeBusy()
-		p.Pause()
+		d.pauseWithoutLock(p)
 	}
 	return func() {
 		remove()
 		release()
 		p.Resume()
+	}
+}
+
+// pauseWithoutLock pauses the busy service. It tries again if the output then cannot be read, because a
+// lock in the database would also block the successor.
+func (d *driver) pauseWithoutLock(p *process) {
+	const attempts = 5
+	for range attempts {
+		p.Resume()
+		d.makeBusy()
+		p.Pause()
+		if d.pollCommand() == nil {
+			return
+		}
 	}
 }

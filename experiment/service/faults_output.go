@@ -13,7 +13,7 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// This file has the faults that affect messages instead of processes. They spare dead-letter topics.
+// This file has the faults that affect messages instead of processes.
 
 const noOutput = "the service sent no output that awaits a response"
 
@@ -61,6 +61,24 @@ func (d *driver) rejectOutputOnce(p *process) (report.RoundStatus, string) {
 func (d *driver) rejectOutputRepeatedly(p *process) (report.RoundStatus, string) {
 	d.rejected = p
 	return d.rejectOutput(kerr.InvalidRecord, 3)
+}
+
+// rejectDeadLetter rejects output until the service turns to a dead-letter topic, and rejects that too.
+func (d *driver) rejectDeadLetter(p *process) (report.RoundStatus, string) {
+	var rejected atomic.Bool
+	d.rejected = p
+	d.record(faultEvent, "the brokers began to reject all output with INVALID_RECORD")
+	defer d.install(func(r *request) testcluster.Decision {
+		if r.output == nil || rejected.Load() {
+			return testcluster.Decision{}
+		}
+		if !d.isMainOutput(r) {
+			rejected.Store(true)
+		}
+		return testcluster.Decision{Reject: kerr.InvalidRecord.Code, RejectTopic: r.output.topic}
+	})()
+	d.await(d.triggerTimeout(), func() bool { return rejected.Load() || p.reaped.Load() })
+	return firedIf(rejected.Load(), "the service sent no dead letter")
 }
 
 func (d *driver) failOutputRetriably(*process) (report.RoundStatus, string) {

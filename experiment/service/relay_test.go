@@ -116,6 +116,8 @@ func (r *relay) handleFailure(failed kgo.ProduceResult) {
 	case "ignore-errors", "fan-out":
 	case "dead-letters":
 		must(r.ProduceSync(context.Background(), &kgo.Record{Topic: "dead", Value: failed.Record.Value}).FirstErr())
+	case "unchecked-dead-letters":
+		r.ProduceSync(context.Background(), &kgo.Record{Topic: "dead", Value: failed.Record.Value})
 	case "shut-down":
 		r.Close()
 		time.Sleep(time.Hour)

@@ -17,6 +17,7 @@ type requirements int
 
 const (
 	needsOutputTopic requirements = 1 << iota
+	needsDeadLetters
 	needsCommits
 	needsGroup
 	needsUnusedPartition
@@ -45,6 +46,7 @@ func defaultRounds() []round {
 		{"kill-after-commit", needsCommits, 1, (*driver).killAfterCommit},
 		{"kill-while-busy", 0, 2, (*driver).killWhileBusy},
 		{"repeated-rejections", needsOutputTopic, 1, (*driver).rejectOutputRepeatedly},
+		{"rejected-dead-letter", needsOutputTopic | needsDeadLetters, 1, (*driver).rejectDeadLetter},
 		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably},
 		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement},
 		{"aborted-input", 0, 1, (*driver).abortInput},
@@ -96,6 +98,8 @@ func (d *driver) unmet(needs requirements) string {
 	switch {
 	case needs&needsOutputTopic != 0 && len(d.profile.topics) == 0:
 		return "the output is not a topic"
+	case needs&needsDeadLetters != 0 && len(d.Out) == len(d.profile.topics):
+		return "--out has no dead-letter topic"
 	case needs&needsCommits != 0 && commits == 0:
 		return "the service commits no offsets"
 	case needs&needsGroup != 0 && len(d.cluster.Members()) == 0:

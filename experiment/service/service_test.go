@@ -44,7 +44,7 @@ func requireVerdict(ctx context.Context, t *testing.T, o Options, verdict string
 func TestCorrectServicePassesEveryRound(t *testing.T) {
 	trials.Integration(t, "runs a service in real time")
 	t.Parallel()
-	r := requireVerdict(t.Context(), t, relayOptions(t, "correct", RoundNames()...), "valid")
+	r := requireVerdict(t.Context(), t, relayOptions(t, "dead-letters", RoundNames()...), "valid")
 	require.Len(t, r.Rounds, 1+len(RoundNames()))
 	for _, round := range r.Rounds[1:] {
 		require.Contains(t, []report.RoundStatus{report.RoundFired, report.RoundAvoided}, round.Status, round.Name)
@@ -74,6 +74,7 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 		{"file-commit-first", "kill-at-early-commit", "commit-before-output", report.ServiceLost},
 		{"file-commit-first", "kill-after-commit", "commit-before-output", report.ServiceLost},
 		{"ignore-errors", "rejected-output", "ignored-send-error", report.ServiceLost},
+		{"unchecked-dead-letters", "rejected-dead-letter", "ignored-send-error", report.ServiceLost},
 		{"fan-out", "rejected-output", "ignored-send-error", report.ServiceLost},
 		{"commit-on-shutdown", "sigterm", "commit-on-shutdown", report.ServiceLost},
 		{"latest", "kill-before-first-commit", "offset-reset", report.ServiceLost},
@@ -100,7 +101,7 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 func TestHandledRejectionsAreNoLoss(t *testing.T) {
 	trials.Integration(t, "runs services in real time")
 	t.Parallel()
-	for _, variant := range []string{"dead-letters", "slow", "shut-down"} {
+	for _, variant := range []string{"slow", "shut-down"} {
 		r := requireVerdict(t.Context(), t, relayOptions(t, variant, "rejected-output"), "valid")
 		require.Equal(t, variant == "shut-down", strings.Contains(strings.Join(r.Notes, " "), "liveness probe"))
 	}
