@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -200,11 +201,28 @@ func (d *driver) checkOutputShape(firstInputs int) {
 	}
 	d.poll()
 	d.awaitBaselineOutput()
-	if slices.ContainsFunc(d.deliveries, func(delivery testcluster.Delivery) bool { return delivery.Reports < 2 }) {
+	for _, to := range destinations {
+		d.learnOutputsPerInput(to)
+	}
+	d.poll()
+}
+
+// learnOutputsPerInput handles a destination in which most inputs have several outputs. One of them
+// must not hide the loss of another.
+func (d *driver) learnOutputsPerInput(to *destination) {
+	sorted := func() []int { return slices.Sorted(maps.Values(to.counts)) }
+	if all := sorted(); len(all) == 0 || all[len(all)/2] < 2 {
 		return
 	}
-	if d.Guarantee == ExactlyOnce {
-		d.abort(inconclusive("every input has several outputs, even without faults. To check exactly-once, assay needs one"))
+	switch {
+	case d.Guarantee == ExactlyOnce:
+		d.abort(inconclusive("most inputs have several outputs, even without faults. To check exactly-once, assay needs one"))
+	case !d.await(d.Grace, func() bool { return len(slices.Compact(sorted())) == 1 }):
+		d.abort(inconclusive("the number of outputs per input varies, even without faults. An output may repeat the IDs of " +
+			"earlier inputs, as an aggregate does, and that would hide a loss"))
+	default:
+		to.perInput = sorted()[0]
+		d.note(fmt.Sprintf("Each input needs %d outputs in %s, as in the baseline. assay only counts them, so a duplicate "+
+			"of one can hide the loss of another.", to.perInput, to.name()))
 	}
-	d.note("Every input has several outputs, even without faults. One is enough to pass, and the others count as duplicates.")
 }

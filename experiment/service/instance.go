@@ -23,6 +23,8 @@ const (
 	stopTimeout = 10 * time.Second
 	// disconnectTimeout is how long the proxy may take to notice that a process has ended.
 	disconnectTimeout = 10 * time.Second
+	// scanInterval is how soon the watchdog learns of a child that has left the process group.
+	scanInterval = 500 * time.Millisecond
 	// crashLoopExits is the number of exits that make a crash loop.
 	crashLoopExits = 3
 )
@@ -98,7 +100,7 @@ func (d *driver) spawn(in *instance) error {
 // supervise cleans up after processes that have exited, and restarts them.
 func (d *driver) supervise() {
 	for _, in := range d.instances {
-		if p := in.process; p != nil && time.Since(p.scanned) > time.Second {
+		if p := in.process; p != nil && time.Since(p.scanned) > scanInterval {
 			p.Scan()
 			p.scanned = time.Now()
 		}

@@ -35,9 +35,19 @@ type destination struct {
 	next     map[int32]int64 // offsets to read
 	counts   counts
 	required bool // it gets every input when nothing fails
+	perInput int  // outputs that make one result; 0 means 1
 }
 
 func (to *destination) name() string { return cmp.Or(to.topic, "--out-command") }
+
+// results returns how often an input was written. An incomplete first result does not count.
+func (to *destination) results(sequence int) int {
+	n, size := to.counts[sequence], max(to.perInput, 1)
+	if n < size {
+		return 0
+	}
+	return (n + size - 1) / size
+}
 
 // outputs is the service's output so far.
 type outputs struct {
@@ -65,7 +75,7 @@ func newOutputs(o *Options) (all outputs) {
 func (o *outputs) count(sequence int) int {
 	required, others, complete := 0, 0, true
 	for _, to := range o.destinations {
-		if n := to.counts[sequence]; to.required {
+		if n := to.results(sequence); to.required {
 			required, complete = max(required, n), complete && n > 0
 		} else {
 			others += n

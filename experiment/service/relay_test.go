@@ -26,6 +26,7 @@ func TestMain(m *testing.M) {
 type relay struct {
 	*kgo.Client
 	variant, file string
+	total         []byte // all orders so far
 }
 
 func must(err error) {
@@ -97,6 +98,12 @@ func (r *relay) process(orders []*kgo.Record) {
 		case strings.HasPrefix(r.variant, "file"):
 			r.appendLine(order.Value)
 		case r.variant == "filter" && order.Offset == 0:
+		case r.variant == "aggregate":
+			r.total = append(r.total, order.Value...)
+			invoices = append(invoices, kgo.SliceRecord(r.total))
+		case r.variant == "two-parts":
+			r.ProduceSync(context.Background(), kgo.SliceRecord(order.Value))
+			invoices = append(invoices, kgo.SliceRecord(order.Value))
 		case r.variant == "fan-out":
 			r.appendLine(order.Value)
 			fallthrough
@@ -113,7 +120,7 @@ func (r *relay) process(orders []*kgo.Record) {
 
 func (r *relay) handleFailure(failed kgo.ProduceResult) {
 	switch r.variant {
-	case "ignore-errors", "fan-out":
+	case "ignore-errors", "fan-out", "two-parts":
 	case "dead-letters":
 		must(r.ProduceSync(context.Background(), &kgo.Record{Topic: "dead", Value: failed.Record.Value}).FirstErr())
 	case "unchecked-dead-letters":

@@ -75,6 +75,7 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 		{"file-commit-first", "kill-after-commit", "commit-before-output", report.ServiceLost},
 		{"ignore-errors", "rejected-output", "ignored-send-error", report.ServiceLost},
 		{"unchecked-dead-letters", "rejected-dead-letter", "ignored-send-error", report.ServiceLost},
+		{"two-parts", "rejected-output", "ignored-send-error", report.ServiceLost},
 		{"fan-out", "rejected-output", "ignored-send-error", report.ServiceLost},
 		{"commit-on-shutdown", "sigterm", "commit-on-shutdown", report.ServiceLost},
 		{"latest", "kill-before-first-commit", "offset-reset", report.ServiceLost},
@@ -117,6 +118,7 @@ func TestUntestedServiceIsUnknown(t *testing.T) {
 		`produces to \["invoices"\]`:        func(o *Options) { o.Out = []string{"invoice"}; o.Cluster.Topics["invoices"] = 1 },
 		"--out-command failed.*locked":      func(o *Options) { o.Out, o.OutCommand = nil, "echo locked >&2; false"; o.Command[2] = "file" },
 		"no input reached the main output":  func(o *Options) { o.Out = []string{"dead", "invoices"} },
+		"outputs per input varies":          func(o *Options) { o.Command[2] = "aggregate" },
 		"no fault fired":                    func(o *Options) { o.Rounds, o.Cluster.Nodes = []string{"input-failover"}, 1 },
 	} {
 		o := relayOptions(t, "correct")

@@ -47,7 +47,7 @@ var advice = [...]struct{ name, remedy string }{
 	abortWithoutRewind: {"abort-without-rewind", "Commit offsets only in the transaction, and seek back to the committed offsets after an abort."},
 	commitOnShutdown:   {"commit-on-shutdown", "On SIGTERM, finish and flush all fetched messages before the last commit."},
 	commitBeforeOutput: {"commit-before-output", "Commit after the output is acknowledged. With auto-commit or concurrent " +
-		"workers, commit only up to the oldest unfinished message."},
+		"workers, commit only up to the oldest unfinished message. If an outbox still has the message, raise --grace instead."},
 	redeliveryIgnored: {"redelivery-ignored", "Mark a message as seen only together with its output, or after it."},
 	offsetReset:       {"offset-reset", "Set auto.offset.reset=earliest (fromBeginning in kafkajs)."},
 	skippedOffset:     {"skipped-offset", "Resume at the first message without output. Check each seek, and each offset that you compute."},
@@ -137,7 +137,7 @@ func (a *attempt) result() string {
 func (d *driver) explainLoss(e *evidence) (cause, string) {
 	c, story := d.explainMissingOutput(e)
 	if len(e.reached) > 0 {
-		story += " Of the destinations that get every input, it reached only " + text.And(e.reached) + "."
+		story += " Only a part of its usual output exists, in " + text.And(e.reached) + "."
 	}
 	return c, story
 }
