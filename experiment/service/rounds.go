@@ -34,22 +34,22 @@ type round struct {
 	inject func(*driver, *process) (report.RoundStatus, string)
 }
 
-// defaultRounds has the rounds in their order. Those that find an early commit come first, because
-// other faults expose that bug too, with a less clear story. Slow rounds come last.
+// defaultRounds begins with the quick rounds for common bugs. Withheld output precedes rejected output,
+// which also exposes an early commit, but as if an error had been ignored.
 func defaultRounds() []round {
 	return []round{
 		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput},
-		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit},
-		{"kill-before-commit", needsCommits, 1, (*driver).killBeforeCommit},
 		{"rejected-output", needsOutputTopic, 1, (*driver).rejectOutputOnce},
+		{"kill-before-commit", needsCommits, 1, (*driver).killBeforeCommit},
 		{"sigterm", 0, 2, (*driver).terminateWhileBusy},
+		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit},
+		{"aborted-input", 0, 1, (*driver).abortInput},
 		{"kill-after-commit", needsCommits, 1, (*driver).killAfterCommit},
 		{"kill-while-busy", 0, 2, (*driver).killWhileBusy},
 		{"repeated-rejections", needsOutputTopic, 1, (*driver).rejectOutputRepeatedly},
 		{"rejected-dead-letter", needsOutputTopic | needsDeadLetters, 1, (*driver).rejectDeadLetter},
 		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably},
 		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement},
-		{"aborted-input", 0, 1, (*driver).abortInput},
 		{"kill-before-first-commit", needsUnusedPartition, 1, (*driver).killBeforeFirstCommit},
 		{"rebalance", needsGroup, 1, (*driver).rebalance},
 		{"pause", needsGroup, 1, (*driver).pauseAndReplace},
