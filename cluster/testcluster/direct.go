@@ -28,24 +28,10 @@ func (c *Cluster) DialDirect(ctx context.Context, network, address string) (net.
 		return kafkaproxy.Action{Settle: c.ledger.asked(f.node, client, r.Body), Rewrite: c.advertise}
 	}
 	c.relays.Go(func() { c.proxy.Relay(c.ctx, kafkaproxy.Link{Client: client, Broker: broker, Handle: handle}) })
-	return directConn{caller}, nil
+	return memoryConn{caller, asReset}, nil
 }
 
-// directConn reports the end of its pipe as a reset socket, which clients retry.
-type directConn struct{ net.Conn }
-
-// Read implements net.Conn.
-func (c directConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	return n, asReset("read", err)
-}
-
-// Write implements net.Conn.
-func (c directConn) Write(b []byte) (int, error) {
-	n, err := c.Conn.Write(b)
-	return n, asReset("write", err)
-}
-
+// asReset reports the end of a pipe as a reset socket, which clients retry.
 func asReset(call string, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {
 		return socketError(call, &net.OpError{Op: call, Net: "tcp", Err: syscall.ECONNRESET})

@@ -8,28 +8,31 @@ import (
 	"syscall"
 )
 
-// memoryConn is a client's connection in virtual time. Its errors have the types of a real socket's,
+// memoryConn is a client's connection in memory. Its errors have the types of a real socket's,
 // because franz-go retries a reset connection only if the error is an *os.SyscallError.
-type memoryConn struct{ net.Conn }
+type memoryConn struct {
+	net.Conn
+	convert func(call string, err error) error
+}
 
 func (c *Cluster) dialMemory(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := c.memory.Host("client").Dial(ctx, network, address)
 	if err != nil {
 		return nil, socketError("connect", err)
 	}
-	return memoryConn{conn}, nil
+	return memoryConn{conn, socketError}, nil
 }
 
 // Read implements net.Conn.
 func (c memoryConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	return n, socketError("read", err)
+	return n, c.convert("read", err)
 }
 
 // Write implements net.Conn.
 func (c memoryConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	return n, socketError("write", err)
+	return n, c.convert("write", err)
 }
 
 func socketError(call string, err error) error {
