@@ -41,6 +41,12 @@ func TestFailureNamesThePrecedingFault(t *testing.T) {
 }
 
 func TestProcessedBeforeCommit(t *testing.T) {
+	virtual(t, "no group", func(t *testing.T) {
+		c := orders(t)
+		require.NoError(t, send(client(t, c), 0, 1))
+		c.Ledger().Handled("order-0")
+		require.Contains(t, failure(t, c.Ledger().MustBeProcessedBeforeCommit), "no consumer group reads its topic")
+	})
 	virtual(t, "both orders", func(t *testing.T) {
 		c := orders(t)
 		cl := member(t, c, "billing")

@@ -15,6 +15,10 @@ func (c *Cluster) ProcessedBeforeCommit(ctx context.Context, scope Scope) Verdic
 }
 
 func (k *check) processedBeforeCommit(m *message) {
+	if len(k.groupsOf(m.topic)) == 0 {
+		k.miss(m, nil, "it cannot be checked, because no consumer group reads its topic")
+		return
+	}
 	byGroup := k.reportsByGroup(m)
 	for _, group := range k.groupsOf(m.topic) {
 		reports := slices.Concat(byGroup[group], byGroup[""])
