@@ -69,7 +69,7 @@ func (d *driver) rejectDeadLetter(p *process) (report.RoundStatus, string) {
 	d.rejected = p
 	d.record(faultEvent, "the brokers began to reject all output with INVALID_RECORD")
 	defer d.install(func(r *request) testcluster.Decision {
-		if r.output == nil || rejected.Load() {
+		if r.output == nil || r.output.acks == 0 || rejected.Load() {
 			return testcluster.Decision{}
 		}
 		if !d.isMainOutput(r) {
@@ -78,7 +78,7 @@ func (d *driver) rejectDeadLetter(p *process) (report.RoundStatus, string) {
 		return testcluster.Decision{Reject: kerr.InvalidRecord.Code, RejectTopic: r.output.topic}
 	})()
 	d.await(d.triggerTimeout(), func() bool { return rejected.Load() || p.reaped.Load() })
-	return firedIf(rejected.Load(), "the service sent no dead letter")
+	return firedIf(rejected.Load(), "the service sent no dead letter that awaits a response")
 }
 
 func (d *driver) failOutputRetriably(*process) (report.RoundStatus, string) {
