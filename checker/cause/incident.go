@@ -176,17 +176,46 @@ func (an *analyzer) causeOfIncident(inc *incident, candidates int) judge.Cause {
 	examples := groupByAccount(subject)
 	switch {
 	case len(examples) > 0 && (examples[0][0].name != NotKnown || inc.namesake.Class != checker.Invariant):
-		c = an.explainedCause(examples[0], anomaliesOf(subject[0].Class, len(subject)), candidates > 0)
+		c = an.explainedCause(examples[0], inc.asSubject(subject), candidates > 0)
 		if len(violations) > 0 {
 			c.Text += mentionFirstViolation(violations)
 		}
+		c.Text += mentionExceptions(subject, c.Name)
 	case inc.namesake.Class == checker.Invariant:
 		c = an.violationCause(inc.namesake, int64(len(violations))+inc.unlisted[inc.namesake.kind()], candidates > 0)
 	default:
-		c = an.unexplainedCause(subject, anomaliesOf(subject[0].Class, len(subject)), candidates)
+		c = an.unexplainedCause(subject, inc.asSubject(subject), candidates)
 	}
 	c.Text += "."
 	return c
+}
+
+// asSubject returns the subject of a sentence about all of an incident's anomalies of one kind.
+func (inc *incident) asSubject(list []*diagnosis) wording.Anomalies {
+	subject := anomaliesOf(list[0].Class, len(list))
+	subject.AtLeast = inc.unlisted[list[0].kind()] > 0
+	return subject
+}
+
+// mentionExceptions says how many anomalies of a list the named cause does not explain. One failover
+// can lose messages for different reasons.
+func mentionExceptions(list []*diagnosis, name string) string {
+	others := make(map[string]int)
+	unproven := 0
+	for _, d := range list {
+		proven := NotKnown // d.name may be only that of the message's rollback
+		if d.isExplained() {
+			proven = d.name
+		}
+		switch proven {
+		case name:
+		case NotKnown:
+			unproven++
+		default:
+			others[proven]++
+		}
+	}
+	return wording.Exceptions(anomaliesOf(list[0].Class, len(list)), others, unproven)
 }
 
 func anomaliesOf(class checker.Class, n int) wording.Anomalies {

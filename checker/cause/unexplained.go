@@ -34,7 +34,8 @@ func (an *analyzer) unexplainedCause(list []*diagnosis, subject wording.Anomalie
 		}
 	}
 	var c judge.Cause
-	if a.Class == checker.LostWrite && an.ackOf(a) != nil {
+	if ack := an.ackOf(a); a.Class == checker.LostWrite && ack != nil {
+		u.Register = ack.F == histories.Put || ack.F == histories.CAS
 		if s := an.sendOf(a); s != nil && u.Evidence != "" {
 			p := an.run.Part(s.Part)
 			ex.at = min(ex.at, s.Call)

@@ -20,9 +20,10 @@ const Resolution = 100 * time.Millisecond
 
 // Anomalies are the subject of a sentence.
 type Anomalies struct {
-	Class   checker.Class
-	Count   int64
-	AtLeast bool // a checker counted more than it listed
+	Class    checker.Class
+	Count    int64
+	AtLeast  bool // a checker counted more than it listed
+	Register bool // the lost writes were to registers, so they are not messages
 }
 
 // Explained describes anomalies by the account that some of them share.
@@ -98,6 +99,8 @@ func (a Anomalies) subject(account *fact.Account) (s string, counted bool) {
 	switch {
 	case account.Transaction:
 		return transactionSubject(a.Class), false
+	case a.Class == checker.LostWrite && a.Register:
+		return count("write", "lost")
 	case a.Class == checker.LostWrite:
 		return count("message", "lost")
 	case a.Class == checker.RolledBackRead:

@@ -3,6 +3,8 @@ package wording
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -54,6 +56,19 @@ func (u *Unexplained) Sentence() string {
 		return s + "; " + topicDenied(u.TopicDenied)
 	}
 	return s + onlyIf(u.Evidence != "", "; the first evidence: "+u.Evidence) + unknownCause
+}
+
+// Exceptions follows the sentence of a cause with one about the anomalies that it does not explain.
+// others counts those with another cause, by its name. It returns "" if there is no exception.
+func Exceptions(a Anomalies, others map[string]int, unproven int) string {
+	var clauses []string
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		clauses = append(clauses, fmt.Sprintf("%d %s the cause %s", others[name], text.Plural(others[name], "has", "have"), name))
+	}
+	if unproven > 0 {
+		clauses = append(clauses, fmt.Sprintf("%d %s no proven cause", unproven, text.Plural(unproven, "has", "have")))
+	}
+	return onlyIf(len(clauses) > 0, fmt.Sprintf(". Of the %d %s anomalies, %s", a.Count, a.Class, text.And(clauses)))
 }
 
 // Unanalyzed describes anomalies whose cause was not searched for, with the reason.
