@@ -28,6 +28,7 @@ type IncidentView struct {
 
 // Incident returns the view of one of the verdict's incidents. It has the errors of Window.
 func (r *Recording) Incident(ctx context.Context, in *judge.Incident, q WindowQuery) (*IncidentView, error) {
+	q.incidentFromMS = in.FromMS
 	w, err := r.Window(ctx, q)
 	if err != nil {
 		return nil, err

@@ -47,6 +47,8 @@ type WindowQuery struct {
 	Text string `json:"text,omitempty"`
 	// Limit is the most entries to return. 0 means 500.
 	Limit int `json:"limit"`
+
+	incidentFromMS int64 // the start of the incident that the window is about, or 0
 }
 
 // WindowEntry is one item of a Window.
@@ -59,8 +61,8 @@ type WindowEntry struct {
 	// Text is valid UTF-8 without control characters, except for the newlines between the lines of a
 	// log entry. It is not escaped for HTML.
 	Text string `json:"text"`
-	// Warning marks an operation that did not succeed, a logged warning or error, and a node event
-	// such as a truncation.
+	// Warning marks an operation that did not succeed, a logged warning, error or truncation, and a
+	// node event such as a truncation.
 	Warning bool `json:"warning,omitempty"`
 	// Op is the index of an operation in the history, or nil.
 	Op *int64 `json:"op,omitempty"`

@@ -18,11 +18,14 @@ const (
 	classFault entryClass = iota
 	classLeader
 	classLogWarning
+	classLogTruncation
 	classStateEvent // a node event that is not part of the steady flow of messages
 	classLog
 	classUnsuccessfulOp
 	classOp
 	classRoutineEvent
+	classEarlyOp    // like classOp, but before the incident
+	classEarlyEvent // like classRoutineEvent, but before the incident
 	classCount
 )
 
@@ -36,11 +39,14 @@ var entryClasses = [classCount]struct {
 	classFault:          {0, kindFault, "fault or note", "faults and notes"},
 	classLeader:         {0, kindLeader, "leader or ISR change", "leader and ISR changes"},
 	classLogWarning:     {1, kindLog, "logged warning", "logged warnings"},
+	classLogTruncation:  {1, kindLog, "logged truncation", "logged truncations"},
 	classStateEvent:     {1, kindEvent, "notable node event", "notable node events"},
 	classLog:            {2, kindLog, "routine log entry", "routine log entries"},
 	classUnsuccessfulOp: {2, kindOp, "unsuccessful operation", "unsuccessful operations"},
 	classOp:             {2, kindOp, "successful operation", "successful operations"},
 	classRoutineEvent:   {2, kindEvent, "routine node event", "routine node events"},
+	classEarlyOp:        {3, kindOp, "earlier successful operation", "earlier successful operations"},
+	classEarlyEvent:     {3, kindEvent, "earlier routine node event", "earlier routine node events"},
 }
 
 // windowBuilder collects the entries of one window, in any order.
@@ -85,6 +91,19 @@ func (c *earliestEntries) truncate(n int) {
 		c.firstOmittedMS = min(c.firstOmittedMS, c.kept[n].AtMS)
 		c.kept = c.kept[:n]
 	}
+}
+
+// classAt demotes the steady flow of messages before an incident, which would otherwise displace the
+// incident's own operations.
+func (b *windowBuilder) classAt(atMS float64, class entryClass) entryClass {
+	isEarly := atMS < float64(b.query.incidentFromMS)
+	switch {
+	case isEarly && class == classOp:
+		return classEarlyOp
+	case isEarly && class == classRoutineEvent:
+		return classEarlyEvent
+	}
+	return class
 }
 
 // finish applies the limit, and returns the window.
@@ -142,7 +161,7 @@ func (all windowBuilders) covers(ns int64) bool {
 func (all windowBuilders) add(e WindowEntry, class entryClass) {
 	for _, b := range all {
 		if b.query.matches(&e) {
-			b.classes[class].add(e, b.query.Limit)
+			b.classes[b.classAt(e.AtMS, class)].add(e, b.query.Limit)
 		}
 	}
 }

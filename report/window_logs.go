@@ -155,6 +155,14 @@ func (l *serverLogs) entry(node string, logged *serverlog.Entry) WindowEntry {
 	return e
 }
 
+// reportsTruncation reports whether a log line says that a replica discarded records. Kafka logs that
+// at the INFO level, and also when there was nothing to discard.
+func reportsTruncation(line string) bool {
+	line = strings.ToLower(line)
+	truncates := strings.Contains(line, "truncating ") || strings.Contains(line, "truncated ")
+	return truncates && !strings.Contains(line, "has no effect")
+}
+
 func (r *Recording) addLogs(ctx context.Context, all windowBuilders) (notes []string) {
 	logs, order := r.logs(), int64(0)
 	return logs.read(ctx, func(node string, logged *serverlog.Entry) {
@@ -164,7 +172,11 @@ func (r *Recording) addLogs(ctx context.Context, all windowBuilders) (notes []st
 		order++
 		e, class := logs.entry(node, logged), classLog
 		e.order = order
-		if e.Warning {
+		switch {
+		case reportsTruncation(logged.Text):
+			class = classLogTruncation
+			e.Warning = true
+		case e.Warning:
 			class = classLogWarning
 		}
 		all.add(e, class)

@@ -169,6 +169,34 @@ func TestWindowLimitKeepsFaultsAndWarnings(t *testing.T) {
 	require.Regexp(t, `limited to 10 entries. It omits 497 routine log entries from 5.000 s; 996 successful operations from 0.04\d s`, w.Notes[0])
 }
 
+func TestIncidentWindowPrefersTheIncidentToItsMargin(t *testing.T) {
+	b := histtest.New()
+	for i := range int64(300) {
+		b.At(time.Duration(i)*10*time.Millisecond).Send(0, 0, i).OK(i)
+	}
+	r := NewRecording(nil, recorded.Of(b.History()), nil)
+	in := &judge.Incident{FromMS: 2000, ToMS: 2500}
+	for limit, first := range map[int]string{10: "send 200 ", 200: "send 100 "} {
+		q := IncidentWindow(in)
+		q.Limit = limit
+		view, err := r.Incident(t.Context(), in, q)
+		require.NoError(t, err)
+		require.Contains(t, view.Entries[0].Text, first)
+		require.EqualValues(t, 200-limit, view.Omitted[kindOp])
+	}
+}
+
+func TestLoggedTruncationIsNotRoutine(t *testing.T) {
+	r := NewRecording(nil, recorded.Of(histtest.New().History()), runFiles("linux", map[string]string{
+		"n1.log": strings.Repeat("12:00:01.000 WARN disconnected\n", 10) +
+			"12:00:02.000 INFO Truncating to 0 has no effect\n12:00:03.000 INFO Truncating to offset 132\n",
+	}))
+	w, err := r.Window(t.Context(), WindowQuery{ToMS: -1, Limit: 2})
+	require.NoError(t, err)
+	require.Contains(t, w.Entries[1].Text, "Truncating to offset 132")
+	require.True(t, w.Entries[1].Warning, "the report would fold it")
+}
+
 func TestWindowSaysWhichLogsAreMissing(t *testing.T) {
 	b := histtest.New()
 	b.Did(histories.NewGroupNote(0, "n1", "n2", "n3"))

@@ -34,6 +34,9 @@ func (p *printer) printWindow(w *Window) {
 	for _, note := range w.Notes {
 		p.paragraph(0, note)
 	}
+	if len(w.Omitted) > 0 {
+		p.paragraph(0, "To see the omitted entries, raise --limit, or filter with --from, --to, --node, --partition or --text.")
+	}
 }
 
 func (w *Window) title() string {
