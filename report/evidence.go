@@ -42,13 +42,15 @@ func (r *Recording) findingEvidence(f *Finding) []evidenceSection {
 	return r.evidence([]*Finding{f}, nil, nil)
 }
 
-// findingsOf returns the listed anomalies of an incident. The one after which it is named comes
-// first, followed by the others of its kind.
+// findingsOf returns the listed anomalies of an incident. The loss that its cause cites comes
+// first, then the anomaly after which it is named, and then the others of that kind.
 func (r *Recording) findingsOf(in *judge.Incident) []*Finding {
-	var named, others []*Finding
+	var cited, named, others []*Finding
 	for i := range r.doc.Findings {
 		switch f := &r.doc.Findings[i]; {
 		case f.Incident != in.Number:
+		case in.Class == checker.LostWrite && isFirstExample(f, &in.Cause):
+			cited = append(cited, f)
 		case i+1 == in.Finding:
 			named = slices.Insert(named, 0, f)
 		case f.Class == in.Class && f.Rule == in.Rule:
@@ -57,7 +59,11 @@ func (r *Recording) findingsOf(in *judge.Incident) []*Finding {
 			others = append(others, f)
 		}
 	}
-	return append(named, others...)
+	return slices.Concat(cited, named, others)
+}
+
+func isFirstExample(f *Finding, c *judge.Cause) bool {
+	return f.Class == c.Class && len(c.Values) > 0 && slices.Contains(f.Values, c.Values[0])
 }
 
 // evidence returns the evidence for some anomalies. keys and txns add to their own subjects.
@@ -83,7 +89,7 @@ func (r *Recording) evidence(findings []*Finding, keys, txns []int64) []evidence
 	sections = append(sections, r.missingMessageEvidence(findings)...)
 	sections = append(sections, r.conflictEvidence(findings)...)
 	for _, key := range firstSubjects(ownKeys, keys) {
-		sections = append(sections, r.keyEvidence(key, witnesses))
+		sections = append(sections, r.keyEvidence(key, slices.Concat(witnesses, r.witnessesOnKey(findings, key))))
 	}
 	for _, number := range firstSubjects(ownTxns, txns) {
 		sections = append(sections, r.txnEvidence(number, witnesses)...)
@@ -99,6 +105,18 @@ func (r *Recording) evidence(findings []*Finding, keys, txns []int64) []evidence
 		}
 	}
 	return slices.DeleteFunc(sections, func(s evidenceSection) bool { return len(s.Facts)+len(s.Entries) == 0 })
+}
+
+// witnessesOnKey returns the witnesses of some anomalies that are operations on a key.
+func (r *Recording) witnessesOnKey(findings []*Finding, key int64) (witnesses []int64) {
+	for _, f := range findings {
+		for _, index := range f.Witnesses {
+			if op := r.run.Op(index); op != nil && op.Key == key {
+				witnesses = append(witnesses, index)
+			}
+		}
+	}
+	return witnesses
 }
 
 // firstSubjects returns the first few distinct keys or transaction numbers. 0 stands for none.
@@ -135,6 +153,9 @@ func (r *Recording) listRequests(s *evidenceSection, requests []request, witness
 	if len(anchors) == 0 && len(witnesses) > 0 {
 		i, _ := slices.BinarySearchFunc(requests, witnesses[0], func(q request, index int64) int { return cmp.Compare(q.index, index) })
 		anchors = []int{i}
+	}
+	if len(anchors) > maxEvidenceEntries { // keep both ends: the read that reveals a loss comes last
+		anchors = slices.Delete(anchors, maxEvidenceEntries/2, len(anchors)-maxEvidenceEntries/2)
 	}
 	chosen := nearest(len(requests), anchors, maxEvidenceEntries)
 	for _, i := range chosen {

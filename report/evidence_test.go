@@ -205,3 +205,46 @@ func TestTransactionShowsALateEndTxn(t *testing.T) {
 		"The clients saw no move: n1 completed their requests")
 	require.Equal(t, 1, strings.Count(shown, "held EndTxn"))
 }
+
+func TestKeyEvidenceMarksEveryLostWrite(t *testing.T) {
+	const writes = 2 * maxEvidenceEntries // to each key
+	b := histtest.New()
+	d := documentOf(checker.Anomaly{Class: checker.LostWrite})
+	d.Findings = nil
+	for _, key := range []int64{1, 2} {
+		first := len(d.Findings)
+		for i := range int64(writes) {
+			b.Put(0, key, 100*key+i).Done()
+			lost := checker.Anomaly{Class: checker.LostWrite, Values: []int64{100*key + i}, Witnesses: []int64{lastOp(b)}}
+			d.Findings = append(d.Findings, Finding{Anomaly: lost, Incident: 1})
+		}
+		b.Get(0, key).Got(1)
+		for i := first; i < len(d.Findings); i++ {
+			d.Findings[i].Witnesses = append(d.Findings[i].Witnesses, lastOp(b))
+		}
+	}
+	in := &d.Summary.Incidents[0]
+	in.Finding = 1
+	in.Cause = judge.Cause{Class: checker.LostWrite, Values: []int64{200}}
+
+	sections := NewRecording(d, recorded.Of(b.History()), nil).incidentEvidence(in)
+	require.Len(t, sections, 2)
+	require.Contains(t, sections[0].Title, "Key 2", "the cause is about this key")
+	for _, s := range sections {
+		require.Len(t, s.Entries, maxEvidenceEntries)
+		require.Contains(t, s.Entries[maxEvidenceEntries-1].Text, "get register")
+		for _, e := range s.Entries {
+			require.True(t, e.Warning, e.Text)
+		}
+	}
+}
+
+func TestMessageDoesNotBorrowItsIncidentsCause(t *testing.T) {
+	in := &judge.Incident{Number: 1, Cause: judge.Cause{Name: cause.CutOff, Text: "2 messages were lost."}}
+	for _, own := range []string{"", "1 message was lost."} {
+		var shown strings.Builder
+		trace := MessageLife{Incident: in, Cause: judge.Cause{Text: own}}
+		require.NoError(t, trace.Text(&shown, Terminal{}))
+		require.Equal(t, own == "", strings.Contains(shown.String(), "not proven for this message"), shown.String())
+	}
+}

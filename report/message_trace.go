@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
@@ -327,6 +328,9 @@ func (p *printer) printFate(l *MessageLife) {
 	if in := l.Incident; in != nil {
 		p.printIncidentHeading(in, fmt.Sprint("Part of incident ", in.Number))
 		if l.Cause.Text == "" {
+			if in.Cause.Name != cause.NotKnown {
+				p.item(2, "The cause below is the incident's. It is not proven for this message.")
+			}
 			p.printCause(&in.Cause)
 		}
 	}
