@@ -95,5 +95,5 @@ func acknowledgedTotal(s *judge.Summary) (n int64, unit string) {
 	if s.Strength.Acknowledged == 0 || isExistingCluster(s) {
 		return s.Ops.OK, "operation"
 	}
-	return s.Strength.Acknowledged, "message"
+	return s.Strength.Acknowledged, writeNoun(s)
 }

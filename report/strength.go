@@ -16,7 +16,7 @@ func strengthText(s *judge.Summary) string {
 	if n.Acknowledged == 0 {
 		return ""
 	}
-	total := "the " + text.Count(n.Acknowledged, "acknowledged message")
+	total := "the " + text.Count(n.Acknowledged, "acknowledged "+writeNoun(s))
 	line := fmt.Sprintf("a loss of %s of %s would have been a violation", text.Thousands(n.Protected), total)
 	switch n.Protected {
 	case 0:
@@ -55,5 +55,13 @@ func provenLossHeadline(s *judge.Summary) string {
 	if lost == 0 {
 		return ""
 	}
-	return text.CountOf(lost, "message was", "messages were") + " lost; " + caveat
+	return text.Count(lost, writeNoun(s)) + text.Plural(lost, " was", " were") + " lost; " + caveat
+}
+
+// writeNoun names what the clients of a run wrote.
+func writeNoun(s *judge.Summary) string {
+	if s.Workload == "register" {
+		return "write"
+	}
+	return "message"
 }
