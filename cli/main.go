@@ -194,7 +194,7 @@ func (a *app) rootCommand() *cobra.Command {
 every operation. It then reports which acknowledged messages were lost, duplicated or reordered.
 
 Exit codes:
-  0  valid: no anomalies
+  0  valid: no anomalies, except stale reads that the configuration allows
   1  error: incorrect usage, or the harness failed
   2  unknown: the run is inconclusive
   3  invalid: an anomaly violates the configuration's guarantees
