@@ -132,15 +132,14 @@ func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 	return a.showRun(ctx, path, assumed)
 }
 
-// latestRun returns the run or service test in a store that started last.
+// latestRun returns the run or service test below a store that started last.
 func latestRun(store string) (latest string, err error) {
-	entries, err := os.ReadDir(store)
+	paths, err := runsBelow(store)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("listing the runs: %w", err)
 	}
 	var latestStart time.Time
-	for _, e := range entries {
-		path := filepath.Join(store, e.Name())
+	for _, path := range paths {
 		if start, isRun := startOfRun(path); isRun && !start.Before(latestStart) {
 			latest, latestStart = path, start
 		}
@@ -150,6 +149,20 @@ func latestRun(store string) (latest string, err error) {
 			"(a valid run is saved only with --keep always)", store)
 	}
 	return latest, nil
+}
+
+// runsBelow returns the paths of the runs that `assay serve` lists for a directory, oldest first.
+func runsBelow(dir string) (paths []string, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	runs, _, err := findRuns(root)
+	for _, run := range slices.Backward(runs) {
+		paths = append(paths, filepath.Join(dir, run.dir))
+	}
+	return paths, err
 }
 
 // startOfRun returns the start time in a run's manifest, or else when its directory last changed.

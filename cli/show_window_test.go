@@ -56,7 +56,7 @@ func TestShowTwoFailovers(t *testing.T) {
 			require.Regexp(t, `send .* to partition 1 `, e.Text)
 			require.Subset(t, fault.Nodes, e.Nodes)
 		}
-		require.Contains(t, showText(t, append(period, s.Run, "--limit", "5")...), "The list is limited to 5 entries. It omits ")
+		require.Regexp(t, `The list is limited to 5 entries\. It omits .* raise --limit`, showText(t, append(period, s.Run, "--limit", "5")...))
 	})
 
 	t.Run("bad flags", func(t *testing.T) {
@@ -160,4 +160,8 @@ func TestShowTakesTheLatestRun(t *testing.T) {
 	shown := showText(t, "--store", store, "--from", "0s")
 	require.Contains(t, shown, "latest run: "+filepath.Join(store, "b")+" ")
 	require.Contains(t, shown, "fault kill b")
+
+	nested := filepath.Join(store, "not-a-run", "run") // as in a hunt's directory
+	require.NoError(t, os.Rename(filepath.Join(store, "b"), nested))
+	require.Contains(t, showText(t, "--store", store, "--from", "0s"), "latest run: "+nested+" ")
 }
