@@ -25,6 +25,11 @@ type failure struct {
 	cause     *judge.Cause // of the incident's anomalies of this class; nil if there is none
 }
 
+// newFailure returns the failure of an anomaly. explainedBy completes its symptom.
+func newFailure(res *experiment.Result, a *report.Finding) failure {
+	return failure{incident: &res.Summary.Incidents[a.Incident-1], anomaly: *a, Symptom: Symptom{Class: a.Class, Detail: symptomDetail(res, a)}}
+}
+
 func (f *failure) identity() experiment.Failure {
 	rule, why := f.anomaly.Identity()
 	return experiment.Failure{Class: f.Class, Rule: rule, Why: why}
@@ -100,12 +105,12 @@ func allFailures(res *experiment.Result) (all []failure) {
 	}
 	seen := make(map[key]bool)
 	add := func(a *report.Finding) {
-		k := key{a.Incident, a.Class, symptomDetail(res, a), a.Part}
+		f := newFailure(res, a)
+		k := key{a.Incident, a.Class, f.Detail, a.Part}
 		if seen[k] {
 			return
 		}
 		seen[k] = true
-		f := failure{incident: &res.Summary.Incidents[a.Incident-1], anomaly: *a, Symptom: Symptom{Class: a.Class, Detail: k.detail}}
 		if f.incident.Cause.Class == a.Class {
 			all = append(all, f.explainedBy(res, &f.incident.Cause))
 		} else {
@@ -138,7 +143,7 @@ func minorityCauses(res *experiment.Result) (all []failure) {
 			continue
 		}
 		if inc := &res.Summary.Incidents[a.Incident-1]; inc.Cause.Class == c.Class && inc.Cause.Name != c.Name {
-			f := failure{incident: inc, anomaly: *a, Symptom: Symptom{Class: a.Class, Detail: symptomDetail(res, a)}}
+			f := newFailure(res, a)
 			all = append(all, f.explainedBy(res, c))
 		}
 	}
@@ -159,12 +164,7 @@ func exampleOf(res *experiment.Result, c *judge.Cause) *report.Finding {
 // message of f's incident, or explain every violation of the class: accepting a known cause must not
 // accept unexplained violations too.
 func (f *failure) causeInSummary(res *experiment.Result) *judge.Cause {
-	var violations int64
-	for i := range res.Summary.Anomalies {
-		if a := &res.Summary.Anomalies[i]; a.Class == f.Class && !a.Permitted {
-			violations = a.Count
-		}
-	}
+	violations := countViolations(&res.Summary, f.Class)
 	for _, listed := range res.Summary.Causes {
 		for _, c := range append([]judge.Cause{listed}, listed.Repeats...) {
 			if c.Class != f.Class {
@@ -179,6 +179,15 @@ func (f *failure) causeInSummary(res *experiment.Result) *judge.Cause {
 		}
 	}
 	return nil
+}
+
+func countViolations(s *judge.Summary, class checker.Class) int64 {
+	for i := range s.Anomalies {
+		if a := &s.Anomalies[i]; a.Class == class && !a.Permitted {
+			return a.Count
+		}
+	}
+	return 0
 }
 
 // explainedBy returns f with a cause, which may be nil, and with the symptom that follows from it.

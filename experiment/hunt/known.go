@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
@@ -120,16 +119,13 @@ func (k *knownFailures) groupOf(res *experiment.Result, f *failure) *Group {
 	return g
 }
 
-// acceptedTwin returns an accepted ID that a new group would have with another cause or with none.
-// It returns "" if there is no such ID.
+// acceptedTwin returns the accepted ID of one of a new group's twins, or "" if there is none.
 func (k *knownFailures) acceptedTwin(g *Group) string {
 	suffixes := []string{""}
 	for _, r := range g.Resembles {
 		suffixes = append(suffixes, idSuffix(r.Name))
 	}
-	twin := g.Symptom
-	for _, c := range append([]cause.Meaning{{}}, cause.Meanings()...) {
-		twin.Cause = c.Name
+	for _, twin := range g.Symptom.twins() {
 		for _, suffix := range suffixes {
 			if id := twin.id() + suffix; k.accepted[id] {
 				return id

@@ -98,7 +98,7 @@ type Group struct {
 	Count     int           `json:"count"`
 	Seeds     []uint64      `json:"seeds"` // at most maxListedSeeds
 	// AcceptedTwin is an accepted group ID whose symptom differs from this one only in the cause,
-	// as when a later version of assay explains a failure. It does not accept this group.
+	// or only in the preceding fault. It does not accept this group.
 	AcceptedTwin string `json:"accepted_twin,omitempty"`
 	// Also has the titles of the other symptoms of these runs, by ID.
 	Also   map[string]string `json:"also,omitempty"`

@@ -48,7 +48,13 @@ func (g *Group) twinNote() string {
 	if g.AcceptedTwin == "" {
 		return ""
 	}
-	return fmt.Sprintf("only the cause differs from the accepted %s; if it is the same failure, accept %s too", g.AcceptedTwin, g.ID)
+	difference := "cause"
+	for _, twin := range g.Symptom.twins() {
+		if twin.After != g.Symptom.After && strings.HasPrefix(g.AcceptedTwin, twin.id()) {
+			difference = "preceding fault"
+		}
+	}
+	return fmt.Sprintf("only the %s differs from the accepted %s; if it is the same failure, accept %s too", difference, g.AcceptedTwin, g.ID)
 }
 
 func (r *Result) systemName() string {

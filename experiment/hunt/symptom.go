@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
 )
 
@@ -73,6 +74,21 @@ func (s Symptom) title() string {
 		title += " (" + s.Workload + " workload)"
 	}
 	return title
+}
+
+// twins returns s with each cause, or none, and then with each fault type.
+func (s Symptom) twins() (all []Symptom) {
+	for _, c := range append([]cause.Meaning{{}}, cause.Meanings()...) {
+		twin := s
+		twin.Cause = c.Name
+		all = append(all, twin)
+	}
+	for _, t := range faultTypes() {
+		twin := s
+		twin.After = t.name
+		all = append(all, twin)
+	}
+	return all
 }
 
 // findIn returns the failure in a rerun that has this symptom, or nil. The fault type may differ,

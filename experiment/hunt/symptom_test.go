@@ -45,6 +45,16 @@ func TestNewGroupNamesAcceptedIDWithAnotherCause(t *testing.T) {
 	require.Contains(t, r.Text(), "only the cause differs from the accepted "+unexplained.id())
 }
 
+func TestNewGroupNamesAcceptedIDWithAnotherFault(t *testing.T) {
+	accepted := natsLoss(detailLaterOffsets, "restart").id()
+	known, err := newKnownFailures([]string{accepted})
+	require.NoError(t, err)
+	g := known.newGroup(new(experiment.Result), new(natsLoss(detailLaterOffsets, powerLoss)))
+	require.False(t, g.Accepted)
+	require.Contains(t, g.twinNote(), "only the preceding fault differs from the accepted "+accepted)
+	require.Empty(t, known.newGroup(new(experiment.Result), new(natsLoss(detailLogStart, powerLoss))).AcceptedTwin)
+}
+
 func TestAcceptingHidesNoOtherFailure(t *testing.T) {
 	headLoss, tailLoss, power := natsLoss(detailLogStart, "restart"), natsLoss(detailLaterOffsets, "restart"), natsLoss(detailLogStart, "power-loss")
 	known, err := newKnownFailures([]string{"nats-6888", "nats-6188", tailLoss.id()})
