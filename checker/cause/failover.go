@@ -32,6 +32,10 @@ type occurrence struct {
 	// The event happened between earliest and at, in ns.
 	earliest, at int64
 	sampledTerm  int // for a rollback; see partitionView.termOf
+	// electedAfter is the time of the last sample before a rollback's term, or 0 if it is unknown.
+	electedAfter int64
+	// followsOtherFault is set if another fault was injected between the trigger and a rollback.
+	followsOtherFault bool
 	// trigger is the fault that brought the event about, or nil. If an election was only sampled, it
 	// may also have been any later fault up to lastSuspect.
 	trigger, lastSuspect *histories.Strike
@@ -95,6 +99,8 @@ func (an *analyzer) findTrigger(o *occurrence) {
 	first := last
 	if o.rollback != nil {
 		first = cmp.Or(faults.First(during, onDeposed, mayDepose), last)
+		later := func(fault *histories.Strike) bool { return fault.From > first.From }
+		o.followsOtherFault = faults.Any(timeline.Between(first.From, o.at), mayDepose, later)
 	}
 	o.trigger, o.lastSuspect = &an.run.Events.Strikes[an.faultIndex(first)], &an.run.Events.Strikes[an.faultIndex(last)]
 }
@@ -115,6 +121,11 @@ func (an *analyzer) dateRollback(o *occurrence) {
 	o.deposed, o.earliest = an.writerOf(o.last), min(o.last.at, o.at)
 	if sample := view.lastLeaderWith(s, o.rollback); sample != nil {
 		o.deposed, o.earliest = sample.Leader, sample.Asked
+	}
+	if o.sampledTerm < len(view.terms) {
+		if t := &view.terms[o.sampledTerm]; t.leader == o.leader && t.notBefore <= o.at {
+			o.electedAfter = t.notBefore
+		}
 	}
 }
 
@@ -186,8 +197,12 @@ func (o *occurrence) mayCoincideWith(earlier *occurrence) bool {
 	return maybeEarlier || o.at-earlier.at <= simultaneous
 }
 
-// isAnotherFailover reports whether two events are different failovers of one partition.
+// isAnotherFailover reports whether an event is a different failover than an earlier one. Two terms of one
+// partition always are. In another partition, a later election may be the result of a later fault.
 func (o *occurrence) isAnotherFailover(other *occurrence) bool {
+	if o.followsOtherFault && other.rollback != nil && o.electedAfter >= other.at {
+		return true
+	}
 	bothFailovers := o.leader != "" && other.leader != ""
 	samePartition := slices.ContainsFunc(o.parts, func(p int32) bool { return slices.Contains(other.parts, p) })
 	differentTerms := o.term != nil && other.term != nil || o.rollback != nil && other.rollback != nil && o.sampledTerm != other.sampledTerm

@@ -84,11 +84,38 @@ func (v *partitionView) rollbacks(s *recorded.Send, faults timeline.Timeline) (f
 	}
 	if ambiguous != nil && evidence.Earlier(ambiguous, certain) == ambiguous {
 		found = append(found, ambiguous)
+		if certain != nil && v.keptLeadingUntilFault(ambiguous, certain.From, faults) {
+			return found // the certain evidence is about a later failover
+		}
 	}
 	if certain != nil {
 		found = append(found, certain)
 	}
 	return found
+}
+
+// keptLeadingUntilFault reports whether the node of an ambiguous log end really led from that end, until
+// another fault before the given time. Its log must have grown while the samples named no other leader.
+// It may have reused the lost offsets for writes that no client saw acknowledged.
+func (v *partitionView) keptLeadingUntilFault(end *evidence.LogEnd, until int64, faults timeline.Timeline) bool {
+	later := func(fault *histories.Strike) bool { return fault.From > end.To }
+	next := faults.First(timeline.Between(end.To, until), timeline.On(end.Leader), mayDepose, later)
+	if next == nil {
+		return false
+	}
+	grew := false
+	for _, o := range v.SamplesFrom(end.To) {
+		if o.Answered >= next.From {
+			break
+		}
+		if o.Leader != "" && o.Leader != end.Leader {
+			return false
+		}
+		if log := o.Log(end.Leader); log != nil && log.End > end.Offset {
+			grew = true
+		}
+	}
+	return grew
 }
 
 // rollbackOffsets returns the offsets to which a rollback of s can have truncated the log by a
