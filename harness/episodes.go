@@ -19,13 +19,15 @@ const (
 	StateReassigning Moment = "reassigning" // a reassignment, or its reversal, is in progress
 	StateReassigned  Moment = "reassigned"  // all partitions have left the node
 	StateRareLog     Moment = "rare-log"    // a server logs a line that did not occur while the cluster was healthy
+	StateSoleISR     Moment = "sole-isr"    // a reachable leader is the only in-sync replica
+	StateRecovered   Moment = "recovered"   // all earlier steps are healed, and the cluster is healthy
 )
 
 // ObservedStates returns the states that episodes can wait for.
 func ObservedStates() []Moment {
 	return []Moment{
 		StateLeader, StateNewLeader, StateNoLeader, StateShrunkISR, StateCatchingUp, StateCaughtUp,
-		StateReassigning, StateReassigned, StateRareLog,
+		StateReassigning, StateReassigned, StateRareLog, StateSoleISR, StateRecovered,
 	}
 }
 

@@ -26,6 +26,7 @@ func (l *loadDriver) startNemesis(ctx context.Context) {
 	}
 	l.allowOvertime(&stage)
 	l.r.enableScans(&stage)
+	l.r.enableRereads(&stage)
 	if l.r.test.Owed != nil {
 		stage.Owes, stage.Look = l.hasPendingStall, l.r.checkHealth
 	}

@@ -187,6 +187,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 	if in.NodeEvents != nil {
 		run = run.WithNodes(in.NodeEvents)
 	}
+	if run.DeletesRecords() && !in.Promise.Retention.Removes {
+		in.Promise.Retention = contract.Retention{Removes: true, Bytes: -1, Age: -1} // only the deleted records may be missing
+	}
 	k, terms := in.Promise.After(contract.FactsOf(run.Events))
 	terms.Silence, terms.Unserved = in.Promise.Silence(run.Events), in.Promise.Unserved(run.Events)
 	var rules Rules

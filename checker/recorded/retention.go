@@ -47,8 +47,12 @@ func (v *Run) StartOf(p *Part) (start int64) {
 	return start
 }
 
+// DeletesRecords reports whether a client requested the deletion of records, whatever the outcome.
+func (v *Run) DeletesRecords() bool { return v.deletesRecords }
+
 // addDeleteRecords records a DeleteRecords request. done is nil if it never completed.
 func (v *Run) addDeleteRecords(inv, done *histories.Op) {
+	v.deletesRecords = true
 	if p := v.parts[inv.Part]; p != nil && (done == nil || done.Type != histories.Fail) {
 		p.maxDeleteOffset = max(p.maxDeleteOffset, inv.From)
 	}

@@ -233,6 +233,8 @@ type Run struct {
 
 	byNumber   Grid[int32]  // transaction number -> its index in Txns + 1
 	visibility []Visibility // by index of Send; nil without transactions
+
+	deletesRecords bool
 }
 
 // Sound is like Of, but validates the run for checkers that need unique message values. It fails if
