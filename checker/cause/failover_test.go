@@ -44,6 +44,29 @@ func TestReusedOffsetDoesNotMoveALossToTheNextFailover(t *testing.T) {
 	}
 }
 
+// After its restart, n1 has no message, and only stale metadata names it as the leader. It then fetches
+// message 7 from n2, and loses it in the second power loss.
+func TestFollowerThatCatchesUpIsNoRollback(t *testing.T) {
+	for _, sampledLeader := range []string{"n2", ""} {
+		s := newScenario()
+		s.sampleTerm(1500*time.Millisecond, 0, "n1", 1, 1)
+		s.injectFault(2*time.Second, "power", histories.HarmUnsynced, "n1")
+		s.sampleTerm(4*time.Second, 0, "n1", 1, 0)
+		caughtUp := histories.Observation{
+			Asked: 5e9, Answered: 5e9, Leader: sampledLeader, Logs: []histories.ReplicaLog{{Node: "n1", End: 1}, {Node: "n2", End: 1}},
+		}
+		s.At(5 * time.Second).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{caughtUp}}))
+		s.injectFault(6*time.Second, "power", histories.HarmUnsynced, "n1")
+		s.At(8*time.Second).Send(0, 0, 10).On("n1").OK(0)
+		s.events = nil
+		run, j := s.finishAndCheck(t, 10)
+
+		analysis, _ := outline(t, run, j)
+		number, _ := analysis.OfMessage(7)
+		require.GreaterOrEqual(t, analysis.Incidents[number-1].ToMS, int64(8000), "leader %q", sampledLeader)
+	}
+}
+
 // n1 led two partitions. The second gets its new leader three seconds after the first.
 func TestLaterElectionIsAnotherFailoverOnlyAfterAnotherFault(t *testing.T) {
 	for _, anotherFault := range []bool{false, true} {

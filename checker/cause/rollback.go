@@ -95,7 +95,7 @@ func (v *partitionView) rollbacks(s *recorded.Send, faults timeline.Timeline) (f
 }
 
 // keptLeadingUntilFault reports whether the node of an ambiguous log end really led from that end, until
-// another fault before the given time. Its log must have grown while the samples named no other leader.
+// another fault before the given time. Its log must have grown while the samples named it as the leader.
 // It may have reused the lost offsets for writes that no client saw acknowledged.
 func (v *partitionView) keptLeadingUntilFault(end *evidence.LogEnd, until int64, faults timeline.Timeline) bool {
 	later := func(fault *histories.Strike) bool { return fault.From > end.To }
@@ -111,7 +111,7 @@ func (v *partitionView) keptLeadingUntilFault(end *evidence.LogEnd, until int64,
 		if o.Leader != "" && o.Leader != end.Leader {
 			return false
 		}
-		if log := o.Log(end.Leader); log != nil && log.End > end.Offset {
+		if log := o.Log(o.Leader); log != nil && log.End > end.Offset {
 			grew = true
 		}
 	}
