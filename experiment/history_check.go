@@ -130,6 +130,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	}
 	if input.Swarm {
 		res.Summary.Covered = coverageOf(in.manifest, run)
+		res.Summary.Covered.Events = c.serverEvents(&in)
 	}
 	res.explain(ctx, &j, c.describeSystem(&in, &input.Promise), input.Timeout)
 	res.Program = c.Program

@@ -1,4 +1,4 @@
-// The safest settings of a target.
+// The safest settings of a target, and those that its vendor recommends.
 
 package experiment
 
@@ -30,7 +30,7 @@ func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
 			}
 			next := withOverrides(p.Spec, target.Config{Nodes: p.Nodes, Options: change.Set})
 			maps.Copy(next.Options, s.Options)
-			if change.Nodes > 0 && !next.isPinned(c, settingNodes) {
+			if p.mayHaveFewerNodes(change.Nodes) && !next.isPinned(c, settingNodes) {
 				next.Nodes, next.Pinned = max(next.Nodes, change.Nodes), append(slices.Clip(next.Pinned), settingNodes)
 			}
 			if changed, err := c.resolveConfig(next); err == nil { // otherwise it conflicts with a chosen setting
@@ -40,6 +40,30 @@ func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
 	}
 	p.Mode = s.Mode
 	return p.Spec, p.totalRisk(), nil
+}
+
+// mayHaveFewerNodes reports whether the spec, or a swarm run of it, may have fewer than n nodes.
+func (p *resolvedSpec) mayHaveFewerNodes(n int) bool {
+	mode := targetMode(p.target, p.config.Mode)
+	if len(mode.Sizes) == 0 {
+		return n > 0
+	}
+	hasSmallPreset := slices.ContainsFunc(mode.Setups, func(s target.Setup) bool { return s.Nodes > 0 && s.Nodes < n })
+	return hasSmallPreset || min(p.Nodes, slices.Min(mode.Sizes)) < n
+}
+
+// Recommended returns the vendor's durability options (target.Mode.Recommended) if a search should
+// use them for the spec's seed instead of the safest, and otherwise nil. It selects only seeds
+// whose swarm plans stay within the guarantee.
+func (c Catalog) Recommended(s Spec) map[string]string {
+	if !usesRecommended(s.Seed) {
+		return nil
+	}
+	p, err := c.resolveConfigOffline(s)
+	if err != nil {
+		return nil // running the spec reports it
+	}
+	return maps.Clone(targetMode(p.target, p.config.Mode).Recommended)
 }
 
 func (p *resolvedSpec) saferChanges() (all []target.Change) {

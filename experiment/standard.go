@@ -79,8 +79,9 @@ func groupWorkload() Workload {
 func txnWorkload() Workload {
 	return Workload{
 		Name: txn.Name, Options: txn.Options(), Judging: txn.Judging,
-		Doc: "Kafka transactions with aborts, timeouts and zombie producers; checks atomicity and exactly-once processing",
-		New: func(c WorkloadConfig) (harness.Workload, error) { return txn.New(c.Options, !c.NoScans) },
+		Safest: map[string]string{"transaction.protocol": "auto"}, // v2 wherever the cluster supports it
+		Doc:    "Kafka transactions with aborts, timeouts and zombie producers; checks atomicity and exactly-once processing",
+		New:    func(c WorkloadConfig) (harness.Workload, error) { return txn.New(c.Options, !c.NoScans) },
 	}
 }
 

@@ -43,7 +43,9 @@ func (p *resolvedSpec) randomizeSettings() (err error) {
 	if !r.choosePreset() {
 		r.chooseNodeCount()
 	}
+	fixed := maps.Clone(r.options)
 	r.chooseOptions()
+	r.chooseTargetSwarmOptions(fixed)
 	r.chooseLoad()
 	r.spec.Options = r.options
 	p.Spec, p.randomized = r.spec, r.randomized
@@ -72,10 +74,10 @@ func pick[T cmp.Ordered](r *randomizer, label string, values ...T) T {
 	return values[int(nemesis.Even(r.spec.Seed, label)*float64(len(values)))]
 }
 
-// targetMode returns the target's definition of the selected mode.
-func (r *randomizer) targetMode() target.Mode {
-	if i := slices.IndexFunc(r.target.Modes, func(m target.Mode) bool { return m.Name == r.mode }); i >= 0 {
-		return r.target.Modes[i]
+// targetMode returns a target's definition of a mode.
+func targetMode(t *target.Target, name string) target.Mode {
+	if i := slices.IndexFunc(t.Modes, func(m target.Mode) bool { return m.Name == name }); i >= 0 {
+		return t.Modes[i]
 	}
 	return target.Mode{}
 }
@@ -84,7 +86,7 @@ func (r *randomizer) targetMode() target.Mode {
 // applied one. A preset (target.Setup) is a predefined combination of node count and options.
 func (r *randomizer) choosePreset() bool {
 	roll := nemesis.Even(r.spec.Seed, "setup")
-	for _, s := range r.targetMode().Setups {
+	for _, s := range targetMode(r.target, r.mode).Setups {
 		if roll -= s.Share; roll < 0 {
 			return r.tryPreset(s)
 		}
@@ -124,7 +126,7 @@ func (r *randomizer) chooseNodeCount() {
 	if r.spec.isPinned(r.catalog, settingNodes) {
 		return
 	}
-	given, sizes := r.spec.Nodes, r.targetMode().Sizes
+	given, sizes := r.spec.Nodes, targetMode(r.target, r.mode).Sizes
 	if sizes == nil {
 		sizes = []int{2, 2, 2, 2, 2, 3, 3, 3, 4, 5}
 	}
@@ -204,6 +206,40 @@ func (r *randomizer) chooseOptions() {
 		if _, given := r.options[o.Name]; !given && len(values) > 0 {
 			wanted[o.Name] = pick(r, "option "+o.Name, values...)
 		}
+	}
+	r.addCompatibleOptions(wanted)
+}
+
+// chooseTargetSwarmOptions randomizes the options of Target.SwarmOptions, except the fixed ones. They
+// reconfigure the servers, so an existing cluster gets none.
+func (r *randomizer) chooseTargetSwarmOptions(fixed map[string]string) {
+	if r.target.SwarmOptions == nil || r.spec.Env == EnvExternal {
+		return
+	}
+	config, err := r.config(nil)
+	if err != nil {
+		return // the run reports it
+	}
+	for _, o := range r.workload.Options {
+		config.Options[o.Name] = cmp.Or(config.Options[o.Name], r.options[o.Name], r.target.Only[o.Name], o.Default)
+	}
+	wanted := make(map[string]string)
+	for name, values := range r.target.SwarmOptions(config, r.workload.Name) {
+		if _, isFixed := fixed[name]; isFixed || len(values) == 0 {
+			continue
+		}
+		if value := pick(r, "swarm option "+name, values...); value != "" {
+			wanted[name] = value
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if _, drawn := r.options[name]; !drawn {
+			continue
+		}
+		if r.validate(map[string]string{name: wanted[name]}) == nil {
+			r.options[name] = wanted[name]
+		}
+		delete(wanted, name)
 	}
 	r.addCompatibleOptions(wanted)
 }

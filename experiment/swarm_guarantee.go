@@ -26,6 +26,9 @@ const (
 	// withinGuaranteeShare is the share of seeds whose plans stay within the guarantee. It is above
 	// three quarters, because a run can deviate from its forecast.
 	withinGuaranteeShare = 0.8
+	// recommendedShare is the share of a hunt's seeds that use the vendor's durability settings. It
+	// must not exceed withinGuaranteeShare.
+	recommendedShare = 0.4
 	// forecastSamples is the number of ways to assign nodes to roles that are tried for each plan.
 	forecastSamples = 24
 	// catchUpTime is how long a damaged node is assumed to need after its heal.
@@ -37,6 +40,10 @@ const (
 func mustStayWithinGuarantee(t *target.Target, seed uint64) bool {
 	return t.Name != reference.Name && nemesis.Even(seed, "spares") < withinGuaranteeShare
 }
+
+// usesRecommended reports whether a hunt's seed uses the vendor's durability settings. These seeds
+// are a subset of those that must stay within the guarantee.
+func usesRecommended(seed uint64) bool { return nemesis.Even(seed, "spares") < recommendedShare }
 
 // allowsLoss reports whether a guarantee allows, or leaves unspecified, the loss of fully
 // acknowledged messages.

@@ -281,4 +281,7 @@ type Covered struct {
 	// Reachable lists all that the episodes of this configuration can attempt.
 	Reached   []string `json:"reached,omitempty"`
 	Reachable []string `json:"reachable,omitempty"`
+	// Events counts the server events that the target declares, such as segment rolls, over all
+	// nodes. An event that was not observed has the count 0.
+	Events map[string]int `json:"events,omitempty"`
 }

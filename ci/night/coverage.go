@@ -74,7 +74,9 @@ func (t *modeTable) Coverage() *coverageReport {
 	c, pairs, triples := &coverageReport{}, 0, 0
 	for _, state := range coverage.States() {
 		if seeds[combination{state: state}] == 0 {
-			c.UnreachedStates = append(c.UnreachedStates, coverage.Describe(state))
+			if slices.Contains(coverage.StatesIn(t.Mode), state) {
+				c.UnreachedStates = append(c.UnreachedStates, coverage.Describe(state))
+			}
 			continue
 		}
 		c.StateGaps = append(c.StateGaps, coverageGap{

@@ -51,6 +51,21 @@ func States() []string {
 	}
 }
 
+// StatesIn returns the states that the event logs can show in a mode of the reference broker. For any
+// other mode, it returns all states.
+func StatesIn(mode string) []string {
+	impossible := map[string][]string{
+		"master-slave": {votersChanged}, // it has an ISR with failover=controller
+		"dledger": {
+			committedAlone, followersOutOfSync,
+			isrShrank, isrExpanded, singleMemberISR, isrChangeWithdrawn, leaderless, uncleanElection,
+		},
+		// Voters and topic deletions are in the controller's log, which emits no events.
+		"isr": {committedAlone, followersOutOfSync, votersChanged, topicDeleted},
+	}[mode]
+	return slices.DeleteFunc(States(), func(state string) bool { return slices.Contains(impossible, state) })
+}
+
 // Describe returns the text that reports show for a state. The names themselves are stable JSON keys.
 func Describe(state string) string {
 	return cmp.Or(map[string]string{

@@ -1,5 +1,5 @@
-// Tracks the settings, faults, scenarios and protocol states that a hunt's randomized search runs
-// have covered. A scenario is a predefined sequence of faults.
+// Tracks the settings, faults, scenarios, protocol states and server events that a hunt's search
+// runs have covered. A scenario is a predefined sequence of faults.
 
 package hunt
 
@@ -20,11 +20,12 @@ type Coverage struct {
 	Scenarios    map[string]int `json:"scenarios"`
 	States       map[string]int `json:"states"`       // from event logs
 	Combinations map[string]int `json:"combinations"` // pairs of an observed state and a fault
+	Events       map[string]int `json:"events"`       // server events that the target declares
 }
 
 // Gap is a coverage item that the search never reached.
 type Gap struct {
-	Kind string `json:"kind"` // mode, workload, scenario, fault, state or combination
+	Kind string `json:"kind"` // mode, workload, scenario, fault, state, event or combination
 	Mode string `json:"mode"`
 	Name string `json:"name"`
 	Why  string `json:"why,omitempty"`
@@ -45,7 +46,10 @@ func (g Gap) String() string {
 }
 
 func newCoverage() Coverage {
-	return Coverage{map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}}
+	return Coverage{
+		Settings: map[string]int{}, Faults: map[string]int{}, Scenarios: map[string]int{},
+		States: map[string]int{}, Combinations: map[string]int{}, Events: map[string]int{},
+	}
 }
 
 func addCounts(counts map[string]int, n int, names ...string) {
@@ -63,8 +67,11 @@ func (c *Coverage) add(s *judge.Summary, eventLogs bool) {
 	addCounts(c.Combinations, 0, s.Covered.Reachable...)
 	addCounts(c.Combinations, 1, s.Covered.Reached...)
 	if eventLogs {
-		addCounts(c.States, 0, coverage.States()...)
+		addCounts(c.States, 0, coverage.StatesIn(s.Mode)...)
 		addCounts(c.States, 1, slices.Collect(maps.Keys(s.Covered.States))...)
+	}
+	for name, n := range s.Covered.Events {
+		c.Events[name] += min(n, 1)
 	}
 	for i := range s.Faults {
 		addCounts(c.Faults, 0, s.Faults[i].Name)
@@ -108,13 +115,26 @@ func (r *Result) reachedCombinations(mode string) map[string]int {
 	return sum
 }
 
+// reachedEvents returns the server events that were observed, each with its number of runs.
+func (r *Result) reachedEvents() map[string]int {
+	runs := make(map[string]int)
+	for _, c := range r.Configurations {
+		for name, n := range c.Coverage.Events {
+			if n > 0 {
+				runs[name] += n
+			}
+		}
+	}
+	return runs
+}
+
 func (r *Result) coverageGaps() []Gap {
 	runs := make(map[Gap]int)
 	for _, c := range r.Configurations {
 		runs[Gap{Kind: gapWorkload, Mode: c.Mode, Name: c.Workload, Why: "no conclusive run"}] = c.Runs.conclusive()
 		for kind, counts := range map[string]map[string]int{
 			"scenario": c.Coverage.Scenarios, "fault": c.Coverage.Faults,
-			"state": c.Coverage.States, "combination": c.Coverage.Combinations,
+			"state": c.Coverage.States, "combination": c.Coverage.Combinations, "event": c.Coverage.Events,
 		} {
 			for name, n := range counts {
 				runs[Gap{Kind: kind, Mode: c.Mode, Name: coverage.Describe(name)}] += n

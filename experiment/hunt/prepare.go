@@ -190,6 +190,27 @@ func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error)
 	}, nil
 }
 
+// varyDurability gives some seeds the vendor's durability options instead of the safest, and records
+// that in c. The user's options take precedence.
+func (h *hunter) varyDurability(c *Configuration, safest experiment.Spec) experiment.Spec {
+	recommended := h.catalog.Recommended(safest)
+	for name := range h.Spec.Options {
+		delete(recommended, name)
+	}
+	if h.AnySettings || len(recommended) == 0 {
+		return safest
+	}
+	s := safest
+	s.Options = maps.Collect(maps.All(safest.Options))
+	maps.Copy(s.Options, recommended)
+	if h.catalog.Validate(s) != nil { // they conflict with the version or the user's options
+		return safest
+	}
+	c.Recommended = recommended
+	c.RecommendedRuns++
+	return s
+}
+
 func (r *Result) keepSafestModes() {
 	minRisk := slices.MinFunc(r.Configurations, func(a, b *Configuration) int { return a.risk - b.risk }).risk
 	safest := make(map[string]bool)

@@ -82,6 +82,9 @@ type Configuration struct {
 	Set      map[string]string `json:"set"` // the options that are not randomized
 	Runs     Counts            `json:"runs"`
 	Coverage Coverage          `json:"coverage"`
+	// Recommended has the vendor's durability options. They overrode Set in RecommendedRuns runs.
+	Recommended     map[string]string `json:"recommended,omitempty"`
+	RecommendedRuns int               `json:"recommended_runs,omitempty"`
 
 	spec experiment.Spec
 	risk int // total severity of the possible losses; lower is safer

@@ -70,7 +70,7 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 	spec := c.spec
 	spec.Seed, spec.Reached = shardSeed(h.Spec.Seed, h.Shard, h.startedRuns), r.reachedCombinations(c.Mode)
 	h.startedRuns++
-	return c, spec
+	return c, h.varyDurability(c, spec)
 }
 
 // searchRun is a completed search run.

@@ -168,7 +168,7 @@ var indexTemplate string
 func writeIndex(file string, r *Result) error {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
-		"pairs": formatOptions, "sections": gapSections,
+		"pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"status": (*Group).status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {

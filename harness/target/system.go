@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"slices"
 	"strconv"
@@ -103,6 +104,8 @@ type Place struct {
 	Restart func(ctx context.Context, n harness.NodeID) error
 	// LogDir holds the output of each node as <node>.log. It is empty if the output is not saved.
 	LogDir string
+	// Files returns a node's data directory. It is nil if the environment cannot read it.
+	Files func(n harness.NodeID) fs.FS
 }
 
 // Port is a named port on which a node listens.

@@ -71,6 +71,14 @@ type Target struct {
 	// Draws lists the values from which swarm runs choose (see Option.Swarm) for options that apply
 	// to only one workload. It is keyed by workload name, and then by option name.
 	Draws map[string]map[string][]string
+	// SwarmOptions returns the values from which swarm runs choose last, such as the sizes and
+	// intervals that make Events frequent. c has the effective options so far, including the
+	// workload's. A key may be any that --set accepts. A value replaces an earlier random choice,
+	// unless it is "" or makes the configuration invalid. SwarmOptions may be nil.
+	SwarmOptions func(c Config, workload string) map[string][]string
+	// Events lists the server events that a mode and version can reach. c has the effective options,
+	// including the workload's. Events may be nil.
+	Events func(c Config) []Event
 	// Passes reports whether a --set key that is not in Options is passed through to the system
 	// unchanged, such as an arbitrary broker property. It requires Configure. If Passes is nil, no
 	// key is passed through.
@@ -121,6 +129,9 @@ type Mode struct {
 	// Setups are the presets from which --nemesis swarm chooses before it makes any other choice.
 	// Their shares add up to at most 1.
 	Setups []Setup
+	// Recommended has the durability options that the vendor recommends for production, where they
+	// differ from the safest. Some runs of a hunt use them, with only the faults that Promise covers.
+	Recommended map[string]string
 	// Functions, if not nil, overrides Target.Functions in this mode.
 	Functions []string
 }
