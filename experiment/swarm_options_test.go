@@ -3,6 +3,7 @@
 package experiment_test
 
 import (
+	"maps"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -74,4 +75,55 @@ func TestOnlySwarmShortensTimeouts(t *testing.T) {
 		require.NoError(t, err, c)
 		require.Equal(t, c.want, options[c.option], c)
 	}
+}
+
+func TestSwarmVariesServerPropertiesThatTheUserLeftOpen(t *testing.T) {
+	values := swarmValues(t, "kafka", "log")
+	require.Greater(t, len(values["log.roll.ms"]), 2)
+	require.Contains(t, values["partitions"], "6")
+	require.Contains(t, values, "retention.bytes")
+	require.Contains(t, values, "controller.quorum.fetch.max.bytes")
+	require.NotContains(t, swarmValues(t, "kafka@3.9.1", "log"), "controller.quorum.fetch.max.bytes")
+	require.Contains(t, swarmValues(t, "kafka", "txn"), "transaction.state.log.load.buffer.size")
+
+	s := realSystemSpec("kafka", "", "")
+	s.Nemesis = []string{nemesis.Swarm}
+	s.Options = map[string]string{"log.roll.ms": "77", "partitions": "2", "log.retention.ms": "9000"}
+	for s.Seed = 10; s.Seed < 20; s.Seed++ {
+		options, err := systems.Catalog().EffectiveOptions(s)
+		require.NoError(t, err)
+		require.Subset(t, options, s.Options)
+		require.NotContains(t, options, "retention.bytes")
+	}
+}
+
+func TestRecommendedOptionsGetOnlyFaultsThatTheyCover(t *testing.T) {
+	catalog := systems.Catalog()
+	s, _, err := catalog.Safest(realSystemSpec("kafka", "", ""))
+	require.NoError(t, err)
+	s.Nemesis = []string{nemesis.Swarm}
+	runs := 0
+	for s.Seed = 10; s.Seed < 20; s.Seed++ {
+		recommended := catalog.Recommended(s)
+		if recommended == nil {
+			continue
+		}
+		runs++
+		maps.Copy(s.Options, recommended)
+		require.NotEqual(t, "1", s.Options["flush.messages"])
+		plan, within, err := catalog.Forecast(s)
+		require.NoError(t, err)
+		require.NotEmpty(t, plan.Strikes)
+		require.True(t, within, "seed %d", s.Seed)
+	}
+	require.Equal(t, 4, runs)
+}
+
+func TestSafestKafkaVariesNodesButNotTheTransactionProtocol(t *testing.T) {
+	catalog, s := systems.Catalog(), realSystemSpec("kafka", "", "")
+	s.Workload = "txn"
+	s, _, err := catalog.Safest(s)
+	require.NoError(t, err)
+	require.NotContains(t, s.Pinned, "nodes")
+	require.Equal(t, "auto", s.Options["transaction.protocol"])
 }

@@ -53,9 +53,7 @@ func (s *settings) guarantee() contract.Promise {
 	} else {
 		p.Transactional = p.Offsets.Log // the same settings, with acks=all
 	}
-	for key := range s.passthrough {
-		p.Retention.Removes = p.Retention.Removes || strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.")
-	}
+	p.Retention = s.retention()
 	expiry, _ := strconv.ParseInt(s.passthrough[optTxnExpiry], 10, 32) // 0 if it is not set
 	p.TxnExpiry = time.Duration(expiry) * time.Millisecond
 	p.Compacts = strings.Contains(s.values[optCleanup]+s.values["log."+optCleanup], "compact")

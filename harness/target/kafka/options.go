@@ -65,8 +65,9 @@ func options() []harness.Option {
 			Doc: "time without heartbeats after which a broker is fenced; Kafka's default is 9000",
 		},
 		{
-			Name: optControllers, Default: "0", Values: []string{"0", "1", "3", "5"}, Swarm: []string{"0", "0", "1"},
-			Doc: "number of dedicated controller nodes, in addition to --nodes; 0: every broker is also a controller",
+			Name: optControllers, Default: "0", Values: []string{"0", "1", "3", "5"},
+			Swarm: []string{"0", "1", "1"}, // a dedicated controller still elects leaders when most brokers are down
+			Doc:   "number of dedicated controller nodes, in addition to --nodes; 0: every broker is also a controller",
 		},
 		{Name: optELRVersion, Default: auto, Values: []string{auto, "0", "1"}, Doc: "eligible leader replicas (KIP-966), since 4.0; auto: on since 4.1"},
 		{

@@ -17,7 +17,7 @@ func overrides(c target.Config) []harness.Option {
 	if s.versionAtLeast(4, 0) {
 		all = append(all, harness.Option{Name: optLinger, Default: s.values[optLinger], VendorDefault: "5"})
 	}
-	if c.Options["protocol"] != "" { // only the group and txn workloads have this option
+	if usesGroups(c) {
 		all = append(all, s.groupOverrides()...)
 	}
 	if usesTransactions(c) {

@@ -319,14 +319,17 @@ func (s *system) applyTopicProperties(ctx context.Context) error {
 	return nil
 }
 
-// Features reports whether the configuration has eligible leader replicas, unclean elections and
-// unflushed writes, for harness.Featured.
+// Features reports whether the configuration has eligible leader replicas, unclean elections,
+// retention and unflushed writes, for harness.Featured.
 func (s *system) Features() (all []harness.Feature) {
 	if s.settings.elrEnabled() && s.settings.minISR > 1 {
 		all = append(all, harness.FeatureEligible)
 	}
 	if s.settings.uncleanElectionEnabled() {
 		all = append(all, harness.FeatureUnclean)
+	}
+	if s.settings.retention().Removes {
+		all = append(all, harness.FeatureRetention)
 	}
 	if !s.settings.flushEveryMessage {
 		all = append(all, harness.FeatureUnflushed)

@@ -2,6 +2,7 @@
 // run the nodes, but an environment starts them.
 //
 //   - system.go and options.go configure a cluster that assay starts.
+//   - swarm.go and events.go list the properties that swarm runs vary, and the events they reach.
 //   - admin_client.go, admin_operations.go, cluster_view.go and observe.go query and change a
 //     cluster.
 //   - guarantee*.go and exemptions.go define which anomalies each configuration allows.
@@ -33,9 +34,13 @@ func Target() *target.Target {
 		Modes: []target.Mode{{
 			Name:  "kraft",
 			Doc:   "in-sync replicas (ISR) with a KRaft controller quorum",
-			Sizes: []int{3},
+			Sizes: []int{3, 3, 3, 3, 3, 3, 3, 3, 4, 5},
+			// Kafka relies on replication: https://kafka.apache.org/documentation/#appvsosflush
+			Recommended: map[string]string{optFlushMessages: neverFlush},
 		}},
 		Options:       options(),
+		SwarmOptions:  swarmOptions,
+		Events:        serverEvents,
 		Passes:        func(_, key string) bool { return propertyName.MatchString(key) },
 		Overrides:     overrides,
 		Configure:     configure,
