@@ -80,7 +80,6 @@ func TestOnlySwarmShortensTimeouts(t *testing.T) {
 func TestSwarmVariesServerPropertiesThatTheUserLeftOpen(t *testing.T) {
 	values := swarmValues(t, "kafka", "log")
 	require.Greater(t, len(values["log.roll.ms"]), 2)
-	require.Contains(t, values["partitions"], "6")
 	require.Contains(t, values, "retention.bytes")
 	require.Contains(t, values, "controller.quorum.fetch.max.bytes")
 	require.NotContains(t, swarmValues(t, "kafka@3.9.1", "log"), "controller.quorum.fetch.max.bytes")
@@ -88,13 +87,16 @@ func TestSwarmVariesServerPropertiesThatTheUserLeftOpen(t *testing.T) {
 
 	s := realSystemSpec("kafka", "", "")
 	s.Nemesis = []string{nemesis.Swarm}
-	s.Options = map[string]string{"log.roll.ms": "77", "partitions": "2", "log.retention.ms": "9000"}
+	s.Options = map[string]string{"log.roll.ms": "77", "topics": "1", "log.retention.ms": "9000"}
+	var partitions []string
 	for s.Seed = 10; s.Seed < 20; s.Seed++ {
 		options, err := systems.Catalog().EffectiveOptions(s)
 		require.NoError(t, err)
 		require.Subset(t, options, s.Options)
 		require.NotContains(t, options, "retention.bytes")
+		partitions = append(partitions, options["partitions"])
 	}
+	require.Subset(t, partitions, []string{"1", "8"}, "the workload's values and the target's")
 }
 
 func TestRecommendedOptionsGetOnlyFaultsThatTheyCover(t *testing.T) {

@@ -12,6 +12,7 @@ func serverEvents(c target.Config) (all []target.Event) {
 		partition     = `partition=[^_\s][^\]]*\] ` // ends the log prefix of a topic that is not internal
 		internalTopic = `__(consumer_offsets|transaction_state)-`
 		rolled        = `Rolled new log segment`
+		reset         = `Truncate fully and reset fetch offset for partition \S+ from `
 		cleaned       = `Swapping in cleaned segment .* topic=`
 	)
 	add := func(name, pattern string) {
@@ -32,7 +33,8 @@ func serverEvents(c target.Config) (all []target.Event) {
 	}
 	if s.replicas > 1 {
 		add("a follower truncates its log", partition+`Truncating to offset`)
-		add("a follower's log is reset", `Reset fetch offset for partition .* end offset is smaller than the current leader's start`)
+		add("a follower's log is reset", reset+`[1-9]`)
+		add("an empty follower skips deleted records", reset+`0 `)
 		add("a leader shrinks the ISR", `Shrinking ISR from`)
 	}
 	if s.replicas > 1 && s.elrEnabled() && s.versionAtLeast(4, 1) { // 4.0 logs it only at TRACE level

@@ -22,7 +22,7 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 	all := map[string][]string{
 		// Segments and indexes. The internal topics inherit all but the segment size, which must
 		// exceed the largest batch.
-		"log.roll.ms":                 {"1000", "1000", "2000", "4000", "20000"},
+		"log.roll.ms":                 {"2000", "2000", "4000", "8000", "20000"},
 		"log.roll.jitter.ms":          {"", "500"},
 		"log.segment.bytes":           {"", "2097152"},
 		"log.segment.delete.delay.ms": {"", "5000"},
@@ -34,7 +34,7 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 		keyRetentionCheck:                               {"500", "1000"},
 		"log.flush.offset.checkpoint.interval.ms":       {"", "500", "3000"},
 		"log.flush.start.offset.checkpoint.interval.ms": {"", "500", "3000"},
-		"replica.high.watermark.checkpoint.interval.ms": {"", "250", "1000"},
+		"replica.high.watermark.checkpoint.interval.ms": {"", "500", "1000"},
 		"producer.id.expiration.check.interval.ms":      {"", "1000"},
 
 		// The metadata log. Kafka applies its retention once a minute.
@@ -44,7 +44,7 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 		"metadata.max.retention.bytes":                    {"", "1", "1"},
 
 		// Replication. With small fetches, a follower catches up in many steps.
-		"replica.fetch.max.bytes":                   {"", "1024", "16384"},
+		"replica.fetch.max.bytes":                   {"", "4096", "32768"},
 		"replica.fetch.response.max.bytes":          {"", "", "16384"},
 		"replica.fetch.backoff.ms":                  {"", "100"},
 		"num.replica.fetchers":                      {"", "", "2"},
@@ -57,8 +57,8 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 	if s.brokers > 3 {
 		all[optReplicationFactor] = []string{"", "3"}
 	}
-	if workload == "log" {
-		all["partitions"] = []string{"", "", "", "6"}
+	if c.Options["topics"] == "1" { // with more topics, the rolls would overload a small machine
+		all["partitions"] = []string{"", "8"}
 	}
 	if hasCompactedTopic(c) {
 		all["log.cleaner.min.cleanable.ratio"] = []string{"", "0.01", "0.01"}
