@@ -115,3 +115,27 @@ func reproducesFailure(want, got *report.Document) bool {
 	}
 	return hasFailure(got, failure)
 }
+
+// failureLocation returns where a run's failure first became visible, or nil.
+func failureLocation(s *judge.Summary, failure Failure) *judge.Location {
+	if i := slices.IndexFunc(s.Causes, func(c judge.Cause) bool { return c.Class == failure.Class }); i >= 0 {
+		return s.Causes[i].Location
+	}
+	return nil
+}
+
+// witnessesOf returns the witnesses of each anomaly that matches the failure. Witnesses are the
+// history indexes of the operations that prove an anomaly, such as an acknowledged send and the
+// read that misses its message.
+func witnessesOf(d *report.Document, failure Failure) [][]int64 {
+	if w := d.Summary.Linearizability.Witness; w != nil && failure == gatedNonlinearizable() {
+		return [][]int64{w.Witnesses}
+	}
+	var all [][]int64
+	for i := range d.Findings {
+		if failureOf(&d.Findings[i]) == failure {
+			all = append(all, d.Findings[i].Witnesses)
+		}
+	}
+	return all
+}

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/experiment/internal/shrink"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -66,24 +65,9 @@ func (o ShrinkOptions) withDefaults(virtual bool, took time.Duration) (ShrinkOpt
 	return o, nil
 }
 
-// Size describes how large a run is. The witnesses of a failure are the operations that prove it,
-// such as an acknowledged send and the read that misses its message.
-type Size struct {
-	// Strikes is the number of fault injections.
-	Strikes int
-	Nodes   int
-	Clients int
-	Sends   int           // in the whole run
-	Between int           // sends after the first witness of the failure and before the last
-	Time    time.Duration // duration of the workload
-}
-
-// String returns the size in one line.
-func (s Size) String() string {
-	return fmt.Sprintf("%s, %s (%d between the witnesses), %s, %s, %v",
-		text.Count(s.Strikes, "fault"), text.Count(s.Sends, "send"), s.Between,
-		text.Count(s.Clients, "client"), text.Count(s.Nodes, "node"), s.Time)
-}
+// Size describes how large a run is: its fault injections (Strikes), Nodes, Clients, Sends and Time.
+// Between counts the sends between the first and the last operation that prove the failure.
+type Size = shrink.Size
 
 // Shrunk is the result of Shrink: the smallest run that was found.
 type Shrunk struct {
@@ -108,15 +92,16 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 	if err != nil {
 		return nil, err
 	}
-	original := s.best.spec
-	out := &Shrunk{Failure: s.failure, Before: s.best.size, Need: s.opts.Need, Runs: s.opts.Runs}
+	out := &Shrunk{Failure: s.failure, Need: s.opts.Need, Runs: s.opts.Runs}
+	_, out.Before = s.search.Smallest()
 	deadlineCtx, cancel := context.WithTimeout(ctx, s.opts.Within)
 	defer cancel()
 	searchCtx, cancel := context.WithTimeout(deadlineCtx, s.opts.Within*4/5) // the rest is for the replays
 	defer cancel()
-	err = s.search(searchCtx)
+	err = s.search.Run(searchCtx)
 	out.Interrupted, out.Tries = searchCtx.Err() != nil, int(s.runCount.Load())
-	if s.best.res == nil {
+	found, saveErr := s.search.KeepSmallest()
+	if !found {
 		switch harnessErr := s.lastHarnessErr.Load(); {
 		case err != nil:
 			return nil, err
@@ -139,85 +124,38 @@ func (c Catalog) Shrink(ctx context.Context, path string, opts ShrinkOptions) (*
 			"use assay replay to measure how often the original run reproduces it",
 			out.Tries, path, s.failure)
 	}
-	out.Result, out.After = s.best.res, s.best.size
-	if err = errors.Join(err, s.best.res.save(s.best.run, s.best.manifest)); err != nil {
+	out.Result = s.smallest
+	_, out.After = s.search.Smallest()
+	if err = errors.Join(err, saveErr); err != nil {
 		return out, err
 	}
-	if out.Elsewhere, err = s.otherEnvCommand(original); err != nil {
+	if out.Elsewhere, err = s.otherEnvCommand(); err != nil {
 		out.Bound, err = err.Error(), nil
 	}
 	switch {
 	case ctx.Err() != nil || s.opts.Replay == 0:
 	case s.simulated:
-		out.Replays, err = c.replayShrunk(deadlineCtx, s.best.run.Dir(), s.failure, s.opts)
+		out.Replays, err = c.replayShrunk(deadlineCtx, s.smallest.Summary.Run, s.failure, s.opts)
 	default:
 		out.Replays, err = s.measureFailureRate(deadlineCtx)
 	}
 	return out, err
 }
 
-// newShrinker reads a run, and checks that its experiment can be run here.
-func (c Catalog) newShrinker(ctx context.Context, path string, opts ShrinkOptions) (*shrinker, error) {
-	run, m, requested, err := readRecordedSpec(path)
-	if err != nil {
-		return nil, err
-	}
-	verdict, err := c.currentVerdict(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	failure, ok := worstFailure(verdict)
-	if !ok {
-		return nil, fmt.Errorf("%s has no anomaly to reproduce (its verdict is %s)", path, verdict.Summary.Verdict)
-	}
-	h, err := ReadRecorded(path)
-	if err != nil {
-		return nil, err
-	}
-	s := &shrinker{
-		catalog:    c,
-		simulated:  c.IsVirtual(requested.Env),
-		failure:    failure,
-		randomized: m.Drawn,
-		rejected:   make(map[string]bool),
-	}
-	s.location = failureLocation(&verdict.Summary, failure)
-	if goal := opts.Goal; goal != nil {
-		s.failure, s.location, s.hasFailure = goal.Failure, goal.Location, goal.Matches
-	}
-	if s.hasFailure == nil {
-		s.hasFailure = func(res *Result) bool { return hasFailure(&res.Document, s.failure) }
-	}
-	if s.opts, err = opts.withDefaults(s.simulated, time.Duration(verdict.Summary.WallMS)*time.Millisecond); err != nil {
-		return nil, err
-	}
-	s.best = failingRun{spec: explicitSpec(requested, m), witnesses: witnessesOf(verdict, s.failure)}
-	if s.failure == gatedNonlinearizable() {
-		s.best.spec.Gate.FailOn = []string{failOnNonlinearizable} // otherwise the smallest run would pass
-	}
-	s.best.spec.Store = cmp.Or(opts.Store, filepath.Dir(run.Dir()))
-	s.best.spec.Pinned = []string{settingEnv, settingNodes, settingWorkload} // Fit must not alter a variant
-	s.best.measure(h)
-	p, err := c.prepare(s.best.spec)
-	if err == nil {
-		err = p.ensureReady(ctx, opts.Hooks)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the experiment of %s cannot be run here: %w", path, err)
-	}
-	return s, nil
-}
-
 // otherEnvCommand returns the command that runs a shrunk simulation in real time, or vice versa.
 // The command uses the original run's rate and client count, because the reduced ones may suffice
 // only with one particular seed.
-func (s *shrinker) otherEnvCommand(original Spec) (command string, err error) {
-	spec, defaults := s.best.spec, s.catalog.Default()
-	spec.Env, spec.Rate, spec.Clients, spec.Keep = EnvSim, original.Rate, original.Clients, defaults.Keep
+func (s *shrinker) otherEnvCommand() (command string, err error) {
+	smallest, _ := s.search.Smallest()
+	spec := s.specOf(smallest)
+	spec.Rate = s.original.Rate
+	spec.Clients = s.original.Clients
+	spec.Keep = s.catalog.Default().Keep
+	spec.Env = EnvSim
 	if s.simulated {
 		spec.Env = EnvLinux
 	}
-	if spec.Plan, err = s.catalog.ReadPlan(s.best.run.Dir()); err != nil {
+	if spec.Plan, err = s.catalog.ReadPlan(s.smallest.Summary.Run); err != nil {
 		return "", err
 	}
 	if err := s.catalog.Validate(spec); err != nil {
@@ -229,22 +167,14 @@ func (s *shrinker) otherEnvCommand(original Spec) (command string, err error) {
 // measureFailureRate repeats the smallest experiment concurrently in real time, and counts the runs
 // that reproduce the failure. It keeps none of them.
 func (s *shrinker) measureFailureRate(ctx context.Context) (*Replay, error) {
-	r := &Replay{Asked: ReplayOptions{Runs: s.opts.Replay}, Inexact: s.catalog.Inexact(s.best.spec.Env)}
-	for _, failing := range s.repeatPool(s.best.spec).Results(ctx, series.Range(s.opts.Replay)) {
-		s.discard(failing)
-		if !s.shouldContinue(ctx) {
-			break // an interrupted run is inconclusive
-		}
-		r.Runs++
-		if failing != nil {
-			r.Same++
-		}
-	}
-	if err := s.err(); err != nil || r.Runs == 0 {
+	runs, failed, err := s.search.Repeat(ctx, s.opts.Replay)
+	if err != nil || runs == 0 {
 		return nil, err
 	}
-	r.Interrupted = r.Runs < s.opts.Replay
-	return r, nil
+	return &Replay{
+		Asked: ReplayOptions{Runs: s.opts.Replay}, Inexact: s.catalog.Inexact(s.original.Env),
+		Runs: runs, Same: failed, Interrupted: runs < s.opts.Replay,
+	}, nil
 }
 
 // replayShrunk replays the smallest simulated run, and deletes the replays' directories.

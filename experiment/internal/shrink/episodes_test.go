@@ -1,4 +1,4 @@
-package experiment
+package shrink
 
 import (
 	"testing"
@@ -10,12 +10,16 @@ import (
 )
 
 func TestShrinkStartsFromTheLocatedEpisode(t *testing.T) {
-	s := Default()
-	s.Plan.Plan = &harness.Plan{}
+	s := Spec{Plan: &harness.Plan{}}
 	for i, episode := range []int{1, 2, 2, 4, 5} {
-		s.Plan.Plan.Strikes = append(s.Plan.Plan.Strikes, harness.Strike{ID: i + 1, Episode: episode})
+		s.Plan.Strikes = append(s.Plan.Strikes, harness.Strike{ID: i + 1, Episode: episode})
 	}
-	tried := func(at *judge.Location) [][]int { return mapSlice(variantsAtLocation(s, at), episodeNumbers) }
+	tried := func(at *judge.Location) (episodes [][]int) {
+		for _, variant := range variantsAtLocation(s, at) {
+			episodes = append(episodes, episodeNumbers(variant))
+		}
+		return episodes
+	}
 	require.Equal(t, [][]int{{4}, {2, 4}, {1, 2, 4}}, tried(&judge.Location{Episode: 4}))
 	require.Equal(t, [][]int{{1}}, tried(&judge.Location{Episode: 1}))
 	require.Equal(t, [][]int{nil}, tried(&judge.Location{}), "the failure preceded every fault")

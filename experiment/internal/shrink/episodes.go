@@ -2,7 +2,7 @@
 // (steps), followed by a recovery. Steps are timed from the start of their episode, so the
 // shrinking passes that cut periods out of a run do not apply.
 
-package experiment
+package shrink
 
 import (
 	"context"
@@ -10,16 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/harness"
 )
-
-// failureLocation returns where a run's failure first became visible, or nil.
-func failureLocation(s *judge.Summary, failure Failure) *judge.Location {
-	if i := slices.IndexFunc(s.Causes, func(c judge.Cause) bool { return c.Class == failure.Class }); i >= 0 {
-		return s.Causes[i].Location
-	}
-	return nil
-}
 
 // variantsAtLocation returns the variants to try first: the episode in which the failure became
 // visible, then that episode with its predecessor, then with all its predecessors. Without a
@@ -40,18 +31,24 @@ func variantsAtLocation(spec Spec, at *judge.Location) (variants []Spec) {
 }
 
 func episodeNumbers(s Spec) []int {
-	numbers := mapSlice(s.Plan.Plan.Strikes, func(step harness.Strike) int { return step.Episode })
+	var numbers []int
+	for _, step := range s.Plan.Strikes {
+		numbers = append(numbers, step.Episode)
+	}
 	slices.Sort(numbers)
 	return slices.Compact(numbers)
 }
 
-func stepIDs(s Spec) []int {
-	return mapSlice(s.Plan.Plan.Strikes, func(step harness.Strike) int { return step.ID })
+func stepIDs(s Spec) (ids []int) {
+	for _, step := range s.Plan.Strikes {
+		ids = append(ids, step.ID)
+	}
+	return ids
 }
 
 func withOnlyEpisodes(s Spec, numbers []int) Spec {
 	var ids []int
-	for _, step := range s.Plan.Plan.Strikes {
+	for _, step := range s.Plan.Strikes {
 		if slices.Contains(numbers, step.Episode) {
 			ids = append(ids, step.ID)
 		}
@@ -61,7 +58,7 @@ func withOnlyEpisodes(s Spec, numbers []int) Spec {
 
 func withOnlySteps(s Spec, ids []int) Spec {
 	const faultFreeTime = 15 * time.Second // without episodes, nothing ends the workload early
-	s.Plan.Plan = new(s.Plan.Plan.Without(slices.DeleteFunc(stepIDs(s), func(id int) bool {
+	s.Plan = new(s.Plan.Without(slices.DeleteFunc(stepIDs(s), func(id int) bool {
 		return slices.Contains(ids, id)
 	})...))
 	if len(ids) == 0 {
@@ -71,11 +68,11 @@ func withOnlySteps(s Spec, ids []int) Spec {
 }
 
 // dropEpisodes tries to remove whole episodes.
-func (s *shrinker) dropEpisodes(ctx context.Context) bool {
+func (s *Search) dropEpisodes(ctx context.Context) bool {
 	return len(episodeNumbers(s.best.spec)) > 1 && minimizeList(ctx, s, episodeNumbers, withOnlyEpisodes)
 }
 
 // dropSteps tries to remove single fault injections. Steps that refer to a removed one are kept.
-func (s *shrinker) dropSteps(ctx context.Context) bool {
+func (s *Search) dropSteps(ctx context.Context) bool {
 	return minimizeList(ctx, s, stepIDs, withOnlySteps)
 }

@@ -1,4 +1,4 @@
-package experiment
+package shrink
 
 import (
 	"context"
@@ -8,30 +8,13 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/workloads/log"
 )
-
-// witnessesOf returns the witnesses of each anomaly that matches the failure. Witnesses are the
-// history indexes of the operations that prove an anomaly, such as an acknowledged send and the
-// read that misses its message.
-func witnessesOf(d *report.Document, failure Failure) [][]int64 {
-	if w := d.Summary.Linearizability.Witness; w != nil && failure == gatedNonlinearizable() {
-		return [][]int64{w.Witnesses}
-	}
-	var all [][]int64
-	for i := range d.Findings {
-		if failureOf(&d.Findings[i]) == failure {
-			all = append(all, d.Findings[i].Witnesses)
-		}
-	}
-	return all
-}
 
 // repeatPass returns a shrinking pass that generates and tries variants until none reproduces the
 // failure. A variant is a slightly reduced copy of the smallest failing experiment so far (s.best).
 // Like every pass, it reports whether it made progress.
-func (s *shrinker) repeatPass(variants func() []Spec) func(context.Context) bool {
+func (s *Search) repeatPass(variants func() []Spec) func(context.Context) bool {
 	return func(ctx context.Context) (progress bool) {
 		for s.shouldContinue(ctx) && s.tryVariants(ctx, variants()...) >= 0 {
 			progress = true
@@ -47,12 +30,12 @@ const realTimeGranularity = 500 * time.Millisecond
 // forRealTime keeps only the variants that save at least realTimeGranularity. It clears their load
 // windows, the periods to which client operations are limited, so that clients run continuously. It
 // skips variants that remove every injection, because dropInjections tests that case.
-func (s *shrinker) forRealTime(variants func() []Spec) func() []Spec {
+func (s *Search) forRealTime(variants func() []Spec) func() []Spec {
 	return func() (kept []Spec) {
 		current := s.best.spec
 		for _, v := range variants() {
 			if v.Time <= current.Time-realTimeGranularity &&
-				(len(v.Plan.Plan.Strikes) > 0 || len(current.Plan.Plan.Strikes) == 0) {
+				(len(v.Plan.Strikes) > 0 || len(current.Plan.Strikes) == 0) {
 				kept = append(kept, withPlan(v, func(p *harness.Plan) { p.Load = nil }))
 			}
 		}
@@ -62,7 +45,7 @@ func (s *shrinker) forRealTime(variants func() []Spec) func() []Spec {
 
 // laterStartVariants removes the beginning of the run. A failure near the end of a long run rarely
 // depends on it, and all later passes become faster.
-func (s *shrinker) laterStartVariants() []Spec {
+func (s *Search) laterStartVariants() []Spec {
 	var variants []Spec
 	current := s.best.spec.Time
 	for _, begin := range []time.Duration{current * 7 / 8, current * 3 / 4, current / 2, current / 4, current / 8} {
@@ -74,7 +57,7 @@ func (s *shrinker) laterStartVariants() []Spec {
 }
 
 // earlierEndVariants removes the end of the run.
-func (s *shrinker) earlierEndVariants() []Spec {
+func (s *Search) earlierEndVariants() []Spec {
 	var variants []Spec
 	current := s.best.spec.Time
 	for _, end := range []time.Duration{current / 8, current / 4, current / 2, current * 3 / 4, current * 7 / 8} {
@@ -88,7 +71,7 @@ func (s *shrinker) earlierEndVariants() []Spec {
 // minimizeList removes chunks of a list as long as the failure persists, starting with halves and
 // ending with single elements. This is the greedy form of delta debugging (Zeller and Hildebrandt
 // 2002).
-func minimizeList[T any](ctx context.Context, s *shrinker, list func(Spec) []T, rebuild func(Spec, []T) Spec) bool {
+func minimizeList[T any](ctx context.Context, s *Search, list func(Spec) []T, rebuild func(Spec, []T) Spec) bool {
 	progress := false
 	for size := (len(list(s.best.spec)) + 1) / 2; size > 0 && s.shouldContinue(ctx); size /= 2 {
 		for at := 0; s.shouldContinue(ctx); {
@@ -110,14 +93,14 @@ func minimizeList[T any](ctx context.Context, s *shrinker, list func(Spec) []T, 
 }
 
 // dropInjections tries to remove fault injections.
-func (s *shrinker) dropInjections(ctx context.Context) bool {
-	return minimizeList(ctx, s, func(s Spec) []harness.Strike { return s.Plan.Plan.Strikes }, func(s Spec, remaining []harness.Strike) Spec {
+func (s *Search) dropInjections(ctx context.Context) bool {
+	return minimizeList(ctx, s, func(s Spec) []harness.Strike { return s.Plan.Strikes }, func(s Spec, remaining []harness.Strike) Spec {
 		return withPlan(s, func(p *harness.Plan) { p.Strikes = remaining })
 	})
 }
 
 // keepLoadNearWitnesses tries to remove the operations that are far in time from the witnesses.
-func (s *shrinker) keepLoadNearWitnesses(ctx context.Context) bool {
+func (s *Search) keepLoadNearWitnesses(ctx context.Context) bool {
 	var variants []Spec
 	for _, margin := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second} {
 		var near []harness.Window
@@ -134,7 +117,7 @@ func (s *shrinker) keepLoadNearWitnesses(ctx context.Context) bool {
 
 // dropLoad tries to remove operations. It removes ever shorter slices of the load, down to one
 // operation per slice.
-func (s *shrinker) dropLoad(ctx context.Context) bool {
+func (s *Search) dropLoad(ctx context.Context) bool {
 	progress := false
 	for pieces := time.Duration(8); s.shouldContinue(ctx); {
 		before := totalDuration(loadWindows(s.best.spec))
@@ -163,10 +146,10 @@ const maxReadableSends, maxReadableInjections = 10, 5
 
 // tryPlanExcerpts tries short runs, each with a few consecutive injections of the plan and a
 // different seed. Most bugs need no more than that, and short runs are fast.
-func (s *shrinker) tryPlanExcerpts(ctx context.Context) bool {
+func (s *Search) tryPlanExcerpts(ctx context.Context) bool {
 	const maxInjections, seeds, before, after = 3, 60, 300 * time.Millisecond, 2 * time.Second
 	current := s.best.spec
-	injections := current.Plan.Plan.Strikes
+	injections := current.Plan.Strikes
 	if s.best.size.Between <= maxReadableSends && len(injections) <= maxReadableInjections || len(injections) == 0 {
 		return false
 	}
@@ -193,7 +176,7 @@ func (s *shrinker) tryPlanExcerpts(ctx context.Context) bool {
 
 // reseededVariants removes part of the load and changes the seed. When no more operations can be
 // removed, another seed generates different ones, of which fewer may suffice.
-func (s *shrinker) reseededVariants() []Spec {
+func (s *Search) reseededVariants() []Spec {
 	if s.best.size.Between <= maxReadableSends {
 		return nil
 	}
@@ -218,12 +201,12 @@ func (s *shrinker) reseededVariants() []Spec {
 
 // simplerConfigVariants simplifies the cluster and its clients. It resets randomized settings to
 // their defaults, and lowers counts and the rate.
-func (s *shrinker) simplerConfigVariants() []Spec {
+func (s *Search) simplerConfigVariants() []Spec {
 	current := s.best.spec
 	var variants []Spec
 	combined := current
 	combined.Options = maps.Clone(current.Options)
-	for _, name := range s.randomized {
+	for _, name := range s.cfg.Randomized {
 		if _, ok := current.Options[name]; !ok || slices.Contains(countOptions, name) ||
 			name == log.OptSize && current.Options[name] == largeValueSize {
 			continue
@@ -234,12 +217,12 @@ func (s *shrinker) simplerConfigVariants() []Spec {
 		delete(combined.Options, name)
 		variants = append(variants, variant)
 	}
-	if current.Plan.Plan.Hardware != nil {
+	if current.Plan.Hardware != nil {
 		resetHardware := func(p *harness.Plan) { p.Hardware = nil }
 		variants = append([]Spec{withPlan(current, resetHardware)}, variants...)
 		combined = withPlan(combined, resetHardware)
 	}
-	if slices.ContainsFunc(current.Plan.Plan.Strikes, func(injection harness.Strike) bool { return injection.Rush > 0 }) {
+	if slices.ContainsFunc(current.Plan.Strikes, func(injection harness.Strike) bool { return injection.Rush > 0 }) {
 		variants = append(variants, withPlan(current, func(p *harness.Plan) {
 			for i := range p.Strikes {
 				p.Strikes[i].Rush = 0
@@ -261,7 +244,7 @@ func (s *shrinker) simplerConfigVariants() []Spec {
 	}
 	addReduced(func(s *Spec) *int { return &s.Nodes }, 2, current.Nodes-1)
 	addReduced(func(s *Spec) *int { return &s.Clients }, 1, 2, current.Clients/4, current.Clients/2, current.Clients-1)
-	if s.simulated { // in real time, less load only makes the failure rarer
+	if s.cfg.Simulated { // in real time, less load only makes the failure rarer
 		addReduced(func(s *Spec) *int { return &s.Rate }, current.Rate/16, current.Rate/4, current.Rate/2)
 	}
 	return variants
@@ -273,7 +256,7 @@ var countOptions = []string{log.OptPartitions, log.OptTopics, log.OptInFlight, l
 // fasterRollVariants makes log segments roll after fewer operations. It lowers randomized numeric
 // options, such as the segment size, to the smallest values that --nemesis swarm can choose, and
 // uses large messages.
-func (s *shrinker) fasterRollVariants() []Spec {
+func (s *Search) fasterRollVariants() []Spec {
 	if s.best.size.Between <= maxReadableSends {
 		return nil
 	}
@@ -282,7 +265,7 @@ func (s *shrinker) fasterRollVariants() []Spec {
 	if current.Options[log.OptSize] != largeValueSize {
 		changed[log.OptSize] = largeValueSize
 	}
-	for _, name := range s.randomized {
+	for _, name := range s.cfg.Randomized {
 		if least, ok := s.minSwarmValue(current, name); ok {
 			changed[name] = least
 		}
@@ -295,18 +278,14 @@ const largeValueSize = "1500"
 
 // minSwarmValue returns the smallest positive value that swarm may choose for an option, and
 // whether it is below the current value.
-func (s *shrinker) minSwarmValue(current Spec, name string) (string, bool) {
-	t, err := s.catalog.targetOf(current)
-	i := -1
-	if err == nil {
-		i = slices.IndexFunc(t.Options, func(o harness.Option) bool { return o.Name == name })
-	}
+func (s *Search) minSwarmValue(current Spec, name string) (string, bool) {
+	i := slices.IndexFunc(s.cfg.TargetOptions, func(o harness.Option) bool { return o.Name == name })
 	value, err := strconv.Atoi(current.Options[name])
 	if i < 0 || err != nil || slices.Contains(countOptions, name) {
 		return "", false
 	}
 	minValue := value
-	for _, v := range t.Options[i].Swarm {
+	for _, v := range s.cfg.TargetOptions[i].Swarm {
 		if n, err := strconv.Atoi(v); err == nil && n > 0 {
 			minValue = min(minValue, n)
 		}
@@ -340,12 +319,12 @@ const minSimFaultDuration = 10 * time.Millisecond
 
 // shorterFaultVariants halves the duration of the faults, first of all at once and then of one at a
 // time.
-func (s *shrinker) shorterFaultVariants() []Spec {
-	injections := s.best.spec.Plan.Plan.Strikes
+func (s *Search) shorterFaultVariants() []Spec {
+	injections := s.best.spec.Plan.Strikes
 	var variants []Spec
 	add := func(change func(p *harness.Plan)) { variants = append(variants, withPlan(s.best.spec, change)) }
 	minDuration := realTimeGranularity
-	if s.simulated {
+	if s.cfg.Simulated {
 		minDuration = minSimFaultDuration
 	}
 	halve := func(injection *harness.Strike) {
@@ -370,9 +349,9 @@ func (s *shrinker) shorterFaultVariants() []Spec {
 }
 
 // shorterGapVariants shortens the periods in which no injection or load window starts.
-func (s *shrinker) shorterGapVariants() []Spec {
+func (s *Search) shorterGapVariants() []Spec {
 	const minGap = 100 * time.Millisecond
-	p := s.best.spec.Plan.Plan
+	p := s.best.spec.Plan
 	startTimes := []time.Duration{0}
 	for _, injection := range p.Strikes {
 		startTimes = append(startTimes, injection.At)

@@ -1,4 +1,4 @@
-package experiment
+package shrink
 
 import (
 	"slices"
@@ -12,11 +12,11 @@ import (
 // injections (Strikes) and load windows (Load), which are the periods in which clients may start
 // operations.
 func withPlan(s Spec, change func(p *harness.Plan)) Spec {
-	plan := *s.Plan.Plan
+	plan := *s.Plan
 	plan.Strikes, plan.Load = slices.Clone(plan.Strikes), slices.Clone(plan.Load)
 	change(&plan)
 	plan.Strikes = nemesis.Connected(plan.Strikes)
-	s.Plan.Plan = &plan
+	s.Plan = &plan
 	return s
 }
 
@@ -45,10 +45,10 @@ func startingAt(s Spec, begin time.Duration) Spec {
 
 // loadWindows returns the periods in which operations may start.
 func loadWindows(s Spec) []harness.Window {
-	if len(s.Plan.Plan.Load) == 0 {
+	if len(s.Plan.Load) == 0 {
 		return []harness.Window{{For: s.Time}}
 	}
-	return s.Plan.Plan.Load
+	return s.Plan.Load
 }
 
 func totalDuration(all []harness.Window) time.Duration {
