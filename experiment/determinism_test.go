@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
@@ -215,7 +216,7 @@ func TestExplicitPlanReproducesSwarmRunExactly(t *testing.T) {
 		require.NoError(t, err)
 		other, err := histories.OpenRun(planned.Summary.Run)
 		require.NoError(t, err)
-		d, err := diffFile(histories.HistoryFile, run, other, false)
+		d, err := replay.DiffFile(histories.HistoryFile, run, other, false)
 		require.NoError(t, err)
 		require.Nil(t, d)
 	}
@@ -278,7 +279,7 @@ func TestReplayIsDiscardedIfItMatchesExactly(t *testing.T) {
 	require.Len(t, runs, 1)
 	var m harness.Manifest
 	require.NoError(t, runs[0].ReadJSON(histories.ManifestFile, &m))
-	hash, err := hashRecordedFiles(runs[0])
+	hash, err := replay.Hash(runs[0])
 	require.NoError(t, err)
 	require.Equal(t, hash, m.Recording.SHA256)
 }

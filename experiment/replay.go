@@ -3,16 +3,13 @@ package experiment
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
+	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/program"
 	"github.com/assay-project/assay/report"
 )
@@ -62,6 +59,10 @@ type Replay struct {
 	States [][]harness.NodeState
 }
 
+// Difference is the first line in which a replay differs from its run: its File, Line and virtual
+// time (At), the original text (Want), the replayed text (Got), and the replay's directory (Run).
+type Difference = replay.Difference
+
 // Replay reruns a recorded experiment. A simulation is byte-identical if the machine and the build
 // allow it; other runs may diverge. If ctx is cancelled, the result covers the completed replays.
 func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*Replay, error) {
@@ -80,29 +81,15 @@ func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*
 	if !p.env.Virtual && (opts.Trace || opts.Until > 0) {
 		return nil, fmt.Errorf("%s ran in environment %s: only simulations can be traced or stopped early", path, spec.Env)
 	}
-	if m.Recording.SHA256 != "" {
-		hash, err := hashRecordedFiles(run)
-		if err != nil {
-			return nil, err
-		}
-		if hash != m.Recording.SHA256 {
-			return nil, fmt.Errorf("the history, events or logs in %s were changed after the run, "+
-				"so a replay cannot be compared with them; "+
-				"restore them from a copy, or run the experiment again: %s", path, m.Reproduce)
-		}
-	}
-	hasOps, err := hasOperations(run)
-	if err != nil {
+	if err := replay.CheckComparable(path, run, m); err != nil {
 		return nil, err
-	}
-	if !hasOps {
-		return nil, fmt.Errorf("%s ended before it recorded anything, so a replay cannot be compared with it; run the experiment again: %s", path, m.Reproduce)
 	}
 	if spec.isSwarm() && !p.env.Virtual {
 		p.plan = m.Plan // another version may have scaled the seed's scenarios differently
 	}
-	p.replayOf, p.killOnCancel, p.runtimeSeed = run.Dir(), true, m.Recording.Draws
-	r := &replayer{Replay: Replay{Asked: opts}, p: p, run: run, manifest: m}
+	p.replayOf = run.Dir()
+	p.killOnCancel = true
+	r := &Replay{Asked: opts}
 	r.Exact = p.env.Virtual
 	r.Inexact = cmp.Or(m.Recording.Inexact, c.Inexact(spec.Env))
 	r.Killed = m.Recording.SHA256 == ""
@@ -111,8 +98,21 @@ func (c Catalog) Replay(ctx context.Context, path string, opts ReplayOptions) (*
 	if r.Exact {
 		r.Until = cmp.Or(r.Until, m.Recording.Stopped)
 	}
-	r.debug = debugOptions{trace: opts.Trace, until: cmp.Or(r.Until, neverStop), states: opts.Until > 0}
-	return &r.Replay, r.replayAll(ctx)
+	debug := debugOptions{trace: opts.Trace, until: cmp.Or(r.Until, neverStop), states: opts.Until > 0}
+	out, err := replay.Run(ctx, replay.Config{
+		Original: run, Recording: m.Recording, Seed: p.Seed,
+		Exact: r.Exact, Deterministic: r.Inexact == "", OtherBuild: r.OtherBuild, Killed: r.Killed,
+		Runs: opts.Runs, Tries: opts.Tries, Trace: opts.Trace, Until: r.Until,
+	}, &replayRunner{p: p, opts: opts, debug: debug})
+	r.Runs = out.Runs
+	r.Identical = out.Identical
+	r.Same = out.Same
+	r.Settled = out.Settled
+	r.Interrupted = out.Interrupted
+	r.First = out.First
+	r.Run = out.Run
+	r.States = out.States
+	return r, err
 }
 
 // Inexact explains why an environment is not deterministic on this machine, or returns "" if it is.
@@ -123,136 +123,39 @@ func (c Catalog) Inexact(env string) string {
 	return sim.Repeatable().Why
 }
 
-// replayer replays one run and accumulates the result.
-type replayer struct {
-	Replay
-	p          *resolvedSpec
-	run        *histories.Run
-	manifest   *harness.Manifest
-	debug      debugOptions
-	verdict    *report.Document // the original run's verdict; loaded on first use
-	replayDirs []string         // replays that are still on disk
-	hashes     []string         // hashes of the replays that differed from the original
+// replayRunner implements replay.Runner.
+type replayRunner struct {
+	p        *resolvedSpec
+	opts     ReplayOptions
+	debug    debugOptions
+	original *report.Document // the original run's verdict; loaded on first use
 }
 
-// replayAll runs the requested number of replays. If no number was given, it retries until canStop
-// or the attempt limit.
-func (r *replayer) replayAll(ctx context.Context) error {
-	n := r.Asked.Runs
-	if n == 0 && r.Exact {
-		n = r.Asked.Tries
-	}
-	for r.Runs < max(1, n) && !r.canStop() {
-		err := r.replayOnce(ctx)
-		r.Interrupted = ctx.Err() != nil
-		if err != nil || r.Interrupted {
-			return err
-		}
-	}
-	if r.Asked.Runs == 0 && r.Identical > 0 {
-		r.First = nil // a later attempt was identical
-		return r.removeUnneededReplays()
-	}
-	return nil
-}
-
-// canStop reports whether further attempts at an identical replay are unnecessary or futile.
-func (r *replayer) canStop() bool {
-	return r.Asked.Runs == 0 && (r.Identical > 0 || r.Settled || r.Same > 0 && r.cannotBeIdentical())
-}
-
-// cannotBeIdentical reports whether a byte-identical replay of the simulation is not to be
-// expected. The useful measure is then how often a different execution reproduces the failure.
-func (r *replayer) cannotBeIdentical() bool { return r.OtherBuild || !r.manifest.Recording.Seeded }
-
-// replayOnce runs one replay and compares it with the original run.
-func (r *replayer) replayOnce(ctx context.Context) error {
-	if r.First != nil && r.cannotBeIdentical() {
-		r.p.runtimeSeed = cmp.Or(r.manifest.Recording.Draws, r.p.Seed) + uint64(r.Runs) // the same seed would repeat the previous replay
-	}
-	run, m, err := r.p.createRun(r.Asked.Hooks)
+func (r *replayRunner) Record(ctx context.Context, runtimeSeed uint64) (*replay.Attempt, error) {
+	r.p.runtimeSeed = runtimeSeed
+	run, m, err := r.p.createRun(r.opts.Hooks)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	out := r.p.record(ctx, run, r.debug, r.Asked.Hooks)
-	if ctx.Err() != nil {
-		if r.Exact {
-			out.err = nil // the cancellation killed the child process
-		}
-		return errors.Join(out.err, os.RemoveAll(run.Dir()))
-	}
-	if out.err != nil {
-		return fmt.Errorf("%w (the partial replay is in %s)", out.err, run.Dir())
-	}
-	r.Runs++
-	r.States, r.Run = out.States, ""
-	r.replayDirs = append(r.replayDirs, run.Dir())
-	var d *Difference
-	if r.Exact {
-		if d, err = r.firstDifference(run); err != nil {
-			return err
-		}
-		if d == nil {
-			r.Identical++
-			r.Same++
-		} else if r.First == nil || d.At < r.First.At {
-			r.First = d
-		}
-	}
-	if r.Asked.Trace || d != nil || !r.Exact {
-		r.Run = run.Dir()
+	out := r.p.record(ctx, run, r.debug, r.opts.Hooks)
+	save := func() (*report.Document, string, error) {
 		res, err := r.p.finishRun(ctx, run, m, out, Hooks{})
 		if err != nil {
-			return err
+			return nil, "", err
 		}
-		if d != nil || !r.Exact {
-			if err := r.compareVerdicts(ctx, &res.Document); err != nil {
-				return err
-			}
-			r.Settled = r.Exact && !r.cannotBeIdentical() && r.Inexact == "" && slices.Contains(r.hashes, m.Recording.SHA256)
-			r.hashes = append(r.hashes, m.Recording.SHA256)
-		}
+		return &res.Document, m.Recording.SHA256, nil
 	}
-	return r.removeUnneededReplays()
+	return &replay.Attempt{Run: run, States: out.States, Save: save}, out.err
 }
 
-// firstDifference returns a replay's earliest difference before either run was stopped or
-// interrupted, or nil.
-func (r *replayer) firstDifference(replay *histories.Run) (*Difference, error) {
-	until := min(r.debug.until, cmp.Or(r.manifest.Recording.Stopped, neverStop))
-	return diffRuns(r.run, replay, until, r.Killed)
-}
-
-// compareVerdicts increments Same if a non-identical replay reproduces the failure.
-func (r *replayer) compareVerdicts(ctx context.Context, replay *report.Document) (err error) {
-	if r.debug.until != neverStop {
-		return nil
+func (r *replayRunner) Reproduces(ctx context.Context, verdict *report.Document) (_ bool, err error) {
+	if want := r.opts.Failure; want != nil {
+		return hasFailure(verdict, *want), nil
 	}
-	if want := r.Asked.Failure; want != nil {
-		if hasFailure(replay, *want) {
-			r.Same++
-		}
-		return nil
-	}
-	if r.verdict == nil {
-		if r.verdict, err = r.p.catalog.currentVerdict(ctx, r.run.Dir()); err != nil {
-			return err
+	if r.original == nil {
+		if r.original, err = r.p.catalog.currentVerdict(ctx, r.p.replayOf); err != nil {
+			return false, err
 		}
 	}
-	if reproducesFailure(r.verdict, replay) {
-		r.Same++
-	}
-	return nil
-}
-
-// removeUnneededReplays deletes the replay directories that the result does not refer to.
-func (r *replayer) removeUnneededReplays() (err error) {
-	r.replayDirs = slices.DeleteFunc(r.replayDirs, func(dir string) bool {
-		if err != nil || dir == r.Run || r.First != nil && dir == r.First.Run {
-			return false
-		}
-		err = os.RemoveAll(dir)
-		return err == nil
-	})
-	return err
+	return reproducesFailure(r.original, verdict), nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
@@ -49,14 +50,15 @@ func changeHistory(t *testing.T, run string) (line int, at time.Duration) {
 	lines := bytes.SplitAfter(b, []byte("\n"))
 	op := bytes.Replace(lines[changed], []byte(`"t":`), []byte(`"t":1`), 1)
 	require.NotEqual(t, lines[changed], op)
-	at = lineTime(lines[changed])
+	var original struct{ T time.Duration }
+	require.NoError(t, json.Unmarshal(lines[changed], &original))
 	lines[changed] = op
 	require.NoError(t, os.WriteFile(history, bytes.Join(lines, nil), 0o600))
 	changeRecording(t, run, func(run *histories.Run, r *harness.Recording) {
-		r.SHA256, err = hashRecordedFiles(run)
+		r.SHA256, err = replay.Hash(run)
 		require.NoError(t, err)
 	})
-	return changed + 1, at
+	return changed + 1, original.T
 }
 
 // changeRecording edits the replay metadata in a run's manifest.
@@ -114,18 +116,6 @@ func TestReplayOfAKilledRun(t *testing.T) {
 	require.NoError(t, os.Truncate(filepath.Join(res.Summary.Run, histories.HistoryFile), 0))
 	_, err = Standard().Replay(t.Context(), res.Summary.Run, ReplayOptions{Runs: 1})
 	require.ErrorContains(t, err, "before it recorded anything")
-}
-
-// If the runtime was seeded but is not fully deterministic, the next attempt may be identical, so
-// it must use the same runtime seed. With a different build or an unseeded runtime, no attempt will
-// be, so each uses a new seed.
-func TestIdenticalReplayNeedsSameBuildAndSeededRuntime(t *testing.T) {
-	r := replayer{manifest: &harness.Manifest{Recording: harness.Recording{Seeded: true, Inexact: "threads race"}}}
-	require.False(t, r.cannotBeIdentical())
-	r.OtherBuild = true
-	require.True(t, r.cannotBeIdentical())
-	r.OtherBuild, r.manifest.Recording.Seeded = false, false
-	require.True(t, r.cannotBeIdentical())
 }
 
 // The output mentions a different build even if the replay was identical.

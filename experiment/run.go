@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
@@ -233,7 +234,7 @@ func (p *resolvedSpec) finishRun(ctx context.Context, run *histories.Run, m *har
 
 // save adds the hash of the recorded files to the manifest, and writes the verdict and the report.
 func (r *Result) save(run *histories.Run, m *harness.Manifest) (err error) {
-	if m.Recording.SHA256, err = hashRecordedFiles(run); err == nil {
+	if m.Recording.SHA256, err = replay.Hash(run); err == nil {
 		err = run.WriteJSON(histories.ManifestFile, m)
 	}
 	return errors.Join(err, r.writeVerdictAndReport(run))

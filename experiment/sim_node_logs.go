@@ -1,13 +1,13 @@
 package experiment
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"sync"
 
+	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
@@ -50,13 +50,9 @@ type logFile struct {
 	debug bool
 }
 
-// isDebugLine reports whether a line of a node's log has debug level. Message text cannot match,
-// because quotes in JSON strings are escaped.
-func isDebugLine(line []byte) bool { return bytes.Contains(line, []byte(`"level":"DEBUG"`)) }
-
 // Write implements io.Writer. slog gives it one line at a time.
 func (f logFile) Write(p []byte) (int, error) {
-	if !f.debug && isDebugLine(p) {
+	if !f.debug && replay.IsDebugLine(p) {
 		return len(p), nil
 	}
 	return f.File.Write(p)

@@ -1,4 +1,4 @@
-package experiment
+package replay
 
 import (
 	"bufio"
@@ -94,15 +94,15 @@ func (l *lineReader) next() []byte {
 			break
 		}
 		l.lineNumber++
-		if !isDebugLine(line) {
+		if !IsDebugLine(line) {
 			return line
 		}
 	}
 	return nil
 }
 
-// hashRecordedFiles returns the SHA-256 of a run's recorded files, without their debug lines.
-func hashRecordedFiles(run *histories.Run) (string, error) {
+// Hash returns the SHA-256 of a run's recorded files, without their debug lines.
+func Hash(run *histories.Run) (string, error) {
 	sum := sha256.New()
 	for _, name := range recordedFiles(run) {
 		fmt.Fprintf(sum, "%s\n", name)
@@ -128,7 +128,7 @@ func diffRuns(run, replay *histories.Run, until time.Duration, killed bool) (*Di
 	}
 	var first *Difference
 	for _, name := range files {
-		d, err := diffFile(name, run, replay, killed)
+		d, err := DiffFile(name, run, replay, killed)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,8 @@ func diffRuns(run, replay *histories.Run, until time.Duration, killed bool) (*Di
 	return first, nil
 }
 
-func diffFile(name string, run, replay *histories.Run, killed bool) (_ *Difference, err error) {
+// DiffFile returns the first difference in one file of two runs, or nil.
+func DiffFile(name string, run, replay *histories.Run, killed bool) (_ *Difference, err error) {
 	a, b := openLineReader(run, name), openLineReader(replay, name)
 	defer func() { err = errors.Join(a.close(), b.close()) }()
 	for {
@@ -184,3 +185,7 @@ func lineTime(line []byte) time.Duration {
 	}
 	return l.Time.Sub(bubbleStart)
 }
+
+// IsDebugLine reports whether a line of a node's log has debug level. Message text cannot match,
+// because quotes in JSON strings are escaped.
+func IsDebugLine(line []byte) bool { return bytes.Contains(line, []byte(`"level":"DEBUG"`)) }
