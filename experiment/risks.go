@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/risks"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -73,8 +74,8 @@ func (c Catalog) Risks(s Spec) (*Risks, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := p.risksHeader(s)
-	for _, risk := range p.riskSet(nil) {
+	r := risksHeader(p.riskConfig(), s.Options)
+	for _, risk := range p.risks() {
 		spec, command := p.reproduction(risk.Accident, s.Env)
 		r.Risks = append(r.Risks, Risk{Risk: risk, Command: command, Spec: spec})
 	}
@@ -93,10 +94,19 @@ func (c Catalog) resolveConfigOffline(s Spec) (*resolvedSpec, error) {
 	return c.resolveConfig(fitted)
 }
 
-func (p *resolvedSpec) risksHeader(s Spec) *Risks {
+func (p *resolvedSpec) riskConfig() *risks.Resolved {
+	return &risks.Resolved{
+		Target: p.target, Config: p.config, Nodes: p.Nodes, Stated: p.Options, Options: p.options, Guarantee: p.guarantee,
+	}
+}
+
+// risks returns the loss that the configuration allows in each failure scenario.
+func (p *resolvedSpec) risks() []contract.Risk { return p.riskConfig().Risks() }
+
+func risksHeader(r *risks.Resolved, set map[string]string) *Risks {
 	return &Risks{
-		Target: p.target.Name, Version: p.options[target.OptVersion], Mode: p.config.Mode, Nodes: p.Nodes,
-		Set: maps.Collect(maps.All(s.Options)), Notes: []string{},
+		Target: r.Target.Name, Version: r.Options[target.OptVersion], Mode: r.Config.Mode, Nodes: r.Nodes,
+		Set: maps.Collect(maps.All(set)), Notes: []string{},
 	}
 }
 
@@ -217,61 +227,4 @@ func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
 		s.Plan, err = c.ReadPlan(plan)
 	}
 	return err == nil && c.Validate(s) == nil
-}
-
-func failureScenarios() []string {
-	return []string{contract.LeaderDies, contract.LeaderLosesDisk, contract.LeaderAlone, contract.LeaderLosesPower, contract.AllLosePower}
-}
-
-// riskSet holds one configuration's risk for each failure scenario.
-type riskSet []contract.Risk
-
-// riskSet returns the risks that follow from the guarantee, combined with the exposures, which are
-// causes of loss that no option describes.
-func (p *resolvedSpec) riskSet(exposures []target.Exposure) riskSet {
-	loss := func(size contract.Size, reason string) contract.Risk {
-		return contract.Risk{Size: size, Allowed: size, Why: reason, Reason: reason}
-	}
-	all := p.guarantee.Risks(p.Nodes)
-	for i, r := range all {
-		if p.guarantee.NoAcks {
-			r = r.With(loss(contract.SizeInFlight, "producers do not wait for an acknowledgement"))
-		}
-		for _, e := range exposures {
-			if slices.Contains(e.Scenarios, r.Accident) && p.isExposed(e) && e.Size > contract.SizeNone {
-				exposed := loss(e.Size, e.Reason)
-				exposed.Accident, exposed.When = r.Accident, r.When
-				r = exposed.With(r)
-				if e.Size == contract.SizeUnreplicated && r.Size > e.Size && r.Size < contract.SizeWholeLog {
-					// A replica can lag by any amount, so the flush interval does not bound the loss.
-					r.UnflushedSeconds = 0
-					r.Reason += "; " + e.Reason
-					r = r.With(contract.Risk{}) // describes the loss again
-				}
-			}
-		}
-		all[i] = r
-	}
-	return withWipedDisks(all, exposures)
-}
-
-func (p *resolvedSpec) isExposed(e target.Exposure) bool {
-	option, value, conditional := strings.Cut(e.Unless, "=")
-	return !conditional || p.options[option] != value
-}
-
-// forScenario returns the risk in a failure scenario. A single replica has fewer scenarios: it is
-// always the only in-sync replica, and its power loss is that of all replicas.
-func (rs riskSet) forScenario(scenario string) contract.Risk {
-	if i := slices.IndexFunc(rs, func(r contract.Risk) bool { return r.Accident == scenario }); i >= 0 {
-		return rs[i]
-	}
-	if scenario == contract.LeaderAlone {
-		return rs.forScenario(contract.LeaderLosesDisk)
-	}
-	return rs.forScenario(contract.AllLosePower)
-}
-
-func (rs riskSet) differs(other riskSet) bool {
-	return slices.ContainsFunc(rs, func(r contract.Risk) bool { return r.Severity() != other.forScenario(r.Accident).Severity() })
 }

@@ -87,7 +87,7 @@ func (p *resolvedSpec) saferChanges() (all []target.Change) {
 }
 
 func (p *resolvedSpec) totalRisk() (sum int) {
-	for _, r := range p.riskSet(nil) {
+	for _, r := range p.risks() {
 		sum += r.Severity()
 	}
 	return sum

@@ -1,8 +1,8 @@
-// This file finds the assumed settings on which a result of Catalog.Contract depends. A setting is
+// This file finds the assumed settings on which a result of Evaluate depends. A setting is
 // assumed if the user did not state it, and its alternatives are its other plausible values. A
 // candidate is one configuration under evaluation.
 
-package experiment
+package risks
 
 import (
 	"fmt"
@@ -25,7 +25,7 @@ type alternativeOutcome struct {
 func (cand *candidate) risksWith(changes ...target.Config) riskSet {
 	s := cand.uncapped
 	for _, change := range changes {
-		s = withOverrides(s, change)
+		s = s.With(change)
 	}
 	return cand.variantRisks(s, cand.exposures())
 }
@@ -98,14 +98,14 @@ func decisiveAssumptions(all []*candidate, worst *candidate, scenario string) (d
 
 // optionSettings describes the target's options when there are no files. A default of assay that
 // differs from the vendor's is an assumption.
-func (p *resolvedSpec) optionSettings() (all []target.Setting) {
-	for _, o := range p.target.Options {
-		if !o.In(p.config.Mode) {
+func (p *Resolved) optionSettings() (all []target.Setting) {
+	for _, o := range p.Target.Options {
+		if !o.In(p.Config.Mode) {
 			continue
 		}
-		s := target.Setting{Name: o.Name, Value: p.options[o.Name], Source: target.FromDefault, Option: o.Name}
+		s := target.Setting{Name: o.Name, Value: p.Options[o.Name], Source: target.FromDefault, Option: o.Name}
 		values := slices.Concat(o.Values, o.Swarm)
-		if _, stated := p.Options[o.Name]; stated {
+		if _, stated := p.Stated[o.Name]; stated {
 			s.Source = target.FromFlag
 		} else if o.VendorDefault != "" && o.VendorDefault != s.Value {
 			s.Source, values = target.Assumed, []string{o.VendorDefault}

@@ -1,6 +1,6 @@
-// This file qualifies the results of Catalog.Contract with the losses that no guarantee describes.
+// This file qualifies the results of Evaluate with the losses that no guarantee describes.
 
-package experiment
+package risks
 
 import (
 	"slices"
@@ -12,22 +12,20 @@ import (
 
 // Warnings lists the ways to lose data in a failure scenario that the guarantee does not cover.
 type Warnings struct {
-	Findings []string `json:"findings,omitempty"` // names in Risks.Findings
-	// NotEvaluated names the stateful components in Risks.NotEvaluated that the failure can affect. It
+	Findings []string `json:"findings,omitempty"` // names in Report.Findings
+	// NotEvaluated names the unevaluated stateful components that the failure can affect. It
 	// is set only if nothing else can be lost.
 	NotEvaluated []string `json:"not_evaluated,omitempty"`
 }
 
-func (r *Risks) addWarnings() {
+func (r *Report) addWarnings(components []target.Unevaluated) {
 	// Other systems' data has no bearing on the internal topics.
-	ownComponents := slices.DeleteFunc(slices.Clone(r.NotEvaluated), func(u target.Unevaluated) bool {
-		return u.Stores != target.StoresMetadata && u.System != r.Target
+	ownComponents := slices.DeleteFunc(slices.Clone(components), func(u target.Unevaluated) bool {
+		return u.Stores != target.StoresMetadata && u.System != r.Resolved.Target.Name
 	})
-	warn(r.Risks, r.Findings, r.NotEvaluated)
+	warn(r.Messages, r.Findings, components)
 	warn(r.Offsets, r.Findings, ownComponents)
-	if r.Transactions != nil {
-		warn(r.Transactions.Log, r.Findings, ownComponents)
-	}
+	warn(r.TransactionLog, r.Findings, ownComponents)
 }
 
 func warn(risks []Risk, findings []KnownFinding, components []target.Unevaluated) {

@@ -1,12 +1,11 @@
-// This file selects the built-in findings that affect the configurations of Catalog.Contract.
+// This file selects the built-in findings that affect the configurations of Evaluate.
 
-package experiment
+package risks
 
 import (
 	"cmp"
-	"embed"
 	"fmt"
-	"path"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -14,12 +13,6 @@ import (
 	"github.com/assay-project/assay/internal/semver"
 	"github.com/assay-project/assay/internal/yamlfile"
 )
-
-// findingFiles are the files of package findings, which cannot be imported because it imports this
-// package.
-//
-//go:embed findings/known/*.yaml
-var findingFiles embed.FS
 
 // KnownFinding is a bug or risky setting that `assay findings` lists, and that may affect a
 // configuration.
@@ -56,18 +49,17 @@ type findingFile struct {
 
 // matchFindings returns the findings that affect one of the candidates. If a candidate's version is
 // assumed, it records that the version protects the scenarios that other versions' findings break.
-func matchFindings(all []*candidate, transactions *TransactionRisks) (matched []KnownFinding, _ error) {
-	const dir = "findings/known"
-	entries, err := findingFiles.ReadDir(dir)
+func matchFindings(files fs.FS, all []*candidate, transactions *target.Transactions) (matched []KnownFinding, _ error) {
+	entries, err := fs.ReadDir(files, ".")
 	if err != nil {
 		return nil, err
 	}
 	for _, entry := range entries {
 		name := strings.TrimSuffix(entry.Name(), ".yaml")
-		if system, _, _ := strings.Cut(name, "-"); system != all[0].resolved.target.Name {
+		if system, _, _ := strings.Cut(name, "-"); system != all[0].resolved.Target.Name {
 			continue
 		}
-		f, err := readFindingFile(path.Join(dir, entry.Name()))
+		f, err := readFindingFile(files, entry.Name())
 		if err != nil {
 			return nil, fmt.Errorf("finding %s: %w", name, err)
 		}
@@ -80,15 +72,15 @@ func matchFindings(all []*candidate, transactions *TransactionRisks) (matched []
 	return matched, nil
 }
 
-func readFindingFile(name string) (findingFile, error) {
-	text, err := findingFiles.ReadFile(name)
+func readFindingFile(files fs.FS, name string) (findingFile, error) {
+	text, err := fs.ReadFile(files, name)
 	if err != nil {
 		return findingFile{}, err
 	}
 	return yamlfile.Decode[findingFile](string(text))
 }
 
-func (a *affected) matchesTransactions(t *TransactionRisks) bool {
+func (a *affected) matchesTransactions(t *target.Transactions) bool {
 	return a.Hazard == "" || t != nil && slices.ContainsFunc(t.Hazards, func(h target.Hazard) bool {
 		return h.Name == a.Hazard && h.Result != "prevented"
 	})
@@ -134,12 +126,12 @@ func (a *affected) matchesSettings(cand *candidate) bool {
 // version that assay cannot run.
 func (cand *candidate) optionValue(option string) string {
 	if option == "mode" {
-		return cand.resolved.config.Mode
+		return cand.resolved.Config.Mode
 	}
 	if i := slices.IndexFunc(cand.Deciding, func(s target.Setting) bool { return s.Option == option }); i >= 0 {
 		return cand.Deciding[i].Value
 	}
-	return cand.resolved.options[option]
+	return cand.resolved.Options[option]
 }
 
 // assumedSetting returns the setting of an option if it is an assumption, and otherwise nil.

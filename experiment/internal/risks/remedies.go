@@ -1,56 +1,40 @@
-// This file finds the changes that prevent each loss that Catalog.Contract reports. A candidate is
+// This file finds the changes that prevent each loss that Evaluate reports. A candidate is
 // one configuration under evaluation. An exposure is a cause of data loss that no option describes,
 // such as ephemeral storage.
 
-package experiment
+package risks
 
 import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness/target"
 )
 
-// Remedy is the shortest series of changes that reduces a loss as far as settings can. No
-// configuration on the way can lose more in any failure scenario. It is not a procedure: the move
-// from one configuration to the next has hazards, which the changes state.
+// Remedy is the shortest safe series of changes that reduces a loss as far as settings can.
 type Remedy struct {
-	Changes []RemedyChange `json:"changes"` // in order; empty if no setting reduces the loss
-	Remains contract.Size  `json:"remains"` // the largest loss afterwards
-	// After is the risk that remains after the changes.
-	After contract.Risk `json:"-"`
-	// Assumed lists the settings that the user did not state and on which the remedy relies. If one
-	// is wrong, a larger loss remains.
-	Assumed []target.Setting `json:"assumptions,omitempty"`
+	Changes []Change
+	After   contract.Risk    // the risk that remains
+	Assumed []target.Setting // the assumptions on which the remedy relies
 }
 
-// RemedyChange is one change of a Remedy.
-type RemedyChange struct {
+// Change is one change of a Remedy.
+type Change struct {
 	target.Change
-	// Order sorts the changes of several remedies into one list, with prerequisites first.
-	Order int `json:"order"`
+	Order int // prerequisites come first
 }
 
-// The first values of RemedyChange.Order. The target's own changes follow.
+// The first values of Change.Order. The target's own changes follow.
 const (
 	restartWarningOrder = iota
 	exposureOrder
 )
 
-// Apply returns the spec with the change made.
-func (c *RemedyChange) Apply(s Spec) Spec {
-	if c.Set[target.OptVersion] != "" {
-		s.Target, _, _ = strings.Cut(s.Target, "@")
-	}
-	return withOverrides(s, target.Config{Nodes: max(s.Nodes, c.Nodes), Options: c.Set})
-}
-
 // remedyState is a candidate after some changes.
 type remedyState struct {
-	changes   []RemedyChange
+	changes   []Change
 	spec      Spec
 	exposures []target.Exposure
 	risks     riskSet
@@ -58,7 +42,7 @@ type remedyState struct {
 
 // remedy returns the remedy for a failure scenario, or nil if the target lists no changes.
 func (cand *candidate) remedy(scenario string) *Remedy {
-	if cand.resolved.target.Changes == nil {
+	if cand.resolved.Target.Changes == nil {
 		return nil
 	}
 	if cand.remedyStates == nil {
@@ -69,7 +53,7 @@ func (cand *candidate) remedy(scenario string) *Remedy {
 			len(a.changes)-len(b.changes))
 	})
 	after := best.risks.forScenario(scenario)
-	r := &Remedy{Changes: append(cand.restartWarning(best.changes), best.changes...), Remains: after.Size, After: after}
+	r := &Remedy{Changes: append(cand.restartWarning(best.changes), best.changes...), After: after}
 	for _, s := range cand.Deciding {
 		if s.Source == target.Assumed && len(best.changes) > 0 && cand.dependsOn(&best, s, scenario) {
 			r.Assumed = append(r.Assumed, s)
@@ -80,22 +64,22 @@ func (cand *candidate) remedy(scenario string) *Remedy {
 
 // restartWarning returns the hazards of a restart if any of the changes may need one, or else an
 // empty list. It does not depend on the files, which never show where all data is stored.
-func (cand *candidate) restartWarning(changes []RemedyChange) []RemedyChange {
-	if !slices.ContainsFunc(changes, func(c RemedyChange) bool { return c.Restarts || c.Order == exposureOrder }) {
-		return []RemedyChange{}
+func (cand *candidate) restartWarning(changes []Change) []Change {
+	if !slices.ContainsFunc(changes, func(c Change) bool { return c.Restarts || c.Order == exposureOrder }) {
+		return []Change{}
 	}
 	all := cand.targetChanges()
 	i := slices.IndexFunc(all, func(c target.Change) bool { return c.Restarts && len(c.Set) == 0 && c.Nodes == 0 })
 	if i >= 0 {
-		return []RemedyChange{{Change: all[i], Order: restartWarningOrder}}
+		return []Change{{Change: all[i], Order: restartWarningOrder}}
 	}
 	const hazard = "A restart can delete data that is not on a persistent volume." // for a custom target that states none
-	return []RemedyChange{{Change: target.Change{Steps: []target.Step{{Text: hazard}}}, Order: restartWarningOrder}}
+	return []Change{{Change: target.Change{Steps: []target.Step{{Text: hazard}}}, Order: restartWarningOrder}}
 }
 
 func (cand *candidate) targetChanges() []target.Change {
 	p := cand.resolved
-	return p.target.Changes(target.Config{Mode: p.config.Mode, Nodes: p.Nodes, Options: p.config.Options})
+	return p.Target.Changes(target.Config{Mode: p.Config.Mode, Nodes: p.Nodes, Options: p.Config.Options})
 }
 
 // dependsOn reports whether a larger loss remains in a state if an assumption is wrong.
@@ -108,10 +92,10 @@ func (cand *candidate) dependsOn(state *remedyState, assumed target.Setting, sce
 	}
 	return slices.Contains(assumed.Protects, scenario) ||
 		slices.ContainsFunc(assumed.Alternatives, func(alternative target.Config) bool {
-			s := withOverrides(state.spec, alternative)
+			s := state.spec.With(alternative)
 			if assumed.Option != "" { // a change may set the option, whatever it was
 				for i := range state.changes {
-					s = state.changes[i].Apply(s)
+					s = s.Apply(state.changes[i].Change)
 				}
 			}
 			risks := cand.variantRisks(s, state.exposures)
@@ -134,7 +118,7 @@ func (cand *candidate) safeStates() []remedyState {
 			if from.spec.Nodes < change.NeedsNodes || change.Restarts && wipesDisk(from.exposures) {
 				continue
 			}
-			next := remedyState{changes: append(slices.Clip(from.changes), change), spec: change.Apply(from.spec)}
+			next := remedyState{changes: append(slices.Clip(from.changes), change), spec: from.spec.Apply(change.Change)}
 			next.exposures = slices.DeleteFunc(slices.Clone(from.exposures), func(e target.Exposure) bool {
 				return slices.Contains(change.Steps, target.Step{Text: e.Remedy})
 			})
@@ -148,20 +132,20 @@ func (cand *candidate) safeStates() []remedyState {
 }
 
 // possibleChanges returns the remedies of exposures, and then the target's changes that are not yet made.
-func (cand *candidate) possibleChanges() (all []RemedyChange) {
+func (cand *candidate) possibleChanges() (all []Change) {
 	seen := map[string]bool{"": true}
 	for _, e := range cand.exposures() {
 		if !seen[e.Remedy] {
 			seen[e.Remedy] = true
-			all = append(all, RemedyChange{Change: target.Change{Steps: []target.Step{{Text: e.Remedy}}}, Order: exposureOrder})
+			all = append(all, Change{Change: target.Change{Steps: []target.Step{{Text: e.Remedy}}}, Order: exposureOrder})
 		}
 	}
-	current := cand.resolved.config.Options
+	current := cand.resolved.Config.Options
 	for i, change := range cand.targetChanges() {
 		changed := maps.Collect(maps.All(current))
 		maps.Copy(changed, change.Set)
 		if change.Nodes > cand.resolved.Nodes || !maps.Equal(changed, current) {
-			all = append(all, RemedyChange{Change: change, Order: exposureOrder + 1 + i})
+			all = append(all, Change{Change: change, Order: exposureOrder + 1 + i})
 		}
 	}
 	return all
@@ -170,16 +154,9 @@ func (cand *candidate) possibleChanges() (all []RemedyChange) {
 // variantRisks returns the risks of a variant of the candidate, or nil if the variant is invalid.
 func (cand *candidate) variantRisks(s Spec, exposures []target.Exposure) riskSet {
 	s, _ = cand.capReplicaCounts(s)
-	p, err := cand.resolved.catalog.resolveConfigOffline(s)
+	p, err := cand.resolve(s)
 	if err != nil {
 		return nil
 	}
 	return p.riskSet(exposures)
-}
-
-func (rs riskSet) weakerThan(other riskSet) bool {
-	return slices.ContainsFunc(failureScenarios(), func(scenario string) bool {
-		a, b := rs.forScenario(scenario), other.forScenario(scenario)
-		return a.Size > b.Size || a.Allowed > b.Allowed
-	})
 }

@@ -1,0 +1,66 @@
+package risks
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/assay-project/assay/harness/target"
+)
+
+// maxConfigBytes limits a configuration file. The description of a large cluster's topics must fit.
+const maxConfigBytes = 16 << 20
+
+// DetectTarget offers the files to each target. It returns the name of the main system that they
+// configure, and its settings.
+func DetectTarget(readers []*target.Target, files []target.UserFile, version string) (name string, found *target.Settings, _ error) {
+	var invalid, unrecognized error
+	for _, t := range readers {
+		switch settings, err := t.ReadSettings(files, version); {
+		case errors.Is(err, target.ErrOtherSystem):
+			unrecognized = cmp.Or(unrecognized, err)
+		case err != nil:
+			invalid = cmp.Or(invalid, err)
+		case !settings.Secondary:
+			return t.Name, settings, nil
+		default:
+			name, found = t.Name, settings
+		}
+	}
+	if invalid != nil || found == nil {
+		return "", nil, cmp.Or(invalid, unrecognized)
+	}
+	return name, found, nil
+}
+
+// ReadFiles reads the configuration files of a real system.
+func ReadFiles(paths []string) ([]target.UserFile, error) {
+	var files []target.UserFile
+	for _, path := range paths {
+		text, err := readConfigFile(path)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, target.UserFile{Path: path, Text: text})
+	}
+	return files, nil
+}
+
+func readConfigFile(path string) ([]byte, error) {
+	if strings.Contains(path, "://") { // it may contain a password
+		return nil, errors.New("a configuration file cannot be a URL: download it first")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxConfigBytes+1))
+	if len(text) > maxConfigBytes {
+		return nil, fmt.Errorf("%s has more than %d MiB, the limit for a configuration file", path, maxConfigBytes>>20)
+	}
+	return text, err
+}
