@@ -1,245 +1,131 @@
-// The verdict and the files of a canary, which keeps no history of the whole run.
+// Resolves, runs and checks the experiment of a canary, as package canary directs.
 
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
+	"net"
 	"os"
-	"slices"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/experiment/internal/canary"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/text"
 )
 
-const (
-	// unlimitedCanaryTime is the duration of a canary that has no time limit.
-	unlimitedCanaryTime = 100 * 365 * 24 * time.Hour
-	// incidentsDir is the subdirectory of the canary's run directory that stores incidents. An
-	// incident is a window that failed, was inconclusive, or had an anomaly other than a stall.
-	incidentsDir = "incidents"
-	maxIncidents = 10
-)
+func (p *resolvedSpec) isCanary() bool { return p.live != nil && p.live.Canary != nil }
 
-// canary is a long-running check of an existing cluster. It periodically checks a window, which is
-// a self-contained history of the recent operations, and aggregates the results. The history in its
-// run directory is only the deciding window: the first window with the worst verdict, or the last
-// one if all were valid.
-type canary struct {
-	live      *liveCheck
-	run       *histories.Run
-	startTime time.Time
-	restartState
-	// availability covers the whole run. The recorder updates it until the harness returns.
-	availability *availability
-	// topicGone is closed by the recorder when the current topic is lost.
-	topicGone  chan struct{}
-	goneNote   string // the history note that reported the topic as lost
-	warnings   []string
-	elapsed    time.Duration // time spent before the current topic
-	stopReason string        // why the canary stopped early; empty if it did not
+// isResumable reports whether the run is a canary on a cluster that outlives it.
+func (r *Remote) isResumable() bool { return r.Canary && r.Compose == "" }
 
-	mu             sync.Mutex // guards the rest: after an error, the run may end during a check
-	windows        int
-	anomalies      []judge.AnomalySummary  // accumulated over all windows
-	gaps           []judge.Reason          // reasons why any window lacked evidence
-	violation      checker.Linearizability // of the first window that was not linearizable
-	decidingWindow *live.Window
-	exit           int      // exit code of decidingWindow
-	notable        bool     // decidingWindow is an incident
-	keepTopic      bool     // the current topic is evidence of an anomaly
-	incidents      []string // directories, oldest first
-	err            error    // the first error of a check
-}
-
-func (p *resolvedSpec) isCanary() bool { return p.live != nil && p.live.canary != nil }
-
-// addWindow accumulates the result of a checked window, and saves the window if it is evidence.
-func (c *canary) addWindow(w *live.Window, j *judge.Judgement) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.windows++
-	c.keepTopic = c.keepTopic || slices.ContainsFunc(j.Anomalies, justifiesKeepingTopic)
-	for _, reason := range j.Gaps {
-		if makesWindowInconclusive(reason) && !slices.Contains(c.gaps, reason) {
-			c.gaps = append(c.gaps, reason)
+// inspect reads the cluster's nodes, partitions and settings into cfg.Found. A canary must be able
+// to start while its cluster is down, so its spec is first resolved against a placeholder, and
+// again by canaryExperiment.Resolve.
+func (p *resolvedSpec) inspect(ctx context.Context, cfg *external.Config) (err error) {
+	switch {
+	case !p.Remote.isResumable():
+		cfg.Found, err = external.Inspect(ctx, *cfg)
+	case p.Remote.inspected != nil:
+		*cfg = *p.Remote.inspected
+	default:
+		err = inspectOffline(ctx, *cfg)
+		cfg.Found = target.Found{
+			Nodes:      target.NodeNames(p.Nodes),
+			Partitions: max(1, cfg.Remote.Partitions),
+			Options:    cfg.Config.Options,
 		}
 	}
-	if c.violation.Result == "" && j.Linearizability.Result == checker.NotLinearizable {
-		c.violation = labelLinearizability(j.Linearizability, "in the window from "+w.Start.UTC().Format(time.RFC3339)+": ")
-		c.violation.Witness.Witnesses = []int64{} // witness indexes are valid only within this window
+	return err
+}
+
+// inspectOffline returns the errors that an inspection finds before it connects.
+func inspectOffline(ctx context.Context, cfg external.Config) error {
+	var dialed atomic.Bool
+	cfg.Remote.Dial = func(context.Context, string, string) (net.Conn, error) {
+		dialed.Store(true)
+		return nil, target.ErrUnavailable
 	}
-	exit := windowExit(j)
-	notable := exit != judge.ExitValid && exit != judge.ExitPermitted
-	for _, a := range j.Anomalies {
-		notable = notable || a.Class != checker.Stall
-		if i := indexOfClassAndStatus(c.anomalies, &a); i < 0 {
-			a.Witnesses = []int64{} // witness indexes are valid only within this window
-			c.anomalies = append(c.anomalies, a)
-		} else if a.Class != checker.Stall { // overlapping windows repeat a stall
-			c.anomalies[i].Count += a.Count
+	_, err := external.Inspect(ctx, cfg)
+	if dialed.Load() || target.IsUnavailable(err) || errors.Is(err, target.ErrNoTopic) {
+		return nil
+	}
+	return err
+}
+
+// runResumable continues Catalog.Run for a canary with a state file.
+func (p *resolvedSpec) runResumable(ctx context.Context, run *histories.Run, m *harness.Manifest, hooks Hooks) (*Result, error) {
+	c := p.live.Canary
+	cluster, err := p.externalConfig()
+	if err == nil {
+		err = c.OpenState(cluster)
+	}
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(run.Dir()))
+	}
+	defer c.CloseState()
+	connected, startup, err := c.Start(ctx)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(run.Dir()))
+	}
+	var out outcome
+	if connected {
+		out = p.record(ctx, run, noDebug, hooks)
+		if out.err != nil && out.Ops.Total() == 0 {
+			out.err = c.WorkloadDidNotStart(out.err)
 		}
+	} else {
+		out.err = errors.Join(run.WriteFile(histories.HistoryFile, nil), p.live.End())
 	}
-	if exit == judge.ExitError && c.err == nil {
-		c.err = errors.New(j.Error)
-	}
-	worse := judge.WorseExit(c.exit, exit) != c.exit || notable && !c.notable
-	if worse || c.exit == judge.ExitValid {
-		c.decidingWindow, c.exit, c.notable = w, exit, notable
-	}
-	err := c.touch()
-	if worse && !c.live.start.IsZero() { // save it now, in case of a kill; the file exists once the workload has started
-		_, err = c.writeWindow(c.run, w)
-	}
-	if notable {
-		err = errors.Join(err, c.saveIncident(w))
-	}
+	out.Took += startup
+	out.wallTime += startup
+	return p.finishRun(ctx, run, m, out, hooks)
+}
+
+// canaryExperiment implements canary.Experiment.
+type canaryExperiment struct {
+	p    *resolvedSpec
+	spec Spec // before resolution
+	run  *histories.Run
+}
+
+func (e *canaryExperiment) Resolve(cluster *external.Config) (canary.Settings, error) {
+	spec := e.spec
+	spec.Remote.inspected = cluster
+	resolved, err := e.p.catalog.prepare(spec)
 	if err != nil {
-		c.live.printf("cannot save the evidence: %s", judge.OneLine(err))
+		return canary.Settings{}, err
 	}
+	resolved.live = e.p.live
+	resolved.stderr = e.p.stderr
+	*e.p = *resolved
+	return e.p.liveSettings(), nil
 }
 
-// touch marks the run as alive. If its manifest is old, other runs may remove it from the store.
-func (c *canary) touch() error {
-	return os.Chtimes(c.run.Path(histories.ManifestFile), time.Time{}, time.Now())
-}
-
-// windowExit returns a window's contribution to the verdict. A window need not prove anything by
-// itself, so it is not inconclusive merely because it had little load.
-func windowExit(j *judge.Judgement) int {
-	if j.Exit == judge.ExitUnknown && !slices.ContainsFunc(j.Reasons, makesWindowInconclusive) {
-		return judge.ExitValid
-	}
-	return j.Exit
-}
-
-func makesWindowInconclusive(r judge.Reason) bool {
-	return r != judge.ReasonTooLittleLoad && r != judge.ReasonNoFaultEffect
-}
-
-func indexOfClassAndStatus(all []judge.AnomalySummary, a *judge.AnomalySummary) int {
-	return slices.IndexFunc(all, func(b judge.AnomalySummary) bool {
-		return a.Class == b.Class && a.Permitted == b.Permitted && a.Doubtful == b.Doubtful
-	})
-}
-
-// writeWindow makes a window the history of a run directory, and returns its manifest.
-func (c *canary) writeWindow(run *histories.Run, w *live.Window) (*harness.Manifest, error) {
-	var lines []byte
-	for i := range w.History {
-		lines = append(histories.AppendOp(lines, &w.History[i]), '\n')
-	}
-	m := *c.live.manifest
-	m.Start = w.Start.UTC()
-	m.Load.Time = time.Duration(w.History[len(w.History)-1].Time).Round(time.Second)
-	return &m, errors.Join(run.WriteFile(histories.HistoryFile, lines), run.WriteJSON(histories.ManifestFile, &m))
-}
-
-// saveIncident saves a window as a separate run, with its own verdict and report. Above
-// maxIncidents, it keeps the earliest and the latest incidents.
-func (c *canary) saveIncident(w *live.Window) error {
-	p := c.live.p
-	name := histories.RunName{Time: time.Now(), Mode: p.config.Mode, Workload: p.Workload, Seed: p.Seed}
-	run, err := histories.NewStore(c.run.Path(incidentsDir)).Create(name)
+func (e *canaryExperiment) RunAgain(ctx context.Context, start time.Time, log *slog.Logger) (harness.Execution, error) {
+	cluster, closeLogs, err := e.p.newCluster(e.run, false)
 	if err != nil {
-		return err
+		return harness.Execution{}, err
 	}
-	if c.incidents = append(c.incidents, run.Dir()); len(c.incidents) > maxIncidents {
-		const middle = maxIncidents / 2
-		err = os.RemoveAll(c.incidents[middle])
-		c.incidents = slices.Delete(c.incidents, middle, middle+1)
-	}
-	m, writeErr := c.writeWindow(run, w)
-	if err = errors.Join(err, writeErr); err != nil {
-		return err
-	}
-	in := checkInput{dir: run, manifest: m, records: records{run: recorded.Of(w.History)}}
-	res, err := p.catalog.checkRecords(context.Background(), in)
+	rec := histories.NewRecorder(e.p.live.StartMonitor(nil, cluster, start), func() time.Duration { return time.Since(start) })
+	ex, err := e.p.runHarness(ctx, cluster, rec, log)
+	return ex, errors.Join(err, closeLogs())
+}
+
+func (e *canaryExperiment) SaveIncident(run *histories.Run, m *harness.Manifest, window *recorded.Run) (*judge.Summary, error) {
+	res, err := e.p.catalog.checkRecords(context.Background(), checkInput{dir: run, manifest: m, records: records{run: window}})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	res.Summary.Run = run.Dir()
 	hidePollGaps(res)
-	if err := res.save(run, m); err != nil {
-		return err
-	}
-	if s := &res.Summary; len(s.Anomalies) == 0 && len(s.Unknown) > 0 {
-		c.live.printf("inconclusive check: %s", s.Unknown[0])
-	}
-	c.live.printf("%s: see %s", strings.ToUpper(res.Summary.Verdict), run.ReportPath())
-	return nil
-}
-
-// saveDecidingWindow saves the deciding window as the history of the run.
-func (c *canary) saveDecidingWindow() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.decidingWindow == nil {
-		return c.err
-	}
-	m, err := c.writeWindow(c.run, c.decidingWindow)
-	*c.live.manifest = *m
-	return errors.Join(c.err, err)
-}
-
-// completeResult turns the result of the deciding window into that of the whole run.
-func (c *canary) completeResult(res *Result, ex *harness.Execution) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, totals := &res.Summary, c.live.metrics.Totals()
-	s.Ops, s.Sends = ex.Ops, totals.Sends
-	res.gaps = slices.Concat(c.gaps, s.Reasons)
-	if s.Linearizability.Result != checker.NotLinearizable {
-		s.Linearizability = cmp.Or(c.violation, checker.Linearizability{
-			Result: checker.Unchecked, Reason: "a canary checks separate windows, none of which had a violation",
-		})
-	}
-	for _, a := range c.anomalies {
-		if a.Class == checker.LostWrite && a.Doubtful {
-			s.Strength.LostInDoubt = a.Count
-		}
-		if i := indexOfClassAndStatus(s.Anomalies, &a); i >= 0 {
-			s.Anomalies[i].Count = a.Count
-		} else {
-			s.Anomalies = append(s.Anomalies, a)
-		}
-	}
-	slices.SortStableFunc(s.Anomalies, judge.CompareAnomalies)
-	addUnanalyzed(&res.Document, "they are in other windows of the canary")
-	if c.decidingWindow == nil && s.Exit == judge.ExitUnknown {
-		s.Unknown = []string{"no acknowledged message was read back"}
-	}
-	if judge.WorseExit(s.Exit, c.exit) != s.Exit {
-		markInconclusive(res, judge.ReasonUndecided, "a window was "+judge.VerdictName(c.exit)+" when it was first checked")
-	}
-	if c.stopReason != "" {
-		markInconclusive(res, judge.ReasonInterrupted, c.stopReason)
-	}
-	if n := totals.Unverified; n > 0 {
-		markInconclusive(res, judge.ReasonMissingEvidence, text.Count(n, "acknowledged message")+" could not be read back")
-	}
-	res.Warnings = append(res.Warnings, fmt.Sprintf("the canary ran for %v: %s acknowledged, %s lost, %s duplicated, "+
-		"%s unavailable. The verdict and the anomaly counts cover %s; the history and the other details cover the deciding one",
-		ex.Took.Round(time.Second), text.Count(totals.Acknowledged, "message"), text.Thousands(totals.Lost),
-		text.Thousands(totals.Duplicated), text.Seconds(totals.Unavailable, 1), text.Count(c.windows, "window")))
-	c.reportOutage(res)
-	if c.state != nil {
-		c.reportState(res)
-	}
-	res.Warnings = append(res.Warnings, c.warnings...)
-	if n := len(c.incidents); n > 0 {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("%s saved in %s", text.Count(n, "incident"), c.run.Path(incidentsDir)))
-	}
+	return &res.Summary, res.save(run, m)
 }
 
 // hidePollGaps clears the statistic for the longest time without a successful poll. It would be

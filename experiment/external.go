@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
@@ -223,14 +224,14 @@ func (r *Result) describeCluster(m *harness.Manifest, j *judge.Judgement) {
 	// Only the harness records the operation count, so a history without it is an excerpt saved by
 	// a --canary run. An excerpt cannot pass --fail-on or --max-unavailable.
 	if n := r.run.Events.Load(); n != nil && n.Load.Invoked == 0 {
-		r.gaps, r.availability = append(r.gaps, judge.ReasonMissingEvidence), &availability{partial: true}
+		r.gaps, r.availability = append(r.gaps, judge.ReasonMissingEvidence), &live.Availability{Partial: true}
 	}
 }
 
 // cleanUpExternal removes the resources that a run left in an existing cluster. The topic is kept
 // if it is evidence of an anomaly. res is nil if the run could not be checked.
 func (p *resolvedSpec) cleanUpExternal(ctx context.Context, run *histories.Run, res *Result) {
-	if p.Env != EnvExternal || p.isCanary() && p.live.canary.retainsTopic() {
+	if p.Env != EnvExternal || p.isCanary() && p.live.Canary.RetainsTopic() {
 		return
 	}
 	keep := res != nil && p.topicIsEvidence(res)

@@ -1,10 +1,5 @@
 package experiment
 
-// This file derives the guarantee (contract.Promise) of an existing cluster from that of its
-// target. A guarantee has rules that grant exemptions (contract.Permit). An exemption makes an
-// anomaly either allowed or unspecified, which means that assay cannot tell whether it is a
-// violation.
-
 import (
 	"maps"
 	"slices"
@@ -14,12 +9,18 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
+
+// This file derives the guarantee (contract.Promise) of an existing cluster from that of its
+// target. A guarantee has rules that grant exemptions (contract.Permit). An exemption makes an
+// anomaly either allowed or unspecified, which means that assay cannot tell whether it is a
+// violation.
 
 const (
 	offsetsTopic      = "__consumer_offsets"
@@ -224,4 +225,23 @@ func unknownReplicationRule(topic string) contract.Rule {
 	return func(f contract.Facts) []contract.Permit {
 		return exemption.Permits(append(f.StrikeSpans(), f.DamageSpans(func(*contract.Damage) bool { return true })...))
 	}
+}
+
+var canaryRestarted = contract.Definition{
+	Name:        "existing-cluster/canary-restarted",
+	Classes:     []checker.Class{checker.LostWrite},
+	Condition:   "the message was acknowledged before a canary's restart",
+	Reason:      "the canary did not observe the cluster while it was down, so it cannot tell whether the configuration allows the loss",
+	Source:      "docs/canary.md",
+	Unspecified: true,
+}
+
+// lossAcrossRestart returns a rule that marks losses as unspecified (neither allowed nor forbidden)
+// if the history's notes show that its messages were sent before the canary restarted.
+func lossAcrossRestart(notes []histories.Noted) contract.Rule {
+	var spans []contract.Span
+	if slices.ContainsFunc(notes, func(n histories.Noted) bool { return n.Note == live.NoteRestart }) {
+		spans = contract.Always()
+	}
+	return func(contract.Facts) []contract.Permit { return canaryRestarted.Permits(spans) }
 }

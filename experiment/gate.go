@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
@@ -205,31 +206,31 @@ func (r *Result) checkLinearizable() judge.GateCondition {
 func (r *Result) checkMaxUnavailable(limit time.Duration) judge.GateCondition {
 	a := r.availability
 	if a == nil {
-		a = measureAvailability(r.Recorded())
+		a = live.MeasureAvailability(r.Recorded())
 	}
 	c := judge.GateCondition{Name: "max-unavailable " + formatDuration(limit), Status: judge.GateUnknown}
 	describe := func(format string, g report.PartGap) string {
-		return fmt.Sprintf(format, partitionName(g.Part), text.Seconds(g.Gap.Length(), 2))
+		return fmt.Sprintf(format, live.PartitionName(g.Part), text.Seconds(g.Gap.Length(), 2))
 	}
-	if a.partial {
+	if a.Partial {
 		c.Detail = "the history is only one window of a canary"
 		return c
 	}
-	if !a.responded {
+	if !a.Responded {
 		c.Detail = "no write was acknowledged or rejected"
 		return c
 	}
-	longest := max(a.outage.Gap.Length(), a.unreadable.Gap.Length())
+	longest := max(a.Outage.Gap.Length(), a.Unreadable.Gap.Length())
 	c.Value = longest.Milliseconds()
 	switch {
-	case a.outage.Gap.Length() > limit:
-		c.Status, c.Detail = judge.GateFailed, describe("%s was unavailable for %s", a.outage)
-	case a.unreadable.Gap.Length() > limit:
-		c.Status, c.Detail = judge.GateFailed, describe("%s was unreadable for %s", a.unreadable)
-	case len(a.unrecovered) > 0:
-		c.Detail = fmt.Sprintf("partition %d was still unavailable at the end", a.unrecovered[0])
-	case a.unobserved.Gap.Length() > limit:
-		c.Detail = describe("too few writes to %s to rule out an outage of %s; raise --rate or --time", a.unobserved)
+	case a.Outage.Gap.Length() > limit:
+		c.Status, c.Detail = judge.GateFailed, describe("%s was unavailable for %s", a.Outage)
+	case a.Unreadable.Gap.Length() > limit:
+		c.Status, c.Detail = judge.GateFailed, describe("%s was unreadable for %s", a.Unreadable)
+	case len(a.Unrecovered) > 0:
+		c.Detail = fmt.Sprintf("partition %d was still unavailable at the end", a.Unrecovered[0])
+	case a.Unobserved.Gap.Length() > limit:
+		c.Detail = describe("too few writes to %s to rule out an outage of %s; raise --rate or --time", a.Unobserved)
 	default:
 		c.Status, c.Detail = r.passIfConclusive("the longest outage lasted " + text.Seconds(longest, 2))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/report"
 )
 
@@ -58,7 +59,7 @@ func (c Catalog) addIncidents(ctx context.Context, path string, stored *report.D
 func adoptIncidents(stored, current *report.Document) bool {
 	for i := range current.Summary.Anomalies {
 		now := &current.Summary.Anomalies[i]
-		if n := indexOfClassAndStatus(stored.Summary.Anomalies, now); n < 0 || stored.Summary.Anomalies[n].Count < now.Count {
+		if n := summaries.IndexOfAnomaly(stored.Summary.Anomalies, now); n < 0 || stored.Summary.Anomalies[n].Count < now.Count {
 			return false
 		}
 	}

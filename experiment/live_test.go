@@ -7,15 +7,15 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/experiment/internal/canary"
 	"github.com/assay-project/assay/workloads/log"
 )
 
 func TestRunThatAnnouncedALossIsNeverValid(t *testing.T) {
-	l := &liveCheck{metrics: live.NewMetrics()}
-	l.metrics.CountAnomalies(&judge.AnomalySummary{Class: checker.LostWrite, Count: 2})
+	l := canary.NewLiveCheck(canary.Settings{}, nil)
+	l.Metrics.CountAnomalies(&judge.AnomalySummary{Class: checker.LostWrite, Count: 2})
 	res := &Result{}
-	l.completeResult(res, nil)
+	res.addLiveResults(l, nil)
 	require.Equal(t, judge.ExitUnknown, res.Summary.Exit)
 	res.applyGate(Gate{FailOn: []string{"lost"}})
 	require.Equal(t, judge.ExitInvalid, res.Summary.Exit)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/experiment/internal/canary"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -54,7 +55,7 @@ type resolvedSpec struct {
 	historyStart time.Time
 
 	// Set by openLiveCheck.
-	live *liveCheck // nil: the run is checked only at its end
+	live *canary.LiveCheck // nil: the run is checked only at its end
 
 	warnings []string // from any step; shown with the verdict
 

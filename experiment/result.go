@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
@@ -37,7 +38,7 @@ type Result struct {
 
 	// These fields are the evidence for --fail-on and --max-unavailable; see Gate.
 	gaps         []judge.Reason          // reasons why the evidence is incomplete
-	availability *availability           // nil: measure it from the history
+	availability *live.Availability      // nil: measure it from the history
 	announced    map[checker.Class]int64 // found during the run; retention may hide them from the final read
 }
 

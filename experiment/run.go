@@ -89,13 +89,13 @@ func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, erro
 		return nil, err
 	}
 	if p.live != nil {
-		p.live.begin(run, m)
+		p.beginLiveCheck(spec, run, m)
 	}
 	if hooks.Started != nil {
 		hooks.Started(run)
 	}
 	if p.Remote.isResumable() {
-		return p.live.canary.runResumable(ctx, spec, hooks)
+		return p.runResumable(ctx, run, m, hooks)
 	}
 	return p.finishRun(ctx, run, m, p.record(ctx, run, noDebug, hooks), hooks)
 }
@@ -184,7 +184,7 @@ func (p *resolvedSpec) checkRun(ctx context.Context, run *histories.Run, m *harn
 		return nil, errors.Join(out.err, err)
 	}
 	if p.live != nil {
-		p.live.completeResult(res, &out.Execution)
+		res.addLiveResults(p.live, &out.Execution)
 	}
 	s := &res.Summary
 	s.Set = p.Options

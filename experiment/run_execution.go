@@ -141,14 +141,14 @@ func (p *resolvedSpec) execute(ctx context.Context, run *histories.Run, c harnes
 	start := time.Now()
 	var history io.Writer = file
 	if p.live != nil {
-		history = p.live.startMonitor(file, c, start)
-		defer func() { out.err = errors.Join(out.err, p.live.end()) }()
+		history = p.live.StartMonitor(file, c, start)
+		defer func() { out.err = errors.Join(out.err, p.live.End()) }()
 	}
 	rec := histories.NewRecorder(history, func() time.Duration { return time.Since(start) })
 	p.nodeLog, p.historyStart = run.NodeLog, start
 	out.Execution, out.err = p.runHarness(ctx, c, rec, log)
 	if p.isCanary() && out.err == nil {
-		out.err = p.live.canary.continueOnNewTopics(ctx, &out.Execution, log)
+		out.err = p.live.Canary.ContinueOnNewTopics(ctx, &out.Execution, log)
 	}
 	out.err = p.withCacheHint(out)
 	return out
@@ -199,15 +199,15 @@ func (p *resolvedSpec) runHarness(ctx context.Context, c harness.Cluster, rec *h
 	}
 	if p.isCanary() {
 		var cancel func()
-		ctx, cancel = p.live.canary.whileTopicExists(ctx)
+		ctx, cancel = p.live.Canary.WhileTopicExists(ctx)
 		defer cancel()
-		t.Time -= p.live.canary.elapsed
+		t.Time -= p.live.Canary.Elapsed()
 	}
 	if p.Env == EnvExternal { // the user ends such a run by interrupting it, and still needs a verdict
 		t.Enough, ctx = ctx.Done(), context.WithoutCancel(ctx)
 	}
 	if p.live != nil {
-		t.Workload = monitoredWorkload{p.workload, p.live}
+		t.Workload = p.live.Monitored(p.workload)
 	}
 	return harness.Run(ctx, t)
 }

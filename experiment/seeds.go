@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target"
 )
@@ -158,7 +159,7 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 			Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s), Covered: s.Covered,
 		}
 		seedSummary.Linearizability = s.Linearizability
-		sum.Linearizability.Add(labelLinearizability(s.Linearizability, fmt.Sprintf("seed %d: ", s.Seed)))
+		sum.Linearizability.Add(summaries.LabelLinearizability(s.Linearizability, fmt.Sprintf("seed %d: ", s.Seed)))
 		for j := range s.Anomalies {
 			if !slices.Contains(seedSummary.Anomalies, s.Anomalies[j].Class) {
 				seedSummary.Anomalies = append(seedSummary.Anomalies, s.Anomalies[j].Class)
@@ -188,18 +189,6 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 	worsenVerdict(&sum, sum.Exit, nil, undecided...)
 	sum.Causes, sum.Incidents = firstCause(all, sum.Exit), mergeIncidents(all)
 	return sum
-}
-
-// labelLinearizability prefixes the reason and the witness of a result with the name of its run.
-func labelLinearizability(l checker.Linearizability, label string) checker.Linearizability {
-	if l.Reason != "" {
-		l.Reason = label + l.Reason
-	}
-	if l.Witness != nil {
-		l.Witness = new(*l.Witness)
-		l.Witness.Explanation = label + l.Witness.Explanation
-	}
-	return l
 }
 
 // firstCause returns the first root cause reported by a seed with the overall exit code, or nil.

@@ -52,6 +52,9 @@ const (
 	maxTime    = 24 * time.Hour
 )
 
+// unlimitedCanaryTime is the duration of a canary that has no time limit.
+const unlimitedCanaryTime = 100 * 365 * 24 * time.Hour
+
 // Spec describes an experiment, with the settings of `assay run`. In a literal, each omitted field
 // has the value of Catalog.Default, except that a canary without a Time has no time limit. A Spec
 // from Default has no omitted fields, so setting one to an invalid zero is an error.

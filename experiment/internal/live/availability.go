@@ -1,31 +1,31 @@
 // The measurement behind --max-unavailable.
 
-package experiment
+package live
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
 
-// availability describes the outages of a run. An outage lasts from the invocation of a write until
+// Availability describes the outages of a run. An outage lasts from the invocation of a write until
 // its partition next acknowledges one.
-type availability struct {
-	partial     bool           // the history omits writes, so nothing was measured
-	responded   bool           // some write was acknowledged or rejected
-	outage      report.PartGap // the longest write outage
-	unreadable  report.PartGap // the longest period in which every poll failed
-	unobserved  report.PartGap // the longest period that may have been an outage, but had no writes
-	unrecovered []int32        // partitions whose last outage did not end
+type Availability struct {
+	Partial     bool           // the history omits writes, so nothing was measured
+	Responded   bool           // some write was acknowledged or rejected
+	Outage      report.PartGap // the longest write outage
+	Unreadable  report.PartGap // the longest period in which every poll failed
+	Unobserved  report.PartGap // the longest period that may have been an outage, but had no writes
+	Unrecovered []int32        // partitions whose last outage did not end
 
 	parts          map[int32]*partitionWriteState
 	read           map[int32]bool // the partitions that were read, which may have had no write
-	reads          *live.ReadOutages
+	reads          *ReadOutages
 	start, loadEnd int64 // ns: the first write, and the end of the client workload
 }
 
@@ -42,31 +42,32 @@ func keepLonger(longest *report.PartGap, part int32, from, to int64) {
 	}
 }
 
-func newAvailability() *availability {
-	return &availability{
-		parts: make(map[int32]*partitionWriteState), read: make(map[int32]bool), reads: live.NewReadOutages(),
+// NewAvailability returns a measurement that has observed nothing yet.
+func NewAvailability() *Availability {
+	return &Availability{
+		parts: make(map[int32]*partitionWriteState), read: make(map[int32]bool), reads: NewReadOutages(),
 		start: histories.Never, loadEnd: histories.Never,
 	}
 }
 
-// measureAvailability finds the outages of a recorded run. It ignores topics that the workload
+// MeasureAvailability finds the outages of a recorded run. It ignores topics that the workload
 // creates or deletes while it runs.
-func measureAvailability(run *recorded.Run) *availability {
-	a, transient := newAvailability(), make(map[int32]bool)
+func MeasureAvailability(run *recorded.Run) *Availability {
+	a, transient := NewAvailability(), make(map[int32]bool)
 	a.loadEnd = run.LoadTo
 	for _, p := range run.Parts {
 		transient[p.ID] = p.Brief || p.Over.Is()
 	}
 	for op := range run.Ops() {
 		if !transient[op.Part] {
-			a.observe(op)
+			a.Observe(op)
 		}
 	}
-	return a.finish()
+	return a.Finish()
 }
 
-// observe processes the next operation of the history.
-func (a *availability) observe(op *histories.Op) {
+// Observe processes the next operation of the history.
+func (a *Availability) Observe(op *histories.Op) {
 	if op.F == histories.Note && op.Fault == histories.NoteLoad {
 		a.loadEnd = min(a.loadEnd, op.Time)
 	}
@@ -74,7 +75,7 @@ func (a *availability) observe(op *histories.Op) {
 		a.read[op.Part] = true
 	}
 	if since, failed := a.reads.Observe(op); failed {
-		keepLonger(&a.unreadable, op.Part, int64(since), min(op.Time, a.loadEnd))
+		keepLonger(&a.Unreadable, op.Part, int64(since), min(op.Time, a.loadEnd))
 	}
 	writes := []string{histories.Send, histories.Enqueue, histories.Put, histories.Tombstone}
 	if !slices.Contains(writes, op.F) || op.Acks == histories.AcksNone {
@@ -87,17 +88,26 @@ func (a *availability) observe(op *histories.Op) {
 	a.observeWrite(a.parts[op.Part], op)
 }
 
-// finish closes the periods that are open at the end of the history.
-func (a *availability) finish() *availability {
+// RestartLoad records that the workload starts again, as a canary's does on a new topic.
+func (a *Availability) RestartLoad() { a.loadEnd = histories.Never }
+
+// AddClusterOutage records a period in which no client could connect.
+func (a *Availability) AddClusterOutage(from, to time.Duration) {
+	a.Responded = true
+	keepLonger(&a.Outage, AllPartitions, int64(from), int64(to))
+}
+
+// Finish closes the periods that are open at the end of the history.
+func (a *Availability) Finish() *Availability {
 	for id := range a.read {
 		if a.parts[id] == nil {
 			a.parts[id] = &partitionWriteState{since: a.start}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.parts)) {
-		p, longest := a.parts[id], &a.unobserved
+		p, longest := a.parts[id], &a.Unobserved
 		if p.waiting {
-			a.unrecovered, longest = append(a.unrecovered, id), &a.outage
+			a.Unrecovered, longest = append(a.Unrecovered, id), &a.Outage
 		}
 		if a.loadEnd != histories.Never { // it is unset only if the harness failed
 			keepLonger(longest, id, p.since, a.loadEnd)
@@ -109,19 +119,31 @@ func (a *availability) finish() *availability {
 // observeWrite processes the next write of a partition. After the workload ends, nothing is sent
 // until the harness has healed the faults and sends probe writes. That idle time counts as an
 // outage only if the probes fail too.
-func (a *availability) observeWrite(p *partitionWriteState, op *histories.Op) {
-	a.responded = a.responded || op.Type != histories.Invoke && op.Type != histories.Info
+func (a *Availability) observeWrite(p *partitionWriteState, op *histories.Op) {
+	a.Responded = a.Responded || op.Type != histories.Invoke && op.Type != histories.Info
 	switch {
 	case op.Type == histories.OK:
 		if p.waiting {
-			keepLonger(&a.outage, op.Part, p.since, min(op.Time, a.loadEnd))
-			keepLonger(&a.unobserved, op.Part, p.since, op.Time)
+			keepLonger(&a.Outage, op.Part, p.since, min(op.Time, a.loadEnd))
+			keepLonger(&a.Unobserved, op.Part, p.since, op.Time)
 		}
 		*p = partitionWriteState{since: op.Time}
 	case p.waiting && op.Type != histories.Invoke:
-		keepLonger(&a.outage, op.Part, p.since, op.Time)
+		keepLonger(&a.Outage, op.Part, p.since, op.Time)
 	case !p.waiting && op.Type == histories.Invoke:
-		keepLonger(&a.unobserved, op.Part, p.since, min(op.Time, a.loadEnd))
+		keepLonger(&a.Unobserved, op.Part, p.since, min(op.Time, a.loadEnd))
 		*p = partitionWriteState{waiting: true, since: op.Time}
 	}
+}
+
+// AllPartitions replaces the partition number in an outage of the whole cluster, during which the
+// canary could not connect.
+const AllPartitions = -1
+
+// PartitionName returns the name of a partition, or of AllPartitions, for a message.
+func PartitionName(part int32) string {
+	if part == AllPartitions {
+		return "the cluster"
+	}
+	return fmt.Sprint("partition ", part)
 }

@@ -1,8 +1,7 @@
-// A canary is a long-running check of an existing cluster. It saves its topic and acknowledged
-// sends in a state file, so that it can read those messages back after its own restart. This file
-// keeps that state consistent with the topic.
+// A canary saves its topic and acknowledged sends in a state file, so that it can read those messages
+// back after its own restart. This file keeps that state consistent with the topic.
 
-package experiment
+package canary
 
 import (
 	"cmp"
@@ -12,40 +11,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/external"
-	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/workloads/log"
 )
 
-var canaryRestarted = contract.Definition{
-	Name:        "existing-cluster/canary-restarted",
-	Classes:     []checker.Class{checker.LostWrite},
-	Condition:   "the message was acknowledged before a canary's restart",
-	Reason:      "the canary did not observe the cluster while it was down, so it cannot tell whether the configuration allows the loss",
-	Source:      "docs/canary.md",
-	Unspecified: true,
-}
-
-// lossAcrossRestart returns a rule that marks losses as unspecified (neither allowed nor forbidden)
-// if the history's notes show that its messages were sent before the canary restarted.
-func lossAcrossRestart(notes []histories.Noted) contract.Rule {
-	var spans []contract.Span
-	if slices.ContainsFunc(notes, func(n histories.Noted) bool { return n.Note == live.NoteRestart }) {
-		spans = contract.Always()
-	}
-	return func(contract.Facts) []contract.Permit { return canaryRestarted.Permits(spans) }
-}
-
 // restartState is the part of a canary that concerns restarts. It is zero with --compose.
 type restartState struct {
-	spec      Spec            // before resolution
 	cluster   external.Config // before any inspection
+	found     target.Found    // by the latest inspection
 	state     *live.State
 	rechecker *live.Rechecker
 	// resumed describes the earlier messages in the current topic.
@@ -56,19 +34,18 @@ type restartState struct {
 	lastDown, lastAnnounced time.Time
 }
 
-func (c *canary) openState() (err error) {
-	p := c.live.p
-	if c.cluster, err = p.externalConfig(); err != nil {
-		return err
-	}
+// OpenState opens the canary's state file for a cluster that has not been inspected.
+func (c *Canary) OpenState(cluster external.Config) error {
+	settings := &c.live.settings
+	c.cluster = cluster
 	c.cluster.Remote.Canary = true
 	dir, err := external.CanaryDir()
 	if err != nil {
 		return err
 	}
 	c.state, err = live.OpenState(dir, live.Identity{
-		Target: p.target.Name, Bootstrap: c.cluster.Remote.Bootstrap, Topic: p.Remote.Topic, Prefix: p.Remote.TopicPrefix,
-		Settings: fmt.Sprintf("%v %q %q", p.Options, p.Remote.Metrics, c.cluster.Remote.ClientConfig),
+		Target: settings.Target.Name, Bootstrap: c.cluster.Remote.Bootstrap, Topic: settings.Topic, Prefix: settings.TopicPrefix,
+		Settings: fmt.Sprintf("%v %q %q", settings.Stated, settings.Metrics, c.cluster.Remote.ClientConfig),
 	})
 	if err != nil {
 		return fmt.Errorf("cannot save the canary's state: %w (set XDG_STATE_HOME to use another directory)", err)
@@ -76,63 +53,64 @@ func (c *canary) openState() (err error) {
 	c.state.OnWriteError = func(err error) {
 		c.live.printf("cannot save the canary's state, so a restart would not check the latest messages: %s", judge.OneLine(err))
 	}
-	c.live.metrics.UseState(c.state)
+	c.live.Metrics.UseState(c.state)
 	if c.state.Damage != "" {
 		c.live.printf("%s", c.describeDamage())
 	}
 	readConfig := c.cluster // rechecking must work even if the options have changed
 	readConfig.Config.Options, readConfig.Remote.Partitions = nil, 0
 	c.rechecker = live.NewRechecker(live.RecheckConfig{
-		State: c.state, Cluster: readConfig, Metrics: c.live.metrics, Lost: func(w *live.Window) { c.live.checkWindow(w) },
+		State: c.state, Cluster: readConfig, Metrics: c.live.Metrics, Lost: func(w *live.Window) { c.live.checkWindow(w) },
 	})
 	return nil
 }
 
-func (c *canary) closeState() {
+// CloseState closes the state file. It must follow LiveCheck.Complete.
+func (c *Canary) CloseState() {
 	if err := c.state.Close(); err != nil {
 		c.live.printf("cannot close the canary's state: %s", judge.OneLine(err))
 	}
 }
 
-func (c *canary) describeDamage() string {
+func (c *Canary) describeDamage() string {
 	return fmt.Sprintf("the state file %s was damaged (%s), so some earlier messages cannot be checked",
 		c.state.Path(), c.state.Damage)
 }
 
 // resumeWorkload makes the workload continue after the message values and offsets that earlier
 // canary processes used in the topic.
-func (c *canary) resumeWorkload(cfg *external.Config) {
+func (c *Canary) resumeWorkload() {
 	c.resumed = live.Resumed{}
-	if w, ok := c.live.p.workload.(*log.Workload); ok && c.state.TopicInfo().Topic.Name != "" {
-		c.resumed = live.Resumed{FirstValue: c.state.ReserveValues(), Ends: cfg.Found.Ends}
+	if w, ok := c.live.settings.Workload.(*log.Workload); ok && c.state.TopicInfo().Topic.Name != "" {
+		c.resumed = live.Resumed{FirstValue: c.state.ReserveValues(), Ends: c.found.Ends}
 		w.Resume(c.resumed.FirstValue, c.resumed.Ends)
 	}
 }
 
 // saveTopic saves the topic of a started cluster, before the first send.
-func (c *canary) saveTopic(cluster harness.Cluster) error {
+func (c *Canary) saveTopic(cluster harness.Cluster) error {
 	started, ok := cluster.(*external.Cluster)
 	if !ok || c.state == nil {
 		return nil
 	}
-	p := c.live.p
+	settings := &c.live.settings
 	topic, err := started.Retain(c.state.Path())
 	if err != nil {
 		return err
 	}
 	if topic.Name == "" {
-		c.warn(fmt.Sprintf("with target %s, a restarted canary does not check the messages of this one", p.target.Name))
+		c.warn(fmt.Sprintf("with target %s, a restarted canary does not check the messages of this one", settings.Target.Name))
 	}
 	c.state.SetTopicInfo(live.TopicInfo{
-		Topic: topic, Addrs: p.Remote.inspected.Found.Addrs, Nodes: p.Nodes,
-		Options: maps.Clone(p.options), Retention: p.guarantee.Retention,
+		Topic: topic, Addrs: c.found.Addrs, Nodes: settings.Nodes,
+		Options: maps.Clone(settings.Options), Retention: settings.Retention,
 	})
 	return nil
 }
 
 // abandonLostTopic handles a topic that has vanished or was replaced. It reports the messages from
 // before the restart as lost, and removes what is left of the topic.
-func (c *canary) abandonLostTopic(ctx context.Context, note string) {
+func (c *Canary) abandonLostTopic(ctx context.Context, note string) {
 	if c.state != nil {
 		c.rechecker.ReportTopicLost(note)
 	}
@@ -140,13 +118,13 @@ func (c *canary) abandonLostTopic(ctx context.Context, note string) {
 }
 
 // abandonTopic forgets the current topic, and deletes it unless it is the user's or is to be kept.
-func (c *canary) abandonTopic(ctx context.Context, keep bool) {
-	id := runID(c.run)
+func (c *Canary) abandonTopic(ctx context.Context, keep bool) {
+	id := c.runID
 	if c.state != nil {
 		id = cmp.Or(c.state.TopicInfo().Topic.RunID, id)
 		c.state.SetTopicInfo(live.TopicInfo{})
 	}
-	if _, err := external.Release(context.WithoutCancel(ctx), c.live.p.target, id, keep); err != nil {
+	if _, err := external.Release(context.WithoutCancel(ctx), c.live.settings.Target, id, keep); err != nil {
 		c.warn("parts of an earlier topic may remain: " + judge.OneLine(err))
 	}
 	c.mu.Lock()
@@ -154,13 +132,13 @@ func (c *canary) abandonTopic(ctx context.Context, keep bool) {
 	c.keepTopic = false
 }
 
-// retainsTopic reports whether the canary has created a topic that its next start will use.
-func (c *canary) retainsTopic() bool {
-	return c.state != nil && c.live.p.Remote.Topic == "" && c.state.TopicInfo().Topic.Name != ""
+// RetainsTopic reports whether the canary has created a topic that its next start will use.
+func (c *Canary) RetainsTopic() bool {
+	return c.state != nil && c.live.settings.Topic == "" && c.state.TopicInfo().Topic.Name != ""
 }
 
 // warn prints a line now, and again with the verdict.
-func (c *canary) warn(line string) {
+func (c *Canary) warn(line string) {
 	if !slices.Contains(c.warnings, line) {
 		c.warnings = append(c.warnings, line)
 		c.live.printf("%s", line)
@@ -168,22 +146,22 @@ func (c *canary) warn(line string) {
 }
 
 // reportState adds the outcome of the earlier messages to a result.
-func (c *canary) reportState(res *Result) {
+func (c *Canary) reportState(res *Result) {
 	counts := c.rechecker.Counts()
 	if counts != (live.RecheckCounts{}) {
 		res.Warnings = append(res.Warnings, describeRecheck(counts))
 	}
 	if counts.Pending > 0 {
-		markInconclusive(res, judge.ReasonMissingEvidence,
+		res.addInconclusive(judge.ReasonMissingEvidence,
 			text.Count(counts.Pending, "message")+" from before the restart could not be checked; the next start tries again")
 	}
 	if c.state.Damage != "" {
-		markInconclusive(res, judge.ReasonMissingEvidence, c.describeDamage())
+		res.addInconclusive(judge.ReasonMissingEvidence, c.describeDamage())
 	}
 	if c.state.Failing() {
 		res.Warnings = append(res.Warnings, "the state could not be saved, so a restart will not check the latest messages")
 	}
-	if c.retainsTopic() {
+	if c.RetainsTopic() {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("topic %s is kept for the canary's next start, until assay clean removes it",
 			c.state.TopicInfo().Topic.Name))
 	}

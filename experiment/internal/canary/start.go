@@ -1,7 +1,7 @@
-// Startup of a canary, which is a long-running check of an existing cluster. The canary waits for
-// the cluster, reads back the messages that it sent before its own restart, and chooses a topic.
+// At startup, a canary waits for the cluster, reads back the messages that it sent before its own
+// restart, and chooses a topic.
 
-package experiment
+package canary
 
 import (
 	"cmp"
@@ -9,9 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"os"
-	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
@@ -35,78 +32,36 @@ const (
 // errStillDown is returned when a canary is stopped while it waits for the cluster.
 var errStillDown = errors.New("it was still waiting for the cluster")
 
-// isResumable reports whether the run is a canary on a cluster that outlives it.
-func (r *Remote) isResumable() bool { return r.Canary && r.Compose == "" }
-
-// inspect reads the cluster's nodes, partitions and settings into cfg.Found. A canary must be able
-// to start while its cluster is down, so its spec is first resolved against a placeholder, and
-// again by canary.connect.
-func (p *resolvedSpec) inspect(ctx context.Context, cfg *external.Config) (err error) {
-	switch {
-	case !p.Remote.isResumable():
-		cfg.Found, err = external.Inspect(ctx, *cfg)
-	case p.Remote.inspected != nil:
-		*cfg = *p.Remote.inspected
-	default:
-		err = inspectOffline(ctx, *cfg)
-		cfg.Found = target.Found{
-			Nodes:      target.NodeNames(p.Nodes),
-			Partitions: max(1, cfg.Remote.Partitions),
-			Options:    cfg.Config.Options,
-		}
-	}
-	return err
-}
-
-// inspectOffline returns the errors that an inspection finds before it connects.
-func inspectOffline(ctx context.Context, cfg external.Config) error {
-	var dialed atomic.Bool
-	cfg.Remote.Dial = func(context.Context, string, string) (net.Conn, error) {
-		dialed.Store(true)
-		return nil, target.ErrUnavailable
-	}
-	_, err := external.Inspect(ctx, cfg)
-	if dialed.Load() || target.IsUnavailable(err) || errors.Is(err, target.ErrNoTopic) {
-		return nil
-	}
-	return err
-}
-
-// runResumable continues Catalog.Run for a canary with a state file.
-func (c *canary) runResumable(ctx context.Context, spec Spec, hooks Hooks) (*Result, error) {
-	p := c.live.p
-	c.spec = spec
-	if err := c.openState(); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(c.run.Dir()))
-	}
-	defer c.closeState()
-	err := c.checkEarlierMessages(ctx)
-	if err == nil {
+// Start checks the messages of the previous canary process, and connects to the cluster. It follows
+// OpenState. If it cannot connect but returns no error, the run has no workload, and still gets a verdict.
+func (c *Canary) Start(ctx context.Context) (connected bool, took time.Duration, err error) {
+	if err = c.checkEarlierMessages(ctx); err == nil {
 		err = c.connect(ctx)
 	}
-	var out outcome
-	startup := time.Since(c.startTime)
+	took = time.Since(c.startTime)
 	switch {
 	case err == nil:
-		c.elapsed = max(0, min(c.waited, p.Time-time.Second))
-		out = p.record(ctx, c.run, noDebug, hooks)
-		if out.err != nil && out.Ops.Total() == 0 && c.windows > 0 && c.err == nil { // a loss found at startup still decides the verdict
-			c.stopEarly(judge.OneLine(out.err))
-			out.err = nil
-		}
+		c.elapsed = max(0, min(c.waited, c.live.settings.Time-time.Second))
+		return true, took, nil
 	case c.windows == 0 && !errors.Is(err, errStillDown):
-		return nil, errors.Join(err, os.RemoveAll(c.run.Dir()))
-	default:
-		c.stopEarly(judge.OneLine(err))
-		out.err = errors.Join(c.run.WriteFile(histories.HistoryFile, nil), c.saveDecidingWindow())
+		return false, took, err
 	}
-	out.Took, out.wallTime = out.Took+startup, out.wallTime+startup
-	return p.finishRun(ctx, c.run, c.live.manifest, out, hooks)
+	c.stopEarly(judge.OneLine(err))
+	return false, took, nil
+}
+
+// WorkloadDidNotStart returns the workload's error, or nil if a loss that Start found decides the verdict.
+func (c *Canary) WorkloadDidNotStart(err error) error {
+	if c.windows == 0 || c.err != nil {
+		return err
+	}
+	c.stopEarly(judge.OneLine(err))
+	return nil
 }
 
 // checkEarlierMessages checks the messages of the previous canary process, and abandons their topic
 // if it is lost.
-func (c *canary) checkEarlierMessages(ctx context.Context) error {
+func (c *Canary) checkEarlierMessages(ctx context.Context) error {
 	subject := c.state.TopicInfo()
 	if subject.Topic.Name == "" {
 		c.live.printf("no earlier messages to check in %s", c.state.Path())
@@ -130,29 +85,26 @@ func (c *canary) checkEarlierMessages(ctx context.Context) error {
 }
 
 // connect inspects the cluster, and resolves the experiment for it.
-func (c *canary) connect(ctx context.Context) error {
-	p := c.live.p
+func (c *Canary) connect(ctx context.Context) error {
 	cfg, err := c.chooseTopic(ctx)
 	if err != nil {
 		return err
 	}
-	spec := c.spec
-	spec.Remote.inspected = &cfg
-	resolved, err := p.catalog.prepare(spec)
+	settings, err := c.experiment.Resolve(&cfg)
 	if err != nil {
 		return err
 	}
-	resolved.live, resolved.stderr = p.live, p.stderr
-	*p = *resolved
+	c.live.settings = settings
+	c.found = cfg.Found
 	m := c.live.manifest
-	m.Nodes, m.Options = p.Nodes, maps.Clone(p.options)
-	c.resumeWorkload(&cfg)
+	m.Nodes, m.Options = settings.Nodes, maps.Clone(settings.Options)
+	c.resumeWorkload()
 	return c.run.WriteJSON(histories.ManifestFile, m)
 }
 
 // chooseTopic returns the configuration for the canary's earlier topic, if it has one that fits its
 // options, and otherwise that of an ordinary run.
-func (c *canary) chooseTopic(ctx context.Context) (external.Config, error) {
+func (c *Canary) chooseTopic(ctx context.Context) (external.Config, error) {
 	inspect := func(cfg *external.Config) error {
 		return c.retryWhileUnavailable(ctx, false, func() (err error) {
 			cfg.Found, err = external.Inspect(ctx, *cfg)
@@ -184,7 +136,7 @@ func (c *canary) chooseTopic(ctx context.Context) (external.Config, error) {
 }
 
 // checkPending returns target.ErrUnavailable until every earlier message has been checked.
-func (c *canary) checkPending(ctx context.Context) error {
+func (c *Canary) checkPending(ctx context.Context) error {
 	if c.rechecker.Counts().Pending == 0 {
 		return nil
 	}
@@ -197,7 +149,7 @@ func (c *canary) checkPending(ctx context.Context) error {
 
 // retryWhileUnavailable repeats an attempt while the cluster is unavailable, and counts that time
 // as an outage. With confirmMissing, it returns target.ErrNoTopic only after topicMissingTimeout.
-func (c *canary) retryWhileUnavailable(ctx context.Context, confirmMissing bool, attempt func() error) error {
+func (c *Canary) retryWhileUnavailable(ctx context.Context, confirmMissing bool, attempt func() error) error {
 	var downSince, missingSince, attemptStart time.Time
 	defer func() { c.recordOutage(downSince, attemptStart) }()
 	for lastReason := ""; ; {
@@ -218,7 +170,7 @@ func (c *canary) retryWhileUnavailable(ctx context.Context, confirmMissing bool,
 		}
 		if downSince.IsZero() {
 			downSince = attemptStart
-			c.live.metrics.BeginOutage(downSince)
+			c.live.Metrics.BeginOutage(downSince)
 		}
 		if reason := judge.OneLine(err); ctx.Err() == nil &&
 			(lastReason == "" || reason != lastReason && time.Since(c.lastAnnounced) >= topicMissingTimeout) {
@@ -226,7 +178,7 @@ func (c *canary) retryWhileUnavailable(ctx context.Context, confirmMissing bool,
 			c.announceWait(topicMissing, reason)
 		}
 		_ = c.touch() // addWindow reports the error if the run directory is not writable
-		timeIsUp := !topicMissing && time.Since(c.startTime) >= c.live.p.Time
+		timeIsUp := !topicMissing && time.Since(c.startTime) >= c.live.settings.Time
 		if timeIsUp || !harness.Sleep(ctx, reconnectBackoff) {
 			attemptStart = time.Now()
 			return fmt.Errorf("%w (%s)", errStillDown, cmp.Or(lastReason, "it had not responded yet"))
@@ -234,7 +186,7 @@ func (c *canary) retryWhileUnavailable(ctx context.Context, confirmMissing bool,
 	}
 }
 
-func (c *canary) announceWait(topicMissing bool, reason string) {
+func (c *Canary) announceWait(topicMissing bool, reason string) {
 	if topicMissing {
 		reason = "all nodes deny that the topic exists"
 	}
@@ -242,13 +194,13 @@ func (c *canary) announceWait(topicMissing bool, reason string) {
 }
 
 // recordOutage records the outage that retryWhileUnavailable has seen, if any.
-func (c *canary) recordOutage(from, to time.Time) {
+func (c *Canary) recordOutage(from, to time.Time) {
 	if from.IsZero() {
 		return
 	}
-	c.live.metrics.EndOutage()
+	c.live.Metrics.EndOutage()
 	c.waited += to.Sub(from)
 	if to.Sub(from) > c.longestWait.To.Sub(c.longestWait.From) {
-		c.longestWait = judge.Outage{Part: allPartitions, From: from, To: to}
+		c.longestWait = judge.Outage{Part: live.AllPartitions, From: from, To: to}
 	}
 }
