@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,4 +57,19 @@ func TestArchitectureDocNamesExistingFiles(t *testing.T) {
 	files := goFiles(t)
 	require.Empty(t, missingFiles(readArchitectureDoc(t), files))
 	require.Equal(t, []string{"harness/gone.go", "nowhere.go"}, missingFiles("`harness/gone.go`, `nowhere.go`, `harness/run.go`, `leader.go`", files), "the check must detect missing files")
+}
+
+func TestCapabilityMapMatchesTheDirectories(t *testing.T) {
+	_, section, _ := strings.Cut(readArchitectureDoc(t), "\n## Directories by capability\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var listed []string
+	for _, m := range regexp.MustCompile("`([a-z0-9_/]+)`").FindAllStringSubmatch(section, -1) {
+		require.DirExists(t, filepath.Join("..", "..", m[1]))
+		listed = append(listed, m[1])
+	}
+	for _, folder := range folderOrder {
+		isManual := folder == "docs" || folder == "examples"
+		isListed := slices.ContainsFunc(listed, func(dir string) bool { return isUnder(dir, folder) })
+		require.True(t, isManual || isListed, "no capability in docs/architecture.md names %s", folder)
+	}
 }
