@@ -63,7 +63,6 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 	if hasCompactedTopic(c) {
 		all["log.cleaner.min.cleanable.ratio"] = []string{"", "0.01", "0.01"}
 		all["log.cleaner.io.buffer.size"] = []string{"", "4096"}
-		all["log.cleaner.dedupe.buffer.size"] = []string{"", "", "1024"} // 24 bytes for each key
 	}
 	if usesGroups(c) {
 		all["offsets.load.buffer.size"] = []string{"", "512"}
