@@ -36,12 +36,22 @@ func (cs *checkState) checkFailedPolls() {
 		return
 	}
 	parts := make(map[int32]*failedPollStreak)
+	lastOffsets := make(map[int32]int64) // of each partition's latest acknowledgement
 	for inv, done := range cs.run.Walk() {
 		if done == nil || inv.Index > cs.run.LoadOver || inv.F != histories.Poll && inv.F != histories.Send {
 			continue
 		}
 		if done.Acks == histories.AcksLeader {
 			continue // acks=1 does not show that the node committed anything
+		}
+		if inv.F == histories.Send && done.Type == histories.OK {
+			lastOffsets[inv.Part] = done.Offset
+			if n := len(done.Msgs); n > 0 {
+				lastOffsets[inv.Part] = done.Msgs[n-1].Offset
+			}
+		}
+		if done.ErrorCode() == histories.CodePastEnd && inv.From > lastOffsets[inv.Part]+1 {
+			continue // after a loss, a consumer's position may really be past the log end
 		}
 		r := parts[inv.Part]
 		if r == nil {

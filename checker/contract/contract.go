@@ -25,10 +25,16 @@ type Promise struct {
 	// NoAcks means that producers use acks=0.
 	NoAcks bool
 	// AckersServe requires a node that acknowledges sends to also serve polls of that partition.
+	// It also requires a leader's latest offset to cover the messages that it or an earlier leader
+	// acknowledged or served, as in KIP-207.
 	AckersServe bool
 	// LinearReads reports whether the workload's reads stay linearizable under the given faults, as
 	// long as a single leader serves them. If it is nil, they need not be linearizable.
 	LinearReads func(Facts) bool
+	// StableLeaderReads requires fresh polls and offset lookups from a leader between two sends that
+	// it acknowledged in one leader epoch, even during faults. It needs samples of that epoch, and
+	// does not apply to a partition that an exemption allows to lose messages.
+	StableLeaderReads bool
 	// TwoLeaders returns the split-brain periods, in which two leaders may have served reads at
 	// once. If it is nil, there are none.
 	TwoLeaders func(Facts) []Span
@@ -163,6 +169,9 @@ type Terms struct {
 	LinearReads  bool          // reads under load are linearizable, except during TwoLeaders
 	// TwoLeaders lists the split-brain periods, in which two leaders may have served reads at once.
 	TwoLeaders []Span
+	// StableLeader reports whether Promise.StableLeaderReads covers a node's response between two
+	// times (ns). If it is nil, it covers none.
+	StableLeader func(part int32, node string, call, done int64) bool
 	// Silence returns the allowed write outages of a partition. If it is nil, an outage is allowed
 	// whenever a fault is active.
 	Silence func(part int32) []Span

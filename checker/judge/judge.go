@@ -192,6 +192,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 	}
 	k, terms := in.Promise.After(contract.FactsOf(run.Events))
 	terms.Silence, terms.Unserved = in.Promise.Silence(run.Events), in.Promise.Unserved(run.Events)
+	if in.Promise.StableLeaderReads {
+		terms.StableLeader = findStableLeaders(run, k).covers
+	}
 	var rules Rules
 	if in.Rules != nil {
 		rules = in.Rules(terms)

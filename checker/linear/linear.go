@@ -40,6 +40,8 @@ type Config struct {
 	// Counts is a filter that reports whether to check a poll, given its partition and the times of
 	// its invocation and completion in ns. If it is nil, all polls are checked.
 	Counts func(part int32, call, done int64) bool
+	// StableLeader, if not nil, selects further polls to check, by the node that served them.
+	StableLeader func(part int32, node string, call, done int64) bool
 	// PorcupineOps limits the operations in one Porcupine search. A longer partition is checked in
 	// pieces. Zero means DefaultPorcupineOps, and a negative value disables the cross-check.
 	PorcupineOps int

@@ -135,6 +135,9 @@ func (m *model) mustBeFresh(r *recorded.Read) bool {
 // recover, its last fault effectively never ended. Later polls are then treated like polls during
 // that fault, and so are final reads that do not define the final log.
 func (m *model) isGuaranteedFresh(r *recorded.Read) bool {
+	if m.cfg.StableLeader != nil && m.cfg.StableLeader(r.Part, r.Node, r.Call, r.Return) {
+		return true
+	}
 	final, call := r.F == histories.Final, r.Call
 	if n := len(m.run.Strikes); n > 0 && m.run.Unwell() {
 		final, call = final && m.part.Truth.Client, min(call, m.run.Strikes[n-1].From)

@@ -27,7 +27,7 @@ type indexedPoll struct {
 func newWatermarkIndex(cs *checkState, p *recorded.Part) watermarkIndex {
 	idx := watermarkIndex{maxBefore: make([]indexedPoll, 0, len(p.Reads)), minAfter: make([]indexedPoll, 0, len(p.Reads))}
 	for _, i := range p.Reads {
-		if r := &cs.run.Reads[i]; r.F == histories.Poll && r.HW != histories.Unset && cs.cfg.Fresh(r.Part, r.Call, r.Return) {
+		if r := &cs.run.Reads[i]; r.F == histories.Poll && r.HW != histories.Unset && cs.mustBeFresh(r) {
 			idx.maxBefore, idx.minAfter =
 				append(idx.maxBefore, indexedPoll{r.Done, r}), append(idx.minAfter, indexedPoll{r.Invoke, r})
 		}
@@ -44,6 +44,10 @@ func newWatermarkIndex(cs *checkState, p *recorded.Part) watermarkIndex {
 		}
 	}
 	return idx
+}
+
+func (cs *checkState) mustBeFresh(r *recorded.Read) bool {
+	return cs.cfg.Fresh(r.Part, r.Call, r.Return) || cs.cfg.StableLeader(r.Part, r.Node, r.Call, r.Return)
 }
 
 // checkAgainstPolls reports a latest offset that is below the high watermark of an earlier poll, or

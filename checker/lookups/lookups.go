@@ -27,6 +27,9 @@ type Config struct {
 	// Fresh reports whether a response must reflect all messages that were acknowledged before the
 	// request. If it is nil, any response may be stale.
 	Fresh func(part int32, call, done int64) bool
+	// StableLeader, if not nil, selects further responses that must be fresh, by the node that
+	// served them. It overrides OneLeader.
+	StableLeader func(part int32, node string, call, done int64) bool
 	// Removes means that retention may remove old messages.
 	Removes bool
 }
@@ -48,6 +51,9 @@ func New(cfg Config) *Checker {
 	}
 	if cfg.Fresh == nil {
 		cfg.Fresh = func(int32, int64, int64) bool { return false }
+	}
+	if cfg.StableLeader == nil {
+		cfg.StableLeader = func(int32, string, int64, int64) bool { return false }
 	}
 	return &Checker{cfg: cfg}
 }
@@ -117,11 +123,12 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 				end = all[next]
 			}
 		}
-		if !cs.cfg.OneLeader(l.Part, l.Call, l.Return) {
+		stable := cs.isFromStableLeader(l)
+		if !stable && !cs.cfg.OneLeader(l.Part, l.Call, l.Return) {
 			continue
 		}
 		cs.checked++
-		fresh := cs.cfg.Fresh(l.Part, l.Call, l.Return)
+		fresh := stable || cs.cfg.Fresh(l.Part, l.Call, l.Return)
 		switch l.Stamp {
 		case histories.Earliest:
 			if first.send >= 0 && (l.Offset > first.offset && !cs.mayHaveLostLogStart(l) || l.Offset < 0) {
@@ -144,6 +151,30 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 			}
 		}
 	}
+}
+
+// isFromStableLeader reports whether Config.StableLeader covers a lookup. Once records are removed,
+// that is so only for the latest offset. The next leader may have a lower log start offset, and
+// Kafka finds no timestamp if the first matching segment has only deleted matches.
+func (cs *checkState) isFromStableLeader(l *recorded.List) bool {
+	if !cs.cfg.StableLeader(l.Part, l.Node, l.Call, l.Return) {
+		return false
+	}
+	return !cs.cfg.Removes || l.Stamp == histories.Latest || cs.hadRemovedNothing(l)
+}
+
+// hadRemovedNothing reports whether the responding node's log began at 0 in its next sample.
+func (cs *checkState) hadRemovedNothing(l *recorded.List) bool {
+	samples := cs.run.Events.Observations[l.Part]
+	next, _ := slices.BinarySearchFunc(samples, l.Return, func(o histories.Observation, at int64) int {
+		return cmp.Compare(o.Answered, at)
+	})
+	for _, o := range samples[next:] {
+		if log := o.Log(l.Node); log != nil && o.Asked > l.Return {
+			return log.Start != nil && *log.Start == 0
+		}
+	}
+	return false
 }
 
 // mayHaveLostLogStart reports whether the responding node may have had a higher log start offset

@@ -29,9 +29,13 @@ func (stepdown) Name() string { return "stepdown" }
 func (c stepdown) Check(_ context.Context, h histories.Reader) checker.Result {
 	var set finding.Set
 	run := recorded.Of(h)
+	groups := run.Events.Groups()
 	for _, part := range slices.Sorted(maps.Keys(run.Events.Observations)) {
 		reported := make(map[string]bool)
 		for _, o := range run.Events.Observations[part] {
+			if o.Replicas == nil { // every member of the replication group has the partition
+				o.Replicas = groups[histories.GroupOf(part, len(groups))]
+			}
 			for _, l := range o.Logs {
 				if !l.Leads || reported[l.Node] || !c.shouldHaveSteppedDown(run.Timeline, &o, l.Node) {
 					continue

@@ -40,9 +40,9 @@ func CheckerRules(t contract.Terms) judge.Rules {
 			order.New(),
 			replicas.New(replicas.Config{Copies: t.Copies, CommittedScans: t.CommittedScans}),
 			availability.New(availabilityConfig(t)),
-			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear, Removes: t.Removes}),
+			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear, StableLeader: t.StableLeader, Removes: t.Removes}),
 			// The slowest checker comes last.
-			linear.New(linear.Config{ReadsUnderLoad: t.LinearReads, Counts: t.Linear}),
+			linear.New(linear.Config{ReadsUnderLoad: t.LinearReads, Counts: t.Linear, StableLeader: t.StableLeader}),
 		},
 		Evidence: judge.Evidence{
 			Load:         []string{histories.Send, histories.Poll},
