@@ -120,6 +120,8 @@ func (partial *partialConfig) weakestGuarantee() (contract.Promise, error) {
 		return contract.Promise{}, err
 	}
 	weakest.Permitted, weakest.Permits = nil, nil //nolint:staticcheck // the deprecated field must be cleared too
+	// StableLeaderReads relies on the exemptions to tell when a log may shrink.
+	weakest.StableLeaderReads = false
 	if partial.known["groups"] == "" {
 		weakest.Groups = 0
 	}
@@ -136,6 +138,7 @@ func (partial *partialConfig) weakestGuarantee() (contract.Promise, error) {
 				continue // such a configuration does not exist
 			}
 			weakest.Copies = min(weakest.Copies, p.Copies)
+			weakest.AckersServe = weakest.AckersServe && p.AckersServe
 			if !hasLinearizableReads(p) {
 				weakest.LinearReads = nil
 			}

@@ -78,6 +78,7 @@ func externalExemptions() []contract.Definition {
 // knows neither the cluster's timeouts nor everything that is done to it.
 func externalGuarantee(p contract.Promise) contract.Promise {
 	p.Silences, p.Offsets.Silences, p.Replaces, p.AckersServe = nil, nil, 0, false
+	p.StableLeaderReads = false // the servers may only be compatible with the target
 	p.Offsets.Log, p.TxnLog = unknownReplicationRule(offsetsTopic), unknownReplicationRule(transactionsTopic)
 	rules := []contract.Rule{allowOutages}
 	if p.Permitted != nil {

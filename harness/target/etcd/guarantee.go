@@ -14,6 +14,9 @@ import (
 // forwarded to a dead leader (ReqTimeout in server/config/config.go).
 const serverRequestTimeout = 5 * time.Second
 
+// stepDownMargin allows for Raft ticks that a busy machine delays.
+const stepDownMargin = 10 * time.Second
+
 // guarantee returns a configuration's guarantee, whose rules say which anomalies are allowed after
 // which faults (target.Target.Promise). It follows
 // https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and strict
@@ -26,7 +29,11 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Holes: true, CommittedScans: true, Permitted: contract.All(rules...),
 		// A follower waits up to two timeouts, and a vote may be split.
-		Replaces:    4*electionTimeout(c) + serverRequestTimeout,
+		Replaces: 4*electionTimeout(c) + serverRequestTimeout,
+		// A leader checks once per timeout that a majority has responded since its last check
+		// (CheckQuorum in server/etcdserver/bootstrap.go).
+		StepsDown:   2*electionTimeout(c) + stepDownMargin,
+		AckersServe: !usesLocalReads(c),
 		LinearReads: func(contract.Facts) bool { return !usesLocalReads(c) },
 		Silences:    func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
@@ -25,7 +26,14 @@ func Compatible() *target.Target {
 		Name: Name, Modes: []target.Mode{{Name: Name, Doc: "topics over the Kafka protocol", Sizes: []int{3}}},
 		Options: append(apache.Options, firstID), Configure: configure,
 		Functions: apache.Functions, NoScans: true, New: newCompatibleSystem,
-		Promise: apache.Promise, Exemptions: apache.Exemptions,
+		Exemptions: apache.Exemptions,
+		Promise: func(c target.Config) (contract.Promise, error) {
+			// The protocol does not say when an acknowledged message becomes visible.
+			p, err := apache.Promise(c)
+			p.AckersServe = false
+			p.StableLeaderReads = false
+			return p, err
+		},
 	}
 }
 

@@ -21,7 +21,10 @@ import (
 //   - https://kafka.apache.org/documentation/#producerconfigs_acks
 //   - https://cwiki.apache.org/confluence/display/KAFKA/KIP-966%3A+Eligible+Leader+Replicas
 //
-// These sources do not guarantee fresh reads, so stale reads are allowed.
+// With acks=all, a leader acknowledges a message only once its high watermark has passed it
+// (Partition.checkEnoughReplicasReachOffset). A new leader rejects lookups of the latest offset
+// until its high watermark has reached its own epoch (KIP-207, Partition.fetchOffsetForTimestamp).
+// Fetches have no such check, so a follower, a deposed leader or a new leader may serve stale ones.
 
 const (
 	// rejoinTime is how long a node may need to rejoin the ISR after a fault.
@@ -50,6 +53,8 @@ func (s *settings) guarantee() contract.Promise {
 	}
 	if s.client.Acks == -1 {
 		p.Copies = s.minISR
+		p.AckersServe = true
+		p.StableLeaderReads = true
 	} else {
 		p.Transactional = p.Offsets.Log // the same settings, with acks=all
 	}

@@ -31,9 +31,14 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	if c.Options[optFsync] == fsyncEverySecond {
 		unflushed = 2 * time.Second // see maxBufferTime
 	}
+	// "Redis replication is non-blocking on the master side", unless it is told to wait.
+	minReplicas := max(intOption(c.Options, keyMinReplicas), intOption(c.Options, keyMinSlaves))
+	needsReplicas := wait > 0 || waitAOF > 1 || minReplicas > 0
 	return contract.Promise{
 		Unflushed: unflushed, SnapshotsOnly: c.Options[optAppendOnly] != "yes",
 		Groups: 1, Copies: int(max(wait+1, waitAOF)), Permitted: contract.All(rules...),
+		Silences:    func(o contract.Outage) bool { return needsReplicas || o.Led || !o.Strike.Stops() },
+		AckersServe: true,
 		Promoted:    true,
 		Resends:     true, // if an LREM is lost, its message is redelivered
 		LinearReads: func(contract.Facts) bool { return true },

@@ -35,6 +35,11 @@ import (
 // each take up to 30 s to refresh routes.
 const maxFailoverTime = time.Minute
 
+// maxStepDownTime is how long an isolated DLedger leader may stay the master, including a margin. It
+// becomes a candidate after 6 to 8 s without a majority (DLedgerLeaderElector). The broker's role
+// change may then wait 24 s for an earlier one to register with the name servers.
+const maxStepDownTime = 45 * time.Second
+
 // ackPolicy holds the settings that determine how durable an acknowledged message is.
 type ackPolicy struct {
 	groupSize, requiredAcks int
@@ -89,7 +94,14 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		Permitted: contract.All(rule, consumerOffsetRule, diskFaultRule),
 	}
 	p.Promoted = c.Mode == modeMasterSlave
-	if c.Mode != modeDLedger {
+	p.AckersServe = c.Mode != modeMasterSlave // see unreadableQueueRule
+	if c.Mode == modeDLedger {
+		p.StepsDown = maxStepDownTime
+		p.CommittedScans = true // DLedgerCommitLog.getData stops at the committed position
+		p.Silences = func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members }
+		p.Offsets.Silences = p.Silences // the master is also the coordinator
+		p.NeedsHelpers = true
+	} else {
 		p.Unflushed = 10 * time.Second // flushCommitLogThoroughInterval; a busy master flushes twice a second
 	}
 	return p, nil

@@ -106,7 +106,7 @@ func buildObservation(q queue, replicas []observedReplica) (o histories.Observat
 			epoch = &r.term.epoch
 		}
 		if end, ok := r.queueEnds[q]; ok {
-			o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(r.node), End: end, AtLeast: true, Epoch: epoch})
+			o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(r.node), End: end, AtLeast: true, Epoch: epoch, Leads: r.isMaster()})
 		}
 		if r.node != master {
 			continue

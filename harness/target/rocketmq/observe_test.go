@@ -80,7 +80,7 @@ func TestObserverFindsTheFirstOffsetOfATerm(t *testing.T) {
 			f.withServer("n1", func(n1 *fakeServer) { n1.appendMessages(7, 2, 1, time.Now()) })
 			o = observeOne(t, s, "n2")
 			require.Equal(t, []histories.TermStart{{Epoch: 2, Start: 5, Leader: "n1"}}, o.Terms)
-			require.Equal(t, []histories.ReplicaLog{{Node: "n1", End: 12, AtLeast: true, Epoch: new(int64(2))}}, o.Logs)
+			require.Equal(t, []histories.ReplicaLog{{Node: "n1", End: 12, AtLeast: true, Epoch: new(int64(2)), Leads: true}}, o.Logs)
 			require.Equal(t, mode == modeController, o.ISR != nil)
 
 			o = observeOne(t, s, "n1", "c1")

@@ -70,7 +70,8 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	p.Permitted = contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true), d.outageRule(ackLevel))
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
-	p.StepsDown = 0 // that limit depends on the built-in server's timers
+	p.AckersServe = false // another server may separate its read and write paths
+	p.StepsDown = 0       // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.SnapshotsOnly, p.FencesWiped = false, false
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)

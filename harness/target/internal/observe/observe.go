@@ -60,12 +60,17 @@ type RoleReport struct {
 
 // Leader observes a system in which one node leads all partitions. Among the nodes that report
 // being the leader, it picks the one with the highest epoch. If there is none, the leader is
-// unknown.
+// unknown. The others are deposed leaders, and are listed in Logs with an unknown log end.
 func Leader(ctx context.Context, nodes []harness.NodeID, query func(harness.NodeID) (RoleReport, error)) []histories.Observation {
 	observation, reports := histories.Observation{Part: histories.Unset}, QueryAll(ctx, nodes, query)
 	for _, n := range nodes {
 		if c := reports[n]; c.IsLeader && (observation.Epoch == nil || c.Epoch > *observation.Epoch) {
 			observation.Leader, observation.Epoch = string(n), &c.Epoch
+		}
+	}
+	for _, n := range nodes {
+		if reports[n].IsLeader && string(n) != observation.Leader {
+			observation.Logs = append(observation.Logs, histories.ReplicaLog{Node: string(n), AtLeast: true, Leads: true})
 		}
 	}
 	return []histories.Observation{observation}

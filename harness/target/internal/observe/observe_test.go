@@ -21,7 +21,8 @@ func TestLeaderIgnoresDeposedUnavailableAndHangingNodes(t *testing.T) {
 			}
 			return reports[n], nil
 		})
-		require.Equal(t, []histories.Observation{{Part: histories.Unset, Leader: "new", Epoch: new(int64(2))}}, got)
+		deposed := []histories.ReplicaLog{{Node: "old", AtLeast: true, Leads: true}}
+		require.Equal(t, []histories.Observation{{Part: histories.Unset, Leader: "new", Epoch: new(int64(2)), Logs: deposed}}, got)
 		require.Equal(t, gracePeriod, time.Since(start))
 	})
 }
