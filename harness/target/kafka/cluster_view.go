@@ -73,10 +73,14 @@ func (v *clusterView) allPartitions() []*partitionState {
 
 // fetchView requests metadata from every broker, and merges the responses.
 func (ac *adminClient) fetchView(ctx context.Context) *clusterView {
-	if slices.ContainsFunc(ac.brokers, func(n harness.NodeID) bool { return ac.brokerByID(n).addr == "" }) {
+	return ac.fetchViewFrom(ctx, ac.brokers)
+}
+
+func (ac *adminClient) fetchViewFrom(ctx context.Context, brokers []harness.NodeID) *clusterView {
+	if slices.ContainsFunc(brokers, func(n harness.NodeID) bool { return ac.brokerByID(n).addr == "" }) {
 		_, _ = ac.discoverBrokers(ctx) // undiscovered brokers are missing from the view
 	}
-	return ac.mergeMetadata(queryBrokers(ac, ac.brokers, func(b broker) (*kmsg.MetadataResponse, error) {
+	return ac.mergeMetadata(queryBrokers(ac, brokers, func(b broker) (*kmsg.MetadataResponse, error) {
 		return fetchMetadata(ctx, b, ac.config.Topics.WithInternal())
 	}))
 }
@@ -308,7 +312,10 @@ func (ac *adminClient) State(ctx context.Context, _ int, n harness.NodeID) (harn
 // harness.Partitioned.
 func (ac *adminClient) Partitions(ctx context.Context) (map[int32]harness.Partition, error) {
 	all := make(map[int32]harness.Partition)
-	for _, p := range ac.fetchView(ctx).parts {
+	responsive := slices.DeleteFunc(slices.Clone(ac.brokers), func(n harness.NodeID) bool {
+		return slices.Contains(harness.Silent(ctx), n)
+	})
+	for _, p := range ac.fetchViewFrom(ctx, responsive).parts {
 		state := harness.Partition{Leader: p.leader()}
 		for _, id := range p.Replicas {
 			if slices.Contains(p.ISR, id) {

@@ -61,7 +61,7 @@ func newSystem(c target.Config, place target.Place) (*target.System, error) {
 	nodes := target.NodeNames(c.Nodes + parsed.controllers)
 	s := &system{settings: parsed, cfg: c, place: place, controllers: nodes[c.Nodes:]}
 	s.adminClient = newAdminClient(kafkaclient.Config{
-		Dial: place.Dial, Topics: parsed.newTopics(), Options: parsed.client,
+		Dial: place.Dial, Topics: parsed.newTopics(), Options: parsed.client, Recent: &kafkaclient.RecentBatches{},
 	}, s.brokerAddrs)
 	s.brokers, s.minReplicas = nodes[:c.Nodes], parsed.minISR
 	s.fullyReplicated.Store(parsed.replicas == c.Nodes)

@@ -42,6 +42,8 @@ type Config struct {
 	// Producers holds the producers that the cluster's clients share. If it is nil, each client
 	// uses only its own producer.
 	Producers *Producers
+	// Recent, if set, collects the batches for Client.RetryRecent.
+	Recent *RecentBatches
 	// Timeout bounds each Send and Poll. Zero means DefaultTimeout, and the minimum is 1 s.
 	Timeout time.Duration
 	// Dialect describes the brokers' implementation of the protocol, such as which error codes are

@@ -100,6 +100,7 @@ type sendResult struct {
 	logAppendTime int64 // valid if positive
 	node          int32 // the last broker tried, or -1
 	degraded      bool  // the leader acknowledged without waiting for its followers
+	seq           batchSequence
 }
 
 // send sends a batch for client c, with retries, and waits for the outcome. The error is classified
@@ -125,6 +126,7 @@ func (p *producer) send(ctx context.Context, c *Client, o outgoingBatch) (sendRe
 	}
 	p.finishBatch(b)
 	b.result.sendOrder = b.sendOrder
+	b.result.seq = b.sequence()
 	return b.result, b.finalError()
 }
 

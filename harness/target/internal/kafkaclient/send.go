@@ -78,10 +78,14 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	}
 	values, size, timestamp := op.Sent(), valueBytes(&op), op.Stamp
 	p := c.producerFor(&op)
-	result, err := p.send(ctx, c, outgoingBatch{
+	batch := outgoingBatch{
 		part: op.Part, recordCount: int32(len(values)), timeout: c.brokerTimeout(ctx),
 		encode: func(seq batchSequence) []byte { return c.cfg.encode(values, size, seq, timestamp) },
-	})
+	}
+	result, err := p.send(ctx, c, batch)
+	if err == nil {
+		c.rememberBatch(p, batch, result, values[0])
+	}
 	c.cfg.dropRejectedCodec(values[0], err)
 	if p != c.ownProducer || op.Producer == 0 { // a private producer's send order does not apply to op.Producer
 		op.Seq = result.sendOrder

@@ -1,0 +1,58 @@
+package kafkaclient
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/broker/kafka/kafkafake"
+	"github.com/assay-project/assay/histories"
+)
+
+// The fake broker has no producer state, like a replica that failed to rebuild it.
+func TestRetryExposesLostProducerState(t *testing.T) {
+	runWithCluster(t, 1, func(t *testing.T, env *testEnv) {
+		var batches [][]byte
+		env.cluster.SetFaults(kafkafake.Faults{BeforeAppend: func(_ int32, _ string, _ int32, batch []byte) error {
+			batches = append(batches, slices.Clone(batch))
+			return nil
+		}})
+		c := env.newClient(idempotentOptions())
+		c.cfg.Recent = &RecentBatches{}
+		for _, value := range []int64{7, 8} {
+			_, err := c.testSend(t, 0, value)
+			require.NoError(t, err)
+		}
+		require.EqualValues(t, 2, env.cluster.End("t", 0))
+		require.Equal(t, "retries: 0 deduplicated, 0 rejected, 1 at another offset", c.RetryRecent(t.Context(), "n1").Text)
+		require.Equal(t, batches[1], batches[2], "a retry is byte-identical")
+		read, err := c.testRead(t, histories.Final, "", 0, 0)
+		require.NoError(t, err)
+		require.Equal(t, []histories.Message{{Offset: 0, Value: 7}, {Offset: 1, Value: 8}, {Offset: 2, Value: 8}}, read.Msgs)
+	})
+}
+
+func TestNoRetryThatACorrectBrokerCouldAppend(t *testing.T) {
+	for name, c := range map[string]struct {
+		options Options
+		change  func(*Client)
+	}{
+		"no idempotence":  {Options{Acks: -1}, func(*Client) {}},
+		"too old":         {idempotentOptions(), func(*Client) { time.Sleep(maxRetryAge) }},
+		"not in the log":  {idempotentOptions(), func(c *Client) { c.cfg.Recent.batches[0].first.Value++ }},
+		"a bumped epoch":  {idempotentOptions(), func(c *Client) { c.ownProducer.current = c.ownProducer.current.bumped() }},
+		"five later ones": {idempotentOptions(), func(c *Client) { c.ownProducer.queues[0].sent += duplicateWindow }},
+	} {
+		runWithCluster(t, 1, func(t *testing.T, env *testEnv) {
+			client := env.newClient(c.options)
+			client.cfg.Recent = &RecentBatches{}
+			_, err := client.testSend(t, 0, 7)
+			require.NoError(t, err)
+			c.change(client)
+			require.Zero(t, client.RetryRecent(t.Context(), "n1").Count, name)
+			require.EqualValues(t, 1, env.cluster.End("t", 0), name)
+		})
+	}
+}
