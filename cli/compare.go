@@ -73,7 +73,7 @@ func (f *compareFlags) bind(cmd *cobra.Command, environments []string) {
 		"nemesis": "faults to inject\n" +
 			"FAULT,...: these faults; see assay list faults\n" +
 			"none: no faults\n" +
-			"all: every fault that all configurations support, except hold, drop, elect, clock and upgrade",
+			"all: every fault that all configurations support, except hold, drop, elect, serve, trim, clock and upgrade",
 		"jobs": "number of parallel runs" + jobsDefaultHelp,
 	} {
 		cmd.Flags().Lookup(name).Usage = usage

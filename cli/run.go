@@ -136,7 +136,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.StringSliceVar(&f.nemesis, "nemesis", []string{"none"}, "faults to inject\n"+
 		"FAULT,...: these faults; see assay list faults\n"+
 		"none: no faults\n"+
-		"all: every supported fault except hold, drop, elect, clock and upgrade\n"+
+		"all: every supported fault except hold, drop, elect, serve, trim, clock and upgrade\n"+
 		"swarm: faults, configuration and load are chosen at random from the seed")
 	fl.StringVar(&s.UpgradeTo, "upgrade-to", "",
 		"upgrade the nodes to this `VERSION` one at a time under load, then roll them back")

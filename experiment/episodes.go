@@ -50,10 +50,19 @@ func recentEpisodes(steps []harness.Strike) []harness.Strike {
 func withAbsoluteTimes(injections []harness.Strike) []harness.Strike {
 	injections = slices.Clone(injections)
 	var start, end time.Duration
+	recovered := false // the episode has included its recovery period
 	for i := range injections {
 		s := &injections[i]
 		if i > 0 && s.Episode != injections[i-1].Episode {
-			start = end + catchUpTime
+			start = end
+			if !recovered {
+				start += catchUpTime
+			}
+			recovered = false
+		}
+		if s.When != nil && s.When.Moment == harness.StateRecovered {
+			recovered = true
+			start += catchUpTime
 		}
 		s.At += start
 		end = max(end, s.At+s.For)

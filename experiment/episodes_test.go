@@ -72,7 +72,36 @@ func TestNoScenarioOrEpisodeCopiesKnownBugPlan(t *testing.T) {
 			episodes[step.Episode] = append(episodes[step.Episode], step)
 		}
 		for _, steps := range episodes {
+			steps = slices.DeleteFunc(steps, func(s harness.Strike) bool { return s.Fault == "serve" || s.Fault == "elect" })
 			require.True(t, len(steps) == 1 || known[scheduleOf(steps, true)] == "", "seed %d: %v", seed, steps)
 		}
+	}
+}
+
+// A 30-minute Kafka hunt has about 15 runs, and each has time for only a few episodes.
+func TestEarlyKafkaEpisodesReachRareStatesWithinTheGuarantee(t *testing.T) {
+	set, err := nemesis.NewSet(nemesis.Stock()...)
+	require.NoError(t, err)
+	for _, flush := range []string{"1", "9223372036854775807"} {
+		counts := make(map[string]int)
+		for seed := range uint64(10) {
+			s := realSystemSpec("kafka", "kraft",
+				"acks=all controllers=1 min.insync.replicas=2 unclean.leader.election.enable=false flush.messages="+flush)
+			s.Nemesis = []string{nemesis.Swarm}
+			s.Seed = seed
+			s.Time = time.Minute
+			plan, within, err := systems.Catalog().Forecast(s)
+			require.NoError(t, err)
+			require.NoError(t, set.Check(plan, s.Time))
+			for _, step := range plan.Strikes {
+				if step.When != nil && step.Episode <= 2 && within {
+					counts[step.Fault]++
+					counts[string(step.When.Moment)]++
+				}
+			}
+		}
+		require.GreaterOrEqual(t, counts["trim"], 3, counts)
+		require.GreaterOrEqual(t, counts[string(harness.StateSoleISR)], 3, counts)
+		require.GreaterOrEqual(t, counts["serve"], 12, counts)
 	}
 }

@@ -256,5 +256,7 @@ func operatorKinds() []Kind {
 			Traits: histories.ElectsPreferred,
 			Build:  newElect,
 		},
+		serveKind(),
+		trimKind(),
 	}
 }

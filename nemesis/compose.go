@@ -31,6 +31,7 @@ type composer struct {
 	steps         []*draftStep
 	chosenGoals   []goal
 	guided        bool // prefer the goals that earlier runs covered least
+	resetsLog     bool // the next catch-up needs records that were deleted
 	failed        bool // a step was impossible, so the episode is discarded
 }
 
@@ -72,12 +73,12 @@ func (c *composer) addScenarioSteps(name string, steps []step) {
 	c.now += endOf(steps)
 }
 
-// compose builds the episode and reports whether it is feasible. If afterCreation is set, the first
-// fault comes right after topic creation.
-func (c *composer) compose(afterCreation bool) bool {
+// compose builds the episode and reports whether it is feasible. If first is not empty, the first
+// goal is in one of those situations.
+func (c *composer) compose(first []situation) bool {
 	candidates := without(situations(), afterTopicCreation)
-	if afterCreation {
-		candidates = []situation{afterTopicCreation}
+	if len(first) > 0 {
+		candidates = first
 	}
 	for goals := randomChoice(c.rng, 1, 2, 2, 3); goals > 0 && len(c.steps) < stepThreshold; goals-- {
 		g, ok := c.nextGoal(candidates...)
@@ -86,7 +87,7 @@ func (c *composer) compose(afterCreation bool) bool {
 		}
 		c.addGoal(g)
 		c.chosenGoals = append(c.chosenGoals, g)
-		candidates = without(situations(), afterTopicCreation, whenHealthy, afterQuorumRecovery)
+		candidates = without(situations(), afterTopicCreation, whenHealthy, afterQuorumRecovery, onLastReplica)
 		if c.activeSwap() != nil && len(c.activeSteps()) == 2 {
 			candidates, goals = []situation{afterReassignment}, 2 // add a fault to each of the swap's two reassignments
 		}
@@ -104,6 +105,9 @@ func (c *composer) addGoal(g goal) {
 	case onMajority:
 		c.healAll()
 		c.inject(g.kind, RoleMajority, nil)
+		return
+	case onLastReplica:
+		c.failLastReplica(g.kind)
 		return
 	case onAll:
 		c.healAll()
@@ -186,6 +190,9 @@ func (c *composer) arrange(s situation) *draftStep {
 	case withShrunkISR:
 		return c.ensureLaggingNode()
 	case duringCatchUp, afterCatchUp:
+		if c.resetsLog {
+			return c.arrangeLogReset()
+		}
 		return c.arrangeCatchUp()
 	case duringReassignment, afterReassignment:
 		return c.arrangeReassignment(s)
@@ -244,12 +251,24 @@ func (c *composer) arrangeCatchUp() *draftStep {
 	lagging := c.ensureLaggingNode()
 	detected := c.outageDetectedCondition(lagging)
 	c.now += time.Second
-	if k, err := c.set.kind("restart"); err == nil && c.allows(k.Name) && c.rng.IntN(3) == 0 {
+	if k, err := c.set.kind("restart"); err == nil && c.allows(k.Name) && c.rng.IntN(3*c.restartCost()) == 0 {
 		c.heal(c.inject(k, RoleAll, detected), nil)
 		detected = nil
 	}
 	c.heal(lagging, detected)
 	return lagging
+}
+
+// arrangeLogReset deletes the records that a stopped node needs for its catch-up. Isolating the node
+// would not do: as a leader, it would keep appending beyond the new log start offset.
+func (c *composer) arrangeLogReset() *draftStep {
+	const writeTime = 2500 * time.Millisecond // for the log to grow, with and then without the node
+	c.resetsLog = false
+	c.now = max(c.now, writeTime)
+	away := c.addOutage(randomChoice(c.rng, RoleLeader, RoleFollower), func(k *Kind) bool { return k.Downs || k.Freezes })
+	c.addTimedStep("trim", minGap).When = &harness.When{Moment: harness.StateShrunkISR, Of: away.ID, Later: writeTime}
+	c.heal(away, nil)
+	return away
 }
 
 func (c *composer) arrangeReassignment(s situation) *draftStep {

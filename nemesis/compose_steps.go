@@ -51,10 +51,14 @@ func (c *composer) addOutage(role string, filter func(*Kind) bool) *draftStep {
 	var faults []string
 	for _, fault := range outages(role) {
 		if _, k, _ := c.set.parse(fault); c.allows(fault) && (filter == nil || filter(k)) {
-			faults = append(faults, fault)
-			if k.Traits.Has(histories.CutsNetwork) { // only an isolated node keeps accepting requests
-				faults = append(faults, fault, fault)
+			weight := 1
+			if !k.Downs {
+				weight = c.restartCost()
 			}
+			if k.Traits.Has(histories.CutsNetwork) { // only an isolated node keeps accepting requests
+				weight *= 3
+			}
+			faults = append(faults, slices.Repeat([]string{fault}, weight)...)
 		}
 	}
 	if len(faults) == 0 {

@@ -32,6 +32,8 @@ type episode struct {
 	logs        *logWatcher
 	initialView clusterView // before the first injection; nil if no step needs it
 	lateErr     error       // set if a step started after its awaited state had passed
+	faultsOver  bool        // all steps before the wait for harness.StateRecovered took place
+	unhealthy   error       // why that wait failed
 	running     sync.WaitGroup
 }
 
@@ -142,6 +144,8 @@ func (e *episode) run(ctx, deadlineCtx context.Context) error {
 		return nil
 	case err != nil && !errors.Is(err, harness.ErrNotNow):
 		return err
+	case err != nil && e.faultsOver:
+		return cmp.Or(e.skipRemaining(errors.New(reasonOf(err))), e.recordEnd(e.lateErr))
 	}
 	return e.recordOutcome(cmp.Or(err, e.lateErr))
 }
@@ -155,7 +159,7 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 	}()
 	var clock time.Duration
 	for _, a := range e.actions() {
-		if err := e.prepare(deadlineCtx, a, a.at-clock); err != nil {
+		if err := e.prepare(ctx, deadlineCtx, a, a.at-clock); err != nil {
 			return fmt.Errorf("%v: %w", a, cmp.Or(context.Cause(deadlineCtx), err))
 		}
 		clock = a.at
@@ -177,9 +181,14 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 
 // prepare waits until an action is due and its state is observed. For an injection, it also selects
 // the nodes, after which the injection must follow.
-func (e *episode) prepare(ctx context.Context, a action, gap time.Duration) error {
+func (e *episode) prepare(runCtx, ctx context.Context, a action, gap time.Duration) error {
 	ctx, end := waits.Begin(ctx, fmt.Sprintf("%v of episode %d", a, e.number))
 	defer end()
+	if awaitsRecovery(a.when) {
+		if err := e.awaitRecoveredState(runCtx, ctx); err != nil {
+			return err
+		}
+	}
 	if a.kind == actInject || a.when != nil {
 		if err := e.awaitHeals(ctx, e.nemesis.servers.stateTimeout()+harness.StartTimeOf(e.stage.Cluster)); err != nil {
 			return err
@@ -210,6 +219,27 @@ func (e *episode) prepare(ctx context.Context, a action, gap time.Duration) erro
 			return fmt.Errorf("%w (waited %v)", err, limit)
 		}
 	}
+}
+
+func awaitsRecovery(w *harness.When) bool { return w != nil && w.Moment == harness.StateRecovered }
+
+// awaitRecoveredState does what otherwise follows the episode, so that the remaining steps cannot
+// mask a failed recovery. Every step so far has been told to heal: see checkRecoveryWait.
+func (e *episode) awaitRecoveredState(ctx, deadlineCtx context.Context) error {
+	e.faultsOver = e.steps[0].started
+	e.running.Wait()
+	if err := e.finishHeals(ctx); err != nil {
+		return err
+	}
+	if e.unhealthy = e.awaitRecovery(deadlineCtx); e.unhealthy != nil {
+		return fmt.Errorf("%w: %w", harness.ErrNotNow, e.unhealthy)
+	}
+	return nil
+}
+
+// finishHeals repairs the damaged nodes, and repeats the heals that other faults may have hindered.
+func (e *episode) finishHeals(ctx context.Context) error {
+	return errors.Join(e.runFinalRepairs(ctx), e.runFinalHeals(ctx, e.faults()))
 }
 
 // awaitHeals waits for the heals that have begun.
@@ -259,6 +289,9 @@ func (e *episode) tryPrepare(ctx context.Context, a action) (err error) {
 	for _, id := range s.planned.Except {
 		constraints.except = append(constraints.except, e.stepByID(id).nodes...)
 	}
+	if _, serves := s.Fault.(*serveFault); serves && constraints.node == "" {
+		constraints.node = e.mostAffectedNode(constraints.except)
+	}
 	if source := e.stepByID(s.planned.NodesOf); source != nil {
 		s.planned.Nodes = source.nodes
 	}
@@ -301,18 +334,26 @@ func (s *episodeStep) apply(ctx context.Context) (harness.Undo, error) {
 
 // recordOutcome records the end of the episode. failure is why it did not take place, or nil.
 func (e *episode) recordOutcome(failure error) error {
-	note := histories.NewNote(histories.NoteEpisode)
-	note.Event = &histories.Event{Episode: e.number}
-	if failure != nil {
-		note.Err = reasonOf(failure)
-	}
+	return cmp.Or(e.skipRemaining(fmt.Errorf("episode %d did not take place", e.number)), e.recordEnd(failure))
+}
+
+func (e *episode) skipRemaining(reason error) error {
 	for _, s := range e.steps {
 		if s.started {
 			continue
 		}
-		if err := s.recordSkipped(fmt.Errorf("episode %d did not take place", e.number)); err != nil {
+		if err := s.recordSkipped(reason); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (e *episode) recordEnd(failure error) error {
+	note := histories.NewNote(histories.NoteEpisode)
+	note.Event = &histories.Event{Episode: e.number}
+	if failure != nil {
+		note.Err = reasonOf(failure)
 	}
 	_, err := e.stage.Record(note)
 	return err

@@ -53,10 +53,32 @@ func (s *Set) checkStep(steps []harness.Strike, i int) error {
 			return err
 		}
 	}
-	return errors.Join(s.checkReusedNodes(steps, i, k),
+	return errors.Join(s.checkReusedNodes(steps, i, k), checkRecoveryWait(steps, i),
 		s.checkAwaitedState(steps, planned.When, planned.Episode, start, i),
 		s.checkAwaitedState(steps, planned.SwapWhen, planned.Episode, start+planned.For/2, len(steps)),
 		s.checkAwaitedState(steps, planned.HealWhen, planned.Episode, start+planned.For, 0))
+}
+
+// checkRecoveryWait rejects a wait for the state "recovered" while a fault is active.
+func checkRecoveryWait(steps []harness.Strike, i int) error {
+	planned := &steps[i]
+	switch w := planned.When; {
+	case awaitsRecovery(planned.HealWhen), awaitsRecovery(planned.SwapWhen):
+		return errors.New("the state recovered needs all faults healed, so only when can wait for it")
+	case !awaitsRecovery(w):
+		return nil
+	case w.Of != 0 || w.Node != "" || w.Within != 0:
+		return errors.New("the state recovered concerns the whole cluster and has its own timeout, so it takes only a delay")
+	}
+	at := earliestStart(steps, i)
+	for j, other := range steps {
+		start := earliestStart(steps, j)
+		earlier := start < at || start == at && j < i
+		if other.Episode == planned.Episode && earlier && start+other.For > at {
+			return fmt.Errorf("the state recovered needs all faults healed, but strike %d is still active", other.ID)
+		}
+	}
+	return nil
 }
 
 // earlierStep returns the index of the step with the given ID, or an error unless that step starts

@@ -38,9 +38,9 @@ func (s selectionConstraints) excludes(part int32) bool {
 // isObservable reports whether the cluster exposes enough information to detect a state.
 func isObservable(c harness.Cluster, state harness.Moment) bool {
 	switch state {
-	case harness.StateRareLog:
+	case harness.StateRareLog, harness.StateRecovered:
 		return true
-	case harness.StateShrunkISR, harness.StateReassigning, harness.StateReassigned:
+	case harness.StateShrunkISR, harness.StateSoleISR, harness.StateReassigning, harness.StateReassigned:
 		return hasCapability[harness.Partitioned](c)
 	}
 	return hasCapability[harness.Partitioned](c) || hasCapability[harness.Groups](c)
@@ -94,6 +94,9 @@ func (e *episode) fetchGroupView(ctx context.Context) (map[int32]harness.Partiti
 // harness.ErrNotNow if it does not hold.
 func (e *episode) observe(ctx context.Context, w *harness.When) (found selectionConstraints, err error) {
 	notSeen := fmt.Errorf("%w: the state %s was not observed", harness.ErrNotNow, w.Moment)
+	if w.Moment == harness.StateRecovered {
+		return found, nil // prepare has waited for it
+	}
 	if w.Moment == harness.StateRareLog {
 		node, line := e.logs.nextRare(func(n harness.NodeID) bool {
 			return !e.nemesis.nodes.Down(n) && (w.Node == "" || w.Node == n)
@@ -160,6 +163,9 @@ func (q *stateQuery) holds(state harness.Moment, p harness.Partition, oldLeader 
 		return !q.isRunning(p.Leader) && q.isSubject(oldLeader)
 	case harness.StateShrunkISR:
 		return hasLeader && behind
+	case harness.StateSoleISR:
+		moving := q.cause != nil && q.cause.kind.reassigns() && !q.holds(harness.StateReassigned, p, oldLeader)
+		return hasLeader && len(p.InSync) == 1 && !moving
 	case harness.StateCatchingUp:
 		return hasLeader && slices.ContainsFunc(p.Behind, func(n harness.NodeID) bool {
 			return q.isSubject(n) && q.isReachable(n)

@@ -3,7 +3,6 @@ package nemesis
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -65,13 +64,16 @@ func (r *runner) runEpisodes(ctx context.Context) (err error) {
 		if err := e.run(ctx, deadlineCtx); err != nil || ctx.Err() != nil {
 			return err
 		}
-		if err := errors.Join(r.runFinalRepairs(ctx), r.runFinalHeals(ctx, e.faults())); err != nil {
+		if err := e.finishHeals(ctx); err != nil {
 			return err
 		}
 		if limit > 0 && time.Since(r.stage.Start) >= limit {
 			return nil
 		}
-		unhealthy := r.awaitRecovery(deadlineCtx)
+		unhealthy := e.unhealthy
+		if unhealthy == nil {
+			unhealthy = r.awaitRecovery(deadlineCtx)
+		}
 		if deadlineCtx.Err() != nil {
 			return nil
 		}

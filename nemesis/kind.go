@@ -69,7 +69,7 @@ type Kind struct {
 	// leaves no node down. A killed node, in contrast, is down until its heal.
 	Restarts bool
 	// ByName means that the fault must be selected explicitly: --nemesis all omits it, and swarm
-	// uses it only in scenarios.
+	// uses it only in scenarios and in fixed steps of episodes.
 	ByName bool
 	// Build returns the fault for a spec. nodes tracks which nodes are down or damaged. All faults
 	// of one nemesis share it.

@@ -129,7 +129,7 @@ func TestExpandAllToSupportedFaults(t *testing.T) {
 	var supported []string
 	for _, i := range set.Infos() {
 		// The fake cluster does not support these faults, or they must be selected by name.
-		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "clock", "drop", "elect", "hold", "unreadable", "upgrade"}, i.Name) {
+		if !slices.Contains([]string{"add", "remove", "reassign", "configure", "clock", "drop", "elect", "hold", "serve", "trim", "unreadable", "upgrade"}, i.Name) {
 			supported = append(supported, i.Name)
 		}
 	}

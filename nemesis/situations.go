@@ -24,6 +24,7 @@ const (
 	withoutLeader       situation = "without a leader"
 	afterQuorumRecovery situation = "after a majority has returned"
 	withShrunkISR       situation = "with a shrunken ISR"
+	onLastReplica       situation = "on the last in-sync replica"
 	duringCatchUp       situation = "during a catch-up"
 	afterCatchUp        situation = "after a catch-up"
 	duringReassignment  situation = "during a reassignment"
@@ -38,6 +39,7 @@ func situations() []situation {
 	return []situation{
 		afterTopicCreation, whenHealthy, duringFault, afterFault, onMajority, onAll, afterFailover, withoutLeader,
 		afterQuorumRecovery, withShrunkISR, duringCatchUp, afterCatchUp, duringReassignment, afterReassignment, afterRareLogLine,
+		onLastReplica,
 	}
 }
 
@@ -46,8 +48,8 @@ func (s situation) state() harness.Moment {
 	return map[situation]harness.Moment{
 		afterFailover: harness.StateNewLeader, withoutLeader: harness.StateNoLeader, afterQuorumRecovery: harness.StateLeader,
 		withShrunkISR: harness.StateShrunkISR, duringCatchUp: harness.StateCatchingUp, afterCatchUp: harness.StateCaughtUp,
-		duringReassignment: harness.StateReassigning,
-		afterReassignment:  harness.StateReassigned, afterRareLogLine: harness.StateRareLog,
+		duringReassignment: harness.StateReassigning, onLastReplica: harness.StateSoleISR,
+		afterReassignment: harness.StateReassigned, afterRareLogLine: harness.StateRareLog,
 	}[s]
 }
 

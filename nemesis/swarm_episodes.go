@@ -15,6 +15,8 @@ import (
 
 const (
 	newTopicShare      = 0.3  // fraction of seeds whose first fault comes right after topic creation
+	logResetShare      = 0.6  // fraction of seeds whose first episode makes a follower reset its log
+	lastReplicaShare   = 0.6  // fraction of seeds whose second episode has a fault on the last in-sync replica
 	scenarioShare      = 0.15 // fraction of episodes that are built-in scenarios
 	transactionShare   = 0.35 // fraction of episodes that are transaction scenarios, if the load has transactions
 	maxEpisodeAttempts = 40   // candidates per episode; the first accepted one is used
@@ -137,6 +139,9 @@ func (p *episodePlanner) canArrange(s situation) bool {
 		return p.canAwaitElections()
 	case withShrunkISR:
 		return p.cfg.usableTimeouts().Lag == p.cfg.Timeouts.Lag
+	case onLastReplica: // dedicated controllers keep their quorum while the brokers are unavailable
+		dedicated := hasCapability[harness.Helped](p.cfg.Cluster)
+		return dedicated && slices.Contains(p.features, harness.FeatureEligible) && p.canAwaitElections()
 	case duringReassignment, afterReassignment:
 		return p.supports("reassign")
 	}
@@ -149,7 +154,7 @@ func isUsefulGoal(g goal) bool {
 	switch g.situation {
 	case onMajority, onAll: // with no intact replica there is nothing to check
 		return !k.isAdminRequest() && !k.breaksDisk() && slices.Contains(k.Roles, RoleAll)
-	case withoutLeader, afterQuorumRecovery, afterRareLogLine, afterTopicCreation:
+	case withoutLeader, afterQuorumRecovery, afterRareLogLine, afterTopicCreation, onLastReplica:
 		return k.isOutage()
 	case duringReassignment, afterReassignment:
 		return !k.reassigns()
@@ -175,19 +180,56 @@ func (p *episodePlanner) nextEpisode(number int, accept func([]harness.Strike) b
 		} else if number == 1 {
 			c.now = randomDuration(p.rng, newTopicWindow, min(4*time.Second, p.cfg.Time/5))
 		}
+		var first []situation
+		if afterCreation {
+			first = []situation{afterTopicCreation}
+		} else if attempt < maxEpisodeAttempts/2 {
+			first = c.chooseRareSituations()
+		}
 		switch sc := p.nextScenario(); {
 		case attempt == maxEpisodeAttempts-1: // custom faults may fit no goal
 			c.addScenarioSteps("", []step{{randomChoice(p.rng, p.faults...), 0, minDowntime}})
-		case sc != nil && !afterCreation:
+		case sc != nil && len(first) == 0:
 			c.addScenarioSteps(sc.Name, sc.steps)
-		case !c.compose(afterCreation):
+		case !c.compose(first):
 			continue
 		}
-		if accept == nil || accept(append(p.plan.Strikes, c.injections()...)) {
-			return c
+		accepted := func() bool { return accept == nil || accept(append(p.plan.Strikes, c.injections()...)) }
+		if !accepted() {
+			continue
 		}
+		faultsOnly := *c
+		c.addServeSteps()
+		if !accepted() {
+			return &faultsOnly
+		}
+		return c
 	}
 	return nil
+}
+
+// chooseRareSituations returns the situations that the seed prescribes for the episode, if any. A run
+// has only a few episodes, so a hunt could otherwise miss them. Records are deleted only in the first
+// episode, where they hold no evidence of earlier faults.
+func (c *composer) chooseRareSituations() []situation {
+	canTrim := c.allows("trim") && c.canArrange(withShrunkISR)
+	switch {
+	case c.episode == 1 && canTrim && Even(c.cfg.Seed, "opening") >= 1-logResetShare:
+		c.resetsLog = true
+		return []situation{duringCatchUp, afterCatchUp}
+	case c.episode == 2 && c.canArrange(onLastReplica) && Even(c.cfg.Seed, "last replica") < lastReplicaShare:
+		return []situation{onLastReplica}
+	}
+	return nil
+}
+
+// restartCost returns the factor by which faults that restart a node become less likely. The start
+// of a JVM takes as much CPU time as several other faults.
+func (p *episodePlanner) restartCost() int {
+	if harness.StartTimeOf(p.cfg.Cluster) >= time.Minute {
+		return 2
+	}
+	return 1
 }
 
 // nextScenario sometimes returns a built-in scenario that takes at most a quarter of the run.
@@ -226,6 +268,13 @@ func (c *composer) nextGoal(candidates ...situation) (chosen goal, ok bool) {
 		}
 		if g.situation == afterFailover || g.situation == afterReassignment { // replicas discard data in these situations
 			weight *= 2
+		}
+		if g.kind.Downs || g.kind.breaksDisk() {
+			weight /= float64(c.restartCost())
+		}
+		restartsMany := g.situation == afterQuorumRecovery || g.kind.Downs && (g.situation == onAll || g.situation == onMajority)
+		if restartsMany {
+			weight /= float64(c.restartCost())
 		}
 		total += weight
 		if c.rng.Float64()*total < weight {

@@ -19,7 +19,7 @@ func TestBuiltInTraitsMatchOldHistories(t *testing.T) {
 	}
 	check(repairKind().Name, repairKind().traits(Spec{}))
 	for _, k := range Stock() {
-		if k.Name == Upgrade || k.Traits.Has(histories.ShiftsClock) {
+		if k.Name == Upgrade || k.Name == serveKind().Name || k.Name == trimKind().Name || k.Traits.Has(histories.ShiftsClock) {
 			continue // these faults never appear in histories before format 4
 		}
 		suffixes := []string{""}

@@ -189,7 +189,7 @@ func TestRenamedFaultsInSimulation(t *testing.T) {
 		})
 	}
 	for _, k := range nemesis.Stock() {
-		if k.Name != nemesis.Upgrade { // the simulation has only one version
+		if !slices.Contains([]string{nemesis.Upgrade, "serve", "trim"}, k.Name) { // these need real processes
 			require.Contains(t, used, k.Name, "add the fault to a case")
 		}
 	}
