@@ -21,6 +21,7 @@ const (
 	optRebalance   = "protocol"
 	optSession     = "group.consumer.session.timeout.ms"
 	optTimeout     = "transaction.timeout.ms"
+	optTrims       = "trims"
 	optTxnProtocol = "transaction.protocol"
 )
 
@@ -34,6 +35,7 @@ type config struct {
 	session      time.Duration
 	churn        time.Duration // 0: clients never fail
 	noAcks       bool          // non-transactional sends use acks=0
+	trims        bool          // a client calls DeleteRecords
 }
 
 // Options describes the workload's options.
@@ -79,6 +81,10 @@ func Options() []harness.Option {
 			Name: optTimeout, Default: "4000", Allowed: "100 to 60000", Swarm: []string{"1500", "4000", "4000", "10000"},
 			Doc: "time after which the coordinator aborts an open transaction; group members add two session timeouts",
 		},
+		{
+			Name: optTrims, Default: "false", Values: []string{"false", "true"},
+			Doc: "a client rereads the older half of each partition, and deletes it with DeleteRecords",
+		},
 	}
 }
 
@@ -97,6 +103,7 @@ func parseConfig(options map[string]string) (config, error) {
 		session:      millis(optSession),
 		churn:        r.Duration(optChurn),
 		noAcks:       options["acks"] == "0",
+		trims:        r.Choice(optTrims) == "true",
 	}
 	if level := options["transaction.version"]; cfg.protocol == histories.TxnProtocolV2 && (level == "0" || level == "1") {
 		return cfg, errors.Join(r.Err(), fmt.Errorf("option %s=v2 needs transaction.version=2", optTxnProtocol))

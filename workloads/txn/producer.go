@@ -31,6 +31,7 @@ type producer struct {
 	// or commit until it has a new epoch.
 	ready bool
 	txn   int64
+	sends []histories.Op // those of the current transaction, if cfg.trims is set
 }
 
 func (r *txnRun) newProducer(id string, timeout time.Duration) *producer {
@@ -75,7 +76,11 @@ func (p *producer) write(ctx context.Context, op histories.Op) histories.Op {
 	if !p.ready {
 		return op
 	}
-	return p.invoke(ctx, op, opTimeout)
+	op = p.invoke(ctx, op, opTimeout)
+	if p.cfg.trims && op.F == histories.Send {
+		p.sends = append(p.sends, op)
+	}
+	return op
 }
 
 // transaction is the script of one transaction.
@@ -89,6 +94,7 @@ type transaction struct {
 // run performs a transaction, and reports whether it is known to have committed.
 func (p *producer) run(ctx context.Context, t transaction) bool {
 	p.txn = p.transactions.Add(1)
+	p.sends = nil
 	var successor *producer
 	interrupt := func(zombie, pause failure) {
 		switch {
@@ -114,6 +120,11 @@ func (p *producer) run(ctx context.Context, t transaction) bool {
 		successor = p.successor()
 	default:
 		committed = p.invoke(ctx, newOp(histories.CommitTxn, 0), opTimeout).Type == histories.OK
+	}
+	if committed {
+		for i := range p.sends {
+			p.expected.add(&p.sends[i])
+		}
 	}
 	if successor != nil {
 		p.replace(successor)

@@ -20,6 +20,7 @@ const (
 	opsPerPoll        = 5
 	opsPerTransaction = 12
 	opsPerTransform   = 20
+	opsPerTrim        = 50
 )
 
 // Random stream IDs. Each actor adds its own index.
@@ -27,6 +28,7 @@ const (
 	producerStream = (1 + iota) << 40
 	memberStream
 	consumerStream
+	trimStream
 	failureStream = 1 << 48
 )
 

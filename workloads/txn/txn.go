@@ -4,6 +4,7 @@
 //   - Group members consume, transform and produce, with their offsets in the transaction.
 //   - Plain producers write between the transactions.
 //   - Consumers read at both isolation levels.
+//   - Optionally, a client deletes old records.
 //
 // Producers crash, abandon transactions and continue as zombies. They always follow the protocol,
 // so every anomaly is the cluster's. histories.CommitTxn specifies the client's operations.
@@ -41,6 +42,7 @@ type Workload struct {
 	transactions, instances atomic.Int64   // counters, for unique numbers and names
 	lastStableOffsets       []atomic.Int64 // by partition: the LSO in the latest response
 	outputs                 sync.Map       // the values that group members produced
+	expected                *expectedLog   // empty unless cfg.trims is set
 }
 
 var (
@@ -61,6 +63,7 @@ func New(options map[string]string, scans bool) (*Workload, error) {
 		scans:             scans,
 		stopped:           make(chan struct{}),
 		lastStableOffsets: make([]atomic.Int64, cfg.partitions),
+		expected:          newExpectedLog(),
 	}, nil
 }
 
@@ -84,6 +87,9 @@ func (w *Workload) Functions() []harness.Function {
 		{Name: histories.Commit},
 		{Name: histories.Committed, ReadOnly: true, Answer: harness.FieldOffset},
 	}
+	if w.cfg.trims {
+		all = append(all, harness.Function{Name: histories.Trim, Answer: harness.FieldStart})
+	}
 	if w.scans {
 		all = append(all, harness.Function{Name: histories.Scan, ReadOnly: true, Answer: read})
 	}
@@ -91,7 +97,12 @@ func (w *Workload) Functions() []harness.Function {
 }
 
 // Generator implements harness.Workload. It generates the non-transactional sends.
-func (w *Workload) Generator(seed uint64) harness.Generator { return w.senderFor(seed) }
+func (w *Workload) Generator(seed uint64) harness.Generator {
+	if w.cfg.trims {
+		return trackedSender{w.senderFor(seed), w.expected}
+	}
+	return w.senderFor(seed)
+}
 
 // senderFor returns the source of all the run's values.
 func (w *Workload) senderFor(seed uint64) *partitions.Sender {
@@ -122,6 +133,9 @@ func (w *Workload) Act(ctx context.Context, run harness.Scene) {
 	}
 	for i := range consumerCount {
 		actors.Go(func() { r.runConsumer(ctx, i) })
+	}
+	if w.cfg.trims {
+		actors.Go(func() { r.runTrimmer(ctx) })
 	}
 	actors.Wait()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -25,9 +26,13 @@ type model struct {
 	bug     string
 	initErr error
 	session time.Duration // the session timeout; 0 means one second
+	trims   bool          // the workload calls DeleteRecords
+	// beforeRead may clean or damage the log.
+	beforeRead func(log []modelRecord)
 
 	mu                 sync.Mutex // guards the rest
 	log                []modelRecord
+	start              int64
 	epochs             map[string]int64
 	open               map[string]*modelTxn
 	offset, generation int64
@@ -35,7 +40,7 @@ type model struct {
 }
 
 type modelRecord struct {
-	value int64
+	value int64 // 0 if the record was removed
 	txn   *modelTxn
 }
 
@@ -79,6 +84,12 @@ func (c *model) Invoke(_ context.Context, op histories.Op) (_ histories.Op, err 
 	switch m := op.Member; {
 	case op.F == histories.Poll || op.F == histories.Final:
 		c.read(&op)
+	case op.F == histories.Trim:
+		c.start = max(c.start, op.From)
+		if c.bug == "deletes too much" {
+			c.start += 3
+		}
+		op.Start = c.start
 	case c.generation > 2 && c.bug == "stops accepting "+op.F, // after some progress
 		op.F == histories.Committed && pending && c.bug != "ignores RequireStable",
 		op.F == histories.Join && time.Since(c.lastHeartbeat) < cmp.Or(c.session, time.Second):
@@ -140,14 +151,20 @@ func (c *model) write(op *histories.Op, t *modelTxn) {
 }
 
 func (c *model) read(op *histories.Op) {
+	if c.beforeRead != nil {
+		c.beforeRead(c.log)
+	}
+	if op.From < c.start {
+		op.Start = c.start
+	}
 	op.HW = int64(len(c.log))
 	op.LSO = op.HW
 	first := slices.IndexFunc(c.log, func(r modelRecord) bool { return r.txn.open })
 	if first >= 0 && op.ReadCommitted && c.bug != "has no LSO" {
 		op.LSO = int64(first)
 	}
-	for op.Next = op.From; op.Next < op.LSO; op.Next++ {
-		if r := c.log[op.Next]; !r.txn.aborted || !op.ReadCommitted {
+	for op.Next = max(op.From, c.start); op.Next < op.LSO; op.Next++ {
+		if r := c.log[op.Next]; r.value != 0 && (!r.txn.aborted || !op.ReadCommitted) {
 			op.Msgs = append(op.Msgs, histories.Message{Offset: op.Next, Value: r.value})
 		}
 	}
@@ -155,7 +172,10 @@ func (c *model) read(op *histories.Op) {
 
 func runOn(t *testing.T, c *model, windows ...harness.Window) (h histories.History) {
 	synctest.Test(t, func(t *testing.T) {
-		w, err := New(map[string]string{optPartitions: "1", optProducers: "1", optSession: "1000", optTimeout: "500", optChurn: "2s"}, false)
+		w, err := New(map[string]string{
+			optPartitions: "1", optProducers: "1", optSession: "1000", optTimeout: "500", optChurn: "2s",
+			optTrims: strconv.FormatBool(c.trims),
+		}, false)
 		require.NoError(t, err)
 		start := time.Now()
 		rec := histories.NewRecorder(io.Discard, func() time.Duration { return time.Since(start) }).Keep()

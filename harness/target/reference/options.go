@@ -63,7 +63,7 @@ func clientOptions() []options.Option {
 			"and rejected batches are also resent, after later ones"},
 		{Name: optRetries, Default: "0", Allowed: fmt.Sprintf("0 to %d", maxRetries), Doc: "number of retries for a send " +
 			"that was rejected, was weakly acknowledged or got no response"},
-		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "clients of the log workload call DeleteRecords " +
+		{Name: optTrims, Default: "false", Allowed: "true or false", Doc: "clients of the log and txn workloads call DeleteRecords " +
 			"on the first topic; requires retention, with unclean elections and eligible leader replicas disabled"},
 	}
 }
