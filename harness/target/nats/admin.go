@@ -37,6 +37,7 @@ type system struct {
 	replicas      int    // replication factor of each stream
 	putMode       string // value of the put option
 	resendEnabled bool   // false on an existing cluster, which may limit the duplicate window
+	storage       storage
 
 	nextNode          atomic.Int64       // round-robin counter for new connections
 	viewFlight        singleflight.Group // lets concurrent State calls share one fetchClusterView
@@ -225,6 +226,7 @@ func (s *system) createStream(ctx context.Context, c *conn, topic, stream string
 		"storage":      "file",
 		"num_replicas": s.replicas,
 	}
+	s.storage.configure(stream, config)
 	switch topic {
 	case "queue":
 		config["retention"] = "workqueue"

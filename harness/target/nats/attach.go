@@ -50,6 +50,9 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	if err != nil {
 		return nil, err
 	}
+	if parseStorage(c.Options) != (storage{}) {
+		return nil, fmt.Errorf("options %s and %s need a cluster that assay starts", optBlockSize, optCompression)
+	}
 	a := &attachedCluster{remote: r, userOptions: c.Options, addrs: make(map[harness.NodeID]string)}
 	a.system = &system{
 		dial:         r.Dial,

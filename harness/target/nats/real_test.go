@@ -1,6 +1,7 @@
 package nats_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -30,4 +31,14 @@ func TestRealNATSRecoversFromAFullDisk(t *testing.T) {
 	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 4*time.Second, 100, 3
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "full", At: time.Second, For: 2 * time.Second}}}
 	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"sync_interval": "always"}).Exit)
+}
+
+// The small blocks depend on how the server estimates the size of a stream.
+func TestRealNATSRollsSmallBlocks(t *testing.T) {
+	sys := realtest.Require(t, nats.Target())
+	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 2*time.Second, 100, 1
+	for size, rolls := range map[string]bool{"auto": false, "32000": true} {
+		reached := sys.RunForEvents(map[string]string{"block_size": size, "compression": "s2", "size": "8000", "topics": "1"})
+		require.Equal(t, rolls, slices.Contains(reached, "a message block rolls"), size)
+	}
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/observe"
 	"github.com/assay-project/assay/harness/target/internal/passthrough"
 	"github.com/assay-project/assay/harness/target/internal/server"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/semver"
 )
 
 const (
@@ -38,9 +40,12 @@ const (
 // Target returns NATS JetStream as a target.
 func Target() *target.Target {
 	t := &target.Target{
-		Name:    "nats",
-		Doc:     "NATS JetStream: a file stream for each partition",
-		Modes:   []target.Mode{{Name: "jetstream", Doc: "each stream is a Raft group of all nodes", Sizes: []int{3, 3, 3, 5}}},
+		Name: "nats",
+		Doc:  "NATS JetStream: a file stream for each partition",
+		Modes: []target.Mode{{
+			Name: "jetstream", Doc: "each stream is a Raft group of all nodes", Sizes: []int{3, 3, 3, 5},
+			Recommended: map[string]string{optSyncInterval: defaultSyncInterval},
+		}},
 		Options: options(),
 		Functions: []string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan,
@@ -57,6 +62,8 @@ func Target() *target.Target {
 			DownloadBytes:  50 << 20,
 		},
 		New:           newSystem,
+		SwarmOptions:  swarmOptions,
+		Events:        events,
 		Timeouts:      timeouts,
 		Remedies:      func(c target.Config) contract.Remedies { return changeTable(c).Remedies() },
 		LogPatterns:   logPatterns,
@@ -82,6 +89,14 @@ func options() []harness.Option {
 		{Name: optReplicas, Default: replicasAll, Values: []string{replicasAll}, Allowed: "all; with --bootstrap, 1 to 5", Doc: "number of replicas of each stream"},
 		{Name: optPut, Default: putPlain, Values: []string{putPlain, putCreate, putUpdate}, Doc: "how a put writes a register: " +
 			"directly, after trying a KV Create, or with a KV Update"},
+		{
+			Name: optBlockSize, Default: blockSizeAuto, Values: []string{blockSizeAuto, minBlockSize},
+			Doc: "bytes in each message block of a stream; auto: the server chooses 4 or 8 MiB",
+		},
+		{
+			Name: optCompression, Default: noCompression, Values: []string{noCompression, s2Compression},
+			Doc: "compression of full message blocks; s2 needs version 2.10 or newer",
+		},
 	}
 }
 
@@ -106,6 +121,9 @@ func configure(t *target.Target, c target.Config) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if all[optCompression] == s2Compression && semver.Before(all[target.OptVersion], "2.10") {
+		return nil, fmt.Errorf("option %s=%s needs NATS 2.10 or newer", optCompression, s2Compression)
+	}
 	return all, checkSyncInterval(all[optSyncInterval])
 }
 
@@ -122,12 +140,14 @@ func newSystem(c target.Config, place target.Place) (*target.System, error) {
 	}
 	s := &system{nodes: target.NodeNames(c.Nodes), addr: place.Addr, dial: place.Dial, streamPrefix: "assay-", replicas: c.Nodes}
 	s.putMode, s.resendEnabled = c.Options[optPut], true
+	s.storage = parseStorage(c.Options)
 	return &target.System{
 		Nodes:     s.nodes,
 		Ports:     []target.Port{{Name: portClient, Number: 4222}, {Name: portRoutes, Number: 6222}, {Name: portMonitor, Number: 8222}},
 		Open:      s.openClient,
 		Ready:     s.ready,
 		Operator:  s,
+		Close:     observe.FileEventRecorder(place, s.nodes, fileEvents(c)),
 		FormTime:  clusterFormationTimeout,
 		FileParts: s.fileParts,
 		Upgrades:  s.upgrades(c),

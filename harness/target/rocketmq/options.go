@@ -29,10 +29,12 @@ const (
 	optAllAck          = "allAckInSyncStateSet"
 	optUncleanElection = "enableElectUncleanMaster"
 	optControllers     = "controllers"
+	optLogFileSize     = "mappedFileSizeCommitLog"
 	optReadFrom        = "read-from"
 
 	keyControllerMode = "enableControllerMode"
 	keyStore          = "storePathRootDir"
+	keyQueueFileSize  = "mappedFileSizeConsumeQueue"
 	keyDLedger        = "enableDLegerCommitLog"
 	// keyGroupSizes records the number of brokers in each group of an existing cluster that has
 	// several groups, separated by commas.
@@ -87,7 +89,7 @@ func tuningOptions() []harness.Option {
 			"to its slaves"),
 		option("registerNameServerPeriod", "10000", "30000", millis, "how often a broker registers with the name servers"),
 		option("channelExpiredTimeout", "6000", "120000", millis, "session timeout of consumers"),
-		option("mappedFileSizeCommitLog", "134217728", "1073741824", "bytes", "size of a commit log file"),
+		option(optLogFileSize, "134217728", "1073741824", "bytes", "size of a commit log file"),
 		option("transferMsgByHeap", "false", "true", boolean, "copy pulled messages; a pull may then hang after a power loss"),
 		option("timerWheelEnable", "false", "true", boolean, "support timer messages"),
 		option("enableCompaction", "false", "true", boolean, "support compacted topics"),

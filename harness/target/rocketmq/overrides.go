@@ -1,15 +1,17 @@
 package rocketmq
 
 import (
+	"cmp"
+
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 )
 
 // overrides lists the settings for which assay's value (Default) replaces the vendor's
 // (VendorDefault). Several brokers share this machine, so their files and thread pools are smaller.
-func overrides(target.Config) []harness.Option {
+func overrides(c target.Config) []harness.Option {
 	return []harness.Option{
-		{Name: "mappedFileSizeConsumeQueue", Default: "600000", VendorDefault: "6000000"},
+		{Name: keyQueueFileSize, Default: cmp.Or(c.Options[keyQueueFileSize], "600000"), VendorDefault: "6000000"},
 		{Name: "maxHashSlotNum", Default: "50000", VendorDefault: "5000000"},
 		{Name: "maxIndexNum", Default: "200000", VendorDefault: "20000000"},
 		{Name: "reviveQueueNum", Default: "1", VendorDefault: "8"},

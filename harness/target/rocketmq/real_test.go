@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/realtest"
@@ -25,4 +27,13 @@ func TestRealGroupLosesOffsetsWhenMasterIsKilled(t *testing.T) {
 	sys.Spec.Workload, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "group", 1, 25*time.Second, 40
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill:coordinator", At: 12 * time.Second, For: time.Second}}}
 	sys.RequireAllowedAnomaly(checker.OffsetRegress, 3, nil)
+}
+
+func TestRealRocketMQRollsSmallFiles(t *testing.T) {
+	sys := realtest.Require(t, rocketmq.Target())
+	sys.Spec.Mode, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "controller", 1, 5*time.Second, 60
+	reached := sys.RunForEvents(map[string]string{
+		"mappedFileSizeCommitLog": "32768", "mappedFileSizeConsumeQueue": "400", "size": "1024", "topics": "1", "partitions": "1",
+	})
+	require.ElementsMatch(t, []string{"the commit log rolls", "a consume queue rolls"}, reached)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/observe"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -69,6 +70,7 @@ func newSystem(c target.Config, place target.Place) (*target.System, error) {
 		Ports: []target.Port{{Name: portBroker, Number: 10911}, {Name: portHA, Number: 10912}, {Name: portDLedger, Number: 40911}},
 		Open:  s.openClient, Ready: s.ready, Operator: s, Process: s.process, Container: s.container,
 		StartTime: startTimeout, FileParts: s.fileParts, Upgrades: &target.Upgrades{Version: s.reportedVersion},
+		Close:    observe.FileEventRecorder(place, brokers, fileEvents(c)),
 		Isolated: true, // a name server connects to the first address of its machine
 	}
 	switch c.Mode {

@@ -30,9 +30,15 @@ func Target() *target.Target {
 		Name: Name,
 		Doc:  "Apache RocketMQ: one broker group and a name server",
 		Modes: []target.Mode{
-			{Name: modeMasterSlave, Doc: "slaves replicate from a master, with manual failover", Sizes: []int{2, 2, 3}},
-			{Name: modeDLedger, Doc: "the commit log is replicated with DLedger (Raft)", Sizes: []int{3}},
-			{Name: modeController, Doc: "controllers elect the master; needs version 5 or newer", Sizes: []int{2, 3}, Setups: shortTimeouts()},
+			{
+				Name: modeMasterSlave, Doc: "slaves replicate from a master, with manual failover", Sizes: []int{2, 2, 3},
+				Recommended: recommendedDurability(),
+			},
+			{Name: modeDLedger, Doc: "the commit log is replicated with DLedger (Raft)", Sizes: []int{3, 3, 3, 3, 5}},
+			{
+				Name: modeController, Doc: "controllers elect the master; needs version 5 or newer", Sizes: []int{2, 3},
+				Setups: shortTimeouts(), Recommended: recommendedDurability(),
+			},
 		},
 		Options:   options(),
 		Configure: configure,
@@ -43,6 +49,8 @@ func Target() *target.Target {
 			histories.Join, histories.Heartbeat, histories.Leave, histories.Commit, histories.Committed,
 		},
 		New:           newSystem,
+		SwarmOptions:  swarmOptions,
+		Events:        events,
 		Timeouts:      timeouts,
 		Remedies:      remedies,
 		LogPatterns:   logPatterns,

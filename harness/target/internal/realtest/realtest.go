@@ -23,6 +23,7 @@ import (
 // System is a real system that can run on this machine.
 type System struct {
 	t       *testing.T
+	target  *target.Target
 	catalog experiment.Catalog
 	// Spec configures each run. Initially, it has the defaults and no faults.
 	Spec experiment.Spec
@@ -53,7 +54,7 @@ func newSystem(t *testing.T, system *target.Target, required bool) *System {
 		t.Skipf("SKIPPED, NO REAL %s WAS TESTED: %v", strings.ToUpper(system.Name), err)
 	}
 	require.NoError(t, err)
-	s := &System{t: t, catalog: experiment.Standard(), Spec: experiment.Default()}
+	s := &System{t: t, target: system, catalog: experiment.Standard(), Spec: experiment.Default()}
 	s.catalog.Targets = append(s.catalog.Targets, system)
 	s.catalog.Workloads = append(s.catalog.Workloads, experiment.QueueWorkload())
 	s.Spec.Env, s.Spec.Target, s.Spec.Nemesis = experiment.EnvLinux, system.Name, nil
