@@ -20,3 +20,13 @@ func TestRealCompaction(t *testing.T) {
 	spec.Options = map[string]string{"min.insync.replicas": "2"}
 	require.Equal(t, judge.ExitValid, assaytest.Run(t, spec, assaytest.With(systems.Catalog())).Summary.Exit)
 }
+
+func TestRealTransactionsWithCompactionAndDeletion(t *testing.T) {
+	sys := realtest.Require(t, kafka.Target())
+	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = "txn", 15*time.Second, 60, 1
+	reached := sys.RunForEvents(map[string]string{
+		"cleanup.policy": "compact,delete", "trims": "true", "churn": "never", "transaction.protocol": "v2",
+	})
+	require.Contains(t, reached, "transactional records are compacted")
+	require.Contains(t, reached, "transactional records are deleted")
+}

@@ -48,6 +48,8 @@ func serverEvents(c target.Config) (all []target.Event) {
 		add("the offsets topic is compacted", cleaned+`__consumer_offsets`)
 	}
 	if usesTransactions(c) {
+		add("transactional records are compacted", cleaned+`[^_]`)
+		add("transactional records are deleted", partition+`Incremented log start offset to \d+ due to client delete records request`)
 		add("the transaction log is compacted", cleaned+`__transaction_state`)
 		add("a transaction times out", `Completed rollback of ongoing transaction`)
 	}

@@ -127,8 +127,9 @@ func rejectionReason(key, value string) string {
 	case "default.replication.factor", "offsets.topic.replication.factor":
 		return "set " + optReplicationFactor
 	case "cleanup.policy":
-		if value != "delete" {
-			return "use --workload compacted, which sets it"
+		compactsTopic := key == optCleanup && (value == policyCompact || value == policyCompactAndDelete)
+		if value != "delete" && !compactsTopic {
+			return "use --workload compacted, or set " + optCleanup + " to " + policyCompact + " or " + policyCompactAndDelete
 		}
 	case "compression.type", "message.timestamp.type":
 		if !slices.Contains([]string{"producer", "uncompressed", "CreateTime"}, value) {
@@ -171,7 +172,7 @@ func configure(c target.Config) (map[string]string, error) {
 			return nil, fmt.Errorf("cannot set %s=%q: %s", key, s.passthrough[key], reason)
 		}
 	}
-	if err := s.validateJavaProducer(); err != nil {
+	if err := cmp.Or(s.validateJavaProducer(), s.validateCompaction()); err != nil {
 		return nil, err
 	}
 	switch {
@@ -257,9 +258,7 @@ func parseSettings(c target.Config) (settings, error) {
 		Acks: map[string]int16{"all": -1, acksLadder: -1, "1": 1}[s.values[optAcks]], Resend: kafkaclient.ResendSome,
 		Retries: int(parseInt(optRetries, 0, 1000)), Linger: parseMillis(optLinger, 0, 200),
 	}
-	s.client.Variety = kafkaclient.Variety{
-		On: s.values[optVary] == "true", Compacted: strings.Contains(s.values[optCleanup]+s.values["log."+optCleanup], "compact"),
-	}
+	s.client.Variety = kafkaclient.Variety{On: s.values[optVary] == "true", Compacted: s.compacts()}
 	s.client.Idempotence = s.client.Acks == -1 && s.values[optIdempotence] == "true"
 	return s, cmp.Or(errs...)
 }

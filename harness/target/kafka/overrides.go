@@ -23,7 +23,7 @@ func overrides(c target.Config) []harness.Option {
 	if usesTransactions(c) {
 		all = append(all, s.txnOverrides()...)
 	}
-	if c.Options[optTombstones] != "" {
+	if c.Options[optTombstones] != "" || s.compacts() {
 		all = append(append(all, cleanerOverrides()...), compactedTopicConfig()...)
 	}
 	return all

@@ -10,6 +10,7 @@ package kafka
 //   - leader.imbalance.check.interval.seconds moves leaders before earliestAutoRebalance.
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/harness/target"
@@ -69,6 +70,7 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 		all["group.coordinator.append.linger.ms"] = []string{"", "0", "50"}
 	}
 	if usesTransactions(c) {
+		maps.Copy(all, s.txnCleanupSwarmOptions())
 		all["transaction.state.log.load.buffer.size"] = []string{"", "512"}
 		all["transaction.remove.expired.transaction.cleanup.interval.ms"] = []string{"", "1000"}
 	}

@@ -65,6 +65,11 @@ func newSystem(c target.Config, place target.Place) (*target.System, error) {
 	}, s.brokerAddrs)
 	s.brokers, s.minReplicas = nodes[:c.Nodes], parsed.minISR
 	s.fullyReplicated.Store(parsed.replicas == c.Nodes)
+	if parsed.compacts() {
+		for _, p := range compactedTopicConfig() { // passthrough properties replace them in CreateTopic
+			s.config.Topics.Configs[p.Name] = p.Default
+		}
+	}
 	if parsed.followersLag {
 		s.followerLag = 600 * time.Millisecond // a little more than replica.fetch.wait.max.ms
 	}

@@ -54,7 +54,7 @@ func Target() *target.Target {
 		Transactions:  assessTransactions,
 		Functions: slices.Concat([]string{
 			histories.Send, histories.Poll, histories.Final, histories.Scan, histories.List, histories.Create, histories.Delete,
-			histories.Put, histories.Tombstone,
+			histories.Put, histories.Tombstone, histories.Trim,
 		}, kafkaclient.GroupFunctions(), kafkaclient.TxnFunctions()),
 		Partial: func(c target.Config) bool {
 			s, _ := parseSettings(c) // Configure reports the error
@@ -77,7 +77,7 @@ func Target() *target.Target {
 			if retention, ok := s.topicRetention(); ok {
 				promise.Retention = retention
 			}
-			return promise, cmp.Or(err, checkTxnLog(c))
+			return promise, cmp.Or(err, checkTxnLog(c), checkTrims(c))
 		},
 	}
 }
