@@ -33,6 +33,10 @@ func swarmOptions(c target.Config, _ string) map[string][]string {
 	if canRollCommitLog(c) {
 		size := minLogFileSize(c.Options)
 		all[optLogFileSize] = []string{"", strconv.Itoa(size), strconv.Itoa(size), strconv.Itoa(2 * size)}
+		// Since 5.4, recovery reads at most ten files. Ten small ones may not reach back to the checkpoint.
+		if !semver.Before(c.Options[target.OptVersion], "5.4") {
+			all["commitLogRecoverMaxNum"] = []string{"100000"}
+		}
 	}
 	return all
 }
@@ -70,7 +74,7 @@ func events(c target.Config) []target.Event {
 	if c.Mode == modeController {
 		all = append(all,
 			logged("recovery skips checkpointed commit log files", `recover from this mapped file \S*/0*[1-9]\d*\s*$`),
-			logged("a slave compares epochs with its master", `Truncate slave log to \d+ success`),
+			logged("a broker truncates its commit log", `truncate dirty files to \d+`),
 		)
 	}
 	return all

@@ -14,6 +14,7 @@ func TestSwarmPropertiesAreAccepted(t *testing.T) {
 		all := swarmOptions(c, "log")
 		delete(all, "partitions") // the workload's
 		require.Equal(t, mode.Name == modeMasterSlave, all[optLogFileSize] == nil, "an empty slave copies only the last file")
+		require.Equal(t, all[optLogFileSize] == nil, all["commitLogRecoverMaxNum"] == nil, "recovery must reach the checkpoint")
 		for name, values := range all {
 			c.Options = fields{name: values[len(values)-1]}
 			_, err := configure(c)
