@@ -44,7 +44,9 @@ func (c *composer) failLastReplica(k *Kind) {
 // not eligible.
 func (c *composer) shrinkISRToLeader() []*draftStep {
 	keepsRunning := func(k *Kind) bool { return !k.Downs }
-	move := randomChoice(c.rng, "", "reassign", "reassign/swap")
+	// The seeds that prescribe this situation are divided evenly, so that a short hunt tries each way.
+	moves := []string{"reassign/swap", "reassign", ""}
+	move := moves[int(c.lastReplicaDraw()/lastReplicaShare*float64(len(moves)))%len(moves)]
 	if !c.allows(move) {
 		for range c.groupSize - 1 {
 			c.addOutage(RoleOne, keepsRunning)
@@ -64,3 +66,5 @@ func (c *composer) shrinkISRToLeader() []*draftStep {
 	}
 	return c.activeSteps()
 }
+
+func (p *episodePlanner) lastReplicaDraw() float64 { return Even(p.cfg.Seed, "last replica") }
