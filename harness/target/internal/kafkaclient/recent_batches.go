@@ -74,10 +74,11 @@ func (c *Client) rememberBatch(p *producer, o outgoingBatch, result sendResult, 
 
 // RetryRecent retries batches of Config.Recent in the partitions that n leads.
 func (c *Client) RetryRecent(ctx context.Context, n harness.NodeID) harness.Effect {
-	var deduplicated, rejected, misplaced int64
+	var deduplicated, rejected, misplaced, skipped int64
 	for _, b := range c.cfg.Recent.sample() {
 		switch resp := c.retryBatch(ctx, n, b); {
 		case resp == nil:
+			skipped++
 		case resp.ErrorCode != 0:
 			rejected++
 		case resp.BaseOffset == b.first.Offset:
@@ -88,7 +89,8 @@ func (c *Client) RetryRecent(ctx context.Context, n harness.NodeID) harness.Effe
 	}
 	return harness.Effect{
 		Count: deduplicated + rejected + misplaced,
-		Text:  fmt.Sprintf("retries: %d deduplicated, %d rejected, %d at another offset", deduplicated, rejected, misplaced),
+		Text: fmt.Sprintf("retries: %d deduplicated, %d rejected, %d at another offset, %d skipped or timed out",
+			deduplicated, rejected, misplaced, skipped),
 	}
 }
 
@@ -110,7 +112,7 @@ func (c *Client) retryBatch(ctx context.Context, n harness.NodeID, b *recentBatc
 		c.markMetadataStale(b.part)
 		return nil
 	}
-	resp, err := c.roundTrip(ctx, r.addr, produceRequest(r, b.producer.acks, b.timeout, b.encode(b.seq)), 0)
+	resp, err := c.roundTrip(ctx, r.addr, produceRequest(r, b.producer.acks, b.timeout, b.encode(b.seq)), c.requestTimeout())
 	if err != nil {
 		return nil
 	}

@@ -26,7 +26,8 @@ func TestRetryExposesLostProducerState(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.EqualValues(t, 2, env.cluster.End("t", 0))
-		require.Equal(t, "retries: 0 deduplicated, 0 rejected, 1 at another offset", c.RetryRecent(t.Context(), "n1").Text)
+		require.Equal(t, "retries: 0 deduplicated, 0 rejected, 1 at another offset, 0 skipped or timed out",
+			c.RetryRecent(t.Context(), "n1").Text)
 		require.Equal(t, batches[1], batches[2], "a retry is byte-identical")
 		read, err := c.testRead(t, histories.Final, "", 0, 0)
 		require.NoError(t, err)
