@@ -118,7 +118,8 @@ const maxFindings = 1000
 
 // collectFindings returns the anomalies, each with its incident and the exemption that allows it, if
 // any. They are in the order of their classes in the summary. The anomalies after which incidents are
-// named are listed even beyond maxFindings, at the end. It sets Incident.Finding.
+// named are listed even beyond maxFindings, at the end. So is an incident's first forbidden loss with
+// each cause. It sets Incident.Finding.
 func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Finding {
 	type kind struct {
 		class               checker.Class
@@ -129,14 +130,23 @@ func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Find
 		namesIncident bool
 	}
 	listed, position := make(map[kind]int), 0
+	lossCauses := make(map[int][]string) // by incident
 	var first, beyondLimit []entry
 	for a := range j.Report.All() {
 		e := entry{Finding: report.Finding{Anomaly: *a}}
 		e.Incident, e.namesIncident = analysis.IncidentOf(position)
+		e.CauseName = analysis.CauseOf(position)
 		position++
 		e.Exemption, e.Permitted, e.Doubtful = j.Exemption(a)
 		k := kind{a.Class, e.Permitted, e.Doubtful}
-		if listed[k]++; listed[k] > maxFindings && !e.namesIncident {
+		isNewCause := false
+		if !e.Permitted && a.Class == checker.LostWrite {
+			isNewCause = !slices.Contains(lossCauses[e.Incident], e.CauseName)
+		}
+		if isNewCause {
+			lossCauses[e.Incident] = append(lossCauses[e.Incident], e.CauseName)
+		}
+		if listed[k]++; listed[k] > maxFindings && !e.namesIncident && !isNewCause {
 			continue
 		}
 		e.Why, e.Transactions = e.Exemption.String(), j.TxnsOf(a)

@@ -55,6 +55,8 @@ type Finding struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Transactions describes the transactions of Anomaly.Txns.
 	Transactions []judge.TxnWitness `json:"transactions,omitempty"`
+	// CauseName names this anomaly's own cause, which may differ from that of its incident.
+	CauseName string `json:"-"`
 }
 
 // belongsTo reports whether the finding is one of the anomalies that a summarizes.

@@ -16,6 +16,7 @@
 package cause
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -111,6 +112,14 @@ func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system 
 func (a *Analysis) IncidentOf(i int) (number int, namesIt bool) {
 	d := &a.diagnoses[i]
 	return d.incident.number, d.incident.namesake == d
+}
+
+// CauseOf returns the name of the cause of the i-th anomaly of checker.Report.All, or NotKnown.
+func (a *Analysis) CauseOf(i int) string {
+	if a.Incidents[0].Unanalyzed {
+		return NotKnown
+	}
+	return cmp.Or(a.diagnoses[i].name, NotKnown)
 }
 
 // OfMessage returns the number of the incident that concerns a message, or 0 if no anomaly names the
