@@ -3,7 +3,6 @@
 package experiment
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -69,7 +68,7 @@ func (r *Result) MoveTo(dir, reproduce string) error {
 		return err
 	}
 	m.Reproduce = reproduce
-	return cmp.Or(run.WriteJSON(histories.ManifestFile, m), r.writeVerdictAndReport(run))
+	return r.save(run, m)
 }
 
 // readRecordedSpec opens a run, and returns its manifest and the spec that it was started with.

@@ -36,6 +36,9 @@ type Hooks struct {
 	// Cluster is called with a function that stops and removes the cluster of the run at once, for
 	// a process that must end without waiting for Run. Run calls release when the run is over.
 	Cluster func(stop func(context.Context) error) (release func())
+	// StopWhen is called every few seconds during a real-time run, with the result of its history so
+	// far. If it returns true, the run is interrupted. The final check may not confirm that result.
+	StopWhen func(soFar *Result) bool
 	// Child holds the arguments for a simulation's child process. A test binary needs the flags
 	// that select the test: see Catalog.SimTest.
 	Child []string

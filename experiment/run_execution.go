@@ -73,8 +73,14 @@ func (p *resolvedSpec) runInProcess(ctx context.Context, run *histories.Run, deb
 	if hooks.Cluster != nil {
 		defer hooks.Cluster(c.Stop)()
 	}
+	runCtx := ctx
+	if hooks.StopWhen != nil && !p.env.Virtual {
+		var release func()
+		runCtx, release = p.catalog.withEarlyStop(ctx, run, hooks.StopWhen)
+		defer release()
+	}
 	done := make(chan outcome, 1)
-	go func() { done <- p.execute(ctx, run, c) }()
+	go func() { done <- p.execute(runCtx, run, c) }()
 	out := p.awaitEndOrStop(ctx, c, debug, done)
 	out.err = errors.Join(out.err, closeLogs())
 	return out

@@ -26,7 +26,7 @@ type ShrinkOptions struct {
 	// time it is at most 8.
 	Replay int
 	Store  string // directory for the smallest run; empty: the original run's store
-	Hooks  Hooks  // only Cluster, Stderr, Version and Command are used
+	Hooks  Hooks  // only Cluster, StopWhen, Stderr, Version and Command are used
 	// Smaller, if set, is called for each smaller run that is found, never concurrently.
 	Smaller func(s Size, tries int)
 	// Goal, if set, is the failure to reproduce instead of the run's most serious one. The caller
@@ -44,6 +44,7 @@ type ShrinkGoal struct {
 	Failure  Failure
 	Location *judge.Location // where the failure first appears in the run; may be nil
 	// Matches, if set, decides whether a run has the failure, whatever its class. Calls are concurrent.
+	// It sees every checked run, while the directory of that run exists.
 	Matches func(res *Result) bool
 	// LocatedOnly tries only the episode at Location, alone and with its predecessors.
 	LocatedOnly bool

@@ -136,7 +136,7 @@ func (s *shrinker) runVariant(ctx context.Context, variant shrink.Spec) (*shrink
 		return nil, err
 	}
 	s.runCount.Add(1)
-	out := p.record(ctx, run, noDebug, Hooks{Cluster: s.opts.Hooks.Cluster})
+	out := p.record(ctx, run, noDebug, Hooks{Cluster: s.opts.Hooks.Cluster, StopWhen: s.opts.Hooks.StopWhen})
 	if out.err == nil && ctx.Err() == nil {
 		res, err := p.checkRun(ctx, run, m, out)
 		if err == nil && s.hasFailure(res) {
