@@ -123,7 +123,7 @@ func TestCommandLineCompatibility(t *testing.T) {
 // jsonResults returns the zero value of each command's --json output.
 func jsonResults() map[string]any {
 	return map[string]any{
-		"run": judge.Summary{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
+		"run": runResult{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
 		"show": report.Window{}, "show --incident": report.IncidentView{},
 		"check --as": foreignResult{}, "matrix": report.Matrix{}, "matrix --target": table.Table{},
 		"bisect": fixed.Found{}, "findings run": findingsResult{}, "contract": experiment.Risks{}, "cluster": testcluster.Reply{},

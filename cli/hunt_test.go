@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 
@@ -45,5 +46,31 @@ func TestHuntRejectsBadFlags(t *testing.T) {
 		require.Equal(t, judge.ExitError, r.Exit, args)
 		require.Contains(t, r.Error, want)
 		require.NoDirExists(t, "hunt")
+	}
+}
+
+func TestHuntKeepsARunForEachExemption(t *testing.T) {
+	t.Chdir(t.TempDir())
+	r := runHunt(t, "--mode master-slave --workload log --set replication=async --set flush=async --seed 1 --seeds 4 --time 20s --rate 40")
+	require.NotEmpty(t, r.Exemptions)
+	index, err := os.ReadFile("hunt/index.html")
+	require.NoError(t, err)
+	for _, use := range r.Exemptions {
+		run := r.ExemptionRuns[use.Name].Run
+		require.Contains(t, string(index), `href="`+run+`/report.html"`)
+		require.Contains(t, runCLI(t, "check", "--json", "hunt/"+run).stdout, `"name":"`+use.Name+`"`)
+	}
+}
+
+func TestRunSaysThatASymptomDidNotRecur(t *testing.T) {
+	t.Chdir(t.TempDir())
+	run := strings.Fields("run --time 2s --rate 40 --seed 1 --symptom")
+	out := runCLI(t, append(run, "stall-1a2b3c4d")...)
+	require.Equal(t, judge.ExitValid, out.code)
+	require.Contains(t, out.stdout, "stall-1a2b3c4d did not recur\n")
+	for _, bad := range []string{"", "stall"} {
+		out = runCLI(t, append(run, bad)...)
+		require.Equal(t, judge.ExitError, out.code)
+		require.Contains(t, out.stderr, "want the ID")
 	}
 }

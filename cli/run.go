@@ -30,6 +30,7 @@ type runFlags struct {
 	nemesis   []string
 	retention keep.Rule // the store's age or size limit, from --keep
 	gate      gateFlags
+	symptom   symptomFlag
 	seeds     int
 	jobs      int
 	json      bool
@@ -56,6 +57,9 @@ are derived from --seed.`,
 			if err := cmp.Or(a.resolveRunFlags(cmd, &f), f.gate.resolve(cmd.Flags().Changed)); err != nil {
 				return err
 			}
+			if err := f.symptom.resolve(cmd.Flags().Changed("symptom")); err != nil {
+				return err
+			}
 			f.spec.Gate = f.gate.Gate
 			if err := a.catalog.Validate(f.spec); err != nil {
 				return err
@@ -65,7 +69,9 @@ are derived from --seed.`,
 	}
 	f.bind(cmd, a.catalog.EnvironmentNames())
 	f.gate.bind(cmd.Flags())
-	groupFlags(cmd.Flags(), pipelineFlags, "fail-on", "max-unavailable", "junit")
+	cmd.Flags().StringVar(&f.symptom.id, "symptom", "",
+		"exit 3 only if the symptom with this `ID` from a hunt recurs, and 2 on other violations")
+	groupFlags(cmd.Flags(), pipelineFlags, "fail-on", "max-unavailable", "symptom", "junit")
 	return cmd
 }
 
@@ -277,7 +283,7 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 		a.printError("the output was closed; the run was saved to " + res.Summary.Run)
 		writeErr = nil
 	}
-	return cmp.Or(writeErr, exitWith(res.Summary.Exit))
+	return cmp.Or(writeErr, exitWith(f.symptom.result(&res.Summary).Exit))
 }
 
 // hooks returns the hooks that are common to all runs of this process.
@@ -301,14 +307,15 @@ func (a *app) printSeed(f *runFlags) {
 
 // printRunResult prints the result of a run, and writes the JUnit file if one was requested.
 func (a *app) printRunResult(f *runFlags, res *experiment.Result) error {
+	f.symptom.addRun(res)
 	if err := f.gate.writeJUnit(&res.Summary); err != nil {
 		return err
 	}
 	if f.json {
 		a.printWarnings(res)
-		return a.printJSON(normalizeSummary(res.Summary))
+		return a.printJSON(f.symptom.result(&res.Summary))
 	}
-	return report.Text(a.stdout, &res.Document, &res.Stats, a.term)
+	return cmp.Or(report.Text(a.stdout, &res.Document, &res.Stats, a.term), a.printSymptom(&f.symptom, &res.Summary))
 }
 
 // printWarnings writes a result's warnings to standard error, because its JSON omits them.
@@ -339,11 +346,12 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
 	if err != nil {
 		return err
 	}
-	if err := f.gate.writeJUnit(&summary); err != nil {
+	if err := cmp.Or(f.gate.writeJUnit(&summary), f.symptom.addSeeds(ctx, a.catalog, &summary)); err != nil {
 		return err
 	}
-	return a.printResult(f.json, normalizeSummary(summary), summary.Exit, func() error {
-		return report.SeedsText(a.stdout, &summary, a.term)
+	result := f.symptom.result(&summary)
+	return a.printResult(f.json, result, result.Exit, func() error {
+		return cmp.Or(report.SeedsText(a.stdout, &summary, a.term), a.printSymptom(&f.symptom, &summary))
 	})
 }
 

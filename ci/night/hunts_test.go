@@ -78,6 +78,14 @@ func TestReferenceFailureIsShrunkOnceAndAlwaysCounts(t *testing.T) {
 	require.Equal(t, 3, summarize(p, results{it.ID: *later}).Exit)
 }
 
+func TestGroupWithoutASeedKeepsItsReport(t *testing.T) {
+	it := huntItem(t, stageSwarm, "--seeds 1 --seed 7")
+	hunt := fakeHuntResult(it.Args, 3).with("groups", []jsonObject{{"id": "stall-1a2b3c4d"}, {"id": lossGroup}})
+	runs := it.newResult(commandOutput(hunt), 0).Outcomes[0].Runs
+	require.Len(t, runs, 2)
+	require.Contains(t, runs[1], "stall-1a2b3c4d")
+}
+
 func TestSeedsAreDividedExactly(t *testing.T) {
 	var seeds []string
 	for it := range swarmItems(&plan{Seeds: 10}, nil) {

@@ -151,6 +151,14 @@ func (it *workItem) seedOutcomes(h *huntResult) (all []outcome, err error) {
 				[]string{filepath.Join(h.Out, g.ID)}, formatRecurrence(g.Reproducer.Recurred, g.Reproducer.Reruns)
 		}
 	}
+	// A run's further groups, and those that only a rerun showed, have no seed of their own.
+	withReport := slices.IndexFunc(all, func(o outcome) bool { return len(o.Runs) > 0 })
+	for _, g := range h.Groups {
+		hasSeed := slices.ContainsFunc(all, func(o outcome) bool { return o.Group == g.ID })
+		if !hasSeed && !g.Accepted && withReport >= 0 {
+			all[withReport].Runs = append(all[withReport].Runs, filepath.Join(h.Out, g.ID))
+		}
+	}
 	for _, p := range h.Problems {
 		i := slices.IndexFunc(all, func(o outcome) bool { return o.Group == "" && o.Reason == p.Why })
 		if i >= 0 && p.Run != "" {

@@ -20,9 +20,11 @@ import (
 type failure struct {
 	Symptom
 	faultType string // Symptom.After may be coarser
+	size      int64  // the violations in all of the run's incidents with this symptom
 	incident  *judge.Incident
 	anomaly   report.Finding
 	cause     *judge.Cause // of the incident's anomalies of this class; nil if there is none
+	isUncited bool         // see addUncitedCauses
 }
 
 // newFailure returns the failure of an anomaly. explainedBy completes its symptom.
@@ -53,18 +55,58 @@ func (f *failure) nodes() []string {
 	return nil
 }
 
-// distinctFailures returns a run's distinct failures, the most serious first. It leaves out the
-// consequences of another failure in the same incident or partition.
-func distinctFailures(res *experiment.Result) (all []failure) {
+// incidentSize returns the number of violations of f's class in its incident.
+func (f *failure) incidentSize() int64 {
+	for _, a := range f.incident.Anomalies {
+		if a.Class == f.Class && a.Ruling == judge.Forbidden {
+			return a.Count
+		}
+	}
+	return 0
+}
+
+// setSizes adds up the incidents of each symptom, because one unexplained loss can form several.
+func setSizes(all []failure) {
+	type key struct {
+		Symptom
+		incident *judge.Incident
+	}
+	counted, sizes := make(map[key]bool), make(map[Symptom]int64)
+	for i := range all {
+		if k := (key{all[i].Symptom, all[i].incident}); !counted[k] {
+			counted[k] = true
+			sizes[k.Symptom] += all[i].incidentSize()
+		}
+	}
+	for i := range all {
+		all[i].size = sizes[all[i].Symptom]
+	}
+}
+
+// symptomsByIncident returns all symptoms of a run, including consequences.
+func symptomsByIncident(res *experiment.Result) map[*judge.Incident][]Symptom {
+	all := make(map[*judge.Incident][]Symptom)
+	for _, f := range allFailures(res) {
+		all[f.incident] = append(all[f.incident], f.Symptom)
+	}
+	return all
+}
+
+// independentFailures returns a failure for each symptom of each incident, the most serious first. It
+// leaves out the consequences of another failure in the same incident or partition.
+func independentFailures(res *experiment.Result) (all []failure) {
 	failures := allFailures(res)
 	for i := range failures {
 		f := &failures[i]
 		explains := func(earlier failure) bool {
+			if f.anomaly.Kind == checker.WithinResponse && earlier.incident != f.incident {
+				return false // no other event makes a response contradict itself
+			}
 			isRelated := earlier.incident == f.incident || earlier.anomaly.Part == f.anomaly.Part ||
 				slices.Contains(earlier.incident.Parts, f.anomaly.Part) // its findings there may be unlisted
 			return isRelated && isConsequence(&res.Summary, f.Class, earlier.Class) && !f.predates(res, &earlier)
 		}
-		same := func(other failure) bool { return other.Symptom == f.Symptom }
+		same := func(other failure) bool { return other.incident == f.incident && other.Symptom == f.Symptom }
 		if !slices.ContainsFunc(all, same) && !slices.ContainsFunc(failures[:i], explains) {
 			all = append(all, *f)
 		}
@@ -80,9 +122,14 @@ func distinctFailures(res *experiment.Result) (all []failure) {
 	return all
 }
 
-// predates reports whether a scan of the replicas in the middle of the run showed f before the
-// first evidence of a different failure.
+// predates reports whether f's incident was over before that of a different failure began, or a scan of
+// the replicas in the middle of the run showed f before the first evidence of that failure.
 func (f *failure) predates(res *experiment.Result, other *failure) bool {
+	// A replica that diverged earlier can cause a loss.
+	needsEarlierLoss := other.Class == checker.LostWrite && f.Class != checker.ReplicaDivergence
+	if needsEarlierLoss && !f.incident.Unanalyzed && f.incident.ToMS < other.incident.FromMS {
+		return true
+	}
 	return f.anomaly.Kind == checker.Interim && f.Detail != other.Detail &&
 		visibleAt(res, f).Truncate(time.Millisecond) < visibleAt(res, other).Truncate(time.Millisecond)
 }
@@ -128,6 +175,8 @@ func allFailures(res *experiment.Result) (all []failure) {
 		}
 	}
 	all = append(all, minorityCauses(res)...)
+	all = addUncitedCauses(res, all)
+	setSizes(all)
 	slices.SortStableFunc(all, func(a, b failure) int { return a.Class.Weight() - b.Class.Weight() })
 	return all
 }
@@ -146,6 +195,32 @@ func minorityCauses(res *experiment.Result) (all []failure) {
 			f := newFailure(res, a)
 			all = append(all, f.explainedBy(res, c))
 		}
+	}
+	return all
+}
+
+// addUncitedCauses adds the causes of each incident that are still missing, because the run's summary has
+// only a few causes, with one example each. They take the location of their incident.
+func addUncitedCauses(res *experiment.Result, all []failure) []failure {
+	for i := range res.Findings {
+		a := &res.Findings[i]
+		if a.Permitted || a.Rule != "" || a.CauseName == "" {
+			continue
+		}
+		inc := &res.Summary.Incidents[a.Incident-1]
+		isDiagnosed := a.Class == checker.LostWrite || a.Class == inc.Cause.Class
+		hasCause := func(f failure) bool {
+			return f.incident == inc && f.Class == a.Class && cmp.Or(f.Cause, cause.NotKnown) == a.CauseName
+		}
+		if !isDiagnosed || slices.ContainsFunc(all, hasCause) {
+			continue
+		}
+		span := &judge.Location{Intact: judge.Sighting{AtMS: inc.FromMS}, Damaged: judge.Sighting{AtMS: inc.ToMS}}
+		c := &judge.Cause{Name: a.CauseName, Class: a.Class, Text: a.CauseName, Location: cmp.Or(inc.Cause.Location, span)}
+		f := newFailure(res, a)
+		f = f.explainedBy(res, c)
+		f.isUncited = true
+		all = append(all, f)
 	}
 	return all
 }

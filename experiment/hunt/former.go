@@ -34,7 +34,9 @@ func (f *failure) formerly(res *experiment.Result) (ways [][]failure) {
 		}
 		provesOtherCause := r.Cause != f.Cause && cites(r.cause, &r.anomaly)
 		isSameFailure := hasSymptom[r.incident] && !provesOtherCause
-		if isSameFailure && (r.Cause == f.Cause || withCause < 0) {
+		fitsUnreportedCause := withCause < 0 && (r.Cause == "" || r.Cause == f.anomaly.CauseName)
+		wasCountedWith := f.isUncited && r.Cause == f.Cause // it has no time of its own
+		if wasCountedWith || isSameFailure && (r.Cause == f.Cause || fitsUnreportedCause) {
 			ways = append(ways, []failure{*r})
 		} else if withCause >= 0 {
 			// A cause had only the detail of its one example, so f's detail and cause can have separate IDs.

@@ -19,7 +19,7 @@ func TestIncidentKeepsTheIDOfItsLocationInTheSummary(t *testing.T) {
 		{Name: cause.NotKnown, Class: checker.LostWrite, Count: 3, Values: []int64{11}, Location: located(1000, 1500)},
 	}
 	released := Symptom{Class: checker.LostWrite, After: noFault}
-	require.Equal(t, "restart", distinctFailures(res)[0].After)
+	require.Equal(t, "restart", independentFailures(res)[0].After)
 	require.True(t, isAccepted(t, res, released))
 
 	later := newFinding(checker.LostWrite, 12, 0)
@@ -82,4 +82,23 @@ func TestFormerIDAcceptsOnlyTheReportedIncidentOfAPartition(t *testing.T) {
 
 	addIncident(res, newFinding(checker.Duplicate, 11, 1)).Cause.Name = "retry"
 	require.False(t, isAccepted(t, res, released))
+}
+
+func TestAcceptedCauseHidesNoCauseThatTheSummaryOmits(t *testing.T) {
+	for _, other := range []string{cause.NotKnown, "never-copied"} {
+		res := scannedRun(nil, nil, newFinding(checker.LostWrite, 10, 0), newFinding(checker.LostWrite, 11, 1))
+		res.Findings[0].CauseName = "cut-off"
+		res.Findings[1].CauseName = other
+		res.Summary.Causes = []judge.Cause{{Name: "cut-off", Class: checker.LostWrite, Count: 1, Values: []int64{10}}}
+		res.Summary.Incidents[0].Cause = res.Summary.Causes[0]
+		failures := independentFailures(res)
+		require.Len(t, failures, 2, other)
+		require.False(t, isAccepted(t, res, failures[0].Symptom), other)
+		require.True(t, isAccepted(t, res, failures[0].Symptom, failures[1].Symptom), other)
+
+		res.Findings[0].CauseName = other
+		res.Summary.Incidents[0].Cause.Name = other
+		res.Summary.Causes[0].Values = nil
+		require.False(t, isAccepted(t, res, failures[0].Symptom), "the incident's own cause is %s", other)
+	}
 }

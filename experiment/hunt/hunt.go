@@ -68,6 +68,7 @@ type hunter struct {
 	result      *Result
 	startedRuns int           // counts only search runs
 	searchTime  time.Duration // total duration of the completed search runs
+	keptBytes   int64         // counts toward maxKeptBytes
 	err         error         // the first error that ended the hunt
 }
 
@@ -133,14 +134,39 @@ func (h *hunter) logf(format string, args ...any) {
 // hangTimeout is far more than a run needs to start its cluster, recover and read it back.
 const hangTimeout = 15 * time.Minute
 
+// completedRun is a run whose directory is still in the work directory.
+type completedRun struct {
+	*experiment.Result
+	kind       string          // see Occurrence.Kind
+	spec       experiment.Spec // not set for a shrink attempt
+	config     *Configuration  // set only for a search run
+	duration   time.Duration
+	overloaded bool
+	keptAs     string // the name of a copy in a group's directory, if there is one
+}
+
+func (r *completedRun) name() string {
+	if r.kind == kindSearch {
+		return fmt.Sprint("seed ", r.Summary.Seed)
+	}
+	return fmt.Sprintf("%s of seed %d", r.kind, r.Summary.Seed)
+}
+
+// watchLoad returns a function that reports whether no CPU was idle for most of the time since this call.
+func (h *hunter) watchLoad() (overloaded func() bool) {
+	start, saturated := time.Now(), h.scheduler.usage().saturated
+	return func() bool { return h.scheduler.usage().saturated-saturated > time.Since(start)/2 }
+}
+
 // runExperiment runs one experiment in the work directory. An error becomes a result with exit code
 // 1.
-func (h *hunter) runExperiment(ctx context.Context, spec experiment.Spec) *experiment.Result {
+func (h *hunter) runExperiment(ctx context.Context, kind string, spec experiment.Spec, hooks experiment.Hooks) *completedRun {
+	start, overloaded := time.Now(), h.watchLoad()
 	spec.Store, spec.Keep = h.path(workDir), experiment.KeepOnFailure
 	limit := hangTimeout + 4*spec.Time
 	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	res, err := h.catalog.Run(timeoutCtx, spec, h.Hooks)
+	res, err := h.catalog.Run(timeoutCtx, spec, hooks)
 	if res == nil {
 		res = &experiment.Result{}
 		res.Summary.Seed = spec.Seed
@@ -150,7 +176,7 @@ func (h *hunter) runExperiment(ctx context.Context, spec experiment.Spec) *exper
 		s.Interrupted = false // it counts as an error, not as cancelled
 		s.Fail(fmt.Errorf("the run did not end within %v", limit))
 	}
-	return res
+	return &completedRun{Result: res, kind: kind, spec: spec, duration: time.Since(start), overloaded: overloaded()}
 }
 
 // fitsInBudget reports whether a run of the given duration would end before the deadline.

@@ -25,7 +25,8 @@ import (
 // fakeSystem creates clusters that run in a synctest bubble, but that the hunt treats as real-time
 // clusters. In a faulty cluster, a kill loses data.
 type fakeSystem struct {
-	faulty           int64 // the first this many clusters have the bug
+	faulty           int64                                   // the first this many clusters have the bug
+	options          func(cluster int64) fakecluster.Options // adds bugs to the n-th cluster; may be nil
 	startDelay       time.Duration
 	startErr         error
 	created, running atomic.Int64
@@ -48,7 +49,13 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	if cfg.Run == nil {
 		return c, nil, nil
 	}
-	c.faulty = s.created.Add(1) <= s.faulty
+	number := s.created.Add(1)
+	c.faulty = number <= s.faulty
+	if s.options != nil {
+		o := s.options(number)
+		o.Latency = time.Millisecond
+		c.Cluster = fakecluster.New(o, cfg.Config.Nodes)
+	}
 	s.running.Add(1)
 	time.Sleep(s.startDelay)
 	return c, func() error { s.running.Add(-1); return nil }, s.startErr
@@ -106,6 +113,7 @@ func TestFailureIsShrunkReportedAndAccepted(t *testing.T) {
 	o.Seeds, o.Budget = 1, time.Hour
 	r := (&fakeSystem{faulty: 1000}).runHunt(t, o, time.Hour)
 	require.Equal(t, judge.ExitInvalid, r.Exit, r.Text())
+	require.Len(t, r.Groups, 1, "one bug")
 	g := r.Groups[0]
 	require.NotNil(t, g.Original, readFile(t, o.Out, g.Report))
 	require.Less(t, g.Reproducer.Faults, g.Original.Faults)
@@ -240,23 +248,4 @@ func TestServerTextStaysTextInMarkdown(t *testing.T) {
 	m.linef("**%s**", "<b>[a](b)\n# _x_ sync_interval|\x1b")
 	m.codeBlock("```", "a\nb")
 	require.Equal(t, `**\<b\>\[a\](b) \# \_x\_ sync_interval\| **`+"\n\n````\n```\na b\n````\n", m.String())
-}
-
-func TestRunWithAFurtherSymptomIsKept(t *testing.T) {
-	o := testOptions(t)
-	o.Seeds, o.Budget = 1, time.Minute
-	s := &fakeSystem{faulty: 1000}
-	h := &hunter{Options: o, catalog: s.catalog(), known: &knownFailures{}, result: s.runHunt(t, o, time.Hour)}
-	g := h.result.Groups[0]
-	synctest.Test(t, func(t *testing.T) {
-		spec := h.result.Configurations[0].spec
-		for _, seed := range []uint64{2, 3} {
-			run := &searchRun{Result: h.runExperiment(t.Context(), spec), spec: spec}
-			run.spec.Seed = seed
-			_, err := h.addFailure(t.Context(), run, []failure{{Symptom: g.Symptom}, natsLoss(detailLogStart, "restart")})
-			require.NoError(t, err)
-		}
-	})
-	require.FileExists(t, h.path(g.ID, "seed-2", "verdict.json"))
-	require.NoDirExists(t, h.path(g.ID, "seed-3"))
 }

@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/text"
@@ -36,6 +38,19 @@ const (
 	toFewestFaults
 )
 
+// startInvestigations investigates the groups that one run opened. They have the same plan, so they
+// share their first rerun.
+func (h *hunter) startInvestigations(ctx context.Context, groups []*Group) {
+	a, done := h.scheduler.announceFirstRerun()
+	h.investigations.Go(func() {
+		h.rerun(ctx, a, 1, groups...)
+		done()
+		for _, g := range groups {
+			h.investigations.Go(func() { h.investigate(ctx, g) })
+		}
+	})
+}
+
 func (h *hunter) investigate(ctx context.Context, g *Group) {
 	// Only this goroutine and its runs change g.Reproducer, so it reads that without the lock.
 	a := &timeAccount{firstRunTime: g.Reproducer.duration}
@@ -44,57 +59,106 @@ func (h *hunter) investigate(ctx context.Context, g *Group) {
 	if g.Reproducer.spec.Plan.Plan.Episodic() && h.shrink(ctx, g, a, toLocatedEpisodes) {
 		h.scheduler.setPriority(a, priorityUrgent)
 	}
-	h.rerun(ctx, g, a, initialReruns)
+	h.rerun(ctx, a, initialReruns-g.Reproducer.Reruns, g)
 	h.scheduler.setPriority(a, priorityNormal)
 	if g.Reproducer.Recurred > 0 {
 		h.scheduler.setPriority(a, priorityPromising)
 	}
 	if h.shrink(ctx, g, a, toFewestFaults) {
 		h.scheduler.setPriority(a, priorityUrgent)
-		h.rerun(ctx, g, a, urgentReruns)
+		h.rerun(ctx, a, urgentReruns, g)
 	}
 	h.scheduler.setPriority(a, priorityNormal)
-	h.rerun(ctx, g, a, totalReruns-g.Reproducer.Reruns)
+	h.rerun(ctx, a, totalReruns-g.Reproducer.Reruns, g)
 }
 
-// rerun runs a group's plan file up to n times, and counts how often its failure recurs.
-func (h *hunter) rerun(ctx context.Context, g *Group, a *timeAccount, n int) {
-	p, before := g.Reproducer, g.Reproducer.Reruns
-	pool := series.Pool[int, struct{}]{Jobs: urgentReruns, Run: func(ctx context.Context, _ int) (_ struct{}) {
+// rerun runs the plan that some groups share up to n times, and counts how often their failures recur.
+func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Group) {
+	p := groups[0].Reproducer
+	before := p.Reruns
+	// A rerun may start investigations, which must not inherit the pool's context.
+	pool := series.Pool[int, struct{}]{Jobs: urgentReruns, Run: func(context.Context, int) (_ struct{}) {
 		release, ok := h.scheduler.acquire(ctx, a)
 		if !ok {
 			return
 		}
 		defer release()
-		if h.fitsInBudget(p.duration) {
-			res := h.runExperiment(ctx, p.spec)
-			dir := res.Summary.Run
-			h.update(func() error { return errors.Join(h.countRerun(ctx, g, res), os.RemoveAll(dir)) })
+		// If the final check does not confirm an early stop, the rerun is repeated in full.
+		for _, hooks := range []experiment.Hooks{h.stoppingAt(groups...), h.Hooks} {
+			if ctx.Err() != nil || !h.fitsInBudget(p.duration) {
+				return
+			}
+			run := h.runExperiment(ctx, kindRerun, p.spec, hooks)
+			counts := !wasCanceled(ctx, &run.Summary) || hasAllSymptoms(run.Result, groups)
+			h.update(func() error {
+				_, err := h.addFailures(ctx, run)
+				if counts {
+					err = errors.Join(err, h.countRerun(run, groups))
+				}
+				return errors.Join(err, os.RemoveAll(run.Summary.Run))
+			})
+			if counts {
+				return
+			}
 		}
 		return
 	}}
 	pool.Collect(ctx, series.Range(n))
-	if p.Reruns > before {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.logf("%s: %s", g.ID, p.describeRecurrence())
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, g := range groups {
+		if g.Reproducer.Reruns > before {
+			h.logf("%s: %s", g.ID, g.Reproducer.describeRecurrence())
+		}
 	}
 }
 
-func (h *hunter) countRerun(ctx context.Context, g *Group, res *experiment.Result) error {
-	p := g.Reproducer
-	switch {
-	case wasCanceled(ctx, &res.Summary):
-		return nil
-	case g.Symptom.findIn(res) != nil:
-		p.Recurred++
-	case res.Summary.Exit == judge.ExitError:
-		return h.addProblem(res, p.spec)
-	case res.Summary.Exit == judge.ExitInvalid:
-		p.FailedOtherwise++
+// stoppingAt returns hooks that end a run once its history proves the symptoms of some groups. A run that
+// has recovered or begun its final reads continues, because only those reads show the size of a loss.
+func (h *hunter) stoppingAt(groups ...*Group) experiment.Hooks {
+	hooks := h.Hooks
+	hooks.StopWhen = func(soFar *experiment.Result) bool {
+		run := soFar.Recorded()
+		isReading := slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return len(p.Finals) > 0 && !p.Brief })
+		return !run.Recovered() && !isReading && hasAllSymptoms(soFar, groups)
 	}
-	p.Reruns++
-	return h.writeReport(g)
+	return hooks
+}
+
+func hasAllSymptoms(res *experiment.Result, groups []*Group) bool {
+	return !slices.ContainsFunc(groups, func(g *Group) bool { return g.Symptom.findIn(res) == nil })
+}
+
+func (h *hunter) countRerun(run *completedRun, groups []*Group) (err error) {
+	if run.Summary.Exit == judge.ExitError && !hasAllSymptoms(run.Result, groups) {
+		return h.addProblem(run)
+	}
+	for _, g := range groups {
+		p := g.Reproducer
+		p.Reruns++
+		if g.Symptom.findIn(run.Result) != nil {
+			p.Recurred++
+		} else if run.Summary.Exit == judge.ExitInvalid {
+			p.FailedOtherwise++
+		}
+		err = errors.Join(err, h.writeReport(g))
+	}
+	return err
+}
+
+// addShrinkAttempt records the failures of an attempt, and reports whether it reproduces g. A far larger
+// failure does not, because the report might then describe another bug.
+func (h *hunter) addShrinkAttempt(ctx context.Context, g *Group, run *completedRun) (reproduces bool) {
+	if run.Summary.Exit != judge.ExitInvalid {
+		return false
+	}
+	f := g.Symptom.findIn(run.Result)
+	h.update(func() error {
+		reproduces = f != nil && !g.isFarLarger(f)
+		_, err := h.addFailures(ctx, run)
+		return err
+	})
+	return reproduces
 }
 
 // shrink replaces a group's reproducer with a smaller one, and reports whether it found one.
@@ -104,14 +168,17 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	if timeout <= 0 || ctx.Err() != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	shrinkCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	overloaded := h.watchLoad()
 	opts := experiment.ShrinkOptions{
-		Within: h.Budget, Store: h.path(workDir), Hooks: h.Hooks,
+		Within: h.Budget, Store: h.path(workDir), Hooks: h.stoppingAt(g),
 		Jobs: 2, // more would waste run time on variants that may not be needed
 		Goal: &experiment.ShrinkGoal{
 			Failure: first.failure.identity(), Location: first.failure.location(),
-			Matches: func(res *experiment.Result) bool { return g.Symptom.findIn(res) != nil },
+			Matches: func(res *experiment.Result) bool {
+				return h.addShrinkAttempt(ctx, g, &completedRun{Result: res, kind: kindShrink, overloaded: overloaded()})
+			},
 		},
 		Admit: func(ctx context.Context) (func(), bool) {
 			if h.scheduler.spent(a)-spentBefore > max(shrinkTimeFactor*first.duration, minShrinkTime) {
@@ -126,7 +193,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	if first.Recurred == 0 { // a rare failure would never recur in a majority of runs
 		opts.Need = 1
 	}
-	smallest, err := h.catalog.Shrink(ctx, h.path(first.Run), opts)
+	smallest, err := h.catalog.Shrink(shrinkCtx, h.path(first.Run), opts)
 	h.update(func() error {
 		switch {
 		case smallest != nil && err == nil:
@@ -138,7 +205,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 		case smallest != nil:
 			return err
 		case g.Original != nil || depth == toLocatedEpisodes:
-		case ctx.Err() != nil:
+		case shrinkCtx.Err() != nil:
 			g.NotShrunk = "no smaller plan failed in the time available"
 		default:
 			g.NotShrunk = judge.OneLine(err)

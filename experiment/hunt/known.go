@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
@@ -72,17 +73,6 @@ func (k *knownFailures) isGroupID(selector string) bool {
 // idSuffix distinguishes the runs that match a finding from others with the same symptom.
 func idSuffix(finding string) string { return "-" + invalidIDChars.ReplaceAllString(finding, "-") }
 
-// classify returns a run's first unaccepted failure, or its first failure if all are accepted. It
-// also returns a new, empty group for that failure.
-func (k *knownFailures) classify(res *experiment.Result, failures []failure) (*failure, *Group) {
-	for i := range failures {
-		if g := k.newGroup(res, &failures[i]); !g.Accepted {
-			return &failures[i], g
-		}
-	}
-	return &failures[0], k.newGroup(res, &failures[0])
-}
-
 // newGroup returns the group of a failure. If only the ID that earlier releases gave to the failure is
 // accepted, the group has that ID.
 func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
@@ -101,11 +91,14 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 
 func (k *knownFailures) groupOf(res *experiment.Result, f *failure) *Group {
 	g := &Group{
-		ID:        f.id(),
-		Title:     f.title(),
-		Symptom:   f.Symptom,
-		Resembles: k.resemblances(res, f),
-		Also:      make(map[string]string),
+		ID:            f.id(),
+		Title:         f.title(),
+		Symptom:       f.Symptom,
+		Resembles:     k.resemblances(res, f),
+		Also:          make(map[string]string),
+		AlsoResembles: make(map[string][]Resemblance),
+		Seeds:         []uint64{},
+		firstSizes:    make(map[checker.Class]int64),
 	}
 	g.Accepted = k.accepted[g.ID]
 	for _, r := range g.Resembles {

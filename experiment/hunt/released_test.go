@@ -44,12 +44,12 @@ func requireSameGroup(t *testing.T, dir string, released *Group) {
 	t.Helper()
 	res, err := systems.Catalog().Judge(t.Context(), filepath.Join(dir, released.ID, "run"), experiment.JudgeOptions{})
 	require.NoError(t, err)
-	failures := distinctFailures(res)
+	failures := independentFailures(res)
 	require.NotEmpty(t, failures, released.ID)
 	classify := func(accept ...string) *Group {
 		known, err := newKnownFailures(accept)
 		require.NoError(t, err)
-		_, g := known.classify(res, failures)
+		g := known.groupRun(res, failures, nil, kindSearch).assignments[0].group
 		return g
 	}
 	require.Equal(t, released.Symptom, classify().Symptom)

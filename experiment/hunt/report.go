@@ -28,21 +28,27 @@ func (h *hunter) writeReport(g *Group) error {
 	p := g.Reproducer
 	m.linef("# %s: %s\n", h.result.systemName(), g.Title)
 	m.linef("Found by assay, which runs clients against a cluster, injects faults, and checks the responses and replicas. "+
-		"The failure occurred in %s. With the plan below: **%s**.", text.Count(g.Count, "search run"), p.describeRecurrence())
+		"The failure occurred in %s. With the plan below: **%s**.", g.describeRuns(), p.describeRecurrence())
 	for _, r := range g.Resembles {
 		m.linef("\nThe symptom resembles the known finding %s, but may have another cause: %s. %s", r.Name, r.Title, r.Source)
 	}
 	if g.Overloaded && (g.Symptom.Class == checker.Stall || g.Symptom.Class == checker.StuckGroup) {
 		m.linef("\n**The test machine had no idle CPU, which can cause a stall.** Confirm this failure on an idle machine.")
 	}
+	if note := g.sizeNote(); note != "" {
+		m.linef("\n**Note:** %s", note)
+	}
 	m.WriteString(p.evidence)
 	m.writeReproduction(g)
+	m.writeOccurrences(g)
+	m.writeOtherSymptoms(g, h.result.Groups)
 	return series.WriteFile(h.path(g.Report), []byte(m.String()))
 }
 
 func (m *markdown) writeReproduction(g *Group) {
 	p := g.Reproducer
-	m.linef("\n## Reproduce\n\nRun this in the directory of this report. Exit code 3 means a violation. Nodes and times can differ between runs.")
+	m.linef("\n## Reproduce\n\nRun this in the directory of this report. Exit code 3 means that this symptom recurred, " +
+		"and 2 that the run had only other violations or was inconclusive. Nodes and times can differ between runs.")
 	m.codeBlock(p.Command)
 	m.linef("\nResult of this command: %s. The runs that found or shrank the plan are not counted.", p.describeRecurrence())
 	if lines := strings.Split(strings.TrimSpace(p.planText), "\n"); p.Faults <= maxSteps && len(lines) <= 2*maxSteps {
@@ -64,11 +70,31 @@ func (m *markdown) writeReproduction(g *Group) {
 	if note := g.twinNote(); note != "" {
 		m.linef("Note that %s.", note)
 	}
+}
+
+func (m *markdown) writeOccurrences(g *Group) {
+	m.linef("\n## Failing runs\n\n| Run | Seed | Size | Directory | Largest incident |\n|---|---|---|---|---|")
+	for _, o := range g.Occurrences {
+		dir := "not kept"
+		if o.Run != "" {
+			dir = strings.TrimPrefix("../"+o.Run, "../"+g.ID+"/")
+		}
+		m.linef("| %s | %d | %s | %s | %s |", o.Kind, o.Seed, o.describeSize(), dir, shorten(o.Summary, 300))
+	}
+}
+
+func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 	if len(g.Also) > 0 {
-		m.linef("\nOther symptoms of the same search runs:\n")
+		m.linef("\nOther symptoms of the same runs:\n")
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.Also)) {
 		m.linef("- `%s`: %s", id, g.Also[id])
+		if i := slices.IndexFunc(all, func(other *Group) bool { return other.Symptom.id() == id }); i >= 0 {
+			m.linef("  - It has [its own report](../%s).", all[i].Report)
+		}
+		for _, r := range g.AlsoResembles[id] {
+			m.linef("  - It resembles the known finding %s: %s. %s", r.Name, r.Title, r.Source)
+		}
 	}
 }
 

@@ -48,7 +48,7 @@ func (p *Reproducer) describeRecurrence() string {
 	return s
 }
 
-// saveReproducer moves a run to the given name in its group's directory, and writes plan.yaml.
+// saveReproducer copies a run to the given name in its group's directory, and writes plan.yaml.
 func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, name string) (*Reproducer, error) {
 	spec, err := experiment.RerunSpec(res.Summary.Run)
 	if err != nil {
@@ -65,12 +65,16 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 	}
 	p.evidence = h.describeRun(res, f, &spec)
 	spec.Plan.File = h.path(p.Run)
-	return p, res.MoveTo(h.path(p.Run), h.catalog.Command(spec))
+	return p, h.copyRun(res, p.Run, h.catalog.Command(spec))
 }
 
 func (h *hunter) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	p.Plan, p.spec.Plan.File = path.Join(g.ID, name), name
-	p.Command = h.catalog.Command(p.spec)
+	symptom := g.Symptom
+	if !symptom.recursAs(p.failure.Symptom) { // the group has the ID of an earlier release
+		symptom = p.failure.Symptom
+	}
+	p.Command = h.catalog.Command(p.spec) + " --symptom " + symptom.id()
 	if err = series.WriteFile(h.path(p.Plan), []byte(p.planText)); err != nil {
 		return err
 	}
@@ -91,5 +95,5 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	}
 	g.Original, g.Reproducer, g.NotShrunk = original, p, ""
 	g.Title, g.Resembles = f.title(), h.known.resemblances(smaller, f) // they describe the reported run
-	return nil
+	return os.RemoveAll(smaller.Summary.Run)
 }

@@ -35,6 +35,8 @@ type Result struct {
 	NeverReached   []Gap                `json:"never_reached"`
 	Rules          []checker.RuleCount  `json:"rules,omitempty"`
 	Exemptions     []judge.ExemptionUse `json:"exemptions,omitempty"`
+	// ExemptionRuns has the first search run that used each exemption, by its name.
+	ExemptionRuns map[string]ExemptionRun `json:"exemption_runs,omitempty"`
 
 	Jobs     int   `json:"jobs"` // peak number of concurrent runs
 	BudgetMS int64 `json:"budget_ms"`
@@ -44,6 +46,12 @@ type Result struct {
 	InvestigationMS int64 `json:"investigation_ms"`
 
 	skipped []Gap // modes and workloads that are not searched
+}
+
+// ExemptionRun is a kept run with an anomaly that an exemption covers.
+type ExemptionRun struct {
+	Run       string `json:"run"`
+	Reproduce string `json:"reproduce"`
 }
 
 // Counts counts search runs by verdict.
@@ -90,7 +98,7 @@ type Configuration struct {
 	risk int // total severity of the possible losses; lower is safer
 }
 
-// Group is a failure group: the failing search runs that share a symptom. Its ID is also the name
+// Group is a failure group: the forbidden incidents that share a symptom. Its ID is also the name
 // of its directory.
 type Group struct {
 	ID        string        `json:"id"`
@@ -98,14 +106,20 @@ type Group struct {
 	Symptom   Symptom       `json:"symptom"`
 	Accepted  bool          `json:"accepted"`
 	Resembles []Resemblance `json:"resembles,omitempty"`
-	Count     int           `json:"count"`
+	Count     int           `json:"count"` // of search runs
 	Seeds     []uint64      `json:"seeds"` // at most maxListedSeeds
+	// OtherRuns counts the reruns and shrink attempts with this failure, whichever group they were for.
+	OtherRuns int `json:"other_runs"`
+	// Occurrences lists the runs of Seeds, the reruns, and any other run that showed something new.
+	Occurrences []Occurrence `json:"occurrences,omitempty"`
 	// AcceptedTwin is an accepted group ID whose symptom differs from this one only in the cause,
 	// or only in the preceding fault. It does not accept this group.
 	AcceptedTwin string `json:"accepted_twin,omitempty"`
 	// Also has the titles of the other symptoms of these runs, by ID.
-	Also   map[string]string `json:"also,omitempty"`
-	Report string            `json:"report"`
+	Also map[string]string `json:"also,omitempty"`
+	// AlsoResembles has the findings that those symptoms resemble.
+	AlsoResembles map[string][]Resemblance `json:"also_resembles,omitempty"`
+	Report        string                   `json:"report"`
 	// Reproducer has the smallest failing plan. If the plan was shrunk, Original is the reproducer
 	// of the first run.
 	Reproducer *Reproducer `json:"reproducer"`
@@ -116,6 +130,9 @@ type Group struct {
 	// Search is the command that repeats the first search run from its seed. Only a simulation has
 	// one.
 	Search string `json:"search,omitempty"`
+
+	related    []Symptom               // all symptoms of its incidents, including consequences
+	firstSizes map[checker.Class]int64 // of its first failure of each class
 }
 
 // rank orders groups for the reader. Those that recurred on known nodes come first, because they
@@ -140,16 +157,18 @@ type Problem struct {
 // Record is a line of runs.jsonl: one search run.
 type Record struct {
 	judge.SeedSummary
-	Mode     string `json:"mode"`
-	Workload string `json:"workload"`
-	Group    string `json:"group,omitempty"`
-	WallMS   int64  `json:"wall_ms"`
+	Mode     string   `json:"mode"`
+	Workload string   `json:"workload"`
+	Group    string   `json:"group,omitempty"`  // the first of Groups
+	Groups   []string `json:"groups,omitempty"` // unaccepted ones first
+	WallMS   int64    `json:"wall_ms"`
 }
 
 func newResult(o *Options) *Result {
 	return &Result{
 		Out: o.Out, Seed: o.Spec.Seed, Env: o.Spec.Env, Target: o.Spec.Target, BudgetMS: o.Budget.Milliseconds(),
 		Groups: []*Group{}, Problems: []*Problem{}, Configurations: []*Configuration{}, NeverReached: []Gap{},
+		ExemptionRuns: make(map[string]ExemptionRun),
 	}
 }
 

@@ -19,9 +19,10 @@ const investigationShare = 0.4
 type priority int
 
 const (
-	priorityNormal    priority = iota
-	priorityPromising          // the failure has recurred, so only a sixth of its time is counted
-	priorityUrgent             // goes first, even beyond investigationShare
+	priorityNormal     priority = iota
+	priorityPromising           // the failure has recurred, so only a sixth of its time is counted
+	priorityUrgent              // goes first, even beyond investigationShare
+	priorityFirstRerun          // like priorityUrgent, and all other investigations wait until it is over
 )
 
 // timeAccount tracks the run time spent investigating one failure group. The scheduler's lock
@@ -35,7 +36,7 @@ type timeAccount struct {
 // rank orders the waiting investigations, lowest first.
 func (a *timeAccount) rank() time.Duration {
 	switch a.priority {
-	case priorityUrgent:
+	case priorityUrgent, priorityFirstRerun:
 		return -1
 	case priorityPromising:
 		return (a.spent + a.firstRunTime) / 6
@@ -61,6 +62,7 @@ type scheduler struct {
 	mu               sync.Mutex // guards all fields
 	limit            int
 	waiting, running []*slotRequest
+	firstReruns      int // announced and not yet over
 	used             slotUsage
 	accountedUntil   time.Time // used is up to date as of this time
 }
@@ -114,21 +116,32 @@ func (s *scheduler) dispatch() {
 		switch {
 		case req.account == nil:
 			return 1, 0
-		case belowShare || req.account.priority == priorityUrgent:
+		case belowShare || req.account.priority >= priorityUrgent:
 			return 0, req.account.rank()
 		}
 		return 2, req.account.rank()
 	}
-	for len(s.running) < s.limit && len(s.waiting) > 0 {
-		req := slices.MinFunc(s.waiting, func(a, b *slotRequest) int {
+	ready := slices.DeleteFunc(slices.Clone(s.waiting), func(req *slotRequest) bool {
+		return s.firstReruns > 0 && req.account != nil && req.account.priority != priorityFirstRerun
+	})
+	for len(s.running) < s.limit && len(ready) > 0 {
+		req := slices.MinFunc(ready, func(a, b *slotRequest) int {
 			classA, orderA := rank(a)
 			classB, orderB := rank(b)
 			return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(orderA, orderB))
 		})
 		s.waiting, s.running = removeRequest(s.waiting, req), append(s.running, req)
+		ready = removeRequest(ready, req)
 		close(req.granted)
 	}
 	s.used.running, s.used.peak = len(s.running), max(s.used.peak, len(s.running))
+}
+
+// announceFirstRerun returns the account for the first rerun of a new failure. Until done is called, no
+// shrink attempt or later rerun starts.
+func (s *scheduler) announceFirstRerun() (_ *timeAccount, done func()) {
+	s.update(func() { s.firstReruns++ })
+	return &timeAccount{priority: priorityFirstRerun}, func() { s.update(func() { s.firstReruns-- }) }
 }
 
 func (s *scheduler) setLimit(limit int)                     { s.update(func() { s.limit = limit }) }

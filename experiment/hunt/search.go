@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 	"time"
 
@@ -73,34 +72,22 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 	return c, h.varyDurability(c, spec)
 }
 
-// searchRun is a completed search run.
-type searchRun struct {
-	*experiment.Result
-	config     *Configuration
-	spec       experiment.Spec
-	duration   time.Duration
-	overloaded bool
-}
-
 // searchOnce executes the next search run. It returns false if the search is over.
 func (h *hunter) searchOnce(ctx context.Context) bool {
 	c, spec := h.nextSearchRun()
 	if c == nil {
 		return false
 	}
-	start, saturated := time.Now(), h.scheduler.usage().saturated
-	run := &searchRun{Result: h.runExperiment(ctx, spec), config: c, spec: spec}
-	run.duration = time.Since(start)
-	run.overloaded = h.scheduler.usage().saturated-saturated > run.duration/2
-	dir := run.Summary.Run // recordRun moves it away if the run is kept
-	h.update(func() error { return errors.Join(h.recordRun(ctx, run), os.RemoveAll(dir)) })
+	run := h.runExperiment(ctx, kindSearch, spec, h.Hooks)
+	run.config = c
+	h.update(func() error { return errors.Join(h.recordRun(ctx, run), os.RemoveAll(run.Summary.Run)) })
 	return true
 }
 
-func (h *hunter) recordRun(ctx context.Context, run *searchRun) (err error) {
+func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 	r, s := h.result, &run.Summary
-	failures := distinctFailures(run.Result)
-	if len(failures) == 0 && wasCanceled(ctx, s) {
+	groups, err := h.addFailures(ctx, run)
+	if len(groups) == 0 && wasCanceled(ctx, s) {
 		r.Runs.Cancelled++
 		run.config.Runs.Cancelled++
 		return nil
@@ -110,17 +97,13 @@ func (h *hunter) recordRun(ctx context.Context, run *searchRun) (err error) {
 	run.config.Runs.add(s.Exit)
 	run.config.Coverage.add(s, h.virtual)
 	r.Rules, r.Exemptions = series.AddRules(r.Rules, s.Rules), judge.AddExemptions(r.Exemptions, s.Exemptions)
-	group := ""
-	switch {
-	case len(failures) > 0:
-		group, err = h.addFailure(ctx, run, failures)
-	case s.Exit != judge.ExitValid && s.Exit != judge.ExitPermitted:
-		err = h.addProblem(run.Result, run.spec)
+	if len(groups) == 0 && s.Exit != judge.ExitValid && s.Exit != judge.ExitPermitted {
+		err = h.addProblem(run)
 	}
 	if r.Runs.Error == r.Runs.Total && r.Runs.Total >= max(maxInitialErrors, len(r.Configurations)) {
 		err = fmt.Errorf("the first %d runs all failed: %s", r.Runs.Total, s.Error)
 	}
-	return errors.Join(err, h.appendRecord(run, group))
+	return errors.Join(err, h.addExemptionRuns(run), h.appendRecord(run, groups))
 }
 
 // wasCanceled reports whether the end of the hunt cut a run short.
@@ -128,9 +111,12 @@ func wasCanceled(ctx context.Context, s *judge.Summary) bool {
 	return s.Interrupted || ctx.Err() != nil && s.Exit == judge.ExitError
 }
 
-func (h *hunter) appendRecord(run *searchRun, group string) error {
+func (h *hunter) appendRecord(run *completedRun, groups []string) error {
 	s := &run.Summary
-	record := Record{Mode: run.config.Mode, Workload: run.config.Workload, Group: group, WallMS: run.duration.Milliseconds()}
+	record := Record{Mode: run.config.Mode, Workload: run.config.Workload, Groups: groups, WallMS: run.duration.Milliseconds()}
+	if len(groups) > 0 {
+		record.Group = groups[0]
+	}
 	record.SeedSummary = judge.SeedSummary{
 		Seed: s.Seed, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s), Anomalies: []checker.Class{},
 	}
@@ -150,57 +136,29 @@ func (h *hunter) appendRecord(run *searchRun, group string) error {
 	return errors.Join(json.NewEncoder(f).Encode(record), f.Close())
 }
 
-// addFailure adds a run to the group of its most serious failure that the user has not accepted
-// with --accept. Only if all are accepted does it join an accepted group.
-func (h *hunter) addFailure(ctx context.Context, run *searchRun, failures []failure) (id string, err error) {
-	f, g := h.known.classify(run.Result, failures)
-	r := h.result
-	if i := slices.IndexFunc(r.Groups, func(old *Group) bool { return old.ID == g.ID }); i >= 0 {
-		g = r.Groups[i]
-	} else if err := h.openGroup(ctx, g, run, f); err != nil {
-		return g.ID, err
-	}
-	g.Count++
-	if len(g.Seeds) < maxListedSeeds {
-		g.Seeds = append(g.Seeds, run.spec.Seed)
-	}
-	listed := len(g.Also)
-	for i := range failures {
-		if other := failures[i].Symptom; other != g.Symptom {
-			g.Also[other.id()] = other.title()
+// addExemptionRuns keeps a search run if it is the first to use an exemption.
+func (h *hunter) addExemptionRuns(run *completedRun) (err error) {
+	var example ExemptionRun
+	for _, use := range run.Summary.Exemptions {
+		if _, ok := h.result.ExemptionRuns[use.Name]; ok {
+			continue
 		}
+		if example.Run == "" {
+			example.Run = fmt.Sprint("exemption-seed-", run.spec.Seed)
+			if example.Reproduce, err = h.keepRun(run, example.Run); err != nil {
+				return err
+			}
+		}
+		h.result.ExemptionRuns[use.Name] = example
 	}
-	if g.Count > 1 && len(g.Also) > listed && !g.Accepted { // no stored run of the group has that symptom
-		_, err = h.keepRun(run.Result, run.spec, path.Join(g.ID, fmt.Sprint("seed-", run.spec.Seed)))
-	}
-	return g.ID, errors.Join(err, h.writeReport(g))
-}
-
-// openGroup saves the first run of a group, and starts to investigate it.
-func (h *hunter) openGroup(ctx context.Context, g *Group, run *searchRun, f *failure) (err error) {
-	g.Report, g.Overloaded = path.Join(g.ID, reportFile), run.overloaded
-	if h.virtual {
-		g.Search = h.catalog.Command(run.spec)
-	}
-	if g.Reproducer, err = h.saveReproducer(g, run.Result, f, "run"); err != nil {
-		return err
-	}
-	h.result.Groups = append(h.result.Groups, g)
-	h.logf("seed %d: %s failure %s: %s", run.spec.Seed, g.status(), g.ID, g.Title)
-	if g.Accepted {
-		g.NotShrunk = "the failure is accepted"
-		return nil
-	}
-	g.NotShrunk = "the hunt did not get to it"
-	h.investigations.Go(func() { h.investigate(ctx, g) })
 	return nil
 }
 
 // addProblem counts a run without a verdict, and keeps the first one for each reason.
-func (h *hunter) addProblem(res *experiment.Result, spec experiment.Spec) (err error) {
-	r, s := h.result, &res.Summary
+func (h *hunter) addProblem(run *completedRun) (err error) {
+	r, s := h.result, &run.Summary
 	p := &Problem{
-		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(spec),
+		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(run.spec),
 		key: fmt.Sprint(s.Verdict, s.Reasons, serverlog.Template(s.Error)),
 	}
 	if len(r.Problems) >= maxProblems {
@@ -216,18 +174,6 @@ func (h *hunter) addProblem(res *experiment.Result, spec experiment.Spec) (err e
 		return nil
 	}
 	p.Run = fmt.Sprintf("%s-%d", s.Verdict, len(r.Problems))
-	p.Reproduce, err = h.keepRun(res, spec, p.Run)
+	p.Reproduce, err = h.keepRun(run, p.Run)
 	return err
-}
-
-// keepRun moves a run to a name in the output directory, and returns the command that repeats it.
-func (h *hunter) keepRun(res *experiment.Result, spec experiment.Spec, name string) (command string, err error) {
-	if !h.virtual { // the seed alone does not give the plan, which depends on the earlier runs
-		if spec, err = experiment.RerunSpec(res.Summary.Run); err != nil {
-			return "", err
-		}
-		spec.Plan.File = h.path(name)
-	}
-	command = h.catalog.Command(spec)
-	return command, res.MoveTo(h.path(name), command)
 }

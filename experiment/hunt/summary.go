@@ -43,6 +43,40 @@ func (g *Group) status() string {
 	return "new"
 }
 
+func (g *Group) describeRuns() string {
+	var parts []string
+	if g.Count > 0 {
+		parts = append(parts, text.Count(g.Count, kindSearch))
+	}
+	if g.OtherRuns > 0 {
+		parts = append(parts, text.CountOf(g.OtherRuns, "rerun or shrink attempt", "reruns or shrink attempts"))
+	}
+	return text.And(parts)
+}
+
+// sizeNote describes the largest failure if it is far larger than the first, and otherwise returns "".
+func (g *Group) sizeNote() string {
+	var largest Occurrence
+	for _, o := range g.Occurrences {
+		if o.FarLarger && o.Size > largest.Size {
+			largest = o
+		}
+	}
+	if !largest.FarLarger {
+		return ""
+	}
+	return fmt.Sprintf("a %s had a far larger failure, which may be another bug (%s; %s): %s",
+		largest.Kind, largest.describeSize(), cmp.Or(largest.Run, "not kept"), largest.Summary)
+}
+
+func describeExemption(use judge.ExemptionUse) string {
+	var counts []string
+	for _, class := range slices.Sorted(maps.Keys(use.Anomalies)) {
+		counts = append(counts, fmt.Sprintf("%d %s", use.Anomalies[class], class))
+	}
+	return cmp.Or(use.Name, "without a name") + ": " + strings.Join(counts, ", ")
+}
+
 // twinNote explains Group.AcceptedTwin, or returns "" if there is none.
 func (g *Group) twinNote() string {
 	if g.AcceptedTwin == "" {
@@ -109,9 +143,17 @@ func (r *Result) Text() string {
 		linef("")
 		linef("%s (%s): %s", g.ID, g.status(), g.Title)
 		linef("  found in %s; plan with %s; %s",
-			text.Count(g.Count, "run"), text.Count(g.Reproducer.Faults, "fault"), g.Reproducer.describeRecurrence())
+			g.describeRuns(), text.Count(g.Reproducer.Faults, "fault"), g.Reproducer.describeRecurrence())
 		for _, known := range g.Resembles {
 			linef("  resembles %s: %s", known.Name, known.Title)
+		}
+		for _, id := range slices.Sorted(maps.Keys(g.AlsoResembles)) {
+			for _, known := range g.AlsoResembles[id] {
+				linef("  its runs also had %s, which resembles %s", id, known.Name)
+			}
+		}
+		if note := g.sizeNote(); note != "" {
+			linef("  %s", note)
 		}
 		if note := g.twinNote(); note != "" {
 			linef("  %s", note)
@@ -123,11 +165,7 @@ func (r *Result) Text() string {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), shorten(p.Why, 300))
 	}
 	for _, use := range r.Exemptions {
-		var counts []string
-		for _, class := range slices.Sorted(maps.Keys(use.Anomalies)) {
-			counts = append(counts, fmt.Sprintf("%d %s", use.Anomalies[class], class))
-		}
-		linef("exemption %s: %s", cmp.Or(use.Name, "without a name"), strings.Join(counts, ", "))
+		linef("exemption %s", describeExemption(use))
 	}
 	linef("index, with %s never reached: %s", text.Count(len(r.NeverReached), "item"), filepath.Join(r.Out, indexFile))
 	linef("%s: %s", strings.ToUpper(r.Verdict), r.headline())
@@ -169,6 +207,7 @@ func writeIndex(file string, r *Result) error {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
 		"pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
+		"runs": (*Group).describeRuns, "sizeNote": (*Group).sizeNote, "size": Occurrence.describeSize, "exemption": describeExemption,
 		"status": (*Group).status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {

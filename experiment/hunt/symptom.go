@@ -91,17 +91,41 @@ func (s Symptom) twins() (all []Symptom) {
 	return all
 }
 
-// findIn returns the failure in a rerun that has this symptom, or nil. The fault type may differ,
-// because shrinking removes irrelevant faults. The cause may differ if either cause is unknown. For
-// a displaced message the class may differ too, because it depends only on retries and on whether
-// the replica later becomes the leader.
+// recursAs reports whether a rerun's symptom is a recurrence of s. The fault type may differ, because
+// shrinking removes irrelevant faults. The cause may differ if either cause is unknown. For a displaced
+// message the class may differ too, because it depends only on retries and on whether the replica later
+// becomes the leader.
+func (s Symptom) recursAs(other Symptom) bool {
+	classMatches := other.Class == s.Class || s.Detail == detailDisplaced
+	causeMatches := other.Cause == s.Cause || other.Cause == "" || s.Cause == ""
+	return classMatches && causeMatches && other.Detail == s.Detail
+}
+
+// isRecurrenceOf is recursAs for an original symptom of which only the ID is known. An ID is a hash, so
+// it tries all values of the fields that may differ.
+func (s Symptom) isRecurrenceOf(id string) bool {
+	for _, class := range []checker.Class{s.Class, checker.LostWrite, checker.ReplicaDivergence, checker.Duplicate} {
+		for _, c := range append([]cause.Meaning{{}, {Name: s.Cause}}, cause.Meanings()...) {
+			for _, t := range append(faultTypes(), faultType{}) {
+				original := s
+				original.Class = class
+				original.Cause = c.Name
+				original.After = t.name
+				if original.recursAs(s) && original.id() == id {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// findIn returns the first recurrence of s in a run, or nil.
 func (s Symptom) findIn(res *experiment.Result) *failure {
 	all := allFailures(res)
 	for i := range all {
-		f := &all[i]
-		if (f.Class == s.Class || s.Detail == detailDisplaced) && f.Detail == s.Detail &&
-			(f.Cause == s.Cause || f.Cause == "" || s.Cause == "") {
-			return f
+		if s.recursAs(all[i].Symptom) {
+			return &all[i]
 		}
 	}
 	return nil

@@ -62,7 +62,7 @@ func TestAcceptingHidesNoOtherFailure(t *testing.T) {
 	group := func(version string, failures ...failure) *Group {
 		var res experiment.Result
 		res.Summary.Version, res.Summary.Run = version, t.TempDir()
-		_, g := known.classify(&res, failures)
+		g := known.groupRun(&res, failures, nil, kindSearch).assignments[0].group
 		return g
 	}
 	require.True(t, group("2.10.9", headLoss, tailLoss).Accepted)
@@ -81,7 +81,7 @@ func TestConsequencesAreNotSeparateFailures(t *testing.T) {
 		for _, a := range anomalies {
 			addIncident(&res, report.Finding{Anomaly: a})
 		}
-		return len(distinctFailures(&res))
+		return len(openedBy(t, &res, nil, kindSearch))
 	}
 	loss := checker.Anomaly{Class: checker.LostWrite, Part: 1}
 	require.Equal(t, 1, count(loss, checker.Anomaly{Class: checker.ReplicaDivergence, Part: 1}))
@@ -147,7 +147,7 @@ func TestConsecutiveLossesShareTheFirstEvidence(t *testing.T) {
 		detailLaterOffsets: {[]int64{10, 11}, []int64{10}},
 		detailDisplaced:    {[]int64{10, 99}, []int64{10}},
 	} {
-		all := distinctFailures(scannedRun(c.scanned, c.final, newFinding(checker.LostWrite, 11, 1), newFinding(checker.LostWrite, 13, 3)))
+		all := independentFailures(scannedRun(c.scanned, c.final, newFinding(checker.LostWrite, 11, 1), newFinding(checker.LostWrite, 13, 3)))
 		require.Len(t, all, 1, want)
 		require.Equal(t, want, all[0].Detail)
 	}
@@ -168,12 +168,12 @@ func TestLaterLossHidesNoInterimDivergence(t *testing.T) {
 		res := scannedRun([]int64{10, 12}, nil, newFinding(checker.LostWrite, 10, 0), divergence)
 		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.ReplicaDivergence, FollowsLoss: true}}
 		res.Summary.Incidents[0].Cause.Location = located(0, lostMS)
-		require.Len(t, distinctFailures(res), want)
+		require.Len(t, independentFailures(res), want)
 	}
 }
 
 func causesOf(res *experiment.Result) (names []string) {
-	for _, f := range distinctFailures(res) {
+	for _, f := range independentFailures(res) {
 		names = append(names, f.Cause)
 	}
 	return names
@@ -198,7 +198,7 @@ func TestAcceptedCauseHidesNoOtherCauseInItsIncident(t *testing.T) {
 			{Name: other, Class: checker.LostWrite, Count: 1, Values: []int64{11}},
 		}
 		res.Summary.Incidents[0].Cause = res.Summary.Causes[0]
-		failures := distinctFailures(res)
+		failures := independentFailures(res)
 		require.Len(t, failures, 2, other)
 		require.False(t, isAccepted(t, res, failures[0].Symptom), other)
 		require.True(t, isAccepted(t, res, failures[0].Symptom, failures[1].Symptom), other)
@@ -247,7 +247,7 @@ func isAccepted(t *testing.T, res *experiment.Result, symptoms ...Symptom) bool 
 	}
 	known, err := newKnownFailures(ids)
 	require.NoError(t, err)
-	_, g := known.classify(res, distinctFailures(res))
+	g := known.groupRun(res, independentFailures(res), nil, kindSearch).assignments[0].group
 	return g.Accepted
 }
 
@@ -299,7 +299,7 @@ func TestStallAfterDivergenceKeepsItsFormerIDs(t *testing.T) {
 	inc.ToMS, inc.Cause.Count, inc.Cause.Location = 5000, 1, located(1000, 3000)
 	res.Summary.Causes = []judge.Cause{inc.Cause}
 
-	require.Equal(t, Symptom{Target: ".", Class: checker.ReplicaDivergence, After: disksIntact}, distinctFailures(res)[0].Symptom)
+	require.Equal(t, Symptom{Target: ".", Class: checker.ReplicaDivergence, After: disksIntact}, independentFailures(res)[0].Symptom)
 	stall := Symptom{Class: checker.Stall, Detail: detailUnavailable, After: disksIntact}
 	divergence := Symptom{Class: checker.ReplicaDivergence, After: disksAffected}
 	require.True(t, isAccepted(t, res, stall, divergence))
@@ -346,9 +346,9 @@ func TestEachClassKeepsARepeatedCause(t *testing.T) {
 	res := scannedRun(nil, nil, newFinding(checker.TornTransaction, 10, 0), newFinding(checker.AbortedRead, 11, 1))
 	res.Summary.Causes = []judge.Cause{{Name: "late-request", Class: checker.TornTransaction}}
 	res.Summary.Incidents[0].Cause = res.Summary.Causes[0]
-	require.Empty(t, distinctFailures(res)[1].Cause)
+	require.Empty(t, independentFailures(res)[1].Cause)
 	res.Summary.Causes[0].Repeats = []judge.Cause{{Name: "late-request", Class: checker.AbortedRead}}
-	require.Equal(t, "late-request", distinctFailures(res)[1].Cause)
+	require.Equal(t, "late-request", independentFailures(res)[1].Cause)
 }
 
 func TestFaultOnClientsCountsAsAFault(t *testing.T) {

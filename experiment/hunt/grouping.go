@@ -1,0 +1,193 @@
+// Decides which group each forbidden incident of a run opens or joins. It runs nothing and writes no
+// files.
+
+package hunt
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+)
+
+// assignment links a run to one of its groups.
+type assignment struct {
+	group *Group
+	opens bool
+	// failures has the most serious unaccepted failure of each incident that belongs to the group.
+	failures []*failure
+}
+
+// grouping holds the groups of one run's incidents.
+type grouping struct {
+	groups      []*Group // including those that the run opens
+	kind        string   // of the run; see Occurrence.Kind
+	assignments []*assignment
+	// relatedBefore has Group.related without the symptoms of this run.
+	relatedBefore map[*Group][]Symptom
+	// bySymptom has the group that each symptom of the run would open on its own.
+	bySymptom map[Symptom]*Group
+}
+
+// groupRun assigns the incidents of a run to existing or new groups. Unaccepted groups come first, and
+// the most serious first among them.
+func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
+	gr := &grouping{groups: slices.Clone(existing), kind: kind, bySymptom: make(map[Symptom]*Group)}
+	gr.relatedBefore = make(map[*Group][]Symptom)
+	for _, g := range existing {
+		gr.relatedBefore[g] = g.related
+	}
+	var unaccepted, accepted []*failure
+	for i := range failures {
+		f := &failures[i]
+		if gr.bySymptom[f.Symptom] == nil {
+			gr.bySymptom[f.Symptom] = k.newGroup(res, f)
+		}
+		if gr.bySymptom[f.Symptom].Accepted {
+			accepted = append(accepted, f)
+		} else {
+			unaccepted = append(unaccepted, f)
+		}
+	}
+	gr.assignUnaccepted(res, unaccepted)
+	for _, incident := range splitByIncident(accepted) {
+		gr.assign(incident[0], gr.withSameID(incident[0]))
+	}
+	return gr
+}
+
+func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {
+	symptoms, groupOf := symptomsByIncident(res), make(map[*judge.Incident]*Group)
+	violation := firstViolation(failures)
+	var consequences []*failure
+	for _, incident := range splitByIncident(failures) {
+		lead := incident[0]
+		g := cmp.Or(gr.withSameID(lead), gr.explaining(incident))
+		isIndependent := func(f *failure) bool { return !f.mayFollow(&res.Summary, violation) }
+		if g == nil && !slices.ContainsFunc(incident, isIndependent) {
+			consequences = append(consequences, lead)
+			continue
+		}
+		groupOf[lead.incident] = gr.assign(lead, g)
+		groupOf[lead.incident].addRelated(symptoms[lead.incident])
+	}
+	for _, f := range consequences {
+		gr.assign(f, groupOf[violation.incident])
+	}
+}
+
+// firstViolation returns the earliest violation of an invariant, or nil.
+func firstViolation(failures []*failure) (first *failure) {
+	for _, f := range failures {
+		if f.Class == checker.Invariant && (first == nil || f.anomaly.At < first.anomaly.At) {
+			first = f
+		}
+	}
+	return first
+}
+
+// mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
+// replication shows in the same anomalies as a loss, such as stale reads.
+func (f *failure) mayFollow(s *judge.Summary, violation *failure) bool {
+	if violation == nil || f.Class == checker.Invariant || f.anomaly.Kind == checker.WithinResponse {
+		return false
+	}
+	return violation.incident.FromMS <= f.incident.FromMS && isConsequence(s, f.Class, checker.LostWrite)
+}
+
+// splitByIncident keeps the order of the failures.
+func splitByIncident(failures []*failure) (all [][]*failure) {
+	for _, f := range failures {
+		if i := slices.IndexFunc(all, func(others []*failure) bool { return others[0].incident == f.incident }); i >= 0 {
+			all[i] = append(all[i], f)
+		} else {
+			all = append(all, []*failure{f})
+		}
+	}
+	return all
+}
+
+func (gr *grouping) withSameID(f *failure) *Group {
+	return gr.find(func(g *Group) bool { return g.ID == gr.bySymptom[f.Symptom].ID })
+}
+
+func (gr *grouping) find(matches func(*Group) bool) *Group {
+	if i := slices.IndexFunc(gr.groups, matches); i >= 0 {
+		return gr.groups[i]
+	}
+	return nil
+}
+
+// explaining returns the group of which an incident is another form, or nil. An accepted group explains
+// nothing, so it cannot hide a symptom.
+func (gr *grouping) explaining(incident []*failure) *Group {
+	lead, violation := incident[0], firstViolation(incident)
+	return gr.find(func(g *Group) bool {
+		if g.Accepted || g.Symptom.Mode != lead.Mode || g.isFarLarger(lead) {
+			return false
+		}
+		sharesRule := violation != nil && slices.Contains(g.related, violation.Symptom)
+		recurs := slices.ContainsFunc(gr.relatedBefore[g], func(s Symptom) bool { return gr.repeats(s, lead.Symptom) })
+		return sharesRule || recurs
+	})
+}
+
+// repeats reports whether a symptom of this run is an earlier one that its plan has caused again.
+func (gr *grouping) repeats(earlier, s Symptom) bool {
+	// Without the preceding episodes, the same loss can hit the first messages of a log.
+	if gr.kind == kindShrink && earlier.Detail == detailLaterOffsets && s.Detail == detailLogStart {
+		s.Detail = earlier.Detail
+	}
+	return gr.kind != kindSearch && earlier.recursAs(s)
+}
+
+// assign adds a failure to g, or to a new group if g is nil. It returns that group.
+func (gr *grouping) assign(f *failure, g *Group) *Group {
+	opens := g == nil
+	if opens {
+		g = gr.bySymptom[f.Symptom]
+		gr.groups = append(gr.groups, g)
+	}
+	if g.firstSizes[f.Class] == 0 {
+		g.firstSizes[f.Class] = f.size
+	}
+	if i := slices.IndexFunc(gr.assignments, func(a *assignment) bool { return a.group == g }); i >= 0 {
+		gr.assignments[i].failures = append(gr.assignments[i].failures, f)
+	} else {
+		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}})
+	}
+	return g
+}
+
+func (g *Group) addRelated(symptoms []Symptom) {
+	for _, s := range symptoms {
+		if !slices.Contains(g.related, s) {
+			g.related = append(g.related, s)
+		}
+	}
+}
+
+// A failure is far larger than another if it has farLargerFactor times as many violations, and at least
+// minFarLargerSize.
+const farLargerFactor, minFarLargerSize = 10, 50
+
+// isFarLarger compares a failure with the group's first one of its class. How often an invariant is
+// violated says nothing about the damage.
+func (g *Group) isFarLarger(f *failure) bool {
+	first := g.firstSizes[f.Class]
+	return f.Class != checker.Invariant && first > 0 && f.size >= max(farLargerFactor*first, minFarLargerSize)
+}
+
+// largest returns the largest failure of the most serious class.
+func (a *assignment) largest() *failure {
+	largest := a.failures[0]
+	for _, f := range a.failures {
+		isLarger := cmp.Or(f.size-largest.size, f.incidentSize()-largest.incidentSize()) > 0
+		if f.Class == largest.Class && isLarger {
+			largest = f
+		}
+	}
+	return largest
+}

@@ -1,0 +1,156 @@
+// Records the failures of a search run, a rerun or a shrink attempt in their groups.
+
+package hunt
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// Values of Occurrence.Kind.
+const (
+	kindSearch = "search run"
+	kindRerun  = "rerun"
+	kindShrink = "shrink attempt"
+)
+
+// Occurrence is a run with a group's failure.
+type Occurrence struct {
+	Kind    string        `json:"kind"` // search run, rerun or shrink attempt
+	Seed    uint64        `json:"seed"`
+	Class   checker.Class `json:"class"`
+	Size    int64         `json:"size"`    // the number of violations of Class, such as lost messages
+	Summary string        `json:"summary"` // of the largest incident
+	// FarLarger means that it is so much larger than the group's first failure that it may be another bug.
+	FarLarger bool   `json:"far_larger,omitempty"`
+	Stopped   bool   `json:"stopped,omitempty"` // the run ended early, so Size is a lower bound
+	Run       string `json:"run,omitempty"`     // empty if the run was not kept
+}
+
+func (o Occurrence) describeSize() string {
+	size := text.Thousands(o.Size) + " " + string(o.Class)
+	if o.Stopped {
+		return "at least " + size
+	}
+	return size
+}
+
+// addFailures adds each forbidden incident of a run to a group, and returns the IDs of those groups. It
+// starts to investigate the new ones, so ctx must be the hunt's.
+func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []string, err error) {
+	gr := h.known.groupRun(run.Result, independentFailures(run.Result), h.result.Groups, run.kind)
+	var opened []*Group
+	for _, a := range gr.assignments {
+		g := a.group
+		ids = append(ids, g.ID)
+		if a.opens {
+			if err := h.openGroup(g, run, a.failures[0]); err != nil {
+				return ids, err
+			}
+		}
+		if a.opens && !g.Accepted {
+			opened = append(opened, g)
+		}
+	}
+	for _, a := range gr.assignments {
+		hasNewSymptom := a.group.addOtherSymptoms(gr.bySymptom)
+		if err := h.addOccurrence(a, run, hasNewSymptom); err != nil {
+			return ids, err
+		}
+		if err := h.writeReport(a.group); err != nil {
+			return ids, err
+		}
+	}
+	if len(opened) > 0 && h.result.countNewGroups() <= maxGroups {
+		h.startInvestigations(ctx, opened)
+	}
+	return ids, nil
+}
+
+// openGroup saves the first run of a group.
+func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) {
+	g.Report, g.Overloaded = path.Join(g.ID, reportFile), run.overloaded
+	if h.virtual && run.kind == kindSearch {
+		g.Search = h.catalog.Command(run.spec)
+	}
+	if g.Reproducer, err = h.saveReproducer(g, run.Result, f, "run"); err != nil {
+		return err
+	}
+	run.keptAs = g.Reproducer.Run
+	h.result.Groups = append(h.result.Groups, g)
+	h.logf("%s: %s failure %s: %s", run.name(), g.status(), g.ID, g.Title)
+	g.NotShrunk = "the hunt did not get to it"
+	if g.Accepted {
+		g.NotShrunk = "the failure is accepted"
+	}
+	return nil
+}
+
+// addOtherSymptoms lists a run's symptoms in g.Also, and reports whether an unaccepted one was missing.
+func (g *Group) addOtherSymptoms(bySymptom map[Symptom]*Group) (added bool) {
+	for s, other := range bySymptom {
+		if s == g.Symptom {
+			continue
+		}
+		id := s.id()
+		added = added || g.Also[id] == "" && !other.Accepted
+		g.Also[id] = s.title()
+		for _, known := range other.Resembles {
+			if !slices.Contains(g.AlsoResembles[id], known) {
+				g.AlsoResembles[id] = append(g.AlsoResembles[id], known)
+			}
+		}
+	}
+	return added
+}
+
+// addOccurrence counts a run in a group. It keeps a rerun, and any run that shows something new.
+func (h *hunter) addOccurrence(a *assignment, run *completedRun, hasNewSymptom bool) (err error) {
+	g, f := a.group, a.largest()
+	o := Occurrence{
+		Kind: run.kind, Seed: run.Summary.Seed, Class: f.Class, Size: f.size, Summary: f.incident.Cause.Text,
+		FarLarger: g.isFarLarger(f), Stopped: run.Summary.Interrupted,
+	}
+	g.count(&o)
+	isLargest := o.FarLarger && !slices.ContainsFunc(g.Occurrences, func(old Occurrence) bool {
+		return old.Class == o.Class && old.Size >= o.Size
+	})
+	if isLargest {
+		h.logf("%s: %s is far larger than at first: %s", run.name(), g.ID, o.describeSize())
+	}
+	isReplay := h.virtual && slices.ContainsFunc(g.Occurrences, func(old Occurrence) bool {
+		return old.Kind == kindRerun && old.Summary == o.Summary
+	})
+	name := path.Join(g.ID, fmt.Sprint("rerun-", g.OtherRuns))
+	if run.kind == kindSearch {
+		name = path.Join(g.ID, fmt.Sprint("seed-", o.Seed))
+	}
+	switch {
+	case a.opens:
+		o.Run = g.Reproducer.Run
+	case isLargest, hasNewSymptom && !g.Accepted:
+		o.Run, err = h.keepWithin(maxKeptBytes, run, name)
+	case run.kind == kindRerun && !isReplay:
+		o.Run, err = h.keepWithin(maxRerunBytes, run, name)
+	case run.kind != kindSearch, g.Count > maxListedSeeds:
+		return nil
+	}
+	g.Occurrences = append(g.Occurrences, o)
+	return err
+}
+
+func (g *Group) count(o *Occurrence) {
+	if o.Kind != kindSearch {
+		g.OtherRuns++
+		return
+	}
+	g.Count++
+	if len(g.Seeds) < maxListedSeeds {
+		g.Seeds = append(g.Seeds, o.Seed)
+	}
+}

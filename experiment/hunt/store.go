@@ -1,0 +1,74 @@
+// Copies runs from the work directory to the output directory.
+
+package hunt
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/assay-project/assay/experiment"
+)
+
+// maxKeptBytes limits the runs that groups keep besides their first and smallest. Reruns that show
+// nothing new stop at maxRerunBytes, which leaves space for the others.
+const maxKeptBytes, maxRerunBytes = 1_000_000_000, 500_000_000
+
+// keepWithin keeps a run under a name, unless it is kept already or the total would exceed limit. It
+// returns the run's name in the output directory, or "".
+func (h *hunter) keepWithin(limit int64, run *completedRun, name string) (string, error) {
+	if run.keptAs != "" {
+		return run.keptAs, nil
+	}
+	if _, err := h.keepRun(run, name); err != nil {
+		return "", err
+	}
+	size, err := directorySize(h.path(name)) // a shrink attempt has no report until it is kept
+	if err != nil {
+		return "", err
+	}
+	if h.keptBytes+size > limit {
+		return "", os.RemoveAll(h.path(name))
+	}
+	h.keptBytes += size
+	run.keptAs = name
+	return name, nil
+}
+
+// keepRun copies a run to a name in the output directory, and returns the command that repeats it.
+func (h *hunter) keepRun(run *completedRun, name string) (command string, err error) {
+	spec := run.spec
+	if seedGivesPlan := h.virtual && run.kind == kindSearch; !seedGivesPlan {
+		if spec, err = experiment.RerunSpec(run.Summary.Run); err != nil {
+			return "", err
+		}
+		spec.Plan.File = h.path(name)
+	}
+	command = h.catalog.Command(spec)
+	return command, h.copyRun(run.Result, name, command)
+}
+
+// copyRun leaves res and its directory unchanged, because other groups or a shrinker may need them. The
+// caller holds the lock.
+func (h *hunter) copyRun(res *experiment.Result, name, command string) error {
+	duplicate := *res
+	duplicate.Summary.Run = h.path(workDir, "copy")
+	if err := os.CopyFS(duplicate.Summary.Run, os.DirFS(res.Summary.Run)); err != nil {
+		return err
+	}
+	return duplicate.MoveTo(h.path(name), command)
+}
+
+func directorySize(dir string) (size int64, err error) {
+	err = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err == nil {
+			size += info.Size()
+		}
+		return err
+	})
+	return size, err
+}
