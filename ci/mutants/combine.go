@@ -16,9 +16,34 @@ import (
 // variant per mutant, and an environment variable selects between them. A mutant that changes
 // anything else gets a separate binary.
 
-// mutantEnvVar selects the active mutant in the shared binary. If it is unset, the broker is
-// unmodified.
+// mutantEnvVar selects the active mutants in the shared binary, separated by commas. If it is unset,
+// the broker is unmodified.
 const mutantEnvVar = "ASSAY_MUTANT"
+
+// selectorSource is added to each changed package. Its arguments are the package and mutantEnvVar.
+const selectorSource = `package %s
+
+import (
+	"os"
+	"slices"
+	"strings"
+)
+
+var activeMutants = strings.Split(os.Getenv(%q), ",")
+
+func activeMutantAmong(ids ...string) (active string) {
+	for _, id := range ids {
+		if !slices.Contains(activeMutants, id) {
+			continue
+		}
+		if active != "" {
+			panic("the mutants " + active + " and " + id + " change the same function")
+		}
+		active = id
+	}
+	return active
+}
+`
 
 // source is a parsed file.
 type source struct {
@@ -113,7 +138,7 @@ func combine(root string, all []*mutant) (files map[string]string, included map[
 		}
 		files[file] = c.render()
 		dir := path.Dir(file)
-		files[path.Join(dir, "planted_bug.go")] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar plantedBug = os.Getenv(%q)\n", c.pkg, mutantEnvVar)
+		files[path.Join(dir, "planted_bug.go")] = fmt.Sprintf(selectorSource, c.pkg, mutantEnvVar)
 	}
 	return files, included, nil
 }
@@ -211,8 +236,8 @@ func (c *combinedFile) dispatcher(f *ast.FuncDecl, ids []string) string {
 		return text + "\n\t\treturn"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "func %s%s(%s) (%s) {\n\tswitch plantedBug {\n",
-		recv, f.Name.Name, strings.Join(params, ", "), strings.Join(results, ", "))
+	fmt.Fprintf(&b, "func %s%s(%s) (%s) {\n\tswitch activeMutantAmong(%#v...) {\n",
+		recv, f.Name.Name, strings.Join(params, ", "), strings.Join(results, ", "), ids)
 	for _, id := range ids {
 		fmt.Fprintf(&b, "\tcase %q:\n\t\t%s\n", id, call(id))
 	}

@@ -112,7 +112,7 @@ func TestEveryPatchCompiles(t *testing.T) {
 	for dir := range dirs {
 		pkgs = append(pkgs, dir)
 	}
-	c := newTypeChecker(t, root, append(pkgs, "os"))
+	c := newTypeChecker(t, root, append(pkgs, "os", "slices", "strings"))
 	t.Run("shared binary", func(t *testing.T) {
 		t.Parallel()
 		files, included, err := combine(root, all)
@@ -314,7 +314,7 @@ func g() { fmt.Print("g") }
 	require.Equal(t, map[string]bool{"f-1": true, "f-2": true, "g": true, "type": false, "new": false}, included)
 	require.Contains(t, files["dir/file.go"], `// F says something.
 func (self T) F(p0 int, p1 int, p2 ...string) (int, error) {
-	switch plantedBug {
+	switch activeMutantAmong([]string{"f-1", "f-2"}...) {
 	case "f-1":
 		return self.F__f_1(p0, p1, p2...)
 	case "f-2":
@@ -332,7 +332,7 @@ func (T) F__f_1(a, b int, more ...string) (int, error) {
 	return fmt.Print(b, a, more)
 }
 `)
-	c := newTypeChecker(t, "", []string{"fmt", "os"})
+	c := newTypeChecker(t, "", []string{"fmt", "os", "slices", "strings"})
 	require.NoError(t, c.check("dir", files))
 }
 

@@ -27,6 +27,7 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 	require.NoError(t, err)
 	testAnomalyExamples(t, root, dir, shared)
 	testCauseExamples(t, root, shared)
+	testHuntReportsEachMutant(t, shared)
 	testEarlyAcksInDocker(t, shared)
 	caught := make(map[string]bool)
 	for _, m := range all {
