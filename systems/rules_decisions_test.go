@@ -16,9 +16,9 @@ var decisions = map[string][]decision{
 		{fields: "Silences Offsets.Silences", status: checked,
 			basis: "While enough replicas and controllers run ([design](https://kafka.apache.org/documentation/#replication))."},
 		{fields: "Retention.Bytes Retention.Age", status: checked, without: "kraft",
-			with: "kraft cleanup.policy=delete retention.bytes=100000000 retention.ms=3600000",
-			basis: "If `retention.bytes` is the only limit, or it is set with `retention.ms` and `cleanup.policy` " +
-				"(`UnifiedLog.deleteOldSegments`). Other retention properties allow any removal."},
+			with: "kraft retention.bytes=100000000 retention.ms=3600000",
+			basis: "The topic's `retention.bytes`, and its `retention.ms` less 30 s for old timestamps " +
+				"(`UnifiedLog.deleteOldSegments`). Limits that `--set log.retention.*` gives allow any removal."},
 		{fields: "LinearReads", status: notGuaranteed,
 			basis: "Followers, deposed leaders and new leaders serve fetches with their own high watermark (`Partition.readRecords`)."},
 		{fields: "StepsDown", status: notGuaranteed, basis: "A partition leader keeps its role until it hears from the controller."},

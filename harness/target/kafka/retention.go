@@ -1,7 +1,8 @@
 package kafka
 
 import (
-	"strconv"
+	"cmp"
+	"maps"
 	"strings"
 
 	"github.com/assay-project/assay/checker/contract"
@@ -10,22 +11,23 @@ import (
 // keyRetentionCheck sets how often retention is applied. It does not affect what may be removed.
 const keyRetentionCheck = "log.retention.check.interval.ms"
 
-// retention returns the removals that the passthrough properties allow. A topic's size limit is
-// checked if it is the only limit. With any other, every removal is allowed.
+// retention returns the removals that the passthrough properties allow. The topic's own limits are
+// checked. With a limit in the brokers' properties, every removal is allowed.
 func (s *settings) retention() contract.Retention {
-	limits := 0
 	for key := range s.passthrough {
-		if key != keyRetentionCheck && strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.") {
-			limits++
+		if key != keyRetentionCheck && strings.HasPrefix(key, "log.retention.") {
+			return contract.Retention{Removes: true}
 		}
 	}
-	bytes, err := strconv.ParseInt(s.passthrough[optRetentionBytes], 10, 64)
-	if err != nil || limits > 1 {
-		return contract.Retention{Removes: limits > 0}
+	if s.passthrough[optRetentionBytes] == "" && s.passthrough[optRetentionTime] == "" {
+		return contract.Retention{}
 	}
-	r := contract.Retention{Removes: true, Bytes: bytes, Age: -1}
-	if !s.client.Idempotence {
-		r.Repeats = s.client.Retries
+	topic := *s
+	topic.values = maps.Clone(s.values)
+	// No run reaches the default age limit of one week.
+	for key, unset := range map[string]string{optCleanup: "delete", optRetentionBytes: "-1", optRetentionTime: "-1"} {
+		topic.values[key] = cmp.Or(topic.values[key], unset)
 	}
+	r, _ := topic.topicRetention() // Kafka rejects a limit that is not a number
 	return r
 }
