@@ -47,7 +47,7 @@ var decisions = map[string][]decision{
 			basis: "A master serves pulls (`PullMessageProcessor`). Not in `master-slave`, where a master that lost data " +
 				"may keep an unreadable queue. assay looks up no offsets."},
 		{fields: "Silences Offsets.Silences", status: checked, with: "dledger", without: "controller",
-			basis: "In `dledger`, while a majority runs (`docs/en/dledger/deploy_guide.md`). In the other modes, that " +
+			basis: "In `dledger`, while a majority runs ([guide](https://github.com/apache/rocketmq/blob/develop/docs/en/dledger/deploy_guide.md)). In the other modes, that " +
 				"depends on an operator or on the SyncStateSet, so any fault allows an outage."},
 		{fields: "StepsDown", status: checked, with: "dledger", without: "controller",
 			basis: "In `dledger`, within 45 s (`DLedgerLeaderElector`). Other masters need no majority."},
