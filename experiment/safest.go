@@ -28,10 +28,10 @@ func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
 			if change.Set[target.OptVersion] != "" || p.Nodes < change.NeedsNodes {
 				continue
 			}
-			next := withOverrides(p.Spec, target.Config{Nodes: p.Nodes, Options: change.Set})
+			next := withOverrides(p.Spec, target.Config{Options: change.Set})
 			maps.Copy(next.Options, s.Options)
-			if p.mayHaveFewerNodes(change.Nodes) && !next.isPinned(c, settingNodes) {
-				next.Nodes, next.Pinned = max(next.Nodes, change.Nodes), append(slices.Clip(next.Pinned), settingNodes)
+			if p.swarmMayRemoveNodes() {
+				next = withOverrides(next, target.Config{Nodes: p.Nodes})
 			}
 			if changed, err := c.resolveConfig(next); err == nil { // otherwise it conflicts with a chosen setting
 				p = changed
@@ -42,14 +42,15 @@ func (c Catalog) Safest(s Spec) (_ Spec, risk int, err error) {
 	return p.Spec, p.totalRisk(), nil
 }
 
-// mayHaveFewerNodes reports whether the spec, or a swarm run of it, may have fewer than n nodes.
-func (p *resolvedSpec) mayHaveFewerNodes(n int) bool {
+// swarmMayRemoveNodes reports whether a swarm run may choose a smaller cluster than the spec's, which
+// could weaken the guarantee.
+func (p *resolvedSpec) swarmMayRemoveNodes() bool {
 	mode := targetMode(p.target, p.config.Mode)
 	if len(mode.Sizes) == 0 {
-		return n > 0
+		return true
 	}
-	hasSmallPreset := slices.ContainsFunc(mode.Setups, func(s target.Setup) bool { return s.Nodes > 0 && s.Nodes < n })
-	return hasSmallPreset || min(p.Nodes, slices.Min(mode.Sizes)) < n
+	hasSmallPreset := slices.ContainsFunc(mode.Setups, func(s target.Setup) bool { return s.Nodes > 0 && s.Nodes < p.Nodes })
+	return hasSmallPreset || slices.Min(mode.Sizes) < p.Nodes
 }
 
 // Recommended returns the vendor's durability options (target.Mode.Recommended) if a search should
