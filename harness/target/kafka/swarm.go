@@ -77,7 +77,7 @@ func swarmOptions(c target.Config, workload string) map[string][]string {
 	// Retention resets the log of a follower that was down. Most runs have none, because the final
 	// read cannot check a removed message.
 	if slices.Contains([]string{"log", "keyed", histories.ConsumerGroup}, workload) && !s.retention().Removes {
-		all[optRetentionBytes] = []string{"", "", "", "4096"}
+		all[optRetentionBytes] = []string{"", "", "", "", "4096"}
 	}
 	return all
 }
