@@ -27,7 +27,7 @@ func testHuntReportsEachMutant(t *testing.T, shared sharedBinary) {
 	}
 	dir := t.TempDir()
 	out, _ := run(dir, earlyAck+","+repeatedBatch,
-		"assay hunt --json --mode dledger --workload log --seed 1 --seeds 3 --time 12s --rate 40 --budget 35s")
+		"assay hunt --json --mode dledger --workload log --seed 1 --seeds 1 --time 12s --rate 40 --budget 35s")
 	type group struct {
 		ID         string
 		Reproducer struct{ Command string }

@@ -65,8 +65,7 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 	for _, incident := range splitByIncident(failures) {
 		lead := incident[0]
 		g := cmp.Or(gr.withSameID(lead), gr.explaining(incident))
-		isIndependent := func(f *failure) bool { return !f.mayFollow(&res.Summary, violation) }
-		if g == nil && !slices.ContainsFunc(incident, isIndependent) {
+		if g == nil && firstViolation(incident) == nil && lead.mayFollow(&res.Summary, violation) {
 			consequences = append(consequences, lead)
 			continue
 		}
@@ -74,7 +73,7 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 		groupOf[lead.incident].addRelated(symptoms[lead.incident])
 	}
 	for _, f := range consequences {
-		gr.assign(f, groupOf[violation.incident])
+		gr.assign(f, groupOf[violation.incident]).addRelated([]Symptom{f.Symptom})
 	}
 }
 
@@ -91,7 +90,7 @@ func firstViolation(failures []*failure) (first *failure) {
 // mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
 // replication shows in the same anomalies as a loss, such as stale reads.
 func (f *failure) mayFollow(s *judge.Summary, violation *failure) bool {
-	if violation == nil || f.Class == checker.Invariant || f.anomaly.Kind == checker.WithinResponse {
+	if violation == nil || f.anomaly.Kind == checker.WithinResponse {
 		return false
 	}
 	return violation.incident.FromMS <= f.incident.FromMS && isConsequence(s, f.Class, checker.LostWrite)

@@ -59,6 +59,10 @@ func TestViolatedRuleAccountsOnlyForLaterConsequences(t *testing.T) {
 	require.Len(t, groups, 1)
 	require.False(t, isAccepted(t, res, groups[0].Symptom))
 
+	alone := new(experiment.Result)
+	addIncident(alone, res.Findings[1])
+	require.Empty(t, openedBy(t, alone, groups, kindShrink))
+
 	res.Findings[1].Kind = checker.WithinResponse
 	require.Len(t, openedBy(t, res, nil, kindSearch), 2)
 }
