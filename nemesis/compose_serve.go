@@ -17,7 +17,7 @@ const (
 
 // addServeSteps makes one or two affected nodes the leader once the cluster has recovered.
 func (c *composer) addServeSteps() {
-	if c.groupSize < 2 || !c.allows("serve") {
+	if c.groupSize < 2 || !c.allowsBuiltIn("serve") {
 		return
 	}
 	restartsNodes := c.restartCost() > 1 && !hasCapability[harness.Transferrer](c.cfg.Cluster) // as a manual failover of RocketMQ does

@@ -74,6 +74,10 @@ type Kind struct {
 	// Build returns the fault for a spec. nodes tracks which nodes are down or damaged. All faults
 	// of one nemesis share it.
 	Build func(spec Spec, nodes *Nodes) harness.Fault
+
+	// replaceable marks a built-in fault whose name a custom fault may already have had in an earlier
+	// release. NewSet then keeps the custom one.
+	replaceable bool
 }
 
 // traits returns the traits that an injection of spec records. They are never zero, so that a

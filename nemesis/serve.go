@@ -24,6 +24,8 @@ func serveKind() Kind {
 		Harm:   histories.HarmLeadership,
 		ByName: true,
 		Build:  func(s Spec, n *Nodes) harness.Fault { return &serveFault{newTransfer(s, n), s} },
+
+		replaceable: true,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
 )
 
 func TestServeWaitsForRecoveryAndSelectsTheAffectedNodes(t *testing.T) {
@@ -59,4 +60,26 @@ func TestServeAndTrimRejectAnExistingCluster(t *testing.T) {
 		require.NoError(t, f.Supports(own))
 		require.ErrorIs(t, f.Supports(existingCluster{own}), harness.ErrUnsupported)
 	}
+}
+
+func TestCustomFaultsReplaceServeAndTrim(t *testing.T) {
+	custom := []nemesis.Kind{noopKind("serve"), noopKind("trim")}
+	for i := range custom {
+		custom[i].ByName = true
+	}
+	set := builtinSet(t, custom...)
+	faults, err := set.Faults("serve", "trim")
+	require.NoError(t, err)
+	for _, f := range faults {
+		require.IsType(t, noopFault{}, f)
+	}
+
+	plannedFaults := func(set *nemesis.Set) []string {
+		swarm := nemesis.SwarmConfig{Seed: 1, Cluster: fakecluster.New(fakecluster.Options{}, 3), Time: time.Minute}
+		plan, _, err := set.EpisodePlan(nemesis.EpisodeConfig{SwarmConfig: swarm})
+		require.NoError(t, err)
+		return nemesis.FaultsOf(plan)
+	}
+	require.Contains(t, plannedFaults(builtinSet(t)), "serve")
+	require.NotContains(t, plannedFaults(set), "serve", "swarm must not mistake it for the built-in fault")
 }

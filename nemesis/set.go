@@ -16,9 +16,12 @@ type Set struct {
 }
 
 // NewSet returns a set of these fault types. It returns an error if one is invalid or two have the
-// same name.
+// same name. A custom fault named serve or trim replaces the built-in one.
 func NewSet(kinds ...Kind) (*Set, error) {
-	s := &Set{kinds: slices.Clone(kinds)}
+	isReplaced := func(k Kind) bool {
+		return k.replaceable && slices.ContainsFunc(kinds, func(other Kind) bool { return other.Name == k.Name && !other.replaceable })
+	}
+	s := &Set{kinds: slices.DeleteFunc(slices.Clone(kinds), isReplaced)}
 	slices.SortStableFunc(s.kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
 	for i := range s.kinds {
 		k := &s.kinds[i]

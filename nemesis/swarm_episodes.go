@@ -120,6 +120,12 @@ func (p *episodePlanner) supports(fault string) bool {
 	return err == nil && p.available(spec, k)
 }
 
+// allowsBuiltIn is like allows for a replaceable fault, and false if a custom fault has its name.
+func (p *episodePlanner) allowsBuiltIn(name string) bool {
+	k, err := p.set.kind(name)
+	return err == nil && k.replaceable && p.allows(name)
+}
+
 // canAwaitElections reports whether the run is long enough to wait for elections.
 func (p *episodePlanner) canAwaitElections() bool {
 	return p.cfg.usableTimeouts().Election > 0 && p.groupSize >= 3
@@ -212,7 +218,7 @@ func (p *episodePlanner) nextEpisode(number int, accept func([]harness.Strike) b
 // has only a few episodes, so a hunt could otherwise miss them. Records are deleted only in the first
 // episode, where they hold no evidence of earlier faults.
 func (c *composer) chooseRareSituations() []situation {
-	canTrim := c.allows("trim") && c.canArrange(withShrunkISR)
+	canTrim := c.allowsBuiltIn("trim") && c.canArrange(withShrunkISR)
 	switch {
 	case c.episode == 1 && canTrim && Even(c.cfg.Seed, "opening") >= 1-logResetShare:
 		c.resetsLog = true

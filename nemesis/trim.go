@@ -17,6 +17,8 @@ func trimKind() Kind {
 		Harm:   histories.HarmNone,
 		ByName: true,
 		Build:  func(s Spec, n *Nodes) harness.Fault { return trimFault{Victims{s, n}} },
+
+		replaceable: true,
 	}
 }
 
