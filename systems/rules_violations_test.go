@@ -292,3 +292,22 @@ func TestRuleOfServedPollsIgnoresPositionsPastTheLogEnd(t *testing.T) {
 		}
 	}
 }
+
+// Retention removes the offsets 0 to 2 before the final read.
+func TestRetentionDoesNotHideAnOverwrittenMessage(t *testing.T) {
+	for _, c := range []struct {
+		acks        string
+		thirdOffset int64
+		lost        bool
+	}{{"all", 2, false}, {"all", 1, true}, {"1", 1, false}} {
+		b := histtest.New()
+		for i, offset := range []int64{0, 1, c.thirdOffset, 3} {
+			b.Send(1, 0, int64(10+i)).On("n1").OK(offset)
+		}
+		b.Final(3, 0, 0).From(3).OK(4, histtest.Msgs(3, 13)...)
+		p := promiseFor(t, kafka.Target(), "kraft retention.bytes=4096 acks="+c.acks)
+		j := judge.Judge(t.Context(), judge.Input{History: b.History(), Promise: p, NoScans: true, Rules: log.Judging})
+		require.Equal(t, c.lost, j.Report.Count(checker.LostWrite) == 1, "%+v: %v", c, j.Anomalies)
+		require.Equal(t, c.lost, j.Exit == judge.ExitInvalid, "%+v: %v", c, j.Anomalies)
+	}
+}

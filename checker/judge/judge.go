@@ -203,7 +203,10 @@ func Judge(ctx context.Context, in Input) Judgement {
 		rules.Checkers = append(slices.Clip(rules.Checkers), stepdown.New(limit))
 	}
 	if r := in.Promise.Retention; r.Removes {
-		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
+		hasEventLogs := run.NodeLog().Len() > 0 // the replication invariants then find overwrites
+		permits := k.List()
+		forbidsLoss := func(part int32) bool { return !hasEventLogs && !mayLoseMessages(permits, part) }
+		rules.Checkers = append(slices.Clip(rules.Checkers), retention.NewWithOverwrites(run, r, in.Promise.Groups, forbidsLoss))
 		run = run.Retained()
 	}
 	if in.Promise.Compacts {

@@ -31,12 +31,16 @@ func findStableLeaders(run *recorded.Run, exemptions contract.Contract) stableLe
 	stable := make(stableLeaders)
 	permits := exemptions.List()
 	for _, p := range run.Parts {
-		allowsLoss := func(permit contract.Permit) bool { return permit.Class == checker.LostWrite && !permit.Spares(p.ID) }
-		if !slices.ContainsFunc(permits, allowsLoss) {
+		if !mayLoseMessages(permits, p.ID) {
 			stable[p.ID] = narrowToAcks(run, p, sampledEpochs(run, p.ID))
 		}
 	}
 	return stable
+}
+
+// mayLoseMessages reports whether an exemption covers a loss in a partition at any time.
+func mayLoseMessages(permits []contract.Permit, part int32) bool {
+	return slices.ContainsFunc(permits, func(p contract.Permit) bool { return p.Class == checker.LostWrite && !p.Spares(part) })
 }
 
 // covers implements contract.Terms.StableLeader.

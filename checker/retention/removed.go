@@ -2,6 +2,7 @@ package retention
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -87,5 +88,34 @@ func (c *retentionChecker) verifyRemoved(set *finding.Set, p *recorded.Part) {
 	if unconfirmed > 0 {
 		set.AddInconclusive(fmt.Sprintf("partition %d starts at offset %d, and earlier reads do not confirm %s below it",
 			p.ID, start, text.Count(unconfirmed, "message")))
+	}
+}
+
+// checkOverwrites reports the messages below the final log start offset whose offset was acknowledged
+// again for a later send. Unlike verifyRemoved, it needs no reads.
+func (c *retentionChecker) checkOverwrites(set *finding.Set, p *recorded.Part) {
+	start := c.run.StartOf(p)
+	if start == 0 || p.Over.Is() { // a late send may have reached the successor of a deleted topic
+		return
+	}
+	removed := slices.DeleteFunc(slices.Clone(p.Sends), func(i int32) bool {
+		s := &c.run.Sends[i]
+		return !s.Full() || s.Offset == histories.Unset || s.Offset >= start
+	})
+	lastAcked := make(map[int64]*recorded.Send) // by offset
+	for _, i := range removed {
+		lastAcked[c.run.Sends[i].Offset] = &c.run.Sends[i]
+	}
+	for _, i := range removed {
+		s := &c.run.Sends[i]
+		last := lastAcked[s.Offset]
+		if last.Invoke < s.Done || c.lost[i] {
+			continue
+		}
+		a := finding.AnomalyForSend(checker.LostWrite, s, last.Invoke, last.Done)
+		a.Explanation = fmt.Sprintf("message %d was acknowledged at offset %d of partition %d at %s, "+
+			"but message %d was acknowledged there at %s, before that offset was removed",
+			s.Value, s.Offset, p.ID, histories.Seconds(s.Return), last.Value, histories.Seconds(last.Return))
+		set.Add(a)
 	}
 }

@@ -24,14 +24,21 @@ const Premature checker.Kind = "premature-removal"
 // New returns the checker of a run, which must not be a Retained view. groups is the number of
 // replication groups. Each group has one log.
 func New(run *recorded.Run, policy contract.Retention, groups int) checker.Checker {
-	return &retentionChecker{run: run, policy: policy, groups: max(1, groups)}
+	return NewWithOverwrites(run, policy, groups, func(int32) bool { return false })
+}
+
+// NewWithOverwrites is like New, and also reports the messages that were overwritten before their
+// offsets were removed. It does so in the partitions for which forbidsLoss is true.
+func NewWithOverwrites(run *recorded.Run, policy contract.Retention, groups int, forbidsLoss func(part int32) bool) checker.Checker {
+	return &retentionChecker{run: run, policy: policy, groups: max(1, groups), forbidsLoss: forbidsLoss}
 }
 
 type retentionChecker struct {
-	run        *recorded.Run
-	policy     contract.Retention
-	groups     int
-	eventSizes []*logGrowth // by replication group; the cache of growthFromEvents
+	run         *recorded.Run
+	policy      contract.Retention
+	groups      int
+	forbidsLoss func(part int32) bool
+	eventSizes  []*logGrowth // by replication group; the cache of growthFromEvents
 	// unbounded means that a removal is justified by the size limit only if retries had appended
 	// duplicates, and their number is unknown. The result is then inconclusive.
 	unbounded    bool
@@ -68,9 +75,12 @@ func (c *retentionChecker) Check(context.Context, histories.Reader) checker.Resu
 		}
 	}
 	c.checkRemovedSegments(&set, deletes)
-	if c.policy.Verify {
-		for _, p := range c.run.Parts {
+	for _, p := range c.run.Parts {
+		switch {
+		case c.policy.Verify:
 			c.verifyRemoved(&set, p)
+		case c.forbidsLoss(p.ID):
+			c.checkOverwrites(&set, p)
 		}
 	}
 	if c.unbounded {
