@@ -21,10 +21,11 @@ var (
 )
 
 // CanDeleteRecords implements harness.RecordDeleter. Kafka rejects DeleteRecords on a compacted
-// topic, and only the txn workload knows which records its transactions no longer need.
+// topic, and only the txn workload knows which records its transactions no longer need. An
+// unclean leader may reuse offsets that its followers have deleted.
 func (s *system) CanDeleteRecords() bool {
-	compacted := s.cfg.Options[optTombstones] != "" || s.settings.client.Variety.Compacted
-	return !compacted && !usesTransactions(s.cfg)
+	compacted := s.cfg.Options[optTombstones] != "" || s.settings.compacts()
+	return !compacted && !usesTransactions(s.cfg) && !s.settings.uncleanElectionEnabled()
 }
 
 // RetryRequests implements harness.Retrier.
