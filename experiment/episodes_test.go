@@ -105,3 +105,19 @@ func TestEarlyKafkaEpisodesReachRareStatesWithinTheGuarantee(t *testing.T) {
 		require.GreaterOrEqual(t, counts["serve"], 12, counts)
 	}
 }
+
+func TestTrimIsSupportedOnlyWhereItsResultCanBeChecked(t *testing.T) {
+	prepare := func(workload, options string) error {
+		s := realSystemSpec("kafka", "kraft", options)
+		s.Workload = workload
+		s.Nemesis = []string{"trim"}
+		_, _, err := systems.Catalog().Forecast(s)
+		return err
+	}
+	require.NoError(t, prepare("log", ""))
+	for _, c := range []struct{ workload, options string }{
+		{"txn", ""}, {"compacted", ""}, {"log", "cleanup.policy=compact"}, {"log", "unclean.leader.election.enable=true"},
+	} {
+		require.ErrorContains(t, prepare(c.workload, c.options), "delete this workload's records", c)
+	}
+}

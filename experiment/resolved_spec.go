@@ -75,6 +75,7 @@ func (p *resolvedSpec) needsServer() bool {
 // resources.
 func (p *resolvedSpec) newCluster(run *histories.Run, trace bool) (harness.Cluster, func() error, error) {
 	config := p.config
+	config.Workload = p.Workload
 	config.ProxyClients = p.planHasTrait(histories.SelectsClients)
 	c, closeCluster, err := p.env.New(ClusterConfig{
 		Target: p.target, Config: config, Options: p.envOptions, Seed: p.Seed,

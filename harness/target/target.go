@@ -162,7 +162,7 @@ type Config struct {
 	Mode  string
 	Nodes int
 	// Options maps option names to values. Configure receives only the options given with --set.
-	// New and Promise receive all effective options.
+	// New receives the target's effective options, and Promise also the workload's.
 	Options map[string]string
 	// Program is Location.Path of the target's Server. It is empty for a cluster that is never
 	// started, and where nodes run from an image.
@@ -171,6 +171,8 @@ type Config struct {
 	Upgrade *Location `json:",omitempty"`
 	// ProxyClients routes clients through a proxy, which System.Requests needs.
 	ProxyClients bool `json:",omitempty"`
+	// Workload is the name of the run's workload, if there is one. Only New receives it.
+	Workload string `json:"-"`
 
 	rollout *rollout // set by Target.System
 }

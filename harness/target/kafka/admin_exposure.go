@@ -24,8 +24,8 @@ var (
 // topic, and only the txn workload knows which records its transactions no longer need. An
 // unclean leader may reuse offsets that its followers have deleted.
 func (s *system) CanDeleteRecords() bool {
-	compacted := s.cfg.Options[optTombstones] != "" || s.settings.compacts()
-	return !compacted && !usesTransactions(s.cfg) && !s.settings.uncleanElectionEnabled()
+	compacted := s.cfg.Workload == "compacted" || s.settings.compacts()
+	return !compacted && s.cfg.Workload != "txn" && !s.settings.uncleanElectionEnabled()
 }
 
 // RetryRequests implements harness.Retrier.
