@@ -25,9 +25,6 @@ func (c *composer) failLastReplica(k *Kind) {
 	}
 	leader := c.addStep(fault, c.waitCondition(harness.StateSoleISR, departures[0]))
 	if c.rng.IntN(6) == 0 {
-		if swap := c.activeSwap(); swap != nil { // its second move is at half time, and must precede the fault
-			c.heal(swap, nil)
-		}
 		c.healAll()
 		return
 	}
@@ -44,27 +41,17 @@ func (c *composer) failLastReplica(k *Kind) {
 // not eligible.
 func (c *composer) shrinkISRToLeader() []*draftStep {
 	keepsRunning := func(k *Kind) bool { return !k.Downs }
-	// The seeds that prescribe this situation are divided evenly, so that a short hunt tries each way.
-	moves := []string{"reassign/swap", "reassign", ""}
-	move := moves[int(c.lastReplicaDraw()/lastReplicaShare*float64(len(moves)))%len(moves)]
-	if !c.allows(move) {
-		for range c.groupSize - 1 {
-			c.addOutage(RoleOne, keepsRunning)
+	var reassigned *draftStep
+	followers := c.groupSize - 1
+	if c.allows("reassign") && c.rng.IntN(2) == 0 {
+		reassigned = c.addStep("reassign", nil)
+		followers--
+	}
+	for i := range followers {
+		outage := c.addOutage(RoleOne, keepsRunning)
+		if i == 0 && reassigned != nil {
+			outage.When = c.waitCondition(harness.StateReassigned, reassigned)
 		}
-		return c.activeSteps()
-	}
-	moved := c.addStep(move, nil)
-	first := c.addOutage(RoleOne, keepsRunning)
-	first.When = c.waitCondition(harness.StateReassigned, moved)
-	last := first
-	for range c.groupSize - 3 {
-		last = c.addOutage(RoleOne, keepsRunning)
-	}
-	if c.activeSwap() != nil {
-		moved.SwapWhen = c.waitCondition(harness.StateShrunkISR, last)
-		c.now += c.now - moved.At + maxGap // advance past the swap's second reassignment
 	}
 	return c.activeSteps()
 }
-
-func (p *episodePlanner) lastReplicaDraw() float64 { return Even(p.cfg.Seed, "last replica") }

@@ -223,7 +223,7 @@ func (c *composer) chooseRareSituations() []situation {
 	case c.episode == 1 && canTrim && Even(c.cfg.Seed, "opening") >= 1-logResetShare:
 		c.resetsLog = true
 		return []situation{duringCatchUp, afterCatchUp}
-	case c.episode == 2 && c.canArrange(onLastReplica) && c.lastReplicaDraw() < lastReplicaShare:
+	case c.episode == 2 && c.canArrange(onLastReplica) && Even(c.cfg.Seed, "last replica") < lastReplicaShare:
 		return []situation{onLastReplica}
 	}
 	return nil
