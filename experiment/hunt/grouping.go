@@ -25,6 +25,9 @@ type grouping struct {
 	groups      []*Group // including those that the run opens
 	kind        string   // of the run; see Occurrence.Kind
 	assignments []*assignment
+	// An event log shows the violation that caused some damage. Without one, a violated invariant is
+	// only a wrong response or a panic, which unrelated bugs can have in common.
+	hasEventLog bool
 	// relatedBefore has Group.related without the symptoms of this run.
 	relatedBefore map[*Group][]Symptom
 	// bySymptom has the group that each symptom of the run would open on its own.
@@ -35,6 +38,7 @@ type grouping struct {
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := &grouping{groups: slices.Clone(existing), kind: kind, bySymptom: make(map[Symptom]*Group)}
+	gr.hasEventLog = res.Recorded().NodeLog() != nil
 	gr.relatedBefore = make(map[*Group][]Symptom)
 	for _, g := range existing {
 		gr.relatedBefore[g] = g.related
@@ -65,7 +69,7 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 	for _, incident := range splitByIncident(failures) {
 		lead := incident[0]
 		g := cmp.Or(gr.withSameID(lead), gr.explaining(incident))
-		if g == nil && firstViolation(incident) == nil && lead.mayFollow(&res.Summary, violation) {
+		if g == nil && firstViolation(incident) == nil && gr.mayFollow(&res.Summary, lead, violation) {
 			consequences = append(consequences, lead)
 			continue
 		}
@@ -89,11 +93,13 @@ func firstViolation(failures []*failure) (first *failure) {
 
 // mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
 // replication shows in the same anomalies as a loss, such as stale reads.
-func (f *failure) mayFollow(s *judge.Summary, violation *failure) bool {
+func (gr *grouping) mayFollow(s *judge.Summary, f, violation *failure) bool {
 	if violation == nil || f.anomaly.Kind == checker.WithinResponse {
 		return false
 	}
-	return violation.incident.FromMS <= f.incident.FromMS && isConsequence(s, f.Class, checker.LostWrite)
+	mayBeAffected := gr.hasEventLog || violation.anomaly.Part == f.anomaly.Part
+	isLater := violation.incident.FromMS <= f.incident.FromMS
+	return mayBeAffected && isLater && isConsequence(s, f.Class, checker.LostWrite)
 }
 
 // splitByIncident keeps the order of the failures.
@@ -128,6 +134,9 @@ func (gr *grouping) explaining(incident []*failure) *Group {
 			return false
 		}
 		sharesRule := violation != nil && slices.Contains(g.related, violation.Symptom)
+		if !gr.hasEventLog {
+			sharesRule = sharesRule && lead.Class == checker.Invariant && gr.assignmentTo(g) != nil
+		}
 		recurs := slices.ContainsFunc(gr.relatedBefore[g], func(s Symptom) bool { return gr.repeats(s, lead.Symptom) })
 		return sharesRule || recurs
 	})
@@ -152,12 +161,20 @@ func (gr *grouping) assign(f *failure, g *Group) *Group {
 	if g.firstSizes[f.Class] == 0 {
 		g.firstSizes[f.Class] = f.size
 	}
-	if i := slices.IndexFunc(gr.assignments, func(a *assignment) bool { return a.group == g }); i >= 0 {
-		gr.assignments[i].failures = append(gr.assignments[i].failures, f)
+	if a := gr.assignmentTo(g); a != nil {
+		a.failures = append(a.failures, f)
 	} else {
 		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}})
 	}
 	return g
+}
+
+// assignmentTo returns nil if the run has no failure in g so far.
+func (gr *grouping) assignmentTo(g *Group) *assignment {
+	if i := slices.IndexFunc(gr.assignments, func(a *assignment) bool { return a.group == g }); i >= 0 {
+		return gr.assignments[i]
+	}
+	return nil
 }
 
 func (g *Group) addRelated(symptoms []Symptom) {

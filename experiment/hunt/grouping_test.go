@@ -115,3 +115,25 @@ func TestRecurrenceOfAnID(t *testing.T) {
 		require.Contains(t, r.Text(&res.Summary), "3 lost-write")
 	}
 }
+
+func TestRuleWithoutAnEventLogMergesNoUnrelatedFailures(t *testing.T) {
+	rule := violation("offset-in-range")
+	lossBy := func(name string) *experiment.Result {
+		res := new(experiment.Result)
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), rule).Cause.Name = name
+		return res
+	}
+	first := openedBy(t, lossBy("cut-off"), nil, kindSearch)
+	require.Len(t, first, 1)
+	require.Len(t, openedBy(t, lossBy("never-copied"), first, kindSearch), 1, "a loss with another cause")
+
+	res := new(experiment.Result)
+	addIncident(res, rule)
+	require.Len(t, openedBy(t, res, first, kindSearch), 1, "a violation without a loss")
+
+	stale := newFinding(checker.StaleRead, 11, 0)
+	stale.Part = 1
+	res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.StaleRead, FollowsLoss: true}}
+	addIncident(res, stale)
+	require.Len(t, openedBy(t, res, nil, kindSearch), 2, "another partition")
+}
