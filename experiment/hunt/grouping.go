@@ -24,6 +24,7 @@ type assignment struct {
 type grouping struct {
 	groups      []*Group // including those that the run opens
 	kind        string   // of the run; see Occurrence.Kind
+	stopped     bool     // the run ended early, so its sizes are only lower bounds
 	assignments []*assignment
 	// An event log shows the violation that caused some damage. Without one, a violated invariant is
 	// only a wrong response or a panic, which unrelated bugs can have in common.
@@ -38,6 +39,7 @@ type grouping struct {
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := &grouping{groups: slices.Clone(existing), kind: kind, bySymptom: make(map[Symptom]*Group)}
+	gr.stopped = res.Summary.Interrupted
 	gr.hasEventLog = res.Recorded().NodeLog() != nil
 	gr.relatedBefore = make(map[*Group][]Symptom)
 	for _, g := range existing {
@@ -156,9 +158,10 @@ func (gr *grouping) assign(f *failure, g *Group) *Group {
 	opens := g == nil
 	if opens {
 		g = gr.bySymptom[f.Symptom]
+		g.needsFullRuns = gr.stopped
 		gr.groups = append(gr.groups, g)
 	}
-	if g.firstSizes[f.Class] == 0 {
+	if g.firstSizes[f.Class] == 0 && !gr.stopped {
 		g.firstSizes[f.Class] = f.size
 	}
 	if a := gr.assignmentTo(g); a != nil {

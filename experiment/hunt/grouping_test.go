@@ -137,3 +137,13 @@ func TestRuleWithoutAnEventLogMergesNoUnrelatedFailures(t *testing.T) {
 	addIncident(res, stale)
 	require.Len(t, openedBy(t, res, nil, kindSearch), 2, "another partition")
 }
+
+func TestFailureOfAStoppedRunNeedsFullRuns(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		res := lossAt(3000, 3)
+		res.Summary.Interrupted = stopped
+		g := openedBy(t, res, nil, kindRerun)[0]
+		require.Equal(t, stopped, new(hunter).stoppingAt(g).StopWhen == nil)
+		require.Equal(t, !stopped, g.isFarLarger(&independentFailures(lossAt(3000, 900))[0]))
+	}
+}

@@ -117,6 +117,9 @@ func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Gr
 // has recovered or begun its final reads continues, because only those reads show the size of a loss.
 func (h *hunter) stoppingAt(groups ...*Group) experiment.Hooks {
 	hooks := h.Hooks
+	if slices.ContainsFunc(groups, func(g *Group) bool { return g.needsFullRuns }) {
+		return hooks
+	}
 	hooks.StopWhen = func(soFar *experiment.Result) bool {
 		run := soFar.Recorded()
 		isReading := slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return len(p.Finals) > 0 && !p.Brief })

@@ -132,7 +132,10 @@ type Group struct {
 	Search string `json:"search,omitempty"`
 
 	related    []Symptom               // all symptoms of its incidents, including consequences
-	firstSizes map[checker.Class]int64 // of its first failure of each class
+	firstSizes map[checker.Class]int64 // of its first failure of each class in a complete run
+	// needsFullRuns means that the first run was stopped early. Only a complete run can show that the
+	// stop did not cause the failure. It never changes, so it may be read without the lock.
+	needsFullRuns bool
 }
 
 // rank orders groups for the reader. Those that recurred on known nodes come first, because they
