@@ -139,8 +139,11 @@ func (h *hunter) countRerun(run *completedRun, groups []*Group) (err error) {
 	for _, g := range groups {
 		p := g.Reproducer
 		p.Reruns++
-		if g.Symptom.findIn(run.Result) != nil {
+		if f := g.Symptom.findIn(run.Result); f != nil {
 			p.Recurred++
+			if g.isFarLarger(f) {
+				p.FarLarger++
+			}
 		} else if run.Summary.Exit == judge.ExitInvalid {
 			p.FailedOtherwise++
 		}

@@ -73,6 +73,7 @@ func TestFarLargerLossInARerunIsKeptAndShown(t *testing.T) {
 	require.FileExists(t, filepath.Join(r.Out, g.Occurrences[1].Run, "history.jsonl"))
 	for _, output := range []string{r.Text(), readFile(t, r.Out, g.Report), readFile(t, r.Out, indexFile)} {
 		require.Contains(t, output, "a rerun had a far larger failure, which may be another bug (55 lost-write")
+		require.Contains(t, output, ", in 1 with a far larger failure")
 	}
 }
 

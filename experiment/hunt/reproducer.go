@@ -29,6 +29,8 @@ type Reproducer struct {
 	Reruns          int `json:"reruns"`
 	Recurred        int `json:"recurred"`
 	FailedOtherwise int `json:"failed_otherwise"`
+	// FarLarger counts the recurrences that may be another bug; see Occurrence.FarLarger.
+	FarLarger int `json:"far_larger,omitempty"`
 
 	spec     experiment.Spec // with the plan as read back from the file
 	planText string
@@ -42,6 +44,9 @@ func (p *Reproducer) describeRecurrence() string {
 		return "not rerun"
 	}
 	s := fmt.Sprintf("recurred in %d of %s", p.Recurred, text.Count(p.Reruns, "rerun"))
+	if p.FarLarger > 0 {
+		s += fmt.Sprintf(", in %d with a far larger failure", p.FarLarger)
+	}
 	if p.FailedOtherwise > 0 {
 		s += fmt.Sprintf(" (%d more had another violation)", p.FailedOtherwise)
 	}
