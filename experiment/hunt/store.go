@@ -3,6 +3,8 @@
 package hunt
 
 import (
+	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -53,10 +55,49 @@ func (h *hunter) keepRun(run *completedRun, name string) (command string, err er
 func (h *hunter) copyRun(res *experiment.Result, name, command string) error {
 	duplicate := *res
 	duplicate.Summary.Run = h.path(workDir, "copy")
-	if err := os.CopyFS(duplicate.Summary.Run, os.DirFS(res.Summary.Run)); err != nil {
+	if err := copyEvidence(duplicate.Summary.Run, res.Summary.Run); err != nil {
 		return err
 	}
 	return duplicate.MoveTo(h.path(name), command)
+}
+
+// leftoverDisks is the subdirectory with the nodes' disks, which a run has only if its cleanup failed.
+const leftoverDisks = "disks"
+
+// copyEvidence copies the regular files of a run. It skips the nodes' disks, which may be large,
+// unreadable or still changing.
+func copyEvidence(to, from string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && name == leftoverDisks:
+			return fs.SkipDir
+		case entry.IsDir():
+			return os.MkdirAll(filepath.Join(to, name), 0o755)
+		case entry.Type().IsRegular():
+			return copyFile(filepath.Join(to, name), filepath.Join(from, name))
+		}
+		return nil
+	})
+}
+
+func copyFile(to, from string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, info.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Close())
 }
 
 func directorySize(dir string) (size int64, err error) {
