@@ -21,9 +21,9 @@ func TestRealCompaction(t *testing.T) {
 	require.Equal(t, judge.ExitValid, assaytest.Run(t, spec, assaytest.With(systems.Catalog())).Summary.Exit)
 }
 
-func TestRealTransactionsWithCompactionAndDeletion(t *testing.T) {
+func TestRealCompactionAndDeletionOfTransactions(t *testing.T) {
 	sys := realtest.Require(t, kafka.Target())
-	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = "txn", 15*time.Second, 60, 1
+	sys.Spec.Workload, sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = "txn", 40*time.Second, 60, 1
 	reached := sys.RunForEvents(map[string]string{
 		"cleanup.policy": "compact,delete", "trims": "true", "churn": "never", "transaction.protocol": "v2",
 	})

@@ -31,7 +31,7 @@ func TestRealGroupLosesOffsetsWhenMasterIsKilled(t *testing.T) {
 
 func TestRealRocketMQRollsSmallFiles(t *testing.T) {
 	sys := realtest.Require(t, rocketmq.Target())
-	sys.Spec.Mode, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "controller", 1, 5*time.Second, 60
+	sys.Spec.Mode, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "controller", 1, 15*time.Second, 60
 	reached := sys.RunForEvents(map[string]string{
 		"mappedFileSizeCommitLog": "32768", "mappedFileSizeConsumeQueue": "400", "size": "1024", "topics": "1", "partitions": "1",
 	})
