@@ -135,7 +135,9 @@ func (it *workItem) newResult(out *series.Output, elapsed time.Duration) *result
 // removeContainers removes the containers of killed runs. Errors are only logged, because leftover
 // containers do not affect later runs.
 func (r *runner) removeContainers(ctx context.Context) {
-	if out, err := exec.CommandContext(ctx, filepath.Join(r.binDir, "assay"), "clean").CombinedOutput(); err != nil {
+	// Without --env, clean would also delete the user's canary and evidence topics.
+	clean := exec.CommandContext(ctx, filepath.Join(r.binDir, "assay"), "clean", "--env", "docker")
+	if out, err := clean.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "assay clean: %v: %s\n", err, bytes.TrimSpace(out))
 	}
 }
