@@ -167,6 +167,7 @@ type analyzer struct {
 	onsets       map[*checker.Anomaly]*onset
 	finalHolders map[int32]map[int64][]string          // by partition and value: the nodes that still have a lost message
 	servedAt     map[int64]int64                       // see lastServed
+	compacted    map[int64]*recorded.Send              // see compactedWrites
 	deletions    map[string]map[int32][]serverlog.Line // by node and partition
 }
 

@@ -115,7 +115,7 @@ func (an *analyzer) dateElection(o *occurrence) {
 }
 
 func (an *analyzer) dateRollback(o *occurrence) {
-	s := an.sendOf(o.last.Anomaly)
+	s := cmp.Or(an.sendOf(o.last.Anomaly), an.compactedWriteOf(o.last.Anomaly))
 	view := an.viewOf(s.Part)
 	o.leader, o.at, o.sampledTerm = o.rollback.Leader, o.rollback.To, view.termOf(o.rollback, an.run.Timeline)
 	o.deposed, o.earliest = an.writerOf(o.last), min(o.last.at, o.at)

@@ -34,6 +34,9 @@ type observedLoss struct {
 
 // explainLossFromSamples explains a lost message, or returns nil if the evidence proves no cause.
 func (an *analyzer) explainLossFromSamples(a *checker.Anomaly) *explanation {
+	if w := an.compactedWriteOf(a); w != nil && w.Node != "" {
+		return an.explainRemovedReplicaElected(w) // the other causes need evidence that only sends provide
+	}
 	s := an.sendOf(a)
 	if s == nil {
 		return an.explainLossOnAllReplicas(a, histories.Never)

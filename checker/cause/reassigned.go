@@ -99,7 +99,7 @@ func (an *analyzer) explainRemovedReplicaElected(s *recorded.Send) *explanation 
 		reassignment := an.run.Timeline.Last(timeline.Between(r.intact.Asked, r.removed.Answered),
 			timeline.On(r.node), timeline.Harming(histories.HarmMembers))
 		if reassignment == nil || !an.shortenedByRemoval(&r, start) || an.lossAccepted(&r, s.Part) ||
-			view.lostBeforeElection(s, &r) {
+			an.lostBeforeElection(s, &r) {
 			return nil
 		}
 		return an.removalAccount(s, &r, reassignment, start)
@@ -138,8 +138,8 @@ func (an *analyzer) lossAccepted(r *replicaRemoval, part int32) bool {
 
 // lostBeforeElection reports whether a message may have been lost before a replica's election: a
 // leader was seen without it, or acknowledged another message at its offset.
-func (v *partitionView) lostBeforeElection(s *recorded.Send, r *replicaRemoval) bool {
-	for _, o := range v.SamplesFrom(s.Return) {
+func (an *analyzer) lostBeforeElection(s *recorded.Send, r *replicaRemoval) bool {
+	for _, o := range an.viewOf(s.Part).SamplesFrom(s.Return) {
 		if o.Answered >= r.elected.Answered {
 			break
 		}
@@ -150,20 +150,26 @@ func (v *partitionView) lostBeforeElection(s *recorded.Send, r *replicaRemoval) 
 			return true
 		}
 	}
-	return slices.ContainsFunc(v.acksAtOffset(s.Offset), func(a *recorded.Send) bool {
+	return slices.ContainsFunc(an.acksAtOffset(s.Part, s.Offset), func(a *recorded.Send) bool {
 		// A deposed leader can acknowledge an offset after its successor has, unless it waits for followers.
 		supersedes := a.Return > s.Return || a.Node != s.Node && !s.Full()
 		return a.Return <= r.added.Asked && a.Value != s.Value && supersedes
 	})
 }
 
-// acksAtOffset returns all messages that were acknowledged at an offset.
-func (v *partitionView) acksAtOffset(offset int64) []*recorded.Send {
+// acksAtOffset returns all messages that were acknowledged at an offset, in any order.
+func (an *analyzer) acksAtOffset(part int32, offset int64) []*recorded.Send {
+	v := an.viewOf(part)
 	if v.acksAt == nil {
 		v.acksAt = make(map[int64][]*recorded.Send)
 		for _, leader := range v.Leaders() {
 			for _, a := range leader.Acks {
 				v.acksAt[a.Offset] = append(v.acksAt[a.Offset], a.Send)
+			}
+		}
+		for _, w := range an.compactedWrites() {
+			if w.Part == part {
+				v.acksAt[w.Offset] = append(v.acksAt[w.Offset], w)
 			}
 		}
 	}

@@ -7,9 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // reassignment is a run in which n2 has both messages, is removed at 3 s, is added again at 4 s, and
@@ -21,10 +23,23 @@ type reassignment struct {
 	laterFault string         // a fault on n2 at 5 s
 	forced     bool
 	options    map[string]string
+	putOffsets []int64 // if set, the run has puts at these offsets instead of sends, and loses the first
 }
 
 func sampleOf(epoch int64, leader, replicas string, logs ...histories.ReplicaLog) histories.Observation {
 	return histories.Observation{Epoch: &epoch, Leader: leader, ISR: []string{leader}, Replicas: strings.Split(replicas, ","), Logs: logs}
+}
+
+func scenarioWithLostPut(offsets []int64) *scenario {
+	s := &scenario{Builder: histtest.New()}
+	s.Did(histories.NewGroupNote(0, "n1", "n2"))
+	for i, offset := range offsets {
+		s.At(time.Duration(i+1)*100*time.Millisecond).Put(0, 1, int64(7+i)).On("n1").Done()
+		ops := s.History()
+		ops[len(ops)-1].Offset = offset
+	}
+	s.extraAnomalies = []checker.Anomaly{{Class: checker.LostWrite, Values: []int64{7}, Witnesses: []int64{1, 2}}}
+	return s
 }
 
 func explainReassignment(t *testing.T, change func(*reassignment)) []judge.Cause {
@@ -42,7 +57,11 @@ func explainReassignment(t *testing.T, change func(*reassignment)) []judge.Cause
 		o.Asked, o.Answered = second*1e9, second*1e9
 		s.At(time.Duration(o.Asked)).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
 	}
-	s.Send(0, 0, 8).On("n1").OK(1)
+	if r.putOffsets == nil {
+		s.Send(0, 0, 8).On("n1").OK(1)
+	} else {
+		s = scenarioWithLostPut(r.putOffsets)
+	}
 	observe(2, r.intact)
 	s.injectFault(2200*time.Millisecond, "move", r.harm, "n2")
 	observe(3, r.removed)
@@ -84,6 +103,12 @@ func TestRemovedReplicaIsElected(t *testing.T) {
 		"without having caught up, so the log continued from offset 0.", explainReassignment(t, func(*reassignment) {})[0].Text)
 }
 
+func TestRemovedReplicaLosesACompactedWrite(t *testing.T) {
+	got := explainReassignment(t, func(r *reassignment) { r.putOffsets = []int64{0, 1} })
+	require.Len(t, got, 1)
+	require.Equal(t, cause.RemovedReplicaElected, got[0].Name)
+}
+
 func TestReassignmentIsNotBlamedForOtherLosses(t *testing.T) {
 	for name, change := range map[string]func(*reassignment){
 		"it caught up":                   func(r *reassignment) { r.added.Logs[0].End = 2 },
@@ -101,6 +126,8 @@ func TestReassignmentIsNotBlamedForOtherLosses(t *testing.T) {
 		"only stale metadata omits it":   func(r *reassignment) { *r.removed.Epoch = 0 },
 		"no fault changed the members":   func(r *reassignment) { r.harm = histories.HarmNone },
 		"the messages were already lost": func(r *reassignment) { r.removed.Logs[0].End = 0 },
+		"a put was already overwritten":  func(r *reassignment) { r.putOffsets = []int64{0, 0} },
+		"a put has no offset":            func(r *reassignment) { r.putOffsets = []int64{histories.Unset} },
 	} {
 		got := explainReassignment(t, change)
 		require.NotEmpty(t, got, name)

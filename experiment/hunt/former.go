@@ -48,6 +48,11 @@ func (f *failure) formerly(res *experiment.Result) (ways [][]failure) {
 			}
 		}
 	}
+	if f.Workload == "compacted" && f.Cause == cause.RemovedReplicaElected { // only sends had this cause
+		unexplained := *f
+		unexplained.Cause = ""
+		ways = append(ways, []failure{unexplained})
+	}
 	return ways
 }
 

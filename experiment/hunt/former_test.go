@@ -102,3 +102,16 @@ func TestAcceptedCauseHidesNoCauseThatTheSummaryOmits(t *testing.T) {
 		require.False(t, isAccepted(t, res, failures[0].Symptom), "the incident's own cause is %s", other)
 	}
 }
+
+func TestCompactedLossKeepsItsIDWithoutACause(t *testing.T) {
+	for workload, want := range map[string]bool{"compacted": true, "log": false} {
+		res := lossAt(3000, 1)
+		res.Summary.Workload = workload
+		released := independentFailures(res)[0].Symptom
+		explained := &res.Summary.Incidents[0].Cause
+		explained.Name = cause.RemovedReplicaElected
+		explained.Values = []int64{10}
+		res.Summary.Causes = []judge.Cause{*explained}
+		require.Equal(t, want, isAccepted(t, res, released), workload)
+	}
+}
