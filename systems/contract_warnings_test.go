@@ -68,6 +68,34 @@ func TestContractNamesEachFindingOnItsBadSide(t *testing.T) {
 	}
 }
 
+func TestContractNamesCompressedTruncationOnlyWhereRecoveryTruncates(t *testing.T) {
+	for flags, want := range map[string]bool{
+		"target=nats@2.15.0 sync_interval=always":         true,
+		"target=nats@2.14.5 sync_interval=always":         false,
+		"target=nats@2.15.0 sync_interval=always nodes=1": false,
+		"target=nats@2.15.0":                              false,
+	} {
+		r, err := evaluateContract(t, flags)
+		require.NoError(t, err, flags)
+		require.Equal(t, want, namesFinding(r, "nats-compressed-truncation"), flags)
+	}
+}
+
+func TestContractWarnsOfPowerLossDespiteKafkaFlush(t *testing.T) {
+	const finding = "kafka-unsynced-time-index"
+	const broker = "server.properties\nnode.id=1\n" + replicated
+	r, err := evaluateContract(t, "", broker+"log.flush.interval.messages=1")
+	require.NoError(t, err)
+	power := r.Risks[len(r.Risks)-1]
+	require.Empty(t, power.Loses)
+	require.NotNil(t, power.Warnings)
+	require.Contains(t, power.Warnings.Findings, finding)
+
+	r, err = evaluateContract(t, "", broker)
+	require.NoError(t, err)
+	require.False(t, namesFinding(r, finding))
+}
+
 func TestContractWarnsOfBugsInTheImagesVersion(t *testing.T) {
 	const config = "nats.conf\njetstream {store_dir: /data, sync_interval: always}"
 	for _, c := range []struct {

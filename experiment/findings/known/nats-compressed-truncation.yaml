@@ -16,8 +16,11 @@ signatures:
 bad: {target: nats@2.15.3, label: compression=s2, run: --set compression=s2, seen: 1/1}
 fixed: {target: nats@2.15.3, label: compression=none, run: --set compression=none, seen: 0/1}
 affects:
+  since: 2.15.0
   min_nodes: 2
-  needs: a replicated stream with S2 compression and sync_interval=always, and a crash
+  set: {sync_interval: always}
+  # Each stream sets its own compression, so a server's configuration cannot rule it out.
+  needs: a replicated stream with S2 compression, and a crash
 why: >-
   After a crash, a replica truncates its stream to the last snapshot. It has forgotten that the block is
   compressed, and resizes the file to a position in the uncompressed data.

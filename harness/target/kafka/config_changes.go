@@ -128,8 +128,9 @@ func changeRows() []*remedy.Change {
 		},
 		flushEveryMessage: {
 			Target: optFlushMessages + "=1 on each topic.",
-			Hazard: "Every write then waits for the disk, which costs throughput and latency.",
-			Link:   operationsGuide + "#modifying-topics", Tested: audit,
+			Hazard: "Every write then waits for the disk, which costs throughput and latency. " +
+				"A power loss soon after a segment rolls can make retention delete it early (finding kafka-unsynced-time-index).",
+			Link: operationsGuide + "#modifying-topics", Tested: audit,
 			Set: map[string]string{optFlushMessages: "1"}, Kind: remedy.Flush,
 		},
 		dedicateControllers: {
