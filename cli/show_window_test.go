@@ -159,7 +159,7 @@ func TestShowTakesTheLatestRun(t *testing.T) {
 	require.NoError(t, os.Mkdir(filepath.Join(store, "not-a-run"), 0o755))
 	shown := showText(t, "--store", store, "--from", "0s")
 	require.Contains(t, shown, "latest run: "+filepath.Join(store, "b")+" ")
-	require.Contains(t, shown, "fault kill b")
+	require.Contains(t, shown, "injected kill b")
 
 	nested := filepath.Join(store, "not-a-run", "run") // as in a hunt's directory
 	require.NoError(t, os.Rename(filepath.Join(store, "b"), nested))

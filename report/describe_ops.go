@@ -36,7 +36,7 @@ func findingFocus(f *Finding) focusMessage {
 // partition 1 at n1: ok at offset 120".
 func describeOp(op *histories.Op, focus focusMessage) string {
 	if op.Process == histories.NemesisProcess {
-		return describeNemesis(op)
+		return describeNemesis(op, "fault")
 	}
 	var b strings.Builder
 	b.WriteString(clientName(op) + " " + describeRequest(op))
@@ -166,8 +166,9 @@ func describeReturnedValue(op *histories.Op) string {
 	return fmt.Sprint(op.Value)
 }
 
-func describeNemesis(op *histories.Op) string {
-	text := cmp.Or(map[string]string{histories.Inject: "fault", histories.Heal: "healed"}[op.F], op.F)
+// describeNemesis describes an injection, a heal or a note. An injection begins with injectionLabel.
+func describeNemesis(op *histories.Op, injectionLabel string) string {
+	text := cmp.Or(map[string]string{histories.Inject: injectionLabel, histories.Heal: "healed"}[op.F], op.F)
 	for _, part := range []string{op.Fault, op.Node} {
 		if part != "" {
 			text += " " + part

@@ -53,7 +53,7 @@ func TestUnknownVerdictStillReportsLoss(t *testing.T) {
 	}, nil)
 	require.Regexp(t, `UNKNOWN \(exit 2\): 150 messages were lost; unclear if that is allowed$`, plain)
 	for _, output := range []string{plain, page} {
-		require.Contains(t, output, "a loss of 2,871 of the 2,904 acknowledged messages would have been a violation; 33 were not protected")
+		require.Contains(t, output, "2,871 of 2,904 messages were protected")
 		require.Contains(t, output, "acks=all")
 	}
 	require.Contains(t, plain, "n2 logged: <i>")

@@ -80,7 +80,7 @@ func TestViolatedInvariantShowsItsEvents(t *testing.T) {
 
 	shown := requireShown(t, NewRecording(d, recorded.Of(b.History()).WithNodes(events), files),
 		"n1 was the leader in epoch 1", "Its log ended at byte 1000", "n2 was a follower in epoch 1", "Its log ended at byte 0",
-		"event n1 became the leader of epoch 1", "at bytes 990 to 1000", "2.000 s fault fault kill n2",
+		"event n1 became the leader of epoch 1", "at bytes 990 to 1000", "2.000 s fault injected kill n2",
 		"2.500 s log n1: WARN a follower left", "3.000 s event n1 flushed",
 		"3.000 s ! event n1 advanced the high watermark to byte 1000")
 	require.Equal(t, 1, strings.Count(shown, detail))
@@ -110,7 +110,7 @@ func TestLostTransactionShowsItsCoordinator(t *testing.T) {
 		"n3 still has it, at offset 0", "Requests of transaction 1", "send 7 to partition 0, in transaction 1 at n3: ok",
 		"! op p0 commit transaction 1 at n1: ok", "[transactional.id=tx-a producer=4 epoch=2 protocol=v2 committed=true]",
 		"abort transaction 3 at n3: fail", "committed=false error=NOT_COORDINATOR]",
-		"The coordinator moved from n1 to n2 between 1.0", "2.000 s fault fault power n1")
+		"The coordinator moved from n1 to n2 between 1.0", "2.000 s fault injected power n1")
 	require.NotContains(t, shown, "tx-b")
 	require.NotContains(t, shown, "to n3", "a rejection does not make a node the coordinator")
 }

@@ -161,11 +161,15 @@ func (p *page) render(scriptJSON []byte) g.Node {
 // runFacts lists a run's key parameters and totals. probes is the number of deliberate out-of-range
 // polls, which do not count as failures.
 func runFacts(s *judge.Summary, probes int64) []Setting {
+	durationName := "recorded time"
+	if s.Env == "sim" {
+		durationName = "virtual time"
+	}
 	all := []Setting{
 		{"target", systemName(s)}, {"environment", s.Env}, {"mode", s.Mode}, {"workload", s.Workload}, {"nemesis", s.Nemesis}, {"seed", fmt.Sprint(s.Seed)},
 		{"ok / weak / info / fail", fmt.Sprintf("%s / %s / %s / %s", text.Thousands(s.Ops.OK), text.Thousands(s.Ops.Weak), text.Thousands(s.Ops.Info), text.Thousands(s.Ops.Fail-probes))},
 		{"never sent", unsentCountText(&s.Ops)}, {"transactions", txnCounts(s.Transactions)},
-		{"faults", text.Thousands(int64(len(s.Faults)))}, {"virtual time", formatSeconds(ms(s.VirtualMS))}, {"wall time", formatSeconds(ms(s.WallMS))},
+		{"faults", text.Thousands(int64(len(s.Faults)))}, {durationName, formatSeconds(ms(s.VirtualMS))}, {"wall time", formatSeconds(ms(s.WallMS))},
 		{"check time", formatSeconds(ms(s.CheckMS))}, {"run", s.Run},
 	}
 	for _, v := range nodeVersions(s) {

@@ -16,17 +16,8 @@ func strengthText(s *judge.Summary) string {
 	if n.Acknowledged == 0 {
 		return ""
 	}
-	total := "the " + text.Count(n.Acknowledged, "acknowledged "+writeNoun(s))
-	line := fmt.Sprintf("a loss of %s of %s would have been a violation", text.Thousands(n.Protected), total)
-	switch n.Protected {
-	case 0:
-		line = "no loss of " + total + " would have been a violation"
-	case n.Acknowledged:
-		line = "a loss of " + text.Plural(n.Acknowledged, "", "any of ") + total + " would have been a violation"
-	}
-	if unprotected := n.Acknowledged - n.Protected - n.Removed - n.Unread; unprotected > 0 && unprotected < n.Acknowledged {
-		line += "; " + text.CountOf(unprotected, "was", "were") + " not protected in this run"
-	}
+	line := fmt.Sprintf("%s of %s %s protected by the guarantee",
+		text.Thousands(n.Protected), text.Count(n.Acknowledged, writeNoun(s)), text.Plural(n.Acknowledged, "was", "were"))
 	if n.Removed > 0 {
 		line += "; " + text.CountOf(n.Removed, "was", "were") + " removed by retention"
 	}

@@ -13,9 +13,28 @@ func TestVerdictCountsWritesToRegisters(t *testing.T) {
 	for workload, noun := range map[string]string{"register": "writes", "queue": "messages"} {
 		s := &judge.Summary{Workload: workload, Verdict: "valid", Strength: judge.Strength{Acknowledged: 5, Protected: 5}}
 		require.Equal(t, "no anomalies in 5 acknowledged "+noun, headline(s))
-		require.Contains(t, strengthText(s), "the 5 acknowledged "+noun)
+		require.Contains(t, strengthText(s), "5 of 5 "+noun+" were protected")
 		s.Verdict = "unknown"
 		s.Anomalies = []judge.AnomalySummary{{Class: checker.LostWrite, Count: 2}}
 		require.Contains(t, headline(s), "2 "+noun+" were lost")
 	}
+}
+
+func TestStrengthText(t *testing.T) {
+	for want, n := range map[string]judge.Strength{
+		"9,504 of 9,513 messages were protected by the guarantee": {Acknowledged: 9513, Protected: 9504},
+		"0 of 7 messages were protected by the guarantee":         {Acknowledged: 7},
+		"1 of 1 message was protected by the guarantee":           {Acknowledged: 1, Protected: 1},
+		"4 of 7 messages were protected by the guarantee; 1 was removed by retention; 2 were never read back": {
+			Acknowledged: 7, Protected: 4, Removed: 1, Unread: 2,
+		},
+	} {
+		require.Equal(t, "strength: "+want, strengthText(&judge.Summary{Strength: n}))
+	}
+}
+
+func TestOnlySimulationsHaveVirtualTime(t *testing.T) {
+	fact := Setting{"virtual time", "4.00 s"}
+	require.Contains(t, runFacts(&judge.Summary{Env: "sim", VirtualMS: 4000}, 0), fact)
+	require.NotContains(t, runFacts(&judge.Summary{Env: "docker", VirtualMS: 4000}, 0), fact)
 }

@@ -34,7 +34,7 @@ func (r *Recording) addFaults(all windowBuilders) {
 }
 
 func faultEntry(op *histories.Op) WindowEntry {
-	e := WindowEntry{AtMS: nsToMS(op.Time), Kind: kindFault, Text: describeNemesis(op), Op: new(op.Index), order: op.Index}
+	e := WindowEntry{AtMS: nsToMS(op.Time), Kind: kindFault, Text: describeNemesis(op, "injected"), Op: new(op.Index), order: op.Index}
 	if op.Node != "" {
 		e.Nodes = strings.Split(sanitize(op.Node), ",")
 	}

@@ -66,7 +66,7 @@ func TestWindowMergesAndFilters(t *testing.T) {
 		"1.0 op p0 send 7 to partition 0 at n1: ok at offset 0",
 		"1.5 op p1 send 8 to partition 1 at n2: ok at offset 0",
 		"1.7 log n1: 12:00:01.700 INFO rolled log-1",
-		"2.0 fault fault kill n1: seen",
+		"2.0 fault injected kill n1: seen",
 		"2.2 op p0 send 9 to partition 0: invoked",
 		"2.5 log n2: 12:00:02.500 ERROR fetch of log-0 failed ]0;title  \uFFFD\njava.io.IOException: reset\n    at Net.read",
 		"3.0 leader partition 0: n2 becomes the leader in epoch 2, after n1 (sampled)",
@@ -162,7 +162,7 @@ func TestWindowLimitKeepsFaultsAndWarnings(t *testing.T) {
 	require.Len(t, w.Entries, 10)
 	require.True(t, slices.IsSortedFunc(w.Entries, compareEntries))
 	require.Contains(t, w.Entries[4].Text, "earliest")
-	require.Equal(t, "fault kill n1: seen", w.Entries[8].Text)
+	require.Equal(t, "injected kill n1: seen", w.Entries[8].Text)
 	require.Contains(t, w.Entries[9].Text, "WARN late")
 	require.EqualValues(t, 12000, w.ToMS)
 	require.Equal(t, map[string]int64{kindOp: 996, kindLog: 497}, w.Omitted)

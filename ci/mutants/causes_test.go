@@ -31,7 +31,7 @@ var causeExample = regexp.MustCompile("(?s)\n## ([a-z-]+)\n\n[^\n]*\n\n```\n(?:A
 func normalizeCause(text string) string {
 	text = strings.Join(strings.Fields(strings.ReplaceAll(text, ">", "")), " ")
 	text = regexp.MustCompile(`[\d.]*\d`).ReplaceAllString(text, "#")
-	return strings.NewReplacer("from # s to # s", "at # s", ", for example these #", "").Replace(text)
+	return strings.NewReplacer("from # s to # s", "at # s", ", # of them as follows", "").Replace(text)
 }
 
 // blockquote wraps text as a Markdown block quote.

@@ -242,7 +242,8 @@ func (t tracee) serializeThreads() error {
 		return fmt.Errorf("bind process %d to one processor: %w", t, err)
 	}
 	if err := unix.SchedSetAttr(int(t), &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
-		return fmt.Errorf("serialise the threads of a process (SCHED_FIFO needs CAP_SYS_NICE): %w", err)
+		// Users read this after "not deterministic:". A cgroup can deny it despite the capability.
+		return fmt.Errorf("real-time scheduling is unavailable; it needs CAP_SYS_NICE: %w", err)
 	}
 	return nil
 }

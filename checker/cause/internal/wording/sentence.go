@@ -42,15 +42,16 @@ type Explained struct {
 func (e *Explained) Sentence() string {
 	subject, counted := e.subject(e.Account)
 	if counted && e.Examples < e.Count {
-		subject += ", for example " + text.Plural(e.Examples, "this one", fmt.Sprint("these ", e.Examples))
+		subject += fmt.Sprintf(", %d of them as follows", e.Examples)
 	}
 	p := pronounsFor(counted && e.Examples == 1)
 	opening, ending := p.opening(&e.Account.Opening)
-	s := subject + ": " + opening.String() + " " + Interval(e.From, e.To)
+	earlier, later := e.splitAtOpening(p)
+	s := subject + ": " + earlier + opening.String() + " " + Interval(e.From, e.To)
 	if e.Read > 0 {
 		s += ", consumers read " + onlyIf(e.Read < e.Examples, fmt.Sprint(e.Read, " of ")) + p.them
 	}
-	s += e.events(p, opening.subject) + ending
+	s += p.events(later, opening.subject) + ending
 	for i := range e.Account.Outcome {
 		s += p.outcome(&e.Account.Outcome[i])
 	}
@@ -60,22 +61,28 @@ func (e *Explained) Sentence() string {
 	return s
 }
 
-// events continues a sentence with the account's context and events. It omits the subject of the
-// opening until a clause has another one.
-func (e *Explained) events(p pronouns, subject string) (s string) {
-	events := slices.Clone(e.Account.Events)
+// splitAtOpening returns a clause with the faults that precede the account's opening, or "" if there
+// are none, and the remaining events in order of time.
+func (e *Explained) splitAtOpening(p pronouns) (earlier string, later []fact.Fact) {
+	later = slices.Clone(e.Account.Events)
 	var before []string
 	for _, f := range e.Account.Context {
 		if f.At > e.From {
-			events = append(events, f)
+			later = append(later, f)
 		} else {
 			before = append(before, p.event(&f).String())
 		}
 	}
 	if len(before) > 0 {
-		s, subject = " after "+text.And(before), ""
+		earlier = "after " + text.And(before) + ", "
 	}
-	slices.SortStableFunc(events, func(a, b fact.Fact) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(later, func(a, b fact.Fact) int { return cmp.Compare(a.At, b.At) })
+	return earlier, later
+}
+
+// events continues a sentence after its opening. It omits the subject of the opening until a clause
+// has another one.
+func (p pronouns) events(events []fact.Fact, subject string) (s string) {
 	for i := range events {
 		s += ", " + onlyIf(i == len(events)-1, "and ")
 		switch c := p.event(&events[i]); {
