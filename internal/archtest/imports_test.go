@@ -52,6 +52,7 @@ var layers = []layer{
 	{root: "internal/kafkacodec", allowed: nil, reason: "it only compresses records", thirdParty: true},
 	{root: "internal/kafkaproxy", allowed: nil, reason: "it depends only on the Kafka protocol", thirdParty: true},
 	{root: "internal/semver", allowed: nil, reason: "every package may import it"},
+	{root: "internal/stats", allowed: nil, reason: "every package may import it"},
 	{root: "internal/text", allowed: nil, reason: "every package may import it"},
 	{root: "internal/usage", allowed: nil, reason: "every package may import it"},
 	{root: "internal/waits", allowed: nil, reason: "every package may import it"},
@@ -187,7 +188,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/semver", "internal/serverlog", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}
