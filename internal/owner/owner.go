@@ -9,12 +9,17 @@ package owner
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
 
 	"github.com/assay-project/assay/internal/osproc"
 )
+
+// ScopeEnv names the environment variable that groups processes, such as those of one CI job.
+// Cleanup within a scope ignores the resources of all other processes.
+const ScopeEnv = "ASSAY_SCOPE"
 
 // Owner identifies a process, even if its PID is reused.
 type Owner struct {
@@ -23,6 +28,7 @@ type Owner struct {
 	PIDNamespace string // "" if the platform has none
 	PID          int
 	StartTime    string // in a platform-specific format; "" if unknown
+	Scope        string // the value of ScopeEnv, URL-encoded; "" if it is not set
 }
 
 // Self returns the owner for this process.
@@ -38,26 +44,39 @@ func Self() Owner {
 		PIDNamespace: osproc.PIDNamespace(),
 		PID:          pid,
 		StartTime:    osproc.StartTime(pid),
+		Scope:        url.QueryEscape(os.Getenv(ScopeEnv)),
 	}
 }
 
 // String returns the owner as text, for Parse.
 func (o Owner) String() string {
-	return strings.Join([]string{o.Host, o.BootID, o.PIDNamespace, strconv.Itoa(o.PID), o.StartTime}, "/")
+	parts := []string{o.Host, o.BootID, o.PIDNamespace, strconv.Itoa(o.PID), o.StartTime}
+	if o.Scope != "" { // older versions read only five parts
+		parts = append(parts, o.Scope)
+	}
+	return strings.Join(parts, "/")
 }
 
 // Parse reads the result of String.
 func Parse(s string) (Owner, error) {
 	parts := strings.Split(s, "/")
-	if len(parts) != 5 {
-		return Owner{}, fmt.Errorf("owner %q has %d parts (want 5)", s, len(parts))
+	if len(parts) != 5 && len(parts) != 6 {
+		return Owner{}, fmt.Errorf("owner %q has %d parts (want 5 or 6)", s, len(parts))
 	}
 	pid, err := strconv.Atoi(parts[3])
 	if err != nil || pid <= 0 {
 		return Owner{}, fmt.Errorf("owner %q has no process", s)
 	}
-	return Owner{Host: parts[0], BootID: parts[1], PIDNamespace: parts[2], PID: pid, StartTime: parts[4]}, nil
+	o := Owner{Host: parts[0], BootID: parts[1], PIDNamespace: parts[2], PID: pid, StartTime: parts[4]}
+	if len(parts) == 6 {
+		o.Scope = parts[5]
+	}
+	return o, nil
 }
+
+// InScopeOf reports whether a cleanup by the process self covers o's resources. Without a scope, it
+// covers all owners.
+func (o Owner) InScopeOf(self Owner) bool { return self.Scope == "" || o.Scope == self.Scope }
 
 // Liveness indicates whether an owner is still running.
 type Liveness uint8

@@ -58,8 +58,24 @@ func TestOwner(t *testing.T) {
 		recorded.PIDNamespace, recorded.PID = "pid:[1]", 1<<30
 		require.Equal(t, Unknown, recorded.Liveness(observer))
 	})
-	for _, bad := range []string{"", "a/b/c/d", "a/b/c/x/e", "a/b/c/-1/e", "a/b/c/1/e/f"} {
+	for _, bad := range []string{"", "a/b/c/d", "a/b/c/x/e", "a/b/c/-1/e", "a/b/c/1/e/f/g"} {
 		_, err := Parse(bad)
 		require.Error(t, err, "%q", bad)
 	}
+}
+
+func TestScope(t *testing.T) {
+	inScope := func(scope string) Owner {
+		t.Setenv(ScopeEnv, scope)
+		parsed, err := Parse(Self().String())
+		require.NoError(t, err)
+		require.Equal(t, Self(), parsed)
+		return parsed
+	}
+	none, first, second := inScope(""), inScope("/nights/$a b\n1"), inScope("/nights/$a b\n2")
+	require.True(t, first.InScopeOf(first))
+	require.True(t, first.InScopeOf(none))
+	require.False(t, second.InScopeOf(first))
+	require.False(t, none.InScopeOf(first))
+	require.Regexp(t, `^([^/]*/){4}[^/]*$`, none.String(), "the format that older versions read")
 }

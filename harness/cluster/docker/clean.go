@@ -33,6 +33,9 @@ type Report struct {
 // processes. Firewall rules disappear with their containers. If no resource was kept, no run is
 // active, so Clean also removes the node images. It keeps the newest image, which speeds up the
 // next start.
+//
+// If ASSAY_SCOPE is set, Clean removes only the resources of runs that had the same value, and no
+// images, because all runs share them.
 func Clean(ctx context.Context, force bool) (Report, error) { return cleanAll(ctx, force, false) }
 
 // Left is a dry run of Clean: it lists the leftover resources and removes nothing.
@@ -46,7 +49,7 @@ func cleanAll(ctx context.Context, force, dryRun bool) (Report, error) {
 	defer e.close()
 	e.dryRun = dryRun
 	report, err := cleanMatching(ctx, e, force, func(map[string]string) bool { return true })
-	if err == nil && len(report.Kept) == 0 {
+	if err == nil && len(report.Kept) == 0 && owner.Self().Scope == "" {
 		report.Images, err = removeOldImages(ctx, e, func(image.Summary) bool { return true })
 	}
 	return report, err
@@ -66,16 +69,16 @@ func CleanProcess(ctx context.Context, pid int) (Report, error) {
 	})
 }
 
-// cleanMatching removes the resources whose labels match. Without force, it skips a resource unless
-// its owner is known to be dead.
+// cleanMatching removes the resources in this process's scope whose labels match. Without force, it
+// skips a resource unless its owner is known to be dead.
 func cleanMatching(ctx context.Context, e *engine, force bool, matches func(labels map[string]string) bool) (Report, error) {
 	self := owner.Self()
 	return removeResources(ctx, e, func(labelSet map[string]string) bool {
-		if !matches(labelSet) || force {
-			return matches(labelSet)
-		}
 		o, err := owner.Parse(labelSet[LabelOwner])
-		return err == nil && o.Liveness(self) == owner.Dead
+		if !matches(labelSet) || !o.InScopeOf(self) {
+			return false
+		}
+		return force || err == nil && o.Liveness(self) == owner.Dead
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/dockertest"
+	"github.com/assay-project/assay/internal/owner"
 )
 
 // The newest image is kept, and so is an image that a container uses. The others are removed with
@@ -133,4 +134,53 @@ func TestForcedCleanKeepsUsersVolumes(t *testing.T) {
 	report, err := cleanMatching(t.Context(), e, true, func(labelSet map[string]string) bool { return labelSet[testLabel] == id })
 	require.NoError(t, err)
 	require.Equal(t, []string{id + "-run"}, report.Volumes)
+}
+
+func TestScopedCleanKeepsOtherRuns(t *testing.T) {
+	dockertest.RequireDocker(t)
+	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	t.Cleanup(e.close)
+	cleanupCtx := context.WithoutCancel(t.Context())
+	id := fmt.Sprintf("assay-test-%d-%d", os.Getpid(), time.Now().UnixNano())
+	archive, err := buildTar(tarFile{"Dockerfile", 0o644, []byte("FROM scratch\nLABEL assay.test=" + id + "\n")})
+	require.NoError(t, err)
+	buildUncached(t, e, archive, id, nil)
+	t.Cleanup(func() {
+		_, err := e.api.ImageRemove(cleanupCtx, id, client.ImageRemoveOptions{PruneChildren: true})
+		require.NoError(t, err)
+	})
+	create := func(name, scope string, liveness owner.Liveness) string {
+		t.Setenv(owner.ScopeEnv, scope)
+		labelSet := labels(id, nil)
+		creator, err := owner.Parse(labelSet[LabelOwner])
+		require.NoError(t, err)
+		if liveness == owner.Dead {
+			creator.PID = 1 << 30
+		}
+		labelSet[LabelOwner] = creator.String()
+		created, err := e.api.ContainerCreate(t.Context(), client.ContainerCreateOptions{
+			Name: id + name, Config: &container.Config{Image: id, Cmd: []string{"/f"}, Labels: labelSet},
+		})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, removeContainer(cleanupCtx, e, created.ID)) })
+		return id + name
+	}
+	survivors := []string{
+		create("-unscoped", "", owner.Dead), create("-other", id+"-other", owner.Dead), create("-active", id, owner.Alive),
+	}
+	killed := create("-killed", id, owner.Dead)
+
+	planned, err := Left(t.Context(), false)
+	require.NoError(t, err)
+	require.Equal(t, Report{Containers: []string{killed}, Kept: planned.Kept}, planned)
+
+	_, err = cleanMatching(t.Context(), e, false, func(labelSet map[string]string) bool { return labelSet[LabelRun] == id })
+	require.NoError(t, err)
+	_, err = e.api.ContainerInspect(t.Context(), killed, client.ContainerInspectOptions{})
+	require.True(t, errdefs.IsNotFound(err), "%v", err)
+	for _, name := range survivors {
+		_, err := e.api.ContainerInspect(t.Context(), name, client.ContainerInspectOptions{})
+		require.NoError(t, err)
+	}
 }

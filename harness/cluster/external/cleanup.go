@@ -116,6 +116,7 @@ func forEachFinishedRun(pid int, force bool, fn func(*cleanupRecord, *Report) er
 			continue
 		}
 		switch o, _ := owner.Parse(r.Owner); { // an unparsable owner is never considered dead
+		case !o.InScopeOf(owner.Self()):
 		case pid != 0 && o.PID != pid:
 		case pid != 0 && r.Canary != "": // a crashed canary (continuous check) reuses its topic on restart
 		case r.Canary != "":

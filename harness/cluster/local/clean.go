@@ -49,6 +49,7 @@ func clean(ctx context.Context, matches func(owner.Owner) bool, dryRun bool) (re
 		}
 		rd, o, ok := readRunDir(path)
 		switch {
+		case !o.InScopeOf(self):
 		case !ok && rd.link != "" && isMissing(rd.root): // dangling link: the directory was removed by hand
 			if !dryRun {
 				errs = append(errs, os.Remove(rd.link))

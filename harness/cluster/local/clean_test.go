@@ -183,3 +183,20 @@ func TestCleanIgnoresOtherUsersDirectories(t *testing.T) {
 	require.DirExists(t, foreignDir)
 	require.DirExists(t, dirWithForeignOwnerFile)
 }
+
+func TestScopedCleanKeepsOtherRuns(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	dir := func(scope string) string { return filepath.Join(os.TempDir(), runDirPrefix+scope) }
+	for _, scope := range []string{"", "other", "mine"} {
+		t.Setenv(owner.ScopeEnv, scope)
+		dead := owner.Self()
+		dead.StartTime = "1"
+		require.NoError(t, os.Mkdir(dir(scope), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir(scope), ownerFile), []byte(dead.String()+"\nmark\n"), 0o600))
+	}
+	_, _, err := Clean(t.Context())
+	require.NoError(t, err)
+	require.NoDirExists(t, dir("mine"))
+	require.DirExists(t, dir("other"))
+	require.DirExists(t, dir(""))
+}
