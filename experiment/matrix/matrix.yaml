@@ -6,7 +6,7 @@
 # "are lost" if some run must be able to lose one. Ids are never reused.
 #
 # A row, or each of its cases, is an experiment. It has the flags of `assay run` and these keys:
-#   must          anomaly classes that must all appear in one run, within `seeds` runs (default 10)
+#   must          anomaly classes that must all appear in one run, within `seeds` runs (default 18)
 #   must-not      classes that must not appear, even as a consequence of an allowed anomaly
 #   may           other allowed classes; any unlisted class fails the row
 #   availability  conditions on the run's metrics (experiment/matrix/condition.go)

@@ -65,15 +65,12 @@ type Case struct {
 	Needs []Condition `yaml:"needs"`
 	// Unknown requires the verdict to be unknown, for a case in which nothing is acknowledged.
 	Unknown bool `yaml:"unknown"`
-	// Seeds limits the number of seeds tried to find the classes in Must. The default is 10.
+	// Seeds limits the number of seeds tried to find the classes in Must. The default is 18.
 	Seeds int `yaml:"seeds"`
 	// Unsupported explains why this environment cannot run the case. If it is empty, support
 	// depends on the environment's capabilities.
 	Unsupported string `yaml:"unsupported"`
 }
-
-// defaultSeeds is the default for Case.Seeds.
-const defaultSeeds = 10
 
 // expectsAnomaly reports whether the case must produce an anomaly or, if no guarantee applies, a
 // loss that shows in the metrics. Such a case ends with the first run that does.

@@ -14,13 +14,11 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
-
-// spareSeeds is how many inconclusive seeds a case may have, in addition to one per required seed.
-const spareSeeds = 3
 
 // Options configures Run. Each row of the matrix states how one configuration behaves under one
 // fault, and its cases are the experiments that check that claim.
@@ -206,9 +204,9 @@ func (m *runner) unsupportedReason(c *Case) string {
 // seedLimits returns how many passing runs the case requires, and how many seeds it may try.
 func (m *runner) seedLimits(c *Case) (required, maxSeeds int) {
 	if c.expectsAnomaly() {
-		return 1, cmp.Or(c.Seeds, defaultSeeds)
+		return 1, cmp.Or(c.Seeds, stats.SeedLimit(1))
 	}
-	return m.Seeds, 2*m.Seeds + spareSeeds
+	return m.Seeds, stats.SeedLimit(m.Seeds)
 }
 
 // runSeed runs one seed. It keeps and returns the run's directory only if the outcome is

@@ -54,7 +54,7 @@ func TestRun(t *testing.T) {
 	require.Equal(t, []uint64{0, 0, 1}, []uint64{results[0].FailedSeed, results[1].FailedSeed, results[2].FailedSeed})
 	require.Len(t, results[2].Runs, 1, "an unexpected run is kept even if it is valid")
 	require.FileExists(t, filepath.Join(results[2].Runs[0], "history.jsonl"))
-	require.Contains(t, results[7].Reason, "7 of 7 seeds were inconclusive")
+	require.Contains(t, results[7].Reason, "22 of 22 seeds were inconclusive")
 	require.Len(t, results[7].Runs, 1, "only one inconclusive run is kept")
 	kept, err := os.ReadDir(store)
 	require.NoError(t, err)

@@ -21,12 +21,13 @@ import (
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/usage"
 )
 
 const (
 	predictionRate     = 50 // ops per second, which three JVMs sustain on two cores
-	predictionAttempts = 3  // seeds to try while runs are inconclusive, or lack the allowed loss
+	predictionAttempts = 3  // seeds to try while runs lack the allowed loss
 	promotionAttempts  = 10 // after a disk wipe, a follower is promoted in only half of the seeds
 	warmUpTime         = 8 * time.Second
 	powerOutageTime    = 5 * time.Second
@@ -210,7 +211,11 @@ func (p *Predictions) measure(ctx context.Context, r *prediction, o *Options) (c
 	if r.risk.UnlessPromoted {
 		attempts = promotionAttempts
 	}
-	for n := 0; ctx.Err() == nil && (n < o.Seeds || n < attempts && !settled); n++ {
+	needsSeed := func(n int) bool {
+		undecided := r.compare(cells).Status == Unknown
+		return n < o.Seeds || !settled && n < attempts || undecided && n < stats.SeedLimit(1)
+	}
+	for n := 0; ctx.Err() == nil && needsSeed(n); n++ {
 		spec := r.spec
 		spec.Seed, spec.Store = o.Seed+uint64(n), o.Store
 		for i := range spec.Plan.Plan.Strikes {

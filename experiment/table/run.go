@@ -7,12 +7,14 @@ import (
 	"math"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/stats"
 )
 
 // Options configures the measurement of the table. A row of the table is one acknowledgement level
@@ -75,11 +77,20 @@ func (s *Sheet) Run(ctx context.Context, o Options) *Table {
 	return t
 }
 
-// measureRow measures the cells of a row, one after the other.
+// measureRow measures the cells of a row, one after the other. While a cell has lost no message, it
+// gets as many seeds as the fault's Tries. It gets more if the row might otherwise fail by chance.
 func (s *Sheet) measureRow(ctx context.Context, r *rowSpec, o *Options) Row {
-	var cells []Cell
-	for _, spec := range s.choice.specs(r) {
-		cells = append(cells, s.measureCell(ctx, spec, r.fault.Tries, o))
+	specs := s.choice.specs(r)
+	cells := make([]Cell, len(specs))
+	for i := range cells {
+		c := &cells[i]
+		*c = unmeasuredCell(&specs[i], "interrupted")
+		for ctx.Err() == nil && (c.Seeds < max(1, o.Seeds) || c.Seeds < r.fault.Tries && c.Lost == 0) {
+			s.runNextSeed(ctx, specs[i], c, o)
+		}
+	}
+	for i := r.undecidedCell(cells); i >= 0 && ctx.Err() == nil; i = r.undecidedCell(cells) {
+		s.runNextSeed(ctx, specs[i], &cells[i], o)
 	}
 	out := r.compare(cells)
 	if out.Status == Agree || out.Status == Alone {
@@ -90,26 +101,37 @@ func (s *Sheet) measureRow(ctx context.Context, r *rowSpec, o *Options) Row {
 	return out
 }
 
-// measureCell runs the seeds of a cell and returns the worst result. While no run has lost a
-// message, it tries more seeds, up to attempts in total.
-func (s *Sheet) measureCell(ctx context.Context, spec experiment.Spec, attempts int, o *Options) Cell {
-	worst, measure := unmeasuredCell(&spec, "interrupted"), measureFault
+// undecidedCell returns the index of a cell that needs another seed, or -1. Such a cell fails its
+// row because it is not measured, or lacks the loss that the other system had. More seeds hide no
+// loss or violation, because a cell reports its worst run.
+func (r *rowSpec) undecidedCell(cells []Cell) int {
+	if status := r.compare(cells).Status; status != Differ && status != Unknown {
+		return -1
+	}
+	anyLoss := slices.ContainsFunc(cells, func(c Cell) bool { return c.Lost > 0 })
+	return slices.IndexFunc(cells, func(c Cell) bool {
+		lacksEvidence := c.Lost == 0 && (anyLoss || c.Service == NotMeasured)
+		return lacksEvidence && !c.violatesGuarantees() && c.Seeds < stats.SeedLimit(1)
+	})
+}
+
+// runNextSeed runs one more seed of a cell, and keeps the worse result in worst.
+func (s *Sheet) runNextSeed(ctx context.Context, spec experiment.Spec, worst *Cell, o *Options) {
+	measure := measureFault
 	if spec.Plan.Plan == nil {
 		measure = measureThroughput
 	}
-	for n := 0; ctx.Err() == nil && (n < max(1, o.Seeds) || n < attempts && worst.Lost == 0); n++ {
-		spec.Seed, spec.Store = o.Seed+uint64(n), o.Store
-		c, ran := runCell(ctx, s.catalog, spec, measure, o.Hooks)
-		if !ran {
-			break
-		}
-		if n == 0 || c.worseThan(&worst) {
-			c, worst = worst, c
-		}
-		c.removeRun()
-		worst.Seeds = n + 1
+	n := worst.Seeds
+	spec.Seed, spec.Store = o.Seed+uint64(n), o.Store
+	c, ran := runCell(ctx, s.catalog, spec, measure, o.Hooks)
+	if !ran {
+		return
 	}
-	return worst
+	if n == 0 || c.worseThan(worst) {
+		c, *worst = *worst, c
+	}
+	c.removeRun()
+	worst.Seeds = n + 1
 }
 
 // runCell runs one seed. ran is false if ctx ended before the run had a result.

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -68,6 +69,25 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+func TestUndecidedCell(t *testing.T) {
+	r := smallSheet(t, "p-l-a", "reference").rows[0]
+	keeps, loses := Cell{Service: Stops}, Cell{Service: Stops, Figures: Figures{Lost: 1}}
+	for name, c := range map[string]struct {
+		cells []Cell
+		want  int
+	}{
+		"agreement":                  {[]Cell{keeps, keeps}, -1},
+		"only the reference loses":   {[]Cell{keeps, loses}, 0},
+		"only the real system loses": {[]Cell{loses, keeps}, 1},
+		"not measured":               {[]Cell{{}, keeps}, 0},
+		"no seeds left":              {[]Cell{{Service: Stops, Seeds: stats.SeedLimit(1)}, loses}, -1},
+		"a violation":                {[]Cell{{Service: Stops, Verdict: "invalid"}, loses}, -1},
+		"an error":                   {[]Cell{{Verdict: "error"}, loses}, -1},
+	} {
+		require.Equal(t, c.want, r.undecidedCell(c.cells), name)
+	}
+}
+
 func TestRunKeepsOnlyUnexpectedRuns(t *testing.T) {
 	store := t.TempDir()
 	var reported []string
@@ -79,6 +99,7 @@ func TestRunKeepsOnlyUnexpectedRuns(t *testing.T) {
 	require.InDelta(t, 20_000, c.PauseMS, 1000)
 	require.Contains(t, got.Rows[1].Reason, "nothing was acknowledged before the fault")
 	require.Contains(t, got.Rows[2].Reason, "fault kill:leader had no effect")
+	require.Equal(t, stats.SeedLimit(1), got.Rows[2].Cells[0].Seeds)
 	require.DirExists(t, got.Rows[2].Cells[0].Run)
 	kept, err := os.ReadDir(store)
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ func TestRealEtcdLosesWritesOnlyWithoutFsync(t *testing.T) {
 	sys := realtest.Optional(t, etcd.Target())
 	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 4*time.Second, 200, 1
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "power:all", At: 3 * time.Second, For: 500 * time.Millisecond}}}
-	sys.RequireAllowedAnomaly(checker.LostWrite, 6, map[string]string{"unsafe-no-fsync": "true", "disk.writeback": "2s", "backend-batch-interval": "1h"})
+	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"unsafe-no-fsync": "true", "disk.writeback": "2s", "backend-batch-interval": "1h"})
 	sys.Spec.Nodes = 3
 	require.Equal(t, judge.ExitValid, sys.Run(nil).Exit)
 }

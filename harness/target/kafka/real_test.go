@@ -21,7 +21,7 @@ func TestRealKafkaLosesWritesWithAcksOne(t *testing.T) {
 	// pause ends.
 	sys.Spec.Time, sys.Spec.Clients = 12*time.Second, 60
 	sys.LoadPlan("testdata/leader-alone.yaml")
-	sys.RequireAllowedAnomaly(checker.LostWrite, 3, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
+	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"acks": "ladder", "min.insync.replicas": "2", "topics": "1", "segment.ms": "600000"})
 }
 
 // Records from the Java producer are read back byte for byte, also after the topic is deleted and

@@ -20,7 +20,7 @@ func TestRealNATSLosesWritesOnlyWithoutFsync(t *testing.T) {
 	sys := realtest.Require(t, nats.Target())
 	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 3*time.Second, 200, 1
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "power:all", At: 2 * time.Second, For: 500 * time.Millisecond}}}
-	sys.RequireAllowedAnomaly(checker.LostWrite, 6, nil)
+	sys.RequireAllowedAnomaly(checker.LostWrite, nil)
 	sys.Spec.Nodes, sys.Spec.Plan.Plan.Strikes[0].Fault = 3, "power"
 	require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"sync_interval": "always"}).Exit)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 // A stream never flushes, so a power loss destroys confirmed messages.
-func TestRealStreamLosesWritesOnPowerLoss(t *testing.T) {
+func TestRealRabbitMQStreamLosesWritesOnPowerLoss(t *testing.T) {
 	sys := realtest.Optional(t, rabbitmq.Target())
 	spec := &sys.Spec
 	spec.Mode, spec.Nodes = rabbitmq.ModeStream, 1
 	spec.Time, spec.Interval, spec.Rate, spec.Seed, spec.Nemesis = 5*time.Second, 4*time.Second, 60, 1, []string{"power:all"}
-	sys.RequireAllowedAnomaly(checker.LostWrite, 1, nil)
+	sys.RequireAllowedAnomaly(checker.LostWrite, nil)
 }

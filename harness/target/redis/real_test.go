@@ -18,7 +18,7 @@ func TestRealRedisLosesWritesOnlyWithoutFsync(t *testing.T) {
 	sys := realtest.Optional(t, redis.Target())
 	sys.Spec.Time, sys.Spec.Rate, sys.Spec.Nodes = 3*time.Second, 200, 3
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "power:all", At: 2 * time.Second, For: 500 * time.Millisecond}}}
-	sys.RequireAllowedAnomaly(checker.LostWrite, 6, map[string]string{"appendfsync": "no", "wait": "2"})
+	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"appendfsync": "no", "wait": "2"})
 	for _, sys.Spec.Workload = range []string{"log", "queue"} {
 		require.Equal(t, judge.ExitValid, sys.Run(map[string]string{"appendfsync": "always"}).Exit)
 	}
@@ -32,5 +32,5 @@ func TestRealRedisLosesWriteAcknowledgedOnFullDisk(t *testing.T) {
 		{ID: 1, Fault: "full", At: time.Second, For: 2 * time.Second},
 		{ID: 2, Fault: "kill", At: 2 * time.Second, For: 1500 * time.Millisecond},
 	}}
-	sys.RequireAllowedAnomaly(checker.LostWrite, 3, map[string]string{"appendfsync": "no"})
+	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"appendfsync": "no"})
 }

@@ -17,7 +17,7 @@ func TestRealRocketMQLosesWritesWithOneInSyncReplica(t *testing.T) {
 	sys := realtest.Require(t, rocketmq.Target())
 	sys.Spec.Mode, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "master-slave", 2, 20*time.Second, 60
 	sys.LoadPlan("frozen-slave")
-	sys.RequireAllowedAnomaly(checker.LostWrite, 1, map[string]string{"inSyncReplicas": "1", "read-from": "follower"})
+	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"inSyncReplicas": "1", "read-from": "follower"})
 }
 
 // A master persists consumer offsets every 5 s, so killing it nearly always loses some commits. No
@@ -26,7 +26,7 @@ func TestRealGroupLosesOffsetsWhenMasterIsKilled(t *testing.T) {
 	sys := realtest.Require(t, rocketmq.Target())
 	sys.Spec.Workload, sys.Spec.Nodes, sys.Spec.Time, sys.Spec.Rate = "group", 1, 25*time.Second, 40
 	sys.Spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill:coordinator", At: 12 * time.Second, For: time.Second}}}
-	sys.RequireAllowedAnomaly(checker.OffsetRegress, 3, nil)
+	sys.RequireAllowedAnomaly(checker.OffsetRegress, nil)
 }
 
 func TestRealRocketMQRollsSmallFiles(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/linux"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -81,10 +82,10 @@ func (s *System) Run(options map[string]string) judge.Summary {
 // RequireAllowedAnomaly requires that a run shows an anomaly of the given class that the guarantee
 // allows. It makes several attempts, because a simulated power loss keeps a random amount of data,
 // which may be all of it.
-func (s *System) RequireAllowedAnomaly(class checker.Class, maxAttempts int, options map[string]string) {
+func (s *System) RequireAllowedAnomaly(class checker.Class, options map[string]string) {
 	s.t.Helper()
 	got := s.Run(options)
-	for attempt := 1; attempt < maxAttempts && got.Exit == judge.ExitValid; attempt++ {
+	for attempt := 1; attempt < stats.SeedLimit(1) && got.Exit == judge.ExitValid; attempt++ {
 		got = s.Run(options)
 	}
 	require.Equal(s.t, judge.ExitPermitted, got.Exit)
