@@ -10,9 +10,18 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: lost-write, detail: [later-offsets, displaced], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   - {class: duplicate, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
-  - {class: replica-divergence, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: replica-divergence, detail: [displaced], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  # After a posix-power-loss, the other forms may be rocketmq-unsynced-directory.
+  - class: lost-write
+    after: [restart, no-restart, power-loss, membership, disk-fault]
+    mode: dledger
+    log: dledger maxPhyOffsetOfConsumeQueue
+  - class: replica-divergence
+    after: [restart, no-restart, power-loss, membership, disk-fault]
+    mode: dledger
+    log: dledger maxPhyOffsetOfConsumeQueue
 bad: {target: rocketmq@5.5.0, seen: 10/10}
 fixed: {target: rocketmq@5.1.4, seen: 0/10}
 affects:

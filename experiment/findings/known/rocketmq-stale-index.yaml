@@ -10,6 +10,7 @@ shows: [phantom, replica-divergence]
 symptom: wrong messages in a queue
 signatures:
   - {class: phantom, mode: dledger, log: this is usually happened on the old leader}
+  - {class: replica-divergence, after: [restart, power-loss], mode: dledger, log: this is usually happened on the old leader}
 bad: {target: rocketmq@5.5.0, seen: 1/1}
 fixed: {target: rocketmq@5.1.4, seen: 0/1}
 affects:
