@@ -175,11 +175,11 @@ peers:
 fuzz:
 	ci/fuzz.sh $(FUZZTIME)
 
-# Runs every mutant in ci/mutants and reports which are caught.
+# Checks every mutant in ci/mutants against its recorded expectation. MUTANTS adds flags or IDs.
 mutants:
-	$(GO) run ./ci/mutants -out bin/mutants
+	$(GO) run ./ci/mutants -out bin/mutants $(MUTANTS)
 
-# Runs a tenth of the mutants, selected by the commit hash. Broker mutants use the seeds that last caught them.
+# Runs a tenth of the mutants, selected by the commit hash. Broker mutants start with the seeds that last caught them.
 mutants-sample:
 	$(GO) run ./ci/mutants -replay -sample 10 -within 150s
 

@@ -46,7 +46,12 @@ func writeFile(file string, b []byte) error {
 
 // compile builds assay with the flags from writeOverlay.
 func compile(ctx context.Context, root string, buildFlags []string, binary string) error {
-	args := slices.Concat([]string{"build", "-trimpath", "-ldflags", "-s -w", "-o", binary}, buildFlags, []string{"./cmd/assay"})
+	return runCompiler(ctx, root, []string{"build", "-trimpath"}, binary, slices.Concat(buildFlags, []string{"./cmd/assay"}))
+}
+
+// runCompiler runs a go command that writes a binary.
+func runCompiler(ctx context.Context, root string, command []string, binary string, args []string) error {
+	args = slices.Concat(command, []string{"-ldflags", "-s -w", "-o", binary}, args)
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // or containers would get a new build, without the bug
@@ -63,6 +68,7 @@ type builtMutant struct {
 	binary         string   // assay with the bug; empty for a bug in a checker, which Go tests must catch
 	buildFlags     []string // go command flags that apply the mutation
 	inSharedBinary bool     // the mutant must be selected with mutantEnvVar
+	journal        *journal
 	err            error
 }
 
@@ -93,7 +99,7 @@ type sharedBinary struct {
 // mutant is then built separately, which identifies the broken one.
 func buildShared(ctx context.Context, root, dir string, all []*mutant) (sharedBinary, error) {
 	s := sharedBinary{binary: filepath.Join(dir, "assay")}
-	files, included, err := combine(root, all)
+	files, included, err := combine(root, brokerMutants(all))
 	if err != nil {
 		return s, err
 	}

@@ -124,7 +124,7 @@ func combine(root string, all []*mutant) (files map[string]string, included map[
 	parsed, included := make(map[string]*combinedFile), make(map[string]bool)
 	for _, m := range all {
 		changed, err := m.mutate(root)
-		if m.isCheckerMutant() || err != nil {
+		if err != nil {
 			continue // the separate build reports any error
 		}
 		if included[m.ID], err = addMutant(root, parsed, m, changed); err != nil {

@@ -5,7 +5,8 @@
 // the files and built with `go build -overlay`, so the working tree never changes.
 //
 // A checker mutant is caught if a Go test fails. A broker mutant is caught if a simulated run
-// violates a guarantee. It first gets the standard seed set (flag -battery): runs with random
-// faults that are not tailored to any bug. If it survives, it gets its targeted run, if it has one:
-// flags and faults written to expose that bug.
+// violates a guarantee. The standard seed set (flag -battery) consists of runs with random faults
+// that are not tailored to any bug. A mutant may also have a targeted run: flags and faults written
+// to expose that bug. Whichever caught the mutant before is tried first, and a catch counts only if
+// the unmodified code passes the same run or test.
 package main

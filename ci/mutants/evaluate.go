@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -38,106 +40,163 @@ type result struct {
 	Seconds      float64   `json:"seconds"`
 	StandardRuns []outcome `json:"battery,omitempty"`
 	TargetedRuns []outcome `json:"own,omitempty"`
+	// Expectation is the Status that is recorded for the mutant.
+	Expectation string `json:"expectation,omitempty"`
+	// Survived means that nothing caught the mutant, although it has a recorded seed. This alone may
+	// be chance.
+	Survived bool `json:"survived,omitempty"`
 	// Unexpected describes a problem with this result. If it is not empty, the command fails.
 	Unexpected string `json:"unexpected,omitempty"`
 }
 
-// evaluate tries to catch a checker mutant with its tests, or a broker mutant with the standard
-// seeds and then its targeted run.
-func (t *tool) evaluate(ctx context.Context, b builtMutant) (r result) {
+// evaluate tries to catch a mutant, and compares the result with its expectation.
+func (t *tool) evaluate(ctx context.Context, m *mutant) result {
 	start := time.Now()
-	r = result{ID: b.ID, Breaks: b.Breaks, Source: b.Source, Expected: b.Class, Status: missed}
-	defer func() { r.Seconds = time.Since(start).Seconds() }()
-	fail := func(err error) result {
+	r := result{ID: m.ID, Breaks: m.Breaks, Source: m.Source, Expected: m.Class, Expectation: m.expectation(), Status: missed}
+	catch := t.catchWithRuns
+	if m.isCheckerMutant() {
+		catch = t.catchWithTests
+	}
+	if err := catch(ctx, m, &r); err != nil {
 		r.Status, r.Reason, r.Unexpected = broken, err.Error(), err.Error()
-		return r
+	} else {
+		r.explain(m)
+	}
+	r.Seconds = time.Since(start).Seconds()
+	return r
+}
+
+func (t *tool) catchWithTests(ctx context.Context, m *mutant, r *result) error {
+	test, err := t.tests.catchingTest(ctx, m)
+	if test != "" {
+		r.Status, r.Reason = byTest, test
+	}
+	return err
+}
+
+// attempt is one way to catch a broker mutant.
+type attempt struct {
+	seedSet
+	status string // if it succeeds
+}
+
+// attempts returns the ways to catch a broker mutant, in the order in which they are tried.
+func (t *tool) attempts(m *mutant) ([]attempt, error) {
+	expected := m.expectation()
+	expectedToSurvive := expected == missed || expected == equivalent
+	if expectedToSurvive && m.Seed == 0 && !t.exhaustive {
+		return nil, nil
+	}
+	standard := attempt{t.standardSet.withModeAndWorkload(m.modeAndWorkload()).startingWith(m.Seed), byStandardSeeds}
+	if len(m.Run) == 0 {
+		return []attempt{standard}, nil
+	}
+	set, err := m.targetedSeedSet(significanceAmong(t.allMutants).targetedSeeds())
+	targeted := attempt{set, byTargetedRun}
+	if t.exhaustive {
+		return []attempt{standard, targeted}, err
+	}
+	// A targeted run is shorter than a standard one, and more likely to catch the mutant.
+	recorded, others := standard, standard
+	split := slices.Index(standard.seeds, m.Seed) + 1
+	recorded.seeds, others.seeds = standard.seeds[:split], standard.seeds[split:]
+	return []attempt{recorded, targeted, others}, err
+}
+
+func (t *tool) catchWithRuns(ctx context.Context, m *mutant, r *result) error {
+	attempts, err := t.attempts(m)
+	if err != nil {
+		return err
+	}
+	shared, err := t.shared()
+	if err != nil {
+		return err
+	}
+	b := shared.getOrBuild(ctx, t.root, t.dir, m)
+	if t.keepDir == "" {
+		defer os.RemoveAll(b.dir)
 	}
 	if b.err != nil {
-		return fail(b.err)
+		return b.err
 	}
-	if b.isCheckerMutant() {
-		failed, err := b.runTests(ctx, t.root)
-		if err != nil {
-			return fail(err)
+	b.journal = t.journal
+	for _, a := range attempts {
+		runs, caught := t.runUntilCaught(ctx, &b, shared, a.seedSet)
+		if a.status == byStandardSeeds {
+			runs = append(r.StandardRuns, runs...)
+			r.StandardRuns = runs
+		} else {
+			r.TargetedRuns = runs
 		}
-		if len(failed) > 0 {
-			r.Status, r.Reason = byTest, failed[0]
-		}
-		return r.explain(&b)
-	}
-	r.StandardRuns = b.runUntilCaught(ctx, t.seedSetFor(b.mutant))
-	if c := finalViolation(r.StandardRuns); c != nil {
-		r.Status, r.Seeds, r.Classes, r.Seed = byStandardSeeds, len(r.StandardRuns), c.Classes, c.Seed
-		return r.explain(&b)
-	}
-	if t.replay {
-		r.Reason = "seed " + fmt.Sprint(b.Seed) + " and the following seeds no longer catch it"
-		return r
-	}
-	if len(b.Run) > 0 {
-		var err error
-		if r.TargetedRuns, err = b.runTargeted(ctx, t.standardSet.jobs); err != nil {
-			return fail(err)
-		}
-		if c := finalViolation(r.TargetedRuns); c != nil {
-			r.Status, r.Seeds, r.Classes = byTargetedRun, len(r.TargetedRuns), c.Classes
+		if caught {
+			r.setCaught(a.status, runs)
+			return nil
 		}
 	}
-	return r.explain(&b)
+	runs := slices.Concat(r.StandardRuns, r.TargetedRuns)
+	if len(runs) > 0 && !slices.ContainsFunc(runs, outcome.hasVerdict) {
+		return errors.New("no run has a verdict: " + summarizeOutcomes(runs))
+	}
+	return nil
 }
 
-// replaySeedCount is the number of seeds that -replay tries per mutant. The first one catches the
-// mutant again, unless a code change has altered the seed's random choices.
-const replaySeedCount = 4
-
-// seedSetFor returns the standard seed set for a mutant, without the seeds that fail on the
-// unmodified broker.
-func (t *tool) seedSetFor(m *mutant) seedSet {
-	set := t.standardSet.withModeAndWorkload(m.modeAndWorkload())
-	set.seeds = t.cleanSeeds[m.modeAndWorkload()]
-	if t.replay {
-		set.seeds = slices.DeleteFunc(seedRange(m.Seed, replaySeedCount), func(seed uint64) bool {
-			return !slices.Contains(t.cleanSeeds[m.modeAndWorkload()], seed)
-		})
+// runUntilCaught runs the seeds until one has a violation with the mutant, and none without it.
+func (t *tool) runUntilCaught(ctx context.Context, b *builtMutant, shared sharedBinary, set seedSet) (runs []outcome, caught bool) {
+	unmodified := &builtMutant{
+		mutant:         &mutant{ID: unmodifiedID},
+		dir:            filepath.Join(t.dir, unmodifiedID),
+		binary:         shared.binary,
+		inSharedBinary: true,
+		journal:        t.journal,
 	}
-	return set
-}
-
-// replaySeeds returns the distinct seeds that -replay may run for these mutants.
-func replaySeeds(all []*mutant) []uint64 {
-	var seeds []uint64
-	for _, m := range all {
-		if m.Seed != 0 {
-			seeds = append(seeds, seedRange(m.Seed, replaySeedCount)...)
+	for _, seed := range set.seeds {
+		if ctx.Err() != nil {
+			break
+		}
+		o := b.runSeed(ctx, set.flags, seed)
+		runs = append(runs, o)
+		if o.Exit == judge.ExitInvalid && t.control.passes(ctx, unmodified, set.flags, seed) {
+			return runs, true
 		}
 	}
-	slices.Sort(seeds)
-	return slices.Compact(seeds)
+	return runs, false
 }
 
-// explain fills in why a mutant was missed, and whether the result is unexpected.
-func (r *result) explain(b *builtMutant) result {
+// setCaught records that the last of the runs caught the mutant.
+func (r *result) setCaught(status string, runs []outcome) {
+	last := runs[len(runs)-1]
+	r.Status, r.Seeds, r.Classes = status, len(runs), last.Classes
+	if status == byStandardSeeds {
+		r.Seed = last.Seed
+	}
+}
+
+// explain fills in why a mutant was missed, and whether that alone is unexpected.
+func (r *result) explain(m *mutant) {
 	caught := r.Status != missed
-	switch {
-	case caught && b.Equivalent != "":
+	outcomes := summarizeOutcomes(slices.Concat(r.StandardRuns, r.TargetedRuns))
+	switch expected := m.expectation(); {
+	case caught && expected == equivalent:
 		r.Unexpected = "it was caught, so it is not equivalent"
-	case b.Equivalent != "":
-		r.Status, r.Reason = equivalent, b.Equivalent
 	case caught:
-	case b.Missed != "":
-		r.Reason = b.Missed
-	case b.isCheckerMutant():
+	case expected == equivalent:
+		r.Status, r.Reason = equivalent, m.Equivalent
+	case expected == missed:
+		r.Reason = m.Missed
+	case expected == byTest:
 		r.Unexpected = "no checker test fails"
-	case len(r.TargetedRuns) > 0 && allPassed(r.TargetedRuns):
+	case expected == byStandardSeeds:
+		r.Survived = true
+		r.Reason = fmt.Sprintf("seed %d no longer catches it, nor does another: %s", m.Seed, outcomes)
+	case expected == byTargetedRun && allPassed(r.TargetedRuns):
 		// The targeted run is designed to expose the bug, so valid or permitted is a wrong verdict.
 		r.Unexpected = "its targeted run ended with " + summarizeOutcomes(r.TargetedRuns) + ": the checkers miss the bug, or the run does not trigger it"
 	default:
-		r.Unexpected = "nothing caught it: " + summarizeOutcomes(append(slices.Clone(r.StandardRuns), r.TargetedRuns...))
+		r.Unexpected = "nothing caught it: " + outcomes
 	}
 	if r.Status == missed && r.Reason == "" {
 		r.Reason = r.Unexpected
 	}
-	return *r
 }
 
 // allPassed reports whether every run's verdict was valid or permitted.
@@ -169,40 +228,4 @@ func summarizeOutcomes(all []outcome) string {
 		parts = append(parts, part)
 	}
 	return strings.Join(parts, ", ")
-}
-
-// runControl runs the mutants' standard seeds on the unmodified broker, as a control. A seed that
-// finds a violation there is no evidence about a mutant, so it is left out of t.cleanSeeds.
-func (t *tool) runControl(ctx context.Context, unmodified *builtMutant, all []*mutant) (summary string, errs error) {
-	byModeAndWorkload := make(map[string][]*mutant)
-	for _, m := range all {
-		if !m.isCheckerMutant() {
-			byModeAndWorkload[m.modeAndWorkload()] = append(byModeAndWorkload[m.modeAndWorkload()], m)
-		}
-	}
-	t.cleanSeeds = make(map[string][]uint64)
-	var summaries []string
-	for _, modeAndWorkload := range slices.Sorted(maps.Keys(byModeAndWorkload)) {
-		set := t.standardSet.withModeAndWorkload(modeAndWorkload)
-		if t.replay {
-			set.seeds = replaySeeds(byModeAndWorkload[modeAndWorkload])
-		}
-		outcomes := unmodified.runSeeds(ctx, set, nil)
-		var failingSeeds []uint64
-		for _, o := range outcomes {
-			if o.Exit == judge.ExitInvalid {
-				failingSeeds = append(failingSeeds, o.Seed)
-				t.controlViolations = append(t.controlViolations,
-					strings.Join(append([]string{"run"}, set.flags...), " ")+" --seed "+fmt.Sprint(o.Seed))
-			} else {
-				t.cleanSeeds[modeAndWorkload] = append(t.cleanSeeds[modeAndWorkload], o.Seed)
-			}
-		}
-		if len(failingSeeds) > 0 {
-			errs = errors.Join(errs, fmt.Errorf("the unmodified broker has a violation with %s and seeds %v",
-				strings.Join(set.flags, " "), failingSeeds))
-		}
-		summaries = append(summaries, strings.TrimSpace(modeAndWorkload+" "+summarizeOutcomes(outcomes)))
-	}
-	return strings.Join(summaries, "; "), errs
 }

@@ -87,7 +87,7 @@ func (t *tool) recordDamage(ctx context.Context, dir string, all []*mutant) erro
 			continue
 		}
 		b, standard := shared.getOrBuild(ctx, t.root, dir, m), t.standardSet.withModeAndWorkload(m.modeAndWorkload())
-		targeted, err := m.targetedSeedSet()
+		targeted, err := m.targetedSeedSet(1)
 		if err != nil {
 			return err
 		}

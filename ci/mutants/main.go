@@ -13,23 +13,29 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/assay-project/assay/experiment/series"
 )
 
+// standardSeedCount is the default size of the standard seed set, which starts at seed 1.
+const standardSeedCount = 40
+
 // tool holds the options and the state of one invocation. Its standard seed set is the simulated
-// runs with random faults that are tried first on every broker mutant.
+// runs with random faults that are the same for every broker mutant.
 type tool struct {
-	root              string    // module root
-	allMutants        []*mutant // includes the unselected mutants
-	standardSet       seedSet
-	cleanSeeds        map[string][]uint64 // seeds without a violation on the unmodified broker, by mutant.modeAndWorkload
-	timeLimit         time.Duration       // no mutant starts after this time; 0 means no limit
-	keepDir           string              // directory for binaries and runs; if empty, they are removed
-	out               string              // if set, the results are written to out.json and out.md
-	replay            bool                // start each mutant with the seed that last caught it
-	recordSeeds       bool                // write the catching seeds to seedsFile
-	controlViolations []string            // assay arguments that produced a violation on the unmodified broker
+	root        string    // module root
+	allMutants  []*mutant // includes the unselected mutants
+	standardSet seedSet
+	jobs        int           // number of mutants that are evaluated in parallel
+	timeLimit   time.Duration // 0 means no limit
+	keepDir     string        // directory for binaries and runs; if empty, they are removed
+	out         string        // if set, the results are written to out.json and out.md
+	exhaustive  bool          // try the standard seeds on every broker mutant, whatever is expected of it
+	recordSeeds bool          // write the catching seeds to seedsFile
+
+	dir     string                       // working directory
+	shared  func() (sharedBinary, error) // builds on the first call
+	tests   *testRunner
+	journal *journal
+	control control
 }
 
 func main() {
@@ -47,16 +53,17 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
 	fl := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	flags := fl.String("battery", "--nemesis swarm --time 60s", "flags of assay run for the standard seed set")
 	first := fl.Uint64("seed", 1, "first seed of the standard set")
-	seeds := fl.Int("seeds", 40, "number of seeds in the standard set")
-	fl.IntVar(&t.standardSet.jobs, "jobs", 2, "number of parallel runs")
-	fl.DurationVar(&t.timeLimit, "within", 0, "start no mutant after this time, and report the skipped ones")
-	fl.StringVar(&t.keepDir, "keep", "", "keep the binaries and the runs in this folder")
+	seeds := fl.Int("seeds", standardSeedCount, "number of seeds in the standard set")
+	fl.IntVar(&t.jobs, "jobs", 2, "number of mutants that run in parallel")
+	fl.DurationVar(&t.timeLimit, "within", 0, "stop after this time, and report the unfinished mutants as skipped")
+	fl.StringVar(&t.keepDir, "keep", "", "keep the binaries and the runs in this folder, and continue from the runs that it has")
 	fl.StringVar(&t.out, "out", "", "write the results to this name with .json and .md")
 	fl.StringVar(&sel.shard, "shard", "", "`i/n`: run only shard i of n, counting from 1")
 	fl.IntVar(&sel.sampleOneIn, "sample", 1, "run one in this many mutants, selected by -draw")
 	fl.StringVar(&sel.sampleSeed, "draw", "", "text that seeds the sample (default: the commit)")
-	fl.BoolVar(&t.replay, "replay", false, "replay each mutant's recorded seed, and fail if most mutants survive")
-	fl.BoolVar(&t.recordSeeds, "note", false, "write the seeds that catch the mutants to ci/mutants/"+seedsFile)
+	fl.BoolVar(&sel.requireRecordedSeed, "replay", false, "leave out the broker mutants that have no recorded seed")
+	fl.BoolVar(&t.exhaustive, "exhaustive", false, "also try the standard seeds on mutants that they are not expected to catch")
+	fl.BoolVar(&t.recordSeeds, "note", false, "like -exhaustive, and write the catching seeds to ci/mutants/"+seedsFile)
 	scores := fl.String("note-from", "", "like -note, but run nothing and read the score files that match this `pattern`")
 	list := fl.Bool("list", false, "list the mutants, and run nothing")
 	buildDir := fl.String("build", "", "only build, in this folder")
@@ -65,7 +72,9 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
 	if err := fl.Parse(args); err != nil {
 		return err
 	}
-	sel.globs, sel.requireRecordedSeed, t.standardSet.flags, t.standardSet.seeds = fl.Args(), t.replay, strings.Fields(*flags), seedRange(*first, *seeds)
+	sel.globs = fl.Args()
+	t.standardSet = seedSet{flags: strings.Fields(*flags), seeds: seedRange(*first, *seeds)}
+	t.exhaustive = t.exhaustive || t.recordSeeds
 	var err error
 	if t.root, err = moduleRoot(); err != nil {
 		return err
@@ -134,106 +143,6 @@ func (t *tool) buildTo(ctx context.Context, dir string, all []*mutant, stdout io
 			fmt.Fprintf(stdout, "%s=%s %s\n", mutantEnvVar, m.ID, b.binary)
 		case b.binary != "":
 			fmt.Fprintln(stdout, b.binary)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// run builds and evaluates the mutants in sequence. It builds the next mutant while the current one
-// runs.
-func (t *tool) run(ctx context.Context, all []*mutant, stdout io.Writer) error {
-	start := time.Now()
-	dir, err := t.workDir()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var unmodified string
-	var errs error
-	var shared sharedBinary
-	if slices.ContainsFunc(all, func(m *mutant) bool { return !m.isCheckerMutant() }) {
-		if shared, err = buildShared(ctx, t.root, dir, t.allMutants); err != nil {
-			return err
-		}
-		unmodified, errs = t.runControl(ctx, &builtMutant{
-			mutant:         &mutant{ID: "unmodified"},
-			dir:            filepath.Join(dir, "unmodified"),
-			binary:         shared.binary,
-			inSharedBinary: true,
-		}, all)
-		fmt.Fprintf(stdout, "%-11s %-28s     %s\n", "", "unmodified", unmodified)
-	}
-	ready := make(chan builtMutant)
-	go func() {
-		defer close(ready)
-		for _, m := range all {
-			select {
-			case ready <- shared.getOrBuild(ctx, t.root, dir, m):
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	var results []result
-	var skipped []string
-	for b := range ready {
-		if t.timeLimit > 0 && time.Since(start) > t.timeLimit {
-			fmt.Fprintf(stdout, "%d of %d mutants were skipped: the time limit of %v was reached\n",
-				len(all)-len(results), len(all), t.timeLimit)
-			for _, m := range all[len(results):] {
-				skipped = append(skipped, m.ID)
-			}
-			break
-		}
-		r := t.evaluate(ctx, b)
-		if ctx.Err() != nil {
-			break
-		}
-		fmt.Fprintf(stdout, "%-11s %-28s %3d %s\n", r.Status, r.ID, r.Seeds, strings.Join(append(r.Classes, r.Reason), " "))
-		results = append(results, r)
-		if t.keepDir == "" {
-			_ = os.RemoveAll(b.dir) // any leftovers are removed with the parent directory
-		}
-	}
-	cancel()
-	for range ready { // wait for the builder goroutine to exit
-	}
-	if t.keepDir == "" {
-		_ = os.RemoveAll(dir)
-	}
-	s := computeScore(results, time.Since(start))
-	s.Unmodified, s.Violations, s.Skipped = unmodified, t.controlViolations, skipped
-	if t.replay {
-		errs = errors.Join(errs, s.checkReplayCatchRate())
-	}
-	if t.recordSeeds {
-		errs = errors.Join(errs, writeSeeds(t.patchDir(), t.allMutants, results))
-	}
-	return errors.Join(errs, t.report(s, stdout))
-}
-
-func (t *tool) workDir() (string, error) {
-	if t.keepDir == "" {
-		return os.MkdirTemp("", "mutants-")
-	}
-	dir, err := filepath.Abs(t.keepDir)
-	return dir, errors.Join(err, os.MkdirAll(dir, 0o755))
-}
-
-// report prints the score and writes it to the output files. The error lists all unexpected
-// results.
-func (t *tool) report(s score, stdout io.Writer) error {
-	var page strings.Builder
-	s.writeMarkdown(&page)
-	fmt.Fprint(stdout, "\n", page.String())
-	var errs []error
-	if t.out != "" {
-		errs = append(errs, series.WriteJSON(t.out+".json", s), writeFile(t.out+".md", []byte(page.String())))
-	}
-	for _, r := range s.Results {
-		if r.Unexpected != "" {
-			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.Unexpected))
 		}
 	}
 	return errors.Join(errs...)

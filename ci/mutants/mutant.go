@@ -38,6 +38,14 @@ type mutant struct {
 // run.
 func (m *mutant) isCheckerMutant() bool { return len(m.Test) > 0 }
 
+func brokerMutants(all []*mutant) []*mutant {
+	return slices.DeleteFunc(slices.Clone(all), (*mutant).isCheckerMutant)
+}
+
+func checkerMutants(all []*mutant) []*mutant {
+	return slices.DeleteFunc(slices.Clone(all), func(m *mutant) bool { return !m.isCheckerMutant() })
+}
+
 // modeAndWorkload identifies the configuration of the mutant's standard seed set, as "MODE" or
 // "MODE/WORKLOAD".
 func (m *mutant) modeAndWorkload() string { return strings.TrimSuffix(m.Mode+"/"+m.Workload, "/") }

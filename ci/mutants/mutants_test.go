@@ -21,7 +21,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -113,17 +112,18 @@ func TestEveryPatchCompiles(t *testing.T) {
 		pkgs = append(pkgs, dir)
 	}
 	c := newTypeChecker(t, root, append(pkgs, "os", "slices", "strings"))
-	t.Run("shared binary", func(t *testing.T) {
-		t.Parallel()
-		files, included, err := combine(root, all)
-		require.NoError(t, err)
-		broker := slices.DeleteFunc(slices.Clone(all), (*mutant).isCheckerMutant)
-		shared := slices.DeleteFunc(slices.Clone(broker), func(m *mutant) bool { return !included[m.ID] })
-		require.Greater(t, 2*len(shared), len(broker), "most mutants should not need a binary of their own")
-		for file := range files {
-			require.NoError(t, c.check(path.Dir(file), files))
-		}
-	})
+	for name, group := range map[string][]*mutant{"shared binary": brokerMutants(all), "shared test binaries": checkerMutants(all)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			files, included, err := combine(root, group)
+			require.NoError(t, err)
+			shared := slices.DeleteFunc(slices.Clone(group), func(m *mutant) bool { return !included[m.ID] })
+			require.Greater(t, 2*len(shared), len(group), "most mutants should not need a binary of their own")
+			for file := range files {
+				require.NoError(t, c.check(path.Dir(file), files))
+			}
+		})
+	}
 	for _, m := range all {
 		t.Run(m.ID, func(t *testing.T) {
 			t.Parallel()
@@ -233,54 +233,6 @@ func TestScore(t *testing.T) {
 	require.Equal(t, 1, s.CheckerMutants)
 }
 
-func TestExplain(t *testing.T) {
-	targeted := []outcome{{Exit: judge.ExitPermitted, Permitted: []string{"lost-write"}}, {Exit: judge.ExitValid}}
-	r := result{Status: missed, TargetedRuns: targeted}
-	require.Contains(t, r.explain(&builtMutant{mutant: &mutant{}}).Unexpected, "its targeted run ended with 1 valid, 1 permitted (lost-write): the checkers miss the bug")
-	r = result{Status: byStandardSeeds}
-	require.Contains(t, r.explain(&builtMutant{mutant: &mutant{Equivalent: "x"}}).Unexpected, "not equivalent")
-	r = result{Status: missed}
-	require.Equal(t, equivalent, r.explain(&builtMutant{mutant: &mutant{Equivalent: "x"}}).Status)
-}
-
-// fakeAssay writes a script that mimics `assay run`. It reports a violation for the seeds that
-// match the given shell pattern.
-func fakeAssay(t *testing.T, violations string) *builtMutant {
-	t.Helper()
-	b := &builtMutant{mutant: &mutant{ID: "fake"}, dir: t.TempDir()}
-	b.binary = filepath.Join(b.dir, "assay")
-	script := `#!/bin/sh
-for seed; do :; done
-case $seed in
-` + violations + `) echo '{"verdict":"invalid","exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
-*) echo '{"verdict":"valid","exit":0}';;
-esac
-`
-	require.NoError(t, os.WriteFile(b.binary, []byte(script), 0o755))
-	return b
-}
-
-func TestSeedSetStopsAtFirstViolation(t *testing.T) {
-	b := fakeAssay(t, "5|6|9")
-	for jobs := range 4 {
-		all := b.runUntilCaught(t.Context(), seedSet{seeds: seedRange(1, 40), jobs: jobs + 1})
-		require.Len(t, all, 5)
-		require.Equal(t, uint64(5), finalViolation(all).Seed)
-		require.Equal(t, []string{"lost-write"}, finalViolation(all).Classes)
-		require.Equal(t, []string{"stall"}, finalViolation(all).Permitted)
-	}
-	require.Nil(t, finalViolation(b.runUntilCaught(t.Context(), seedSet{seeds: seedRange(1, 4), jobs: 2})))
-}
-
-func TestTargetedRunStartsWithItsSeed(t *testing.T) {
-	b := fakeAssay(t, "107")
-	b.Run = []string{"--seed", "100", "--nodes", "2"}
-	all, err := b.runTargeted(t.Context(), 2)
-	require.NoError(t, err)
-	require.Len(t, all, 8)
-	require.Equal(t, uint64(107), finalViolation(all).Seed)
-}
-
 func TestCombine(t *testing.T) {
 	root := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "dir"), 0o755))
@@ -363,7 +315,7 @@ func TestSeedSetUsesMutantModeAndWorkload(t *testing.T) {
 	require.Equal(t, []string{"--nemesis", "swarm", "--workload", "group"}, b.withModeAndWorkload((&mutant{Workload: "group"}).modeAndWorkload()).flags)
 }
 
-func TestSeedsFileUpdatesOnlyMutantsThatRan(t *testing.T) {
+func TestSeedsFileKeepsSeedsThatWereNotRefuted(t *testing.T) {
 	dir := t.TempDir()
 	all := []*mutant{{ID: "broken", Seed: 1}, {ID: "caught", Seed: 2}, {ID: "missed", Seed: 3}, {ID: "new"}, {ID: "not-run", Seed: 5}}
 	for name, s := range map[string]string{
@@ -374,33 +326,10 @@ func TestSeedsFileUpdatesOnlyMutantsThatRan(t *testing.T) {
 	}
 	require.NoError(t, writeSeedsFromScores(dir, all, filepath.Join(dir, "*.json")))
 	require.NoError(t, readSeeds(dir, all))
-	for i, want := range []uint64{1, 31, 0, 7, 5} {
+	for i, want := range []uint64{1, 31, 3, 7, 5} {
 		require.Equal(t, want, all[i].Seed, all[i].ID)
 	}
 	require.ErrorContains(t, writeSeedsFromScores(dir, all, filepath.Join(dir, "*.txt.json")), "no score file")
 	require.NoError(t, writeFile(filepath.Join(dir, seedsFile), []byte("caught\n")))
 	require.ErrorContains(t, readSeeds(dir, all), "bad line")
-}
-
-func TestReplayStartsWithRecordedSeed(t *testing.T) {
-	b := fakeAssay(t, "31")
-	b.Seed, b.Class = 31, []string{"lost-write"}
-	replay := &tool{replay: true, standardSet: seedSet{jobs: 1}, cleanSeeds: map[string][]uint64{"": seedRange(1, 60)}}
-	r := replay.evaluate(t.Context(), *b)
-	require.Equal(t, []any{byStandardSeeds, 1, uint64(31)}, []any{r.Status, r.Seeds, r.Seed})
-	b.Seed = 50
-	r = replay.evaluate(t.Context(), *b)
-	require.Equal(t, missed, r.Status)
-	require.Len(t, r.StandardRuns, replaySeedCount)
-	require.Empty(t, r.Unexpected, "a single miss may be due to chance")
-	replay.cleanSeeds[""] = seedRange(1, 30) // the remaining seeds also fail on the unmodified broker
-	b.Seed = 29
-	require.Equal(t, missed, replay.evaluate(t.Context(), *b).Status)
-}
-
-func TestReplayFailsWhenMostMutantsSurvive(t *testing.T) {
-	require.NoError(t, (&score{BrokerMutants: 9, CaughtByStandard: 5}).checkReplayCatchRate())
-	require.ErrorContains(t, (&score{BrokerMutants: 9, CaughtByStandard: 4}).checkReplayCatchRate(), "detection has regressed")
-	require.NoError(t, (&score{BrokerMutants: 2}).checkReplayCatchRate())
-	require.Equal(t, []uint64{3, 4, 5, 6, 8, 9, 10, 11}, replaySeeds([]*mutant{{Seed: 8}, {}, {Seed: 3}, {Seed: 8}}))
 }

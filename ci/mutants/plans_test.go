@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -40,9 +41,10 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 		t.Run(strings.TrimSuffix(plan, ".yaml")+"/"+m.ID, func(t *testing.T) {
 			b := shared.getOrBuild(t.Context(), root, dir, m)
 			require.NoError(t, b.err)
-			outcomes, err := b.runTargeted(t.Context(), 1)
+			set, err := m.targetedSeedSet(significanceAmong(all).targetedSeeds())
 			require.NoError(t, err)
-			require.NotNil(t, finalViolation(outcomes), "no seed ended with exit 3: %+v", outcomes)
+			catches := func(seed uint64) bool { return b.runSeed(t.Context(), set.flags, seed).Exit == judge.ExitInvalid }
+			require.True(t, slices.ContainsFunc(set.seeds, catches), "no seed is INVALID with %v", set.flags)
 		})
 	}
 	for _, plan := range []string{

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -9,27 +10,12 @@ import (
 	"time"
 )
 
-// minReplayedMutants is the smallest sample for which a low catch rate is significant.
-const minReplayedMutants = 5
-
-// checkReplayCatchRate returns an error if -replay, which reruns the seed that last caught each
-// broker mutant, caught fewer than half of them. One or two misses may be due to chance, or to a
-// seed that now produces a different run.
-func (s *score) checkReplayCatchRate() error {
-	if s.BrokerMutants < minReplayedMutants || 2*s.CaughtByStandard >= s.BrokerMutants {
-		return nil
-	}
-	return fmt.Errorf("the seeds that had caught %d mutants catch only %d of them: "+
-		"either detection has regressed, or seeds now produce different runs (record new ones with -note)",
-		s.BrokerMutants, s.CaughtByStandard)
-}
-
 // score summarizes the results of all mutants (deliberate bugs). A broker mutant is caught by the
 // standard seeds (runs with random faults) or by a targeted run written for it. A checker mutant is
 // caught by Go tests. An equivalent mutant is harmless, and a broken one does not apply, compile or
 // run.
 type score struct {
-	Unmodified       string   `json:"unmodified"` // outcomes of the standard seeds on the unmodified broker
+	Unmodified       string   `json:"unmodified"` // outcomes of the catching runs on the unmodified broker
 	Seconds          float64  `json:"seconds"`
 	BrokerMutants    int      `json:"mutants"`
 	Equivalent       int      `json:"equivalent"`
@@ -42,7 +28,7 @@ type score struct {
 	CaughtByTests    int      `json:"of_judge_caught"`
 	Results          []result `json:"results"`
 	Violations       []string `json:"violations,omitempty"` // assay arguments that produce a violation on the unmodified broker
-	Skipped          []string `json:"left_out,omitempty"`   // mutants not run because of the time limit
+	Skipped          []string `json:"left_out,omitempty"`   // mutants without a result, because of the time limit or an interruption
 }
 
 func computeScore(results []result, elapsed time.Duration) score {
@@ -71,6 +57,20 @@ func computeScore(results []result, elapsed time.Duration) score {
 	return s
 }
 
+// failures lists the violations of the unmodified broker, and then the unexpected results.
+func (s *score) failures() error {
+	var errs []error
+	for _, args := range s.Violations {
+		errs = append(errs, fmt.Errorf("the unmodified broker violates its guarantee: assay %s", args))
+	}
+	for _, r := range s.Results {
+		if r.Unexpected != "" {
+			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.Unexpected))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // percent returns n as a percentage of the non-equivalent broker mutants.
 func (s *score) percent(n int) float64 {
 	return 100 * float64(n) / float64(max(1, s.BrokerMutants-s.Equivalent))
@@ -82,12 +82,20 @@ func (s *score) writeMarkdown(w io.Writer) {
 		"%d missed, %d equivalent, %d broken. ",
 		s.BrokerMutants, s.CaughtByStandard, s.percent(s.CaughtByStandard), s.CaughtByTargeted,
 		s.percent(s.CaughtByStandard+s.CaughtByTargeted), s.Missed, s.Equivalent, s.Broken)
-	fmt.Fprintf(w, "Median number of standard seeds needed: %g.\n", s.MedianSeeds)
+	fmt.Fprintf(w, "Median number of standard seeds tried, starting with the recorded one: %g.\n", s.MedianSeeds)
 	if s.CheckerMutants > 0 {
 		fmt.Fprintf(w, "%d checker mutants: %d caught by tests.\n", s.CheckerMutants, s.CaughtByTests)
 	}
 	if s.Unmodified != "" {
-		fmt.Fprintf(w, "The same seeds on the unmodified broker: %s.\n", s.Unmodified)
+		fmt.Fprintf(w, "The catching runs on the unmodified broker: %s.\n", s.Unmodified)
+	}
+	for _, r := range s.Results {
+		if r.Survived {
+			fmt.Fprintf(w, "%s has a recorded seed, but was not caught.\n", r.ID)
+		}
+	}
+	if len(s.Skipped) > 0 {
+		fmt.Fprintf(w, "The score is incomplete: %d of %d mutants were skipped.\n", len(s.Skipped), len(s.Skipped)+len(s.Results))
 	}
 	fmt.Fprintf(w, "Time: %v.\n\n", (time.Duration(s.Seconds) * time.Second).String())
 	fmt.Fprintln(w, "| Mutant | Bug | Caught by | Seeds | Result |\n|---|---|---|---|---|")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/internal/text"
 )
 
 // exitHung replaces the exit code of a run that exceeded runTimeout.
@@ -33,11 +31,33 @@ type outcome struct {
 	Seconds   float64  `json:"seconds"`
 }
 
-// runSeed executes `assay run` with the mutant and one seed.
+// hasVerdict reports whether assay completed and checked the run.
+func (o outcome) hasVerdict() bool { return o.Exit != judge.ExitError && o.Exit != exitHung }
+
+// runArgs returns the arguments of assay for one run.
+func runArgs(flags []string, seed uint64) []string {
+	return slices.Concat([]string{"run"}, flags, []string{"--seed", strconv.FormatUint(seed, 10)})
+}
+
+// runSeed returns the outcome of one seed with the mutant, from the journal if possible.
 func (b *builtMutant) runSeed(ctx context.Context, flags []string, seed uint64) outcome {
+	args := runArgs(flags, seed)
+	if o, ok := b.journal.load(b, args); ok {
+		return o
+	}
+	o := b.execute(ctx, flags, seed)
+	// Ctrl-C may end the run before it ends ctx, and the verdict is then UNKNOWN.
+	completed := o.hasVerdict() && o.Exit != judge.ExitUnknown && ctx.Err() == nil
+	if completed {
+		b.journal.save(b, args, o)
+	}
+	return o
+}
+
+// execute runs `assay run` with the mutant and one seed.
+func (b *builtMutant) execute(ctx context.Context, flags []string, seed uint64) outcome {
 	cmd := series.Command{Path: b.binary, Timeout: runTimeout, Grace: time.Second}
-	store := filepath.Join(b.dir, "runs")
-	cmd.Args = slices.Concat([]string{"run", "--json", "--store", store}, flags, []string{"--seed", strconv.FormatUint(seed, 10)})
+	cmd.Args = runArgs(slices.Concat([]string{"--json", "--store", filepath.Join(b.dir, "runs")}, flags), seed)
 	if b.inSharedBinary {
 		cmd.Env = []string{mutantEnvVar + "=" + b.ID}
 	}
@@ -67,7 +87,6 @@ func (b *builtMutant) runSeed(ctx context.Context, flags []string, seed uint64) 
 type seedSet struct {
 	flags []string
 	seeds []uint64
-	jobs  int // number of parallel runs
 }
 
 // withModeAndWorkload returns the set with the flags for modeAndWorkload, which is "MODE" or
@@ -92,43 +111,16 @@ func seedRange(first uint64, n int) []uint64 {
 	return all
 }
 
-// runUntilCaught runs the seeds up to and including the first one, in seed order, that finds a
-// violation.
-func (b *builtMutant) runUntilCaught(ctx context.Context, set seedSet) []outcome {
-	return b.runSeeds(ctx, set, func(o outcome) bool { return o.Exit == judge.ExitInvalid })
-}
-
-// runSeeds runs the seeds of a set. If until is not nil, it stops after the first outcome for which
-// until returns true.
-func (b *builtMutant) runSeeds(ctx context.Context, set seedSet, until func(outcome) bool) []outcome {
-	run := func(ctx context.Context, seed uint64) outcome { return b.runSeed(ctx, set.flags, seed) }
-	return series.Pool[uint64, outcome]{Jobs: set.jobs, Run: run, Until: until}.Collect(ctx, series.Of(set.seeds))
-}
-
-// finalViolation returns the last outcome if it is a violation, and otherwise nil.
-func finalViolation(all []outcome) *outcome {
-	if len(all) > 0 && all[len(all)-1].Exit == judge.ExitInvalid {
-		return &all[len(all)-1]
+// startingWith moves a seed to the front, if the set has it.
+func (s seedSet) startingWith(seed uint64) seedSet {
+	if i := slices.Index(s.seeds, seed); i >= 0 {
+		s.seeds = slices.Concat([]uint64{seed}, s.seeds[:i], s.seeds[i+1:])
 	}
-	return nil
+	return s
 }
 
-// targetedSeedCount is the number of seeds tried for a mutant's targeted run: the flags and faults
-// written to expose that bug.
-const targetedSeedCount = 10
-
-// runTargeted repeats the mutant's targeted run until a seed catches it.
-func (b *builtMutant) runTargeted(ctx context.Context, jobs int) ([]outcome, error) {
-	set, err := b.targetedSeedSet()
-	if err != nil {
-		return nil, err
-	}
-	set.jobs = jobs
-	return b.runUntilCaught(ctx, set), nil
-}
-
-// targetedSeedSet returns the flags and seeds of a mutant's targeted run.
-func (m *mutant) targetedSeedSet() (seedSet, error) {
+// targetedSeedSet returns the flags and the first n seeds of a mutant's targeted run.
+func (m *mutant) targetedSeedSet(n int) (seedSet, error) {
 	flags, first := slices.Clone(m.Run), uint64(1)
 	if i := slices.Index(flags, "--seed"); i >= 0 && i+1 < len(flags) {
 		var err error
@@ -140,23 +132,5 @@ func (m *mutant) targetedSeedSet() (seedSet, error) {
 	if m.plan != "" {
 		flags = append(flags, "--plan", m.plan)
 	}
-	return seedSet{flags: flags, seeds: seedRange(first, targetedSeedCount)}, nil
-}
-
-// runTests runs the tests that must fail, and returns the names of those that did.
-func (b *builtMutant) runTests(ctx context.Context, root string) (failed []string, err error) {
-	args := slices.Concat([]string{"test", "-vet=off"}, b.buildFlags, b.Test)
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = root
-	cmd.Env = append(cmd.Environ(), "ASSAY_INTEGRATION=1") // any test may catch the mutant
-	out, err := cmd.CombinedOutput()
-	for line := range strings.Lines(string(out)) {
-		if name, ok := strings.CutPrefix(line, "--- FAIL: "); ok {
-			failed = append(failed, strings.Fields(name)[0])
-		}
-	}
-	if err != nil && len(failed) == 0 {
-		return nil, fmt.Errorf("its tests do not run: %w: %s", err, text.LastLine(string(out)))
-	}
-	return failed, nil
+	return seedSet{flags: flags, seeds: seedRange(first, n)}, nil
 }

@@ -40,11 +40,13 @@ func readSeeds(dir string, all []*mutant) error {
 	return nil
 }
 
-// writeSeeds updates the file in dir from results. A mutant that did not run keeps its seed.
+// writeSeeds updates the file in dir from results. A mutant keeps its seed until another catches
+// it, or it has survived all standard seeds.
 func writeSeeds(dir string, all []*mutant, results []result) error {
 	seeds := make(map[string]uint64)
 	for _, r := range results {
-		if r.Status != broken {
+		survivedAll := r.Status != broken && len(r.StandardRuns) >= standardSeedCount
+		if r.Seed != 0 || survivedAll {
 			seeds[r.ID] = r.Seed
 		}
 	}
