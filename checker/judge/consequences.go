@@ -37,7 +37,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.Duplicate},
-		"Producers retry, and all copies but one were lost. Two copies in one log are at most unspecified, " +
+		"Producers retry, and all copies but one were lost. Two copies in one log are never allowed. They are unspecified " +
 			"if the partition lost acknowledged records during the send.",
 		anomaly.ruleOnDuplicate,
 	},
@@ -48,7 +48,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset, checker.NonmonotonicPoll, checker.UncommittedRead},
-		"It names a lost record, or contradicts a response about lost offsets from before the loss was over.",
+		"The anomaly concerns a lost record, or it contradicts an earlier response that may still have seen the lost records.",
 		anomaly.ruleOnConflictingResponses,
 	},
 	{
@@ -86,7 +86,7 @@ var consequences = []consequence{
 var txnConsequences = []consequence{
 	{
 		[]checker.Class{checker.LostTransaction, checker.TornTransaction},
-		"Each missing record was lost or is exposed, and so are missing offsets. After an indeterminate commit, the visible effects may be exposed instead.",
+		"Each missing record or consumer offset was lost or is exposed. After an indeterminate commit, the visible effects may be exposed instead.",
 		anomaly.ruleOnMissingEffects,
 	},
 	{
@@ -96,7 +96,7 @@ var txnConsequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.HangingTransaction},
-		"A record or pending offset that can be the blocking one is exposed.",
+		"A record or pending offset that may be causing the hang is exposed.",
 		anomaly.ruleOnHangingTxn,
 	},
 	{

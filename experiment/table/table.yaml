@@ -106,6 +106,6 @@ limits:
     why:
       - >-
         Both systems lose data, but Kafka loses more. Its last in-sync replica restarts with an empty disk and becomes leader,
-        so the whole log is lost. A reference broker node cannot rejoin with an empty disk: the operator elects the replica
+        so the whole log is lost. In the reference broker, that node rejoins but is not elected. The operator elects the replica
         with the longest log, and only the records missing from that log are lost.
-      - 两边都丢，但 Kafka 丢得更多：最后的同步副本空盘回来后继续当主，整个日志都没了。参考 Broker 的节点不能空盘回来，由运维让最长的日志接着写，只丢它缺少的部分。
+      - 两边都丢，但 Kafka 丢得更多：最后的同步副本空盘回来后继续当主，整个日志都没了。参考 Broker 的节点空盘回来后不会当选，由运维让最长的日志接着写，只丢它缺少的部分。
