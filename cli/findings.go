@@ -23,10 +23,19 @@ const maxFindingSeeds = 500
 
 // findingsResult is the output of `assay findings run --json`.
 type findingsResult struct {
-	Exit     int                `json:"exit"` // the worst exit code of all findings
+	Exit     int                `json:"exit"` // 3 after any violation, or else the worst exit code
 	Error    string             `json:"error,omitempty"`
 	Seed     uint64             `json:"seed"`
 	Findings []*findings.Result `json:"findings"`
+}
+
+// add records the result of a finding. An error in one finding does not hide a violation in another.
+func (res *findingsResult) add(r *findings.Result) {
+	res.Findings = append(res.Findings, r)
+	res.Exit = judge.WorseExit(res.Exit, r.Exit)
+	if slices.ContainsFunc(res.Findings, func(r *findings.Result) bool { return len(r.Violations) > 0 }) {
+		res.Exit = judge.ExitInvalid
+	}
 }
 
 // findingsCommand returns `assay findings`. A finding is a known bug or unsafe setting of a real
@@ -134,8 +143,9 @@ func (a *app) findingsRunCommand() *cobra.Command {
 		Long: `Run the bad and fixed sides of each finding. NAME may be a glob pattern or your own .yaml file.
 Each system is downloaded once. Runs with anomalies are saved.
 
-A finding is confirmed (AS STATED) if it reproduces in at least 8 of 10 runs on the bad side, and never
-on the fixed side. Inconclusive runs are replaced. The bad side gets at least three attempts to fail.
+A finding is confirmed (AS STATED) if the bad side reproduces it, not significantly less often than
+recorded, and the fixed side never does. Any violation that the finding does not explain fails it.
+Inconclusive runs are replaced. A bad side that has not reproduced it gets up to 100 runs.
 
 Exit codes:
   0  all findings are confirmed
@@ -237,7 +247,7 @@ func (a *app) runFindings(ctx context.Context, f *findingsFlags, selected []find
 	confirmed := 0
 	for i := range selected {
 		r := selected[i].Measure(ctx, &f.Options)
-		res.Findings, res.Exit = append(res.Findings, r), judge.WorseExit(res.Exit, r.Exit)
+		res.add(r)
 		if r.Exit == judge.ExitValid {
 			confirmed++
 		}
@@ -273,14 +283,8 @@ func (a *app) findingResultText(f *findings.Finding, r *findings.Result) string 
 	if r.Bad != nil && r.Bad.Failed > 0 {
 		text += fmt.Sprintf("          %s show %s\n", a.programName(), r.Bad.Failures[0].Run) + wrapLabeled("why", f.Why)
 	}
-	if r.Fixed != nil {
-		other := slices.DeleteFunc(slices.Clone(r.Fixed.Anomalies), func(s fixed.Shown) bool {
-			return s.Permitted || slices.Contains(f.Shows, s.Class)
-		})
-		for _, s := range other {
-			text += wrapLabeled("note", fmt.Sprintf("%s had another anomaly, %s, in %d of its runs",
-				r.Fixed.Ref, s.Class, s.Runs))
-		}
+	for _, v := range r.Violations {
+		text += wrapLabeled("invalid", fmt.Sprintf("%s on the %s side, in %s", v.Class, v.Side, v.Run))
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
 		if s != nil && s.Silent > 0 && r.Exit != judge.ExitUnknown {

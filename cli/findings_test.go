@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/findings"
 )
 
 func TestFindingsAreListed(t *testing.T) {
@@ -56,4 +57,14 @@ fixed: {target: reference, label: other, run: --set flush=`+fixed+`}
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &res))
 	require.Nil(t, res.Findings[0].Bad)
 	require.Contains(t, res.Findings[0].Why, "other shows it too")
+}
+
+func TestFindingsViolationOutranksAnError(t *testing.T) {
+	var res findingsResult
+	res.add(&findings.Result{Exit: judge.ExitError})
+	res.add(&findings.Result{Exit: judge.ExitInvalid})
+	require.Equal(t, judge.ExitError, res.Exit)
+	res.add(&findings.Result{Exit: judge.ExitInvalid, Violations: make([]findings.Violation, 1)})
+	res.add(&findings.Result{Exit: judge.ExitError})
+	require.Equal(t, judge.ExitInvalid, res.Exit)
 }

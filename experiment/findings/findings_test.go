@@ -78,7 +78,15 @@ func TestPick(t *testing.T) {
 const fakeAssayScript = `#!/bin/sh
 lost() { echo '{"run":"r","exit":'$1',"verdict":"'$3'","ops":{"ok":1},"faults":[{"name":"kill","nodes":["n1"],"at_ms":1200}],
 	"anomalies":[{"class":"lost-write","count":8,"permitted":'$2',"explanation":"gone"}]}'; exit $1; }
+phantom() { echo '{"run":"r","exit":3,"verdict":"invalid","ops":{"ok":1},"anomalies":['$1'{"class":"phantom"}]}'; exit 3; }
 case ${6#*@} in
+once) [ $4 != 1 ] || lost 3 false invalid ;;
+late) [ $4 != 15 ] || lost 3 false invalid ;;
+phantom) [ $4 != 2 ] || phantom ;;
+mixed) [ $4 != 2 ] || phantom; lost 3 false invalid ;;
+together) [ $4 != 2 ] || phantom; phantom '{"class":"lost-write"},' ;;
+crash) [ $4 != 1 ] || phantom; exit 1 ;;
+stops) [ $4 -le 10 ] || { echo '{"exit":2,"verdict":"unknown","unknown":["idle"]}'; exit 2; } ;;
 always) lost 3 false invalid ;;
 most) [ $4 = 4 ] || lost 3 false invalid ;;
 half) [ $(($4 % 2)) = 1 ] || lost 3 false invalid ;;
@@ -88,7 +96,7 @@ esac
 echo '{"exit":0,"verdict":"valid","ops":{"ok":1}}'
 `
 
-func TestMeasure(t *testing.T) {
+func fakeOptions(t *testing.T) *Options {
 	dir := t.TempDir()
 	o := &Options{Program: filepath.Join(dir, "assay"), Seed: 1, Seeds: 10, Jobs: 2, Store: dir, Progress: func(string) {}}
 	require.NoError(t, os.WriteFile(o.Program, []byte(fakeAssayScript), 0o755))
@@ -98,6 +106,41 @@ func TestMeasure(t *testing.T) {
 		}
 		return nil
 	}
+	return o
+}
+
+func TestVerdicts(t *testing.T) {
+	o := fakeOptions(t)
+	for name, c := range map[string]struct {
+		kind, seen, bad, fixed string
+		exit, violations       int
+	}{
+		"an insignificant drop":                {KindBug, "8/10", "half", "never", judge.ExitValid, 0},
+		"a significant drop":                   {KindBug, "10/10", "once", "never", judge.ExitInvalid, 0},
+		"a drop from a precise rate":           {KindBug, "100/100", "half", "never", judge.ExitInvalid, 0},
+		"an uncertain rate gets more runs":     {KindBug, "1/1", "late", "never", judge.ExitValid, 0},
+		"it never reproduces":                  {KindBug, "1/1", "never", "never", judge.ExitInvalid, 0},
+		"the extra runs are inconclusive":      {KindBug, "1/1", "stops", "never", judge.ExitUnknown, 0},
+		"one reproduction on the fixed side":   {KindBug, "8/10", "always", "once", judge.ExitInvalid, 1},
+		"another anomaly on the fixed side":    {KindBug, "8/10", "always", "phantom", judge.ExitInvalid, 1},
+		"another anomaly on the bad side":      {KindBug, "8/10", "mixed", "never", judge.ExitInvalid, 1},
+		"another symptom of the bug":           {KindBug, "8/10", "together", "never", judge.ExitValid, 0},
+		"a setting explains no violation":      {KindSetting, "8/10", "half", "never", judge.ExitInvalid, 5},
+		"a violation before an error":          {KindBug, "8/10", "always", "crash", judge.ExitInvalid, 1},
+		"a violation and an inconclusive side": {KindBug, "8/10", "idle", "phantom", judge.ExitInvalid, 1},
+	} {
+		f, err := parse("mine", []byte(customFinding))
+		require.NoError(t, err)
+		f.Kind, f.Bad.Seen, f.Bad.Target, f.Fixed.Target = c.kind, c.seen, "sys@"+c.bad, "sys@"+c.fixed
+		r := f.Measure(t.Context(), o)
+		require.Equal(t, c.exit, r.Exit, "%s: %s", name, r.Why)
+		require.Len(t, r.Violations, c.violations, name)
+	}
+}
+
+func TestMeasure(t *testing.T) {
+	o := fakeOptions(t)
+	dir := o.Store
 	f, err := parse("mine", []byte(customFinding))
 	require.NoError(t, err)
 	measure := func(bad, fixed string) *Result {
@@ -108,7 +151,6 @@ func TestMeasure(t *testing.T) {
 	require.Equal(t, judge.ExitValid, r.Exit, r.Why)
 	require.Equal(t, "most: loss in 9 of 10; never: 0 of 10 (1 in 17,000 by chance)", r.Rates(f.Symptom))
 	require.Equal(t, []string{"at 1.2 s: kill n1", "8 lost-write: gone"}, r.Story)
-	require.Equal(t, judge.ExitInvalid, measure("half", "never").Exit)
 	require.Equal(t, judge.ExitInvalid, measure("always", "half").Exit)
 	require.Equal(t, judge.ExitInvalid, measure("permitted", "never").Exit, "an allowed anomaly does not reproduce a bug")
 	require.Equal(t, judge.ExitUnknown, measure("always", "idle").Exit)

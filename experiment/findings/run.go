@@ -24,10 +24,6 @@ const (
 	SideFixed = "fixed"
 )
 
-// badSideAttempts is the minimum number of runs before a bad side counts as not reproducing its
-// finding. A finding may appear in only 8 of 10 runs, so a single run would often miss it.
-const badSideAttempts = 3
-
 // Options configures how findings are run.
 type Options struct {
 	Program string // path of the assay executable
@@ -46,12 +42,15 @@ type Options struct {
 type Result struct {
 	Name string `json:"name"`
 	// Exit is judge.ExitValid if each side that ran behaved as expected: the bad side reproduces
-	// the finding in at least 8 of 10 runs, and the fixed side in none. Otherwise it is
-	// ExitInvalid, ExitUnknown or ExitError, and Why gives the reason.
+	// the finding not significantly less often than recorded, the fixed side never does, and there
+	// are no Violations. Otherwise it is ExitInvalid, ExitUnknown or ExitError, and Why gives the
+	// reason.
 	Exit  int         `json:"exit"`
 	Why   string      `json:"why,omitempty"`
 	Bad   *fixed.Side `json:"bad,omitempty"`
 	Fixed *fixed.Side `json:"fixed,omitempty"`
+	// Violations are the forbidden anomalies that the finding does not explain.
+	Violations []Violation `json:"violations,omitempty"`
 	// Chance is the p-value of the difference between the sides, or 0 if only one side ran.
 	Chance float64 `json:"chance,omitempty"`
 	// Story describes the first run that reproduced the finding, one line per step.
@@ -95,36 +94,40 @@ func writePlan(file string, plan *yaml.Node) error {
 func (f *Finding) Measure(ctx context.Context, o *Options) *Result {
 	start := time.Now()
 	r := &Result{Name: f.Name, Story: []string{}}
-	var err error
-	if o.Side != SideFixed {
-		r.Bad, err = f.measureSide(ctx, SideBad, o, r)
+	need, err := f.threshold(o.Seeds)
+	if o.Side != SideFixed && err == nil {
+		r.Bad, err = f.measureSide(ctx, SideBad, need.attempts, o, r)
 	}
 	if o.Side != SideBad && err == nil {
-		r.Fixed, err = f.measureSide(ctx, SideFixed, o, r)
+		r.Fixed, err = f.measureSide(ctx, SideFixed, o.Seeds, o, r)
 	}
 	if r.Bad != nil && r.Fixed != nil {
 		r.Chance = fixed.Chance(r.Bad, r.Fixed)
 	}
 	switch {
+	case r.Fixed != nil && r.Fixed.Failed > 0:
+		r.Exit, r.Why = judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
+	case len(r.Violations) > 0:
+		r.Exit, r.Why = judge.ExitInvalid, r.Violations[0].String()
 	case ctx.Err() != nil:
 		r.Exit, r.Why = judge.ExitUnknown, "interrupted"
 	case err != nil:
 		r.Exit, r.Why = judge.ExitError, judge.OneLine(err)
 	default:
-		r.Exit, r.Why = r.verdict(o.Seeds)
+		r.Exit, r.Why = need.verdict(r)
 	}
 	r.WallMS = time.Since(start).Milliseconds()
 	return r
 }
 
-func (f *Finding) measureSide(ctx context.Context, side string, o *Options, r *Result) (*fixed.Side, error) {
+func (f *Finding) measureSide(ctx context.Context, side string, attempts int, o *Options, r *Result) (*fixed.Side, error) {
 	exp, err := f.Series(side, o)
 	if err != nil {
 		return nil, err
 	}
-	target, attempts := f.Fixed.Target, 0
+	target := f.Fixed.Target
 	if side == SideBad {
-		target, attempts = f.Bad.Target, badSideAttempts
+		target = f.Bad.Target
 	}
 	if !shiftsClocks(&f.Plan) { // otherwise the first run fetches the build that it needs
 		if err := o.Fetch(ctx, target); err != nil {
@@ -132,11 +135,22 @@ func (f *Finding) measureSide(ctx context.Context, side string, o *Options, r *R
 		}
 	}
 	exp.Ended = func(s *fixed.Side) {
+		planned := o.Seeds
+		if s.Conclusive() > planned {
+			planned = attempts
+		}
 		o.Progress(fmt.Sprintf("%s, %s: %d of %d runs, %d reproduced the problem",
-			f.Name, exp.Ref, s.Conclusive(), o.Seeds, s.Failed))
+			f.Name, exp.Ref, s.Conclusive(), planned, s.Failed))
 	}
 	exp.Ended(&fixed.Side{})
+	var invalid []*judge.Summary
+	exp.Observe = func(s *judge.Summary) {
+		if s.Exit == judge.ExitInvalid {
+			invalid = append(invalid, s)
+		}
+	}
 	runs, first, err := exp.Measure(ctx, o.Seed, o.Seeds, attempts)
+	r.Violations = append(r.Violations, f.violations(side, &exp.Failure, invalid)...)
 	if err != nil {
 		return nil, err
 	}
@@ -144,24 +158,6 @@ func (f *Finding) measureSide(ctx context.Context, side string, o *Options, r *R
 		r.Story = describeRun(first, &exp.Failure)
 	}
 	return &runs, nil
-}
-
-// verdict compares both sides with their expected failure rates, and returns the values of Exit and
-// Why.
-func (r *Result) verdict(seeds int) (exit int, why string) {
-	if r.Fixed != nil && r.Fixed.Failed > 0 {
-		return judge.ExitInvalid, fmt.Sprintf("%s shows it too, in %s", r.Fixed.Ref, r.Fixed.Failures[0].Run)
-	}
-	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
-		if s != nil && s.Conclusive() < seeds {
-			return judge.ExitUnknown, fmt.Sprintf("%d runs of %s were inconclusive, for example %s", s.Silent, s.Ref, s.SilentWhy)
-		}
-	}
-	if minFailures := max(1, seeds*8/10); r.Bad != nil && r.Bad.Failed < minFailures {
-		return judge.ExitInvalid, fmt.Sprintf("%s should reproduce the problem in at least %d of %d runs",
-			r.Bad.Ref, minFailures, r.Bad.Conclusive())
-	}
-	return judge.ExitValid, ""
 }
 
 // describeRun describes a run's faults, and its first anomaly that matches the finding.
@@ -197,7 +193,7 @@ func (r *Result) Rates(symptom string) string {
 		sides = append(sides, fmt.Sprintf("%s: %s%d of %d", s.Ref, prefix, s.Failed, s.Conclusive()))
 	}
 	text := strings.Join(sides, "; ")
-	if r.Chance > 0 && r.Chance <= 0.5 {
+	if r.Chance > 0 && r.Chance < 0.5+1e-9 { // one half may have a rounding error
 		text += " (1 in " + formatRounded(1/r.Chance) + " by chance)"
 	}
 	return text

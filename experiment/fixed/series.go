@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -24,32 +25,34 @@ type Series struct {
 	Jobs    int // concurrent runs
 	// Ended is called after each run, with the result so far. May be nil.
 	Ended func(*Side)
+	// Observe is called with the summary of each counted run, in seed order. May be nil.
+	Observe func(*judge.Summary)
 }
 
 // Measure runs seeds from first upwards, until n runs were conclusive or n+2 were inconclusive. If
 // none has failed, it continues up to maxRuns conclusive runs. When ctx ends, it returns the result
 // so far. example is the first failing run, or nil.
-func (s Series) Measure(ctx context.Context, first uint64, n, maxRuns int) (stats Side, example *judge.Summary, err error) {
-	stats = newSide(s.Ref)
+func (s Series) Measure(ctx context.Context, first uint64, n, maxRuns int) (side Side, example *judge.Summary, err error) {
+	side = newSide(s.Ref)
 	seed := func(i int) (uint64, bool) {
 		wanted := n
-		if stats.Failed == 0 && stats.Conclusive() >= n {
+		if side.Failed == 0 && side.Conclusive() >= n {
 			wanted = max(n, maxRuns)
 		}
-		return first + uint64(i), i < wanted+stats.Silent
+		return first + uint64(i), i < wanted+side.Silent
 	}
-	err = s.run(ctx, &stats, seed, func(r *seedResult) bool {
+	err = s.run(ctx, &side, seed, func(r *seedResult) bool {
 		if r.outcome == series.Fail && example == nil {
 			example = &r.summary
 		}
-		return stats.Silent < n+2
+		return side.Silent < n+2
 	})
-	return stats, example, err
+	return side, example, err
 }
 
-// run adds runs to stats in seed order, until more returns false, the seeds run out or ctx ends.
+// run adds runs to side in seed order, until more returns false, the seeds run out or ctx ends.
 // It keeps only the directories of counted runs that show the failure or violate a guarantee.
-func (s Series) run(ctx context.Context, stats *Side, seeds series.Inputs[uint64], more func(*seedResult) bool) (err error) {
+func (s Series) run(ctx context.Context, side *Side, seeds series.Inputs[uint64], more func(*seedResult) bool) (err error) {
 	remove := func(r *seedResult) {
 		if _, openErr := histories.OpenRun(r.summary.Run); r.summary.Run != "" && openErr == nil {
 			err = errors.Join(err, os.RemoveAll(r.summary.Run))
@@ -65,11 +68,14 @@ func (s Series) run(ctx context.Context, stats *Side, seeds series.Inputs[uint64
 			err = errors.Join(r.err, err)
 			break
 		}
-		if !stats.add(r) {
+		if !side.add(r) {
 			remove(r)
 		}
+		if s.Observe != nil {
+			s.Observe(&r.summary)
+		}
 		if s.Ended != nil {
-			s.Ended(stats)
+			s.Ended(side)
 		}
 		if !more(r) {
 			break
@@ -101,22 +107,7 @@ func (s Series) runSeed(ctx context.Context, seed uint64) *seedResult {
 // Chance returns the p-value of the one-sided Fisher's exact test: the probability that the bad
 // build has at least its observed share of the failures, if both builds have the same failure rate.
 func Chance(bad, good *Side) float64 {
-	runs, failures := bad.Conclusive()+good.Conclusive(), bad.Failed+good.Failed
-	p := 0.0
-	for k := bad.Failed; k <= failures; k++ {
-		p += choose(bad.Conclusive(), k) * choose(good.Conclusive(), failures-k) / choose(runs, failures)
-	}
-	return min(p, 1)
-}
-
-// choose is the binomial coefficient. It is finite up to n = 1,029.
-func choose(n, k int) float64 {
-	if k > n {
-		return 0
-	}
-	c := 1.0
-	for i := range min(k, n-k) {
-		c = c / float64(i+1) * float64(n-i)
-	}
-	return c
+	return stats.Fisher(
+		stats.Sample{Hits: bad.Failed, Runs: bad.Conclusive()},
+		stats.Sample{Hits: good.Failed, Runs: good.Conclusive()})
 }

@@ -1,0 +1,58 @@
+package findings
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/fixed"
+)
+
+// Violation is a run with a forbidden anomaly that its finding does not explain. A single one fails
+// the finding.
+type Violation struct {
+	Side  string        `json:"side"`  // SideBad or SideFixed
+	Class checker.Class `json:"class"` // of the first such anomaly
+	Seed  uint64        `json:"seed"`
+	Run   string        `json:"run"` // the run's directory
+}
+
+// String describes the violation in a sentence.
+func (v Violation) String() string {
+	return fmt.Sprintf("the %s side unexpectedly violated its guarantee (%s), in %s", v.Side, v.Class, v.Run)
+}
+
+// violations returns the invalid runs of a side that the finding does not explain. Only the bad
+// side of a bug is expected to violate a guarantee.
+func (f *Finding) violations(side string, failure *fixed.Failure, invalid []*judge.Summary) (found []Violation) {
+	var expected []checker.Class
+	if side == SideBad && f.Kind == KindBug {
+		expected = f.symptoms(failure, invalid)
+	}
+	for _, run := range invalid {
+		for i := range run.Anomalies {
+			if a := &run.Anomalies[i]; !a.Permitted && !slices.Contains(expected, a.Class) {
+				found = append(found, Violation{Side: side, Class: a.Class, Seed: run.Seed, Run: run.Run})
+				break
+			}
+		}
+	}
+	return found
+}
+
+// symptoms returns the anomaly classes of a bug: those of its signatures, and those of the runs
+// that reproduce it. A lost write, for example, often makes consumers skip offsets too.
+func (f *Finding) symptoms(failure *fixed.Failure, runs []*judge.Summary) (classes []checker.Class) {
+	for i := range f.Signatures {
+		classes = append(classes, f.Signatures[i].Class)
+	}
+	for _, run := range runs {
+		if slices.ContainsFunc(run.Anomalies, failure.Counts) {
+			for i := range run.Anomalies {
+				classes = append(classes, run.Anomalies[i].Class)
+			}
+		}
+	}
+	return classes
+}
