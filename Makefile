@@ -144,7 +144,7 @@ table: build
 # Runs the bad and the fixed side of every finding ten times.
 # It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.
 findings: build
-	bin/assay findings run '$(FINDINGS)' --store bin/findings
+	bin/assay findings run '$(FINDINGS)' --store bin/findings $(FINDINGS_FLAGS)
 
 # Runs both sides of three findings once. They need only two builds of NATS, and Redis.
 findings-sample: build
@@ -162,7 +162,7 @@ audit-steps:
 # Downloads the test histories of Knossos, Elle and elle-cli, and checks their known verdicts.
 groundtruth:
 	ci/groundtruth.sh bin/groundtruth
-	ASSAY_GROUNDTRUTH="$(CURDIR)/bin/groundtruth" $(GO) test -count=1 -run '^TestKnownVerdicts$$' ./checker/models
+	ASSAY_GROUNDTRUTH="$(CURDIR)/bin/groundtruth" $(GO) test -count=1 -v -run '^TestKnownVerdicts$$' ./checker/models
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...

@@ -1,4 +1,6 @@
 # The sharded nightly run; see ci/README.md. The `night` job merges and reports the results.
+# It recognizes a job by its ID, so jobs have no `name`. It reports a failed step named
+# "No guarantee was violated" as a violation.
 name: nightly
 on:
   schedule:
@@ -68,6 +70,9 @@ jobs:
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
           SEED: ${{ github.run_number }}000000
+      - name: No guarantee was violated
+        if: always()
+        run: ci/violations.sh bin/matrix/matrix-*.json
 
   systems: # the tests of every real system; the runner has Java and Maven
     runs-on: ubuntu-latest
@@ -79,7 +84,7 @@ jobs:
           go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: sudo apt-get update && sudo apt-get install -y rabbitmq-server redis-server
-      - run: make systems
+      - run: ci/noskip.sh TestRealEtcd,TestRealRedis,TestRealRabbitMQ make systems
         env:
           ASSAY_ALL_SYSTEMS: "1"
 
@@ -91,7 +96,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
-      - run: make audit-steps
+      - run: ci/noskip.sh TestAuditStepsOnRealKafka make audit-steps
 
   groundtruth: # other tools' histories with known verdicts
     runs-on: ubuntu-latest
@@ -101,9 +106,9 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
-      - run: make groundtruth
+      - run: ci/noskip.sh TestKnownVerdicts make groundtruth
 
-  findings: # ten runs of the bad and the fixed side; the runner has Java and Maven
+  findings: # at least ten runs of the bad and the fixed side; the runner has Java and Maven
     runs-on: ubuntu-latest
     timeout-minutes: 355
     strategy:
@@ -120,7 +125,15 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
       - if: matrix.system == 'redis' # other versions come from conda-forge
         uses: mamba-org/setup-micromamba@v2
-      - run: make findings FINDINGS='${{ matrix.system }}-*'
+      - run: make build && mkdir bin/findings
+      - name: Run # it is interrupted before the job times out, so that it still prints its result
+        shell: bash # with pipefail
+        run: |
+          timeout -s INT 335m make -o build findings -s FINDINGS='${{ matrix.system }}-*' FINDINGS_FLAGS='--json --progress' |
+            tee bin/findings/result.json
+      - name: No guarantee was violated
+        if: always()
+        run: ci/violations.sh bin/findings/result.json
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
@@ -137,6 +150,9 @@ jobs:
           go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: make table
+      - name: No guarantee was violated
+        if: always()
+        run: ci/violations.sh bin/table/table-*.json
       - name: Publish the table if it changed
         if: always()
         run: git diff --quiet docs/table.md || cat docs/table.md >> "$GITHUB_STEP_SUMMARY"
@@ -166,6 +182,9 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y redis-server
       - run: make build
       - run: bin/assay matrix --contract --target ${{ matrix.system }} --seed ${{ github.run_number }}00 --store bin/contract
+      - name: No guarantee was violated
+        if: always()
+        run: ci/violations.sh bin/contract/contract-*.json
       - uses: actions/upload-artifact@v7
         if: always()
         with:
@@ -173,12 +192,17 @@ jobs:
           path: bin/contract
 
   night:
-    needs: shard
+    needs: [shard, tests, systems, audit-steps, groundtruth, findings, table, contract]
     if: always()
     runs-on: ubuntu-latest
     timeout-minutes: 30
+    permissions:
+      contents: read
+      actions: read # to list the jobs
     steps:
       - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the summary lists the commits since a failure was last absent
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
@@ -187,15 +211,24 @@ jobs:
           pattern: shard-*
           path: shards
       - name: Restore the latest failure history
+        if: always()
         uses: actions/cache/restore@v5
         with:
           path: nights/past.json
           key: nightly-past-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nightly-past-
+      - name: List the jobs # unlike the needs context, the API has each entry of a matrix
+        if: always()
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh api "repos/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID/jobs?per_page=100" \
+            --jq '{jobs: [.jobs[] | select(.name != "night")]}' > "$RUNNER_TEMP/jobs.json"
       - name: Merge
+        if: always()
         run: | # download-artifact creates no subdirectory if only one artifact matches
           if [ -f shards/plan.json ]; then set -- shards; else set -- shards/*; fi
-          ci/nightly --merge "$@" --out night
+          ci/nightly --merge "$@" --jobs-file "$RUNNER_TEMP/jobs.json" --out night
       - name: Summary
         if: always()
         run: cat night/summary.md >> "$GITHUB_STEP_SUMMARY"
