@@ -7,6 +7,8 @@ inputs:
     description: Flags of `assay run`. Without `run`, `hunt` and `test`, assay is only put on the PATH.
   hunt:
     description: Flags of `assay hunt`, except --out and --junit
+  past:
+    description: A name under which the hunt's failure history is cached between runs. Give each job and shard its own.
   test:
     description: Arguments of `go test`, for packages that use assaytest
   permitted:
@@ -28,12 +30,20 @@ outputs:
 runs:
   using: composite
   steps:
+    - if: ${{ inputs.past != '' }}
+      uses: actions/cache/restore@v5
+      continue-on-error: true # the hunt reports a missing history
+      with:
+        path: ${{ runner.temp }}/assay-past/${{ inputs.past }}
+        key: assay-past/${{ inputs.past }}/
+        restore-keys: assay-past/${{ inputs.past }}/
     - id: assay
       shell: bash
       working-directory: ${{ inputs.working-directory }}
       env:
         RUN: ${{ inputs.run }}
         HUNT: ${{ inputs.hunt }}
+        PAST: ${{ inputs.past }}
         TEST: ${{ inputs.test }}
         PERMITTED: ${{ inputs.permitted }}
         VERSION: ${{ github.action_ref }}
@@ -45,6 +55,10 @@ runs:
         fi
         if [ -n "$HUNT" ] && [ -n "$RUN$TEST" ]; then
           echo '::error::give "hunt" without "run" and "test"'
+          exit 1
+        fi
+        if [ -n "$PAST" ] && ! [[ -n $HUNT && $PAST =~ ^[[:alnum:]][[:alnum:]@._-]*$ ]]; then
+          echo '::error::"past" needs "hunt", and takes a name such as nats-1'
           exit 1
         fi
         if [ -z "$TEST" ]; then
@@ -76,6 +90,13 @@ runs:
             exit 1
           fi
           title='assay hunt' command=("$RUNNER_TEMP/assay/assay" hunt --out "$store" --junit "$store/junit.xml")
+          if [ -n "$PAST" ]; then
+            if grep -qE '^--past(=|$)' <<<"$words"; then
+              echo '::error::give the input "past" or the flag --past, not both'
+              exit 1
+            fi
+            command+=(--past "$RUNNER_TEMP/assay-past/$PAST/past.json")
+          fi
           upload # in advance, so that a cancelled job keeps its reports
         fi
 
@@ -88,6 +109,7 @@ runs:
           code=1
         fi
         {
+          if [ -f "$store/summary.md" ]; then head -c 80000 "$store/summary.md" && echo; fi
           echo "### $title ${args[*]}"
           printf '\nExit code %s\n\n```\n' "$code"
           head -c 500000 "$store.txt" # GitHub allows 1 MiB per step
@@ -108,6 +130,11 @@ runs:
         if [ "$code" = 4 ] && [ "$PERMITTED" = true ]; then exit 0; fi
         if [ -z "$HUNT" ] && [ "$code" != 0 ] && [ -n "$(ls "$store")" ]; then upload; fi
         exit "$code"
+    - if: ${{ always() && inputs.past != '' && steps.assay.outputs.runs != '' }}
+      uses: actions/cache/save@v5
+      with:
+        path: ${{ runner.temp }}/assay-past/${{ inputs.past }}
+        key: assay-past/${{ inputs.past }}/${{ github.run_id }}-${{ steps.assay.outputs.artifact }}
     - if: ${{ always() && steps.assay.outputs.runs != '' }}
       uses: actions/upload-artifact@v7
       with:

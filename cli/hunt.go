@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/experiment/hunt"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 	"github.com/assay-project/assay/internal/yamlfile"
 )
 
@@ -37,7 +40,7 @@ Ctrl-C stops the hunt and keeps the results so far.
 The exit code is 3 if there is a new failure. Otherwise it is 1 if the harness failed, 2 if the hunt was
 interrupted or at least half of the runs were inconclusive, 4 if a run had allowed anomalies, and else 0.`,
 		Example: `  assay hunt --target nats@2.10.18 --budget 10m --out hunt
-  assay hunt --target nats --program ./nats-server --budget 8h
+  assay hunt --target nats --program ./nats-server --budget 8h --past past.json
   assay hunt --target nats --accept nats-unsynced-directory --junit hunt.xml
   assay hunt --any-settings --mode isr,dledger --shard 2/4`,
 		Args: exactArgs(0, "flags only"),
@@ -61,7 +64,7 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 		fl.AddFlag(run.Flags().Lookup(name))
 	}
 	fl.Lookup("bootstrap").Hidden, fl.Lookup("compose").Hidden = true, true // defined only so that the error can explain why they are rejected
-	fl.Lookup("time").Usage = "duration of each search run's load (default: 1m, or less if the budget is under 8m)"
+	fl.Lookup("time").Usage = "duration of each search run's load (default: 1m, or less in real time if the budget is under 20m)"
 	fl.Lookup("rate").Usage = "operations per second (default: random for each run)"
 	fl.Lookup("clients").Usage = "number of clients (default: random for each run)"
 	fl.Lookup("seed").Usage = "seed of the first run (default: random, printed first)"
@@ -75,12 +78,15 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.StringVar(&f.shard, "shard", "", "use only the seeds of part `I/N`, so that N hunts never share one")
 	fl.StringSliceVar(&o.Accept, "accept", nil,
 		"comma-separated group `IDS` and findings that do not fail the hunt; may be repeated")
+	fl.StringVar(&o.Past.File, "past", "", "history `FILE` to read and update: rerun its failures first, and report which are new")
+	fl.StringVar(&o.Past.Commit, "commit", "", "with --past: the tested `COMMIT` (default: HEAD of the repository with the program or target file)")
+	fl.BoolVar(&o.Past.RerunsOnly, "reruns-only", false, "with --past: only rerun the saved plans")
 	fl.StringVar(&f.run.gate.junit, "junit", "", "write the verdict and the groups to this `FILE` as JUnit XML")
 	groupFlags(fl, commonFlags, "program", "budget", "mode", "any-settings")
 	groupFlags(fl, loadFlags, "workload", "time")
 	groupFlags(fl, seedFlags, "seed", "seeds", "shard")
 	groupFlags(fl, outputFlags, "out")
-	groupFlags(fl, pipelineFlags, "accept", "junit")
+	groupFlags(fl, pipelineFlags, "accept", "past", "commit", "reruns-only", "junit")
 }
 
 // resolve validates and normalizes the flags that `assay run` does not have.
@@ -100,6 +106,10 @@ func (f *huntFlags) resolve(isSet func(flag string) bool) (err error) {
 			return fmt.Errorf("--%s is empty: specify a name, or omit the flag", flag)
 		}
 	}
+	if isSet("past") && o.Past.File == "" {
+		return errors.New("--past is empty: specify a file, or omit the flag")
+	}
+	o.Past.URL = gitHubRunURL()
 	if isSet("seeds") && o.Seeds < 1 {
 		return fmt.Errorf("--seeds %d (want at least 1)", o.Seeds)
 	}
@@ -107,6 +117,15 @@ func (f *huntFlags) resolve(isSet func(flag string) bool) (err error) {
 		o.Shard, err = series.ParseShard(f.shard)
 	}
 	return err
+}
+
+// gitHubRunURL returns the page of the current GitHub Actions run, or "" outside one.
+func gitHubRunURL() string {
+	parts := []string{os.Getenv("GITHUB_SERVER_URL"), os.Getenv("GITHUB_REPOSITORY"), "actions/runs", os.Getenv("GITHUB_RUN_ID")}
+	if slices.Contains(parts, "") {
+		return ""
+	}
+	return strings.Join(parts, "/")
 }
 
 func (f *huntFlags) isJUnitInOutputDir() bool {
@@ -134,7 +153,20 @@ func (a *app) hunt(ctx context.Context, f *huntFlags) error {
 	if err := f.run.gate.writeJUnitWith(r.JUnit); err != nil {
 		return err
 	}
-	return a.printResult(f.run.json, r, r.Exit, func() error { return a.printWrapped("%s", r.Text()) })
+	return a.printResult(f.run.json, r, r.Exit, func() error { return a.printf("%s", wrapHuntText(r)) })
+}
+
+// wrapHuntText wraps the long lines of a result, except its bisect commands.
+func wrapHuntText(r *hunt.Result) string {
+	var b strings.Builder
+	for line := range strings.Lines(r.Text()) {
+		isCommand := func(e memory.Entry) bool { return e.Bisect == strings.TrimSpace(line) }
+		if r.Past == nil || !slices.ContainsFunc(r.Past.New, isCommand) {
+			line = wrapLongLines(line)
+		}
+		b.WriteString(line)
+	}
+	return b.String()
 }
 
 // showHuntProgress prints a hunt's events on standard error. The status is an updating line on a

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,6 +39,25 @@ func fakeAssay(t *testing.T, script string) []string {
 	return []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "FAKE=" + filepath.Join(dir, "fake")}
 }
 
+func TestActionKeepsTheHistory(t *testing.T) {
+	steps := readAction(t).Runs.Steps
+	restore, save := steps[restoreStep], steps[saveStep]
+	require.Equal(t, restore.With["path"], save.With["path"])
+	require.True(t, strings.HasPrefix(save.With["key"], restore.With["restore-keys"]))
+	require.Contains(t, save.If, "always()", "a hunt with a failure fails its step")
+
+	assay := fakeAssay(t, `printf '<%s>' "$@"; echo '## New: 1' >"$3/summary.md"; exit 3`)
+	r := runActionStep(t, map[string]string{"hunt": "--seed 1", "past": "nats-1"}, assay...)
+	require.Equal(t, 3, r.exitCode, r.log)
+	cached := strings.NewReplacer("${{ runner.temp }}", filepath.Dir(r.path), "${{ inputs.past }}", "nats-1").Replace(save.With["path"])
+	require.Contains(t, r.log, "<--past><"+cached+"/past.json>")
+	require.True(t, strings.HasPrefix(r.summary, "## New: 1\n"), r.summary)
+	for flags, name := range map[string]string{"--seed 1": "a/b", "--past x": "a"} {
+		r = runActionStep(t, map[string]string{"hunt": flags, "past": name}, assay...)
+		require.Equal(t, 1, r.exitCode, r.log)
+	}
+}
+
 func TestActionReportsFailedHunts(t *testing.T) {
 	trials.Integration(t, "runs the GitHub action")
 	const writeReports = `printf '<%s>' "$@"; mkdir "$3/a" "$3/b"; yes | head -c 2000000 >"$3/a/report.md"; echo '# A loss' >"$3/b/report.md"; `
@@ -52,6 +72,7 @@ func TestActionReportsFailedHunts(t *testing.T) {
 	}
 	for _, inputs := range []map[string]string{
 		{"hunt": "--out x"}, {"hunt": "--junit=x"}, {"hunt": "--seed 1", "run": "--seed 1"}, {"hunt": "--seed 1", "test": "."}, {"hunt": "--help"},
+		{"run": "--seed 1", "past": "a"},
 	} {
 		r := runActionStep(t, inputs, fakeAssay(t, "exit 0")...)
 		require.Equal(t, 1, r.exitCode, inputs)

@@ -31,10 +31,18 @@ type action struct {
 		Steps []struct {
 			ID, If, Uses, Shell, Run string
 			WorkingDirectory         string `yaml:"working-directory"`
+			ContinueOnError          bool   `yaml:"continue-on-error"`
 			Env, With                map[string]string
 		}
 	}
 }
+
+// The first steps of the action.
+const (
+	restoreStep = iota
+	scriptStep
+	saveStep
+)
 
 func readAction(t *testing.T) *action {
 	t.Helper()
@@ -58,7 +66,7 @@ type stepResult struct {
 	path                  string // directory that the step added to PATH
 }
 
-// runActionStep runs the action's first step as GitHub would, with the current directory as the
+// runActionStep runs the action's script as GitHub would, with the current directory as the
 // checked-out repository.
 func runActionStep(t *testing.T, inputs map[string]string, env ...string) stepResult {
 	t.Helper()
@@ -80,7 +88,7 @@ func runActionStep(t *testing.T, inputs map[string]string, env ...string) stepRe
 			return values[name]
 		})
 	}
-	s, dir := a.Runs.Steps[0], t.TempDir()
+	s, dir := a.Runs.Steps[scriptStep], t.TempDir()
 	require.NotContains(t, s.Run, "${{", "inputs must not be interpolated into the script")
 	cmd := exec.CommandContext(t.Context(), "bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", s.Run)
 	cmd.Dir = expand(s.WorkingDirectory)

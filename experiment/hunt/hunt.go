@@ -2,7 +2,8 @@
 // testing, in which each seed chooses its own settings and faults. It groups their violations by
 // symptom, reruns and shrinks the first run of each new group, and writes a bug report for it.
 //
-// It writes only to its output directory, never tests an existing cluster, and posts nothing.
+// It writes only to its output directory and its failure history, never tests an existing cluster,
+// and posts nothing.
 package hunt
 
 import (
@@ -18,6 +19,8 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/markup"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 // Options describe a hunt.
@@ -36,6 +39,7 @@ type Options struct {
 	Jobs        int      // concurrent runs; 0: as many as the machine sustains
 	Accept      []string // failure group IDs and names of known bugs that do not fail the hunt
 	Out         string   // must be empty or absent
+	Past        Past
 	Hooks       experiment.Hooks
 	// Meanings explains anomaly classes in the reports. It may be nil.
 	Meanings map[string]string
@@ -46,11 +50,12 @@ type Options struct {
 
 // Files of the output directory.
 const (
-	resultFile = "hunt.json"
-	runsFile   = "runs.jsonl"
-	indexFile  = "index.html"
-	workDir    = "running"
-	reportFile = "report.md" // in the directory of a group
+	resultFile  = "hunt.json"
+	runsFile    = "runs.jsonl"
+	indexFile   = "index.html"
+	summaryFile = "summary.md" // only with a history
+	workDir     = "running"
+	reportFile  = "report.md" // in the directory of a group
 )
 
 // hunter is one hunt in progress.
@@ -59,7 +64,8 @@ type hunter struct {
 	catalog         experiment.Catalog
 	virtual         bool
 	known           *knownFailures
-	start, deadline time.Time // all runs are cancelled at the deadline
+	past            *loadedPast // nil without a history
+	start, deadline time.Time   // all runs are cancelled at the deadline
 	scheduler       *scheduler
 	cancel          context.CancelFunc
 	investigations  sync.WaitGroup
@@ -89,7 +95,12 @@ func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, e
 	h.update(h.logConfigurations)
 	var monitor sync.WaitGroup
 	monitor.Go(func() { h.monitor(runCtx) })
-	h.search(runCtx)
+	if h.past != nil {
+		h.rerunPast(runCtx)
+	}
+	if !o.Past.RerunsOnly {
+		h.search(runCtx)
+	}
 	h.investigations.Wait()
 	cancel()
 	monitor.Wait()
@@ -113,6 +124,7 @@ func (h *hunter) update(change func() error) {
 	slices.SortStableFunc(r.Groups, func(a, b *Group) int { return a.rank() - b.rank() })
 	r.NeverReached = r.coverageGaps()
 	r.setVerdict(h.err)
+	h.updatePast()
 	h.fail(errors.Join(series.WriteJSON(h.path(resultFile), r), writeIndex(h.path(indexFile), r)))
 }
 
@@ -127,7 +139,7 @@ func (h *hunter) fail(err error) {
 // logf reports an event. The caller holds the lock.
 func (h *hunter) logf(format string, args ...any) {
 	if h.Log != nil {
-		h.Log(printable(fmt.Sprintf(format, args...)))
+		h.Log(markup.Printable(fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -140,6 +152,7 @@ type completedRun struct {
 	kind       string          // see Occurrence.Kind
 	spec       experiment.Spec // not set for a shrink attempt
 	config     *Configuration  // set only for a search run
+	problem    *memory.Problem // set only for a rerun of its saved plan
 	duration   time.Duration
 	overloaded bool
 	keptAs     string // the name of a copy in a group's directory, if there is one

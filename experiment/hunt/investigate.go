@@ -69,6 +69,9 @@ func (h *hunter) investigate(ctx context.Context, g *Group) {
 		h.rerun(ctx, a, urgentReruns, g)
 	}
 	h.scheduler.setPriority(a, priorityNormal)
+	if h.past != nil {
+		h.measureRates(ctx, a, g)
+	}
 	h.rerun(ctx, a, totalReruns-g.Reproducer.Reruns, g)
 }
 

@@ -58,6 +58,13 @@ func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []stri
 		}
 	}
 	for _, a := range gr.assignments {
+		if err := h.addSighting(a, run); err != nil {
+			return ids, err
+		}
+		if a.opens {
+			h.updatePast()
+			h.logf("%s: %s failure %s: %s", run.name(), h.result.status(a.group), a.group.ID, a.group.Title)
+		}
 		hasNewSymptom := a.group.addOtherSymptoms(gr.bySymptom)
 		if err := h.addOccurrence(a, run, hasNewSymptom); err != nil {
 			return ids, err
@@ -66,7 +73,7 @@ func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []stri
 			return ids, err
 		}
 	}
-	if len(opened) > 0 && h.result.countNewGroups() <= maxGroups {
+	if len(opened) > 0 && !h.Past.RerunsOnly && h.result.countNewGroups() <= maxGroups {
 		h.startInvestigations(ctx, opened)
 	}
 	return ids, nil
@@ -83,7 +90,6 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	}
 	run.keptAs = g.Reproducer.Run
 	h.result.Groups = append(h.result.Groups, g)
-	h.logf("%s: %s failure %s: %s", run.name(), g.status(), g.ID, g.Title)
 	g.NotShrunk = "the hunt did not get to it"
 	if g.Accepted {
 		g.NotShrunk = "the failure is accepted"

@@ -21,7 +21,7 @@ import (
 
 // prepare validates everything, fetches the server, and only then creates the output directory.
 func (h *hunter) prepare(ctx context.Context) (err error) {
-	if err = h.validate(); err != nil {
+	if err = cmp.Or(h.validate(), h.Past.validate()); err != nil {
 		return err
 	}
 	if h.known, err = newKnownFailures(h.Accept); err != nil {
@@ -50,6 +50,9 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 		if err = h.configure(); err != nil {
 			return err
 		}
+	}
+	if err = h.loadPast(ctx); err != nil {
+		return err
 	}
 	// If two hunts use the same directory, only one can create the work directory.
 	return cmp.Or(os.MkdirAll(h.Out, 0o755), os.Mkdir(h.path(workDir), 0o755))
@@ -228,6 +231,9 @@ func (r *Result) keepSafestModes() {
 }
 
 func (h *hunter) logConfigurations() error {
+	if h.Past.RerunsOnly {
+		return nil
+	}
 	workloads := make(map[string][]string)
 	for _, c := range h.result.Configurations {
 		key := strings.TrimSpace(c.Mode + " mode " + formatOptions(c.Set))

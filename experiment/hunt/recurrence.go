@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/markup"
 )
 
 // Recurrence is the result of `assay run --symptom`.
@@ -64,7 +65,7 @@ func (r *Recurrence) Text(s *judge.Summary) string {
 	var b strings.Builder
 	list := func(label string, symptoms map[string]string) {
 		for _, id := range slices.Sorted(maps.Keys(symptoms)) {
-			fmt.Fprintf(&b, "%s %s: %s\n", label, id, printable(symptoms[id]))
+			fmt.Fprintf(&b, "%s %s: %s\n", label, id, markup.Printable(symptoms[id]))
 		}
 	}
 	list("matching symptom", r.Matching)

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/memory"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -27,6 +28,12 @@ type Result struct {
 	Interrupted bool     `json:"interrupted"`
 	Error       string   `json:"error,omitempty"`
 	Unknown     []string `json:"unknown"` // empty unless the verdict is unknown
+
+	// Past compares the hunt with its failure history. It is nil without one.
+	Past *memory.Report `json:"past,omitempty"`
+	// Observation is what the hunt adds to a history.
+	Observation memory.Observation `json:"observation"`
+	RerunsOnly  bool               `json:"reruns_only,omitempty"`
 
 	Runs           Counts               `json:"runs"`
 	Groups         []*Group             `json:"groups"`
@@ -46,6 +53,7 @@ type Result struct {
 	InvestigationMS int64 `json:"investigation_ms"`
 
 	skipped []Gap // modes and workloads that are not searched
+	pastErr error // why the history was not saved
 }
 
 // ExemptionRun is a kept run with an anomaly that an exemption covers.
@@ -171,7 +179,7 @@ func newResult(o *Options) *Result {
 	return &Result{
 		Out: o.Out, Seed: o.Spec.Seed, Env: o.Spec.Env, Target: o.Spec.Target, BudgetMS: o.Budget.Milliseconds(),
 		Groups: []*Group{}, Problems: []*Problem{}, Configurations: []*Configuration{}, NeverReached: []Gap{},
-		ExemptionRuns: make(map[string]ExemptionRun),
+		ExemptionRuns: make(map[string]ExemptionRun), RerunsOnly: o.Past.RerunsOnly,
 	}
 }
 
@@ -201,6 +209,8 @@ func (r *Result) setVerdict(fatal error) {
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(fatal)
 	case r.countNewGroups() > 0:
 		r.Exit = judge.ExitInvalid
+	case r.pastErr != nil:
+		r.Exit, r.Error = judge.ExitError, judge.OneLine(r.pastErr)
 	case failed >= 0:
 		r.Exit, r.Error = judge.ExitError, r.Problems[failed].Why
 	case why != "":
@@ -220,6 +230,10 @@ func (r *Result) inconclusiveReason() string {
 		return "the hunt has not finished"
 	case r.Interrupted:
 		return "the hunt was interrupted"
+	case r.RerunsOnly && r.conclusiveReruns() == 0:
+		return "no saved plan was rerun to a verdict"
+	case r.RerunsOnly:
+		return ""
 	case r.Runs.Total == 0:
 		return "no run finished within the budget"
 	case r.Runs.conclusive() <= r.Runs.Unknown:

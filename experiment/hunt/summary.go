@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/markup"
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report"
 )
@@ -36,9 +37,12 @@ func (c Counts) String() string {
 	return text.Count(c.Total, "run") + " (" + strings.Join(parts, ", ") + ")"
 }
 
-func (g *Group) status() string {
-	if g.Accepted {
+func (r *Result) status(g *Group) string {
+	switch {
+	case g.Accepted:
 		return "accepted"
+	case r.isOngoing(g):
+		return "ongoing"
 	}
 	return "new"
 }
@@ -102,11 +106,14 @@ func (r *Result) headline() string {
 	case judge.ExitUnknown:
 		return "inconclusive: " + r.Unknown[0]
 	}
-	s := text.Count(r.countNewGroups(), "new failure")
-	if accepted := len(r.Groups) - r.countNewGroups(); accepted > 0 {
-		s += " and " + text.Count(accepted, "accepted failure")
+	var runs []string
+	if !r.RerunsOnly {
+		runs = append(runs, text.Count(r.Runs.Total, "run"))
 	}
-	s += " in " + text.Count(r.Runs.Total, "run")
+	if reruns := r.conclusiveReruns(); reruns > 0 {
+		runs = append(runs, text.CountOf(reruns, "rerun of a saved plan", "reruns of saved plans"))
+	}
+	s := r.describeFailures() + " in " + text.And(runs)
 	if r.Exit == judge.ExitPermitted {
 		s += fmt.Sprintf("; %d had anomalies that the configuration allows", r.Runs.Permitted)
 	}
@@ -116,7 +123,25 @@ func (r *Result) headline() string {
 	return s
 }
 
+// describeFailures counts the groups by status.
+func (r *Result) describeFailures() string {
+	counts := make(map[string]int)
+	for _, g := range r.Groups {
+		counts[r.status(g)]++
+	}
+	parts := []string{text.Count(counts["new"], "new failure")}
+	for _, status := range []string{"ongoing", "accepted"} {
+		if counts[status] > 0 {
+			parts = append(parts, text.Count(counts[status], status+" failure"))
+		}
+	}
+	return text.And(parts)
+}
+
 func (r *Result) describeEffort() string {
+	if r.RerunsOnly {
+		return "only saved plans were rerun"
+	}
 	s := fmt.Sprintf("%s in %v, up to %d at once; %d%% of the run time went to searching", r.Runs,
 		(time.Duration(r.WallMS) * time.Millisecond).Round(time.Second),
 		r.Jobs, 100*r.SearchMS/max(1, r.SearchMS+r.InvestigationMS))
@@ -137,11 +162,14 @@ func formatOptions(options map[string]string) string {
 // Text returns the result for a terminal, with the verdict last.
 func (r *Result) Text() string {
 	var b strings.Builder
-	linef := func(format string, args ...any) { b.WriteString(printable(fmt.Sprintf(format, args...)) + "\n") }
+	linef := func(format string, args ...any) { b.WriteString(markup.Printable(fmt.Sprintf(format, args...)) + "\n") }
+	if r.Past != nil {
+		b.WriteString(r.Past.Text() + "\n")
+	}
 	linef("%s: %s", r.systemName(), r.describeEffort())
 	for _, g := range r.Groups {
 		linef("")
-		linef("%s (%s): %s", g.ID, g.status(), g.Title)
+		linef("%s (%s): %s", g.ID, r.status(g), g.Title)
 		linef("  found in %s; plan with %s; %s",
 			g.describeRuns(), text.Count(g.Reproducer.Faults, "fault"), g.Reproducer.describeRecurrence())
 		for _, known := range g.Resembles {
@@ -185,7 +213,7 @@ func (r *Result) JUnit(w io.Writer) error {
 			status = report.RowUnsupported
 		}
 		suite.Add(g.ID, "", status, report.JUnitReason{
-			Message: g.status() + ": " + g.Title,
+			Message: r.status(g) + ": " + g.Title,
 			Details: strings.TrimSpace(strings.Join([]string{p.Explanation, p.describeRecurrence(),
 				filepath.Join(r.Out, g.Report), p.Command, g.twinNote()}, "\n")),
 		})
@@ -208,7 +236,7 @@ func writeIndex(file string, r *Result) error {
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
 		"pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "sizeNote": (*Group).sizeNote, "size": Occurrence.describeSize, "exemption": describeExemption,
-		"status": (*Group).status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
+		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {
 		return err

@@ -1,0 +1,151 @@
+// Describes the failures of a run for the failure history.
+
+package hunt
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/nemesis/planfile"
+)
+
+// Sightings checks a stored run again, and identifies its failures as a hunt would. Their reports are
+// relative to the run's directory.
+func Sightings(ctx context.Context, catalog experiment.Catalog, run string) (all []memory.Sighting, err error) {
+	res, err := catalog.Judge(ctx, run, experiment.JudgeOptions{})
+	if err != nil {
+		return nil, err
+	}
+	spec, err := experiment.RerunSpec(run)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range new(knownFailures).groupRun(res, independentFailures(res), nil, kindSearch).assignments {
+		origin, related := a.origin(res)
+		s := newSighting(origin, a.group)
+		s.Count, s.Related, s.Report, s.Plan = 1, related, "report.html", savedPlan(&spec, origin)
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// origin returns the symptom that identifies an assignment across nights, and those that followed it.
+// That is the first violated invariant, if an event log proves it to be the first.
+func (a *assignment) origin(res *experiment.Result) (_ Symptom, related []memory.Symptom) {
+	lead := a.failures[0]
+	var violations []*failure
+	for _, f := range allFailures(res) {
+		isAssigned := slices.ContainsFunc(a.failures, func(other *failure) bool { return other.incident == f.incident })
+		if isAssigned && f.Class == checker.Invariant {
+			violations = append(violations, &f)
+		}
+	}
+	first := firstViolation(violations)
+	if first == nil || res.Recorded().NodeLog() == nil {
+		return lead.Symptom, nil
+	}
+	for _, f := range append(violations, lead) {
+		if f.Symptom != first.Symptom {
+			related = appendMissing(related, f.stored())
+		}
+	}
+	return first.Symptom, related
+}
+
+func appendMissing[T comparable](list []T, more ...T) []T {
+	for _, item := range more {
+		if !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
+}
+
+func (s Symptom) stored() memory.Symptom {
+	out := memory.Symptom{Target: s.Target, Mode: s.Mode, Workload: s.Workload, Class: string(s.Class), Cause: s.Cause, After: s.After}
+	if s.Class == checker.Invariant {
+		out.Rule = s.Detail
+	} else {
+		out.Detail = s.Detail
+	}
+	return out
+}
+
+func newSighting(s Symptom, g *Group) memory.Sighting {
+	return memory.Sighting{ID: s.id(), Title: s.title(), Symptom: s.stored(), Group: g.ID, Accepted: g.Accepted, Report: g.Report}
+}
+
+// savedPlan takes a spec from experiment.RerunSpec. The plan is for any version of the target.
+func savedPlan(spec *experiment.Spec, s Symptom) *memory.Plan {
+	p := &memory.Plan{
+		Symptom: s.id(), Env: spec.Env, Mode: s.Mode, Workload: spec.Workload, Options: maps.Clone(spec.Options),
+		Nodes: spec.Nodes, Time: spec.Time, Rate: spec.Rate, Clients: spec.Clients, Seed: spec.Seed,
+		Faults: string(planfile.Marshal(*spec.Plan.Plan)),
+	}
+	delete(p.Options, target.OptVersion)
+	if len(p.Options) == 0 {
+		p.Options = nil // as after decoding, because plans are compared
+	}
+	return p
+}
+
+// addSighting counts a search run or a rerun of a saved plan. Other runs only repeat those, so they
+// count only if they open a group.
+func (h *hunter) addSighting(a *assignment, run *completedRun) error {
+	if !a.opens && run.kind != kindSearch && run.problem == nil {
+		return nil
+	}
+	o := &h.result.Observation
+	origin, related := a.origin(run.Result)
+	s := newSighting(origin, a.group)
+	if run.problem != nil && origin.isRecurrenceOf(run.problem.Plan.Symptom) {
+		s.Of = run.problem.ID
+	}
+	isOtherForm := run.kind != kindSearch && s.Of == "" // of the group that the rerun joined
+	i := slices.IndexFunc(o.Sightings, func(old memory.Sighting) bool {
+		return old.Group == s.Group && (old.ID == s.ID || isOtherForm)
+	})
+	if i < 0 {
+		spec, err := experiment.RerunSpec(run.Summary.Run)
+		if err != nil {
+			return err
+		}
+		s.Plan = savedPlan(&spec, origin)
+		i = len(o.Sightings)
+		o.Sightings = append(o.Sightings, s)
+	}
+	counted := &o.Sightings[i]
+	counted.Count++
+	counted.Of = cmp.Or(counted.Of, s.Of)
+	counted.Related = appendMissing(counted.Related, related...)
+	return nil
+}
+
+// saveShrunkPlan gives a group's sightings its current plan, if the run of that plan has their symptom.
+func (h *hunter) saveShrunkPlan(g *Group, res *experiment.Result) {
+	for i := range h.result.Observation.Sightings {
+		s := &h.result.Observation.Sightings[i]
+		if s.Group != g.ID {
+			continue
+		}
+		if f := findRecurrence(res, s.ID); f != nil {
+			s.Plan = savedPlan(&g.Reproducer.spec, f.Symptom)
+		}
+	}
+}
+
+// findRecurrence is Symptom.findIn for a symptom's ID.
+func findRecurrence(res *experiment.Result, id string) *failure {
+	for _, f := range allFailures(res) {
+		if f.isRecurrenceOf(id) {
+			return &f
+		}
+	}
+	return nil
+}

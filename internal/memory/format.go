@@ -1,0 +1,114 @@
+// Decodes and validates all formats of past.json.
+
+package memory
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// currentFormat is the only format that is written. Format 1 has no number, and lists commands.
+const currentFormat = 2
+
+// format is always encoded as currentFormat, so that the zero History is valid.
+type format struct{}
+
+func (format) MarshalJSON() ([]byte, error) { return json.Marshal(currentFormat) }
+
+var errNewer = errors.New("a newer version of assay wrote it")
+
+// UnmarshalJSON reads any format up to the current one.
+func (h *History) UnmarshalJSON(b []byte) error {
+	var header struct {
+		Format int `json:"past_format"`
+		Nights json.RawMessage
+	}
+	switch err := json.Unmarshal(b, &header); {
+	case err != nil:
+		return err
+	case header.Format > currentFormat:
+		return fmt.Errorf("%w (format %d, want up to %d)", errNewer, header.Format, currentFormat)
+	case header.Nights == nil:
+		return errors.New(`"nights" is missing`)
+	}
+	var stored struct {
+		Problems []*Problem
+		Nights   []Night
+		Failed   []failedCommand
+	}
+	if err := json.Unmarshal(b, &stored); err != nil {
+		return err
+	}
+	*h = History{Nights: slices.DeleteFunc(stored.Nights, func(n Night) bool { return n.StartTime.IsZero() })}
+	for i, p := range stored.Problems {
+		if p == nil || !idPattern.MatchString(p.ID) || len(p.Seen) == 0 || h.withID(p.ID) != nil {
+			return fmt.Errorf("problem %d is invalid", i+1)
+		}
+		h.Problems = append(h.Problems, p)
+	}
+	for i := range stored.Failed {
+		if err := h.migrate(&stored.Failed[i]); err != nil {
+			return fmt.Errorf("failure %d: %w", i+1, err)
+		}
+	}
+	for _, p := range h.Problems {
+		if p.Command != nil && !isSafeCommand(p.Command) {
+			p.Command, p.Skipped = nil, "its stored command is not a plain test of the reference broker"
+		}
+	}
+	return nil
+}
+
+// failedCommand is an entry of format 1.
+type failedCommand struct {
+	Args  []string
+	Looks string // "OUTCOME: MODE: REASON", where the reason may be a hunt's group ID
+	Since string
+	Tried time.Time
+	Clean int
+}
+
+// migrate adds a problem without a symptom. It is identified when its command or group fails again.
+func (h *History) migrate(f *failedCommand) error {
+	since, err := time.Parse(time.DateOnly, f.Since)
+	if err != nil {
+		return err
+	}
+	first := Mark{Night: since}
+	if i := slices.IndexFunc(h.Nights, func(n Night) bool { return n.Exit != 0 && date(n.StartTime) == f.Since }); i >= 0 {
+		first = Mark{h.Nights[i].StartTime, Revision{Commit: h.Nights[i].Commit}}
+	}
+	_, description, _ := strings.Cut(f.Looks, ": ")
+	mode, reason, _ := strings.Cut(description, ": ")
+	command := strings.Join(f.Args, " ")
+	s := CommandSighting(mode, command, reason+" (assay "+command+")", f.Args)
+	s.Symptom.Detail = reason
+	p := &Problem{
+		ID: s.ID, Title: s.Title, Symptom: s.Symptom, Command: f.Args, First: first, Seen: []Seen{{Mark: first, Count: 1}},
+		LastRerun: f.Tried, CleanReruns: f.Clean,
+	}
+	if f.Clean > 0 {
+		p.LastClean = f.Tried
+	}
+	if h.withID(p.ID) == nil {
+		h.Problems = append(h.Problems, p)
+	}
+	return nil
+}
+
+var (
+	idPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
+	// safeCommand matches arguments, one per line, that test a new cluster of the reference broker.
+	safeCommand = regexp.MustCompile(`^(run|matrix|hunt)(\n--any-settings|\n--env\n(sim|docker|linux|local)|\n--plan\n\w[\w/-]*(\.yaml)?|` +
+		`\n--(mode|set|workload|nemesis|nodes|time|rate|clients|interval|seed|seeds|rows|shard|budget|accept)\n\w[\w.,:=/@+-]*)*$`)
+)
+
+func isSafeCommand(args []string) bool {
+	hasLineBreak := slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "\n") })
+	return !hasLineBreak && safeCommand.MatchString(strings.Join(args, "\n"))
+}
