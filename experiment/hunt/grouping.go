@@ -31,6 +31,8 @@ type grouping struct {
 	hasEventLog bool
 	// relatedBefore has Group.related without the symptoms of this run.
 	relatedBefore map[*Group][]Symptom
+	// violatedAt has the time of the run's first violation of each invariant.
+	violatedAt map[Symptom]int64
 	// bySymptom has the group that each symptom of the run would open on its own.
 	bySymptom map[Symptom]*Group
 }
@@ -67,6 +69,7 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {
 	symptoms, groupOf := symptomsByIncident(res), make(map[*judge.Incident]*Group)
 	violation := firstViolation(failures)
+	gr.violatedAt = violationTimes(failures)
 	var consequences []*failure
 	for _, incident := range splitByIncident(failures) {
 		lead := incident[0]
@@ -77,20 +80,13 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 		}
 		groupOf[lead.incident] = gr.assign(lead, g)
 		groupOf[lead.incident].addRelated(symptoms[lead.incident])
+		if own := gr.withSameID(lead); own != nil {
+			own.narrowRules(symptoms[lead.incident])
+		}
 	}
 	for _, f := range consequences {
 		gr.assign(f, groupOf[violation.incident]).addRelated([]Symptom{f.Symptom})
 	}
-}
-
-// firstViolation returns the earliest violation of an invariant, or nil.
-func firstViolation(failures []*failure) (first *failure) {
-	for _, f := range failures {
-		if f.Class == checker.Invariant && (first == nil || f.anomaly.At < first.anomaly.At) {
-			first = f
-		}
-	}
-	return first
 }
 
 // mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
@@ -135,12 +131,15 @@ func (gr *grouping) explaining(incident []*failure) *Group {
 		if g.Accepted || g.Symptom.Mode != lead.Mode || g.isFarLarger(lead) {
 			return false
 		}
+		if gr.isIndependent(violation, g) {
+			return false
+		}
 		sharesRule := violation != nil && slices.Contains(g.related, violation.Symptom)
 		if !gr.hasEventLog {
 			sharesRule = sharesRule && lead.Class == checker.Invariant && gr.assignmentTo(g) != nil
 		}
 		recurs := slices.ContainsFunc(gr.relatedBefore[g], func(s Symptom) bool { return gr.repeats(s, lead.Symptom) })
-		return sharesRule || recurs
+		return sharesRule || recurs || (violation == nil && gr.differsOnlyInForm(lead, g))
 	})
 }
 

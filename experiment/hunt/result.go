@@ -140,6 +140,7 @@ type Group struct {
 	Search string `json:"search,omitempty"`
 
 	related    []Symptom               // all symptoms of its incidents, including consequences
+	rules      []Symptom               // the invariants that all incidents with its ID violate
 	firstSizes map[checker.Class]int64 // of its first failure of each class in a complete run
 	// needsFullRuns means that the first run was stopped early. Only a complete run can show that the
 	// stop did not cause the failure. It never changes, so it may be read without the lock.

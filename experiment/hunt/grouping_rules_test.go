@@ -1,0 +1,62 @@
+package hunt
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/report"
+)
+
+func violationAt(rule string, at int64) report.Finding {
+	v := violation(rule)
+	v.At = at
+	return v
+}
+
+// groupsWithEventLog returns the groups of a search run that has an event log.
+func groupsWithEventLog(t *testing.T, res *experiment.Result) []*Group {
+	known, err := newKnownFailures(nil)
+	require.NoError(t, err)
+	gr := &grouping{kind: kindSearch, hasEventLog: true, bySymptom: make(map[Symptom]*Group)}
+	var failures []*failure
+	for _, f := range independentFailures(res) {
+		gr.bySymptom[f.Symptom] = known.newGroup(res, &f)
+		failures = append(failures, &f)
+	}
+	gr.assignUnaccepted(res, failures)
+	return gr.groups
+}
+
+func TestSecondBugInTheSameIncidentGetsItsOwnGroup(t *testing.T) {
+	for name, c := range map[string]struct {
+		dirtyReadAt int64
+		lossAlone   bool
+		want        int
+	}{
+		"neither cause nor effect": {dirtyReadAt: 1, lossAlone: true, want: 2},
+		"possibly an effect":       {dirtyReadAt: 3, lossAlone: true, want: 1},
+		"possibly the cause":       {dirtyReadAt: 1, want: 1},
+	} {
+		res := new(experiment.Result)
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("retention-limits", 2), violationAt("no-dirty-reads", c.dirtyReadAt))
+		if c.lossAlone {
+			addIncident(res, newFinding(checker.LostWrite, 11, 1), violationAt("retention-limits", 4))
+		}
+		addIncident(res, violationAt("no-dirty-reads", 5))
+		require.Len(t, groupsWithEventLog(t, res), c.want, name)
+	}
+}
+
+func TestAnotherFormOfALossJoinsOnlyWithTheSameCause(t *testing.T) {
+	for name, want := range map[string]int{"removed-by-retention": 1, "cut-off": 2} {
+		res := new(experiment.Result)
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), violation("retention-limits")).Cause.Name = "removed-by-retention"
+		displaced := newFinding(checker.LostWrite, 11, 1)
+		displaced.Kind = detailDisplaced
+		addIncident(res, displaced).Cause.Name = name
+		require.Len(t, groupsWithEventLog(t, res), want, name)
+	}
+}
