@@ -68,13 +68,16 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 
 func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {
 	symptoms, groupOf := symptomsByIncident(res), make(map[*judge.Incident]*Group)
-	violation := firstViolation(failures)
 	gr.violatedAt = violationTimes(failures)
 	var consequences []*failure
+	originOf := make(map[*judge.Incident]*failure)
 	for _, incident := range splitByIncident(failures) {
 		lead := incident[0]
 		g := cmp.Or(gr.withSameID(lead), gr.explaining(incident))
-		if g == nil && firstViolation(incident) == nil && gr.mayFollow(&res.Summary, lead, violation) {
+		if g == nil {
+			originOf[lead.incident] = gr.originOf(res, incident, failures)
+		}
+		if originOf[lead.incident] != nil {
 			consequences = append(consequences, lead)
 			continue
 		}
@@ -85,19 +88,12 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 		}
 	}
 	for _, f := range consequences {
-		gr.assign(f, groupOf[violation.incident]).addRelated([]Symptom{f.Symptom})
+		origin := originOf[f.incident]
+		for groupOf[origin.incident] == nil { // it is a consequence itself
+			origin = originOf[origin.incident]
+		}
+		gr.assign(f, groupOf[origin.incident]).addRelated([]Symptom{f.Symptom})
 	}
-}
-
-// mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
-// replication shows in the same anomalies as a loss, such as stale reads.
-func (gr *grouping) mayFollow(s *judge.Summary, f, violation *failure) bool {
-	if violation == nil || f.anomaly.Kind == checker.WithinResponse {
-		return false
-	}
-	mayBeAffected := gr.hasEventLog || violation.anomaly.Part == f.anomaly.Part
-	isLater := violation.incident.FromMS <= f.incident.FromMS
-	return mayBeAffected && isLater && isConsequence(s, f.Class, checker.LostWrite)
 }
 
 // splitByIncident keeps the order of the failures.

@@ -1,0 +1,47 @@
+package hunt
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
+)
+
+func TestOnlyDamageAfterAnUnsafeStepJoinsItsGroup(t *testing.T) {
+	loss := newFinding(checker.LostWrite, 10, 1)
+	for name, c := range map[string]struct {
+		step, later report.Finding
+		cause       string
+		want        int
+	}{
+		"a loss":                  {step: violationAt("commit-quorum", 1e9), later: loss, want: 1},
+		"an incomplete leader":    {step: violationAt("commit-quorum", 1e9), later: violationAt("leader-completeness", 2e9), want: 1},
+		"a loss before the step":  {step: violationAt("commit-quorum", 3e9), later: loss, want: 2},
+		"a loss by retention":     {step: violationAt("commit-quorum", 1e9), later: loss, cause: "removed-by-retention", want: 2},
+		"a loss after dirty read": {step: violationAt("no-dirty-reads", 1e9), later: loss, want: 2},
+		"another unsafe step":     {step: violationAt("commit-quorum", 1e9), later: violationAt("log-recovery", 2e9), want: 2},
+	} {
+		res := new(experiment.Result)
+		addIncident(res, c.step)
+		later := addIncident(res, c.later)
+		later.ToMS, later.Cause.Name = 2000, c.cause
+		require.Len(t, groupsWithEventLog(t, res), c.want, name)
+	}
+}
+
+func TestOnlyAnEndlessOutageBelongsToAFailedRecovery(t *testing.T) {
+	outage := &failure{Symptom: Symptom{Detail: detailUnavailable}, incident: &judge.Incident{FromMS: 2000, ToMS: 9000}}
+	recovery := &failure{Symptom: Symptom{Detail: detailNoRecovery}, incident: new(judge.Incident)}
+	all := []*failure{outage, recovery}
+	sends := []recorded.Send{{Type: histories.OK, Return: 1e9}, {Type: histories.OK, Part: 1, Return: 10e9}}
+	require.Same(t, recovery, failedRecoveryAfter(sends, all[:1], all))
+
+	sends[1].Part = 0
+	require.Nil(t, failedRecoveryAfter(sends, all[:1], all))
+}
