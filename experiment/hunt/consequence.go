@@ -23,9 +23,11 @@ func unsafeStepRules() []string {
 	}
 }
 
-// damageRules returns the invariants that say that a message is missing, but not why.
+// damageRules returns the invariants that can fail merely because replicas lack what counts as committed.
 func damageRules() []string {
-	return []string{"leader-completeness", "candidate-completeness", "committed-never-truncated", "latest-offset-complete"}
+	return []string{
+		"leader-completeness", "candidate-completeness", "committed-never-truncated", "latest-offset-complete", "degraded-mode-ends",
+	}
 }
 
 // originOf returns the failure of another incident that accounts for an incident, or nil. Origins form no

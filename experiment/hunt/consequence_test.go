@@ -22,6 +22,7 @@ func TestOnlyDamageAfterAnUnsafeStepJoinsItsGroup(t *testing.T) {
 	}{
 		"a loss":                  {step: violationAt("commit-quorum", 1e9), later: loss, want: 1},
 		"an incomplete leader":    {step: violationAt("commit-quorum", 1e9), later: violationAt("leader-completeness", 2e9), want: 1},
+		"degraded mode ends":      {step: violationAt("commit-quorum", 1e9), later: violationAt("degraded-mode-ends", 2e9), want: 1},
 		"a loss before the step":  {step: violationAt("commit-quorum", 3e9), later: loss, want: 2},
 		"a loss by retention":     {step: violationAt("commit-quorum", 1e9), later: loss, cause: "removed-by-retention", want: 2},
 		"a loss after dirty read": {step: violationAt("no-dirty-reads", 1e9), later: loss, want: 2},
