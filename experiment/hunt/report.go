@@ -146,7 +146,13 @@ const maxOtherIncidents = 3
 func (m *markdown) writeActualResult(s *judge.Summary, f *failure) {
 	m.linef("\n## Actual result\n\nThe servers are n1, n2 and so on, and a \"process\" is a client. " +
 		"An \"op\" is a line of the recorded history. Times count from the start of the run.\n")
-	m.linef("- **Summary:** %s", f.incident.Cause.Text)
+	namesIncident := f.incident.Cause.Class == f.Class
+	if namesIncident {
+		m.linef("- **Summary:** %s", f.incident.Cause.Text)
+	} else {
+		m.linef("- **Summary:** %s", f.anomaly.Explanation)
+		m.linef("- **Part of this incident:** %s", f.incident.Cause.Text)
+	}
 	if c := f.cause; c != nil && c.Class == f.incident.Cause.Class && c.Name != f.incident.Cause.Name {
 		m.linef("- **This report is about another cause in that incident:** %s", c.Text)
 	}
@@ -155,7 +161,9 @@ func (m *markdown) writeActualResult(s *judge.Summary, f *failure) {
 		m.linef("- **Last seen correct at %s:** %s", formatSeconds(l.Intact.AtMS), l.Intact.Text)
 		m.linef("- **First seen wrong at %s:** %s", formatSeconds(l.Damaged.AtMS), l.Damaged.Text)
 	}
-	m.linef("- **Example:** %s", f.anomaly.Explanation)
+	if namesIncident {
+		m.linef("- **Example:** %s", f.anomaly.Explanation)
+	}
 	var others []string
 	for i := range s.Incidents {
 		if inc := &s.Incidents[i]; inc.Ruling == judge.Forbidden && inc.Number != f.incident.Number {
