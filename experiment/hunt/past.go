@@ -59,6 +59,9 @@ func (h *hunter) loadPast(ctx context.Context) (err error) {
 	}
 	h.past = &loadedPast{source: memory.Source{Assay: h.catalog.Program}}
 	h.past.History, h.past.warning = memory.Load(h.Past.File)
+	if all := h.past.Problems; len(all) > 0 && !slices.ContainsFunc(all, h.isOwnProblem) { // perhaps a target file was renamed
+		h.past.warning = fmt.Sprintf("The history has only problems of other systems, such as %q. They are neither rerun nor listed.", all[0].Symptom.Target)
+	}
 	tested := h.Spec.Program
 	switch {
 	case tested != "":

@@ -61,6 +61,7 @@ func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
 	stored, err := Sightings(t.Context(), new(fakeSystem).catalog(), filepath.Join(r.Out, r.Groups[0].ID, "run"))
 	require.NoError(t, err)
 	require.Equal(t, first.ID, stored[0].ID)
+	require.Equal(t, stored[0].Plan, r.Observation.Sightings[0].Plan, "a shrunk plan may be too small to pass")
 
 	o.Past.Commit, o.Past.RerunsOnly = "c2", true
 	r = huntOnDay(t, 2, true, o)
@@ -71,7 +72,7 @@ func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
 	weaker.Spec.Options = map[string]string{"flush": "async"}
 	onlyEntry(huntOnDay(t, 3, true, weaker), judge.ExitUnknown, memory.StatusUntested)
 	short := o
-	short.Budget = 35 * time.Second
+	short.Budget = time.Minute
 	onlyEntry(huntOnDay(t, 4, false, short), judge.ExitValid, memory.StatusUnproven)
 	onlyEntry(huntOnDay(t, 5, false, o), judge.ExitValid, memory.StatusFixed)
 	onlyEntry(huntOnDay(t, 6, true, o), judge.ExitInvalid, memory.StatusReturned)

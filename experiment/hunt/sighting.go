@@ -51,20 +51,11 @@ func (a *assignment) origin(res *experiment.Result) (_ Symptom, related []memory
 		return lead.Symptom, nil
 	}
 	for _, f := range append(violations, lead) {
-		if f.Symptom != first.Symptom {
-			related = appendMissing(related, f.stored())
+		if f.Symptom != first.Symptom && !slices.Contains(related, f.stored()) {
+			related = append(related, f.stored())
 		}
 	}
 	return first.Symptom, related
-}
-
-func appendMissing[T comparable](list []T, more ...T) []T {
-	for _, item := range more {
-		if !slices.Contains(list, item) {
-			list = append(list, item)
-		}
-	}
-	return list
 }
 
 func (s Symptom) stored() memory.Symptom {
@@ -112,32 +103,26 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 		return old.Group == s.Group && (old.ID == s.ID || isOtherForm)
 	})
 	if i < 0 {
-		spec, err := experiment.RerunSpec(run.Summary.Run)
-		if err != nil {
-			return err
-		}
-		s.Plan = savedPlan(&spec, origin)
+		s.Related = related
 		i = len(o.Sightings)
 		o.Sightings = append(o.Sightings, s)
 	}
 	counted := &o.Sightings[i]
 	counted.Count++
 	counted.Of = cmp.Or(counted.Of, s.Of)
-	counted.Related = appendMissing(counted.Related, related...)
-	return nil
-}
-
-// saveShrunkPlan gives a group's sightings its current plan, if the run of that plan has their symptom.
-func (h *hunter) saveShrunkPlan(g *Group, res *experiment.Result) {
-	for i := range h.result.Observation.Sightings {
-		s := &h.result.Observation.Sightings[i]
-		if s.Group != g.ID {
-			continue
-		}
-		if f := findRecurrence(res, s.ID); f != nil {
-			s.Plan = savedPlan(&g.Reproducer.spec, f.Symptom)
-		}
+	if counted.ID == s.ID {
+		counted.Related = memory.MergeRelated(counted.Related, related)
 	}
+	// A shrunk plan is the last resort: without the bug, its load is often too small for a verdict.
+	isFirstSearchRun := run.kind == kindSearch && a.group.Count == 0
+	if counted.Plan != nil && !isFirstSearchRun {
+		return nil
+	}
+	spec, err := experiment.RerunSpec(run.Summary.Run)
+	if err == nil {
+		counted.Plan = savedPlan(&spec, origin)
+	}
+	return err
 }
 
 // findRecurrence is Symptom.findIn for a symptom's ID.

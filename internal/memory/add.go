@@ -20,14 +20,16 @@ func (h *History) Add(night Night, observations ...Observation) {
 		Mark
 	}
 	var sightings []markedSighting
+	consequences := make(map[string]int) // by ID
 	for _, o := range observations {
-		for i := range o.Sightings {
+		for i, s := range o.Sightings {
+			consequences[s.ID] = max(consequences[s.ID], len(s.Related))
 			sightings = append(sightings, markedSighting{&o.Sightings[i], markOf(&o)})
 		}
 	}
 	// A sighting can only join a problem that is there already, so the likely origins go first.
 	slices.SortStableFunc(sightings, func(a, b markedSighting) int {
-		return cmp.Or(trueFirst(h.sameAs(a.Sighting) != nil, h.sameAs(b.Sighting) != nil), len(b.Related)-len(a.Related))
+		return cmp.Or(trueFirst(h.sameAs(a.Sighting) != nil, h.sameAs(b.Sighting) != nil), consequences[b.ID]-consequences[a.ID])
 	})
 	plans := make(map[*Problem]*Plan)
 	for _, s := range sightings {
@@ -74,7 +76,8 @@ func (h *History) sameAs(s *Sighting) *Problem {
 	return cmp.Or(h.withID(s.ID), h.find(func(p *Problem) bool {
 		isRecurrence := p.ID == s.Of && p.isIdentified()
 		// After a fix, another rule's violation is more likely another bug.
-		isAlias := slices.Contains(p.Aliases, s.Symptom) && (!p.IsFixed() || p.Symptom.Rule == s.Symptom.Rule)
+		mayFollow := !p.IsFixed() && slices.ContainsFunc(p.Related, s.Symptom.matches)
+		isAlias := slices.Contains(p.Aliases, s.Symptom) && (mayFollow || p.Symptom.Rule == s.Symptom.Rule)
 		return isRecurrence || isAlias || p.Symptom.matches(s.Symptom)
 	}))
 }
@@ -89,7 +92,7 @@ func (h *History) problemFor(s *Sighting, at Mark) *Problem {
 		return tonight != nil && !tonight.Accepted && slices.ContainsFunc(p.Related, s.Symptom.matches)
 	}))
 	if p == nil {
-		p = &Problem{ID: s.ID, Title: s.Title, Symptom: s.Symptom, First: at}
+		p = &Problem{ID: s.ID, Title: s.Title, Symptom: s.Symptom, Related: s.Related, First: at}
 		h.Problems = append(h.Problems, p)
 	}
 	return p
@@ -113,7 +116,7 @@ func (p *Problem) addSighting(s *Sighting, at Mark, dir string) {
 		p.First = at
 	}
 	if s.Symptom == p.Symptom {
-		p.Related = union(p.Related, s.Related...)
+		p.Related = MergeRelated(p.Related, s.Related)
 	} else {
 		p.Aliases = union(p.Aliases, s.Symptom)
 	}
@@ -146,6 +149,17 @@ func (n *Seen) add(s *Sighting, dir string) {
 	}
 }
 
+// MergeRelated combines what followed a rule in two incidents. Another rule remains only if both
+// violated it, because two bugs can meet in one incident.
+func MergeRelated(a, b []Symptom) (merged []Symptom) {
+	for _, s := range slices.Concat(a, b) {
+		if s.Rule == "" || slices.Contains(a, s) && slices.Contains(b, s) {
+			merged = union(merged, s)
+		}
+	}
+	return merged
+}
+
 // union never modifies list, which clones share.
 func union[T comparable](list []T, more ...T) []T {
 	for _, item := range more {
@@ -158,7 +172,7 @@ func union[T comparable](list []T, more ...T) []T {
 
 func (p *Problem) addRerun(r *Rerun, at Mark) {
 	if r.Failed > 0 && p.seenOn(at.Night) == nil { // it recurred as the consequence of another failure
-		p.addSighting(&Sighting{Symptom: p.Symptom, Count: r.Failed, Accepted: p.Last().Accepted}, at, "")
+		p.addSighting(&Sighting{Symptom: p.Symptom, Related: p.Related, Count: r.Failed, Accepted: p.Last().Accepted}, at, "")
 	}
 	hasRuns := r.Passed+r.Failed+r.Inconclusive > 0
 	if !hasRuns && p.LastRerun.Before(at.Night) {
@@ -207,7 +221,7 @@ func (p *Problem) refreshPlan(fresh *Plan, night time.Time) {
 	}
 }
 
-// cheaperPlan prefers a simulation, and then the shorter load. Either plan may be nil.
+// cheaperPlan prefers a simulation. Either plan may be nil.
 func cheaperPlan(old, other *Plan) *Plan {
 	const simulation = "sim"
 	switch {
@@ -215,7 +229,7 @@ func cheaperPlan(old, other *Plan) *Plan {
 		return old
 	case old == nil:
 		return other
-	case cmp.Or(trueFirst(other.Env == simulation, old.Env == simulation), cmp.Compare(other.Time, old.Time)) < 0:
+	case other.Env == simulation && old.Env != simulation:
 		return other
 	}
 	return old

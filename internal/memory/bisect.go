@@ -166,7 +166,7 @@ expect() {
 git bisect start || exit 1
 trap 'git bisect reset' EXIT
 expect "$bad" 1 'did not show the failure'
-expect "$good" 0 'did not pass either; set "good" in this script to an older commit'
+expect "$good" 0 'did not pass either. If the failure recurred, set "good" in this script to an older commit'
 git bisect bad "$bad" && git bisect good "$good" || exit 1
 [ "$(git rev-list --count "$good..$bad")" = 1 ] || git bisect run sh "$0" test
 `

@@ -62,7 +62,7 @@ type Problem struct {
 	Symptom Symptom `json:"symptom"`
 	// Aliases are the other symptoms under which it was seen.
 	Aliases []Symptom `json:"aliases,omitempty"`
-	// Related are the symptoms that followed its violated rule in the same incident.
+	// Related are the symptoms that followed its violated rule in the same incident; see MergeRelated.
 	Related []Symptom `json:"related,omitempty"`
 	First   Mark      `json:"first"`
 	Seen    []Seen    `json:"seen"` // the oldest first; never empty

@@ -66,6 +66,11 @@ func TestAbsentProblemExplainsNoOtherRule(t *testing.T) {
 	require.Contains(t, h.Report(day(2).StartTime).Text(), "the bug may still be there")
 }
 
+func TestTwoBugsInOneIncidentStayApart(t *testing.T) {
+	o := observed("1", violation("a", "b"), violation("b"), violation("a"))
+	require.Equal(t, []string{"a: new", "b: new"}, new(History).statuses(1, o))
+}
+
 func TestMergeCanBeRepeated(t *testing.T) {
 	h, shards := new(History), []Observation{observed("1", violation("a")), observed("2", violation("a"))}
 	h.Add(day(1), shards[1])
