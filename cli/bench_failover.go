@@ -52,7 +52,7 @@ runs with min.insync.replicas=2.`,
 		},
 	}
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object on standard output")
-	cmd.Flags().StringVar(&f.mode, "mode", node.ModeDLedger, "replication mode")
+	cmd.Flags().StringVar(&f.mode, "mode", node.ModeDLedger, "replication mode\n"+node.ModeDLedger+"\n"+node.ModeISR)
 	cmd.Flags().IntVar(&f.kills, "kills", 30, "number of times to kill the leader")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "directory for the logs (default: a temporary directory)")
 	return cmd

@@ -50,13 +50,7 @@ version as bad. Marking it as good takes enough passing runs to reach --confiden
 
 Specify an inclusive range, or a comma-separated list with the oldest version first. Versions that cannot
 be downloaded or run are skipped. The search assumes that the behaviour changed once, and that all bad
-versions fail at the same rate.
-
-Exit codes:
-  0  the version was found
-  1  error
-  2  inconclusive, for example because neither end failed
-  3  both ends fail`,
+versions fail at the same rate.`,
 		Example: `  assay bisect --target nats v2.10.18..v2.10.25 -- --nemesis kill:all --time 5s --interval 4s
   assay bisect --finding nats-6888 --jobs 3 2.10.20..2.11.0`,
 		Args: func(cmd *cobra.Command, args []string) error {

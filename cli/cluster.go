@@ -49,12 +49,7 @@ NODE is one of:
   leader:TOPIC/PARTITION     the partition's leader
   follower:TOPIC/PARTITION   one of the partition's followers
   coordinator:GROUP          the consumer group's coordinator
-  txn-coordinator:ID         the transactional ID's coordinator
-
-Exit codes:
-  0  success
-  1  error
-  3  a check failed`,
+  txn-coordinator:ID         the transactional ID's coordinator`,
 		Example: `  assay cluster --nodes 3 --topic orders:3
   assay cluster --port 9092 --tls-dir certs --user app:secret
   assay cluster kill leader:orders/0

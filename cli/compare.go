@@ -29,13 +29,7 @@ func (a *app) compareCommand() *cobra.Command {
 outages and performance.
 
 Specify several modes (--mode A,B), or one mode with different options: --set-a for the first
-configuration, --set-b for the second, and so on. --set applies to all configurations.
-
-Exit codes, in order of precedence:
-  1  error
-  3  a configuration violated its guarantees
-  2  a run is inconclusive
-  0  no anomalies, or only allowed ones`,
+configuration, --set-b for the second, and so on. --set applies to all configurations.`,
 		Example: `  assay compare --mode master-slave,dledger --nemesis kill,power
   assay compare --set-a replication=async --set-b replication=sync --nemesis power:leader,wipe:leader
   assay compare --set-a flush=async --set-b flush=sync --set replication=sync --nemesis power --seeds 5

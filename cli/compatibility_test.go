@@ -124,6 +124,7 @@ func TestCommandLineCompatibility(t *testing.T) {
 func jsonResults() map[string]any {
 	return map[string]any{
 		"run": runResult{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
+		"list": listResult{}, "explain": explainResult{}, "replay": replayResult{}, "version": versionResult{},
 		"show": report.Window{}, "show --incident": report.IncidentView{},
 		"check --as": foreignResult{}, "matrix": report.Matrix{}, "matrix --target": table.Table{},
 		"bisect": fixed.Found{}, "findings run": findingsResult{}, "contract": experiment.Risks{}, "cluster": testcluster.Reply{},

@@ -30,11 +30,41 @@ type glossaryEntry struct {
 	command        string   // the arguments of an assay command that demonstrates the entry
 }
 
+// explainResult is the JSON output of `assay explain`: the requested entry, or all of them.
+type explainResult struct {
+	Entries []explainedEntry `json:"entries"`
+}
+
+// explainedEntry is the JSON form of a glossaryEntry.
+type explainedEntry struct {
+	ID      string   `json:"id"`
+	Alias   string   `json:"alias,omitempty"`
+	Kind    string   `json:"kind"`
+	Text    string   `json:"text"`
+	Details []string `json:"details"`
+	Items   []string `json:"items"`
+	Command string   `json:"command,omitempty"`
+}
+
+func (a *app) newExplainedEntry(e *glossaryEntry) explainedEntry {
+	_, kind, _ := strings.Cut(e.kind, " ") // without its article
+	entry := explainedEntry{
+		ID: e.id, Alias: e.alias, Kind: kind, Text: e.text, Items: plainStrings(e.items),
+		Details: slices.DeleteFunc(plainStrings(e.details), func(paragraph string) bool { return paragraph == "" }),
+	}
+	if e.command != "" {
+		entry.Command = a.programName() + " " + e.command
+	}
+	return entry
+}
+
 func (a *app) explainCommand() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use:   "explain [ID]",
-		Short: "Explain an anomaly class, cause, exemption, rule or matrix row",
+		Short: "Explain a verdict, anomaly class, cause, exemption, rule or matrix row",
 		Example: `  assay explain lost-write     an anomaly class
+  assay explain PERMITTED      a verdict
   assay explain never-copied   a cause of an anomaly
   assay explain isr/empty-isr  an exemption
   assay explain log-matching   a replication rule
@@ -42,16 +72,28 @@ func (a *app) explainCommand() *cobra.Command {
   assay explain VMS-04         a verification matrix row
   assay explain                list all IDs`,
 		RunE: func(_ *cobra.Command, args []string) error {
-			entries, err := buildGlossary(&a.catalog)
-			if err != nil {
-				return err
-			}
-			if len(args) == 0 {
-				return a.printf("%s", glossaryIndexText(entries))
-			}
-			return a.printGlossaryEntry(entries, strings.Join(args, " "))
+			return a.explain(args, asJSON)
 		},
 	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
+	return cmd
+}
+
+func (a *app) explain(args []string, asJSON bool) error {
+	entries, err := buildGlossary(&a.catalog)
+	if err != nil {
+		return err
+	}
+	printText := func() error { return a.printf("%s", glossaryIndexText(entries)) }
+	if len(args) > 0 {
+		e, err := a.findGlossaryEntry(entries, strings.Join(args, " "))
+		if err != nil {
+			return err
+		}
+		entries = []glossaryEntry{*e}
+		printText = func() error { return a.printGlossaryEntry(e) }
+	}
+	return a.printResult(asJSON, explainResult{convertAll(entries, a.newExplainedEntry)}, 0, printText)
 }
 
 // buildGlossary returns all entries of `assay explain`, grouped by kind.
@@ -86,7 +128,7 @@ func buildGlossary(catalog *experiment.Catalog) ([]glossaryEntry, error) {
 		}
 		entries = append(entries, entry)
 	}
-	return entries, err
+	return append(entries, explainTerms()...), err
 }
 
 // explainExemptions describes each exemption once, even if several systems share it. An exemption
@@ -155,21 +197,25 @@ func glossaryIndexText(entries []glossaryEntry) string {
 	return b.String()
 }
 
-func (a *app) printGlossaryEntry(entries []glossaryEntry, word string) error {
+func glossaryIDs(entries []glossaryEntry) []string {
+	return convertAll(entries, func(e *glossaryEntry) string { return e.id })
+}
+
+// findGlossaryEntry looks up an ID or an alias as it may have been copied from a sentence.
+func (a *app) findGlossaryEntry(entries []glossaryEntry, word string) (*glossaryEntry, error) {
 	id := strings.ReplaceAll(strings.Trim(word, "(),. "), " ", "-")
 	i := slices.IndexFunc(entries, func(e glossaryEntry) bool {
 		return strings.EqualFold(e.id, id) || id != "" && strings.EqualFold(e.alias, id) ||
 			e.alias == "rule-"+strings.TrimPrefix(strings.ToLower(id), "rule-")
 	})
 	if i < 0 {
-		var ids []string
-		for i := range entries {
-			ids = append(ids, entries[i].id)
-		}
 		err := fmt.Errorf("unknown id %q (want one that %s explain lists)", word, a.programName())
-		return &usage.NameError{Name: id, Valid: ids, Err: err}
+		return nil, &usage.NameError{Name: id, Valid: glossaryIDs(entries), Err: err}
 	}
-	e := &entries[i]
+	return &entries[i], nil
+}
+
+func (a *app) printGlossaryEntry(e *glossaryEntry) error {
 	title := e.id
 	if e.alias != "" {
 		title += " (" + e.alias + ")"

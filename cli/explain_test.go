@@ -26,7 +26,9 @@ func TestExplain(t *testing.T) {
 		ids = append(ids, all[i].id)
 	}
 	for _, id := range ids {
-		require.NoError(t, a.printGlossaryEntry(all, id))
+		e, err := a.findGlossaryEntry(all, id)
+		require.NoError(t, err)
+		require.NoError(t, a.printGlossaryEntry(e))
 	}
 	requireFits80Columns(t, out.String()+runCLI(t, "explain").stdout)
 	t.Chdir(t.TempDir()) // explain must work outside the repository

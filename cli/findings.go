@@ -145,13 +145,7 @@ Each system is downloaded once. Runs with anomalies are saved.
 
 A finding is confirmed (AS STATED) if the bad side reproduces it, not significantly less often than
 recorded, and the fixed side never does. Any violation that the finding does not explain fails it.
-Inconclusive runs are replaced. A bad side that has not reproduced it gets up to 100 runs.
-
-Exit codes:
-  0  all findings are confirmed
-  1  error
-  2  too few runs were conclusive
-  3  a finding is not confirmed`,
+Inconclusive runs are replaced. A bad side that has not reproduced it gets up to 100 runs.`,
 		Example: `  assay findings run nats-6888
   assay findings run 'etcd-*' --side bad --seeds 3
   assay findings run --all --seeds 1 --json`,

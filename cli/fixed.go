@@ -49,13 +49,7 @@ func (a *app) fixedCommand() *cobra.Command {
 given confidence, that the failure is fixed. One failure of the good build means "not fixed".
 
 The flags after -- are passed to assay run. Git revisions are checked out and built in a temporary
-directory. Failing runs are saved.
-
-Exit codes:
-  0  fixed
-  1  error
-  2  inconclusive, for example because the bad build never failed
-  3  not fixed`,
+directory. Failing runs are saved.`,
 		Example: `  assay fixed --bad HEAD~1 --good HEAD --jobs 2 -- --nemesis kill,partition --set replication=sync
   assay fixed --bad v1.2.0 --good main --confidence 0.95 --class lost-write -- --mode isr --nemesis swarm
   assay fixed --bad /tmp/old/assay --good /tmp/new/assay --json -- --nemesis power:leader --time 20s`,

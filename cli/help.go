@@ -57,14 +57,14 @@ func wrapCommand(command string) string {
 	return text + "\n"
 }
 
-// printHelp prints a command's description, usage, examples, subcommands and flags.
+// printHelp prints a command's description, exit codes, usage, examples, subcommands and flags.
 func printHelp(cmd *cobra.Command, _ []string) {
 	var b strings.Builder
 	description := cmd.Long
 	if description == "" {
 		description = cmd.Short
 	}
-	b.WriteString(reflowParagraphs(description) + "\nUsage:\n" + wrapHanging("  ", cmd.UseLine()))
+	b.WriteString(reflowParagraphs(description) + exitCodesHelp(cmd) + "\nUsage:\n" + wrapHanging("  ", cmd.UseLine()))
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "  %s [command]\n", cmd.CommandPath())
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/internal/usage"
 )
 
@@ -21,6 +23,9 @@ var invalidChoicePattern = regexp.MustCompile(`"([^"]+)"[^"]*\(want (?:one of )?
 
 // withSuggestion appends a suggested correction to a command's error, if there is one.
 func withSuggestion(cmd *cobra.Command, err error) error {
+	if errors.Is(err, histories.ErrNotRun) {
+		return withRunsInside(cmd, err)
+	}
 	name, validNames := extractInvalidName(cmd, err)
 	if hint := modeHint(name, validNames); hint != "" {
 		return fmt.Errorf("%w; %s", err, hint)
@@ -29,6 +34,23 @@ func withSuggestion(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w%s", err, suggestion)
 	}
 	return err
+}
+
+// maxSuggestedRuns limits the runs that an error names.
+const maxSuggestedRuns = 3
+
+// withRunsInside names the newest runs below a command's argument, which is not itself a run. It may
+// be a store, or the output of a hunt.
+func withRunsInside(cmd *cobra.Command, err error) error {
+	dir := cmd.Flags().Arg(0)
+	runs, listErr := runsBelow(dir)
+	if listErr != nil || len(runs) == 0 {
+		return err
+	}
+	slices.Reverse(runs)
+	newest := convertAll(runs[:min(len(runs), maxSuggestedRuns)], func(run *string) string { return text.ShellWord(*run) })
+	return fmt.Errorf("%w; name a run inside it, such as %s (%s serve %s lists its %s)",
+		err, strings.Join(newest, " or "), cmd.Root().Name(), text.ShellWord(dir), text.Count(len(runs), "run"))
 }
 
 // extractInvalidName returns the name that an error rejects, and the valid alternatives.

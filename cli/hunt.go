@@ -35,10 +35,7 @@ func (a *app) huntCommand() *cobra.Command {
 		Short: "Search for bugs within a time budget, and write a report for each",
 		Long: `Run random experiments with the target's safest settings and all its workloads. Group the failures by
 symptom, rerun and shrink each new one, and write a bug report and a plan for it. Nothing is posted.
-Ctrl-C stops the hunt and keeps the results so far.
-
-The exit code is 3 if there is a new failure. Otherwise it is 1 if the harness failed, 2 if the hunt was
-interrupted or at least half of the runs were inconclusive, 4 if a run had allowed anomalies, and else 0.`,
+Ctrl-C stops the hunt and keeps the results so far.`,
 		Example: `  assay hunt --target nats@2.10.18 --budget 10m --out hunt
   assay hunt --target nats --program ./nats-server --budget 8h --past past.json
   assay hunt --target nats --accept nats-unsynced-directory --junit hunt.xml
@@ -51,7 +48,7 @@ interrupted or at least half of the runs were inconclusive, 4 if a run had allow
 			return a.hunt(cmd.Context(), &f)
 		},
 	}
-	f.bind(cmd, a.catalog.EnvironmentNames())
+	f.bind(cmd, a.managedEnvironments())
 	return cmd
 }
 

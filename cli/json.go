@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/hunt"
@@ -66,7 +67,9 @@ func (a *app) printJSONError(args []string, failure error) error {
 		return a.printJSON(findingsResult{Exit: judge.ExitError, Error: message, Findings: []*findings.Result{}})
 	case args[command] == "cluster":
 		return a.printJSON(testcluster.Reply{Error: message})
-	case args[command] == "contract":
+	case args[command] == "replay":
+		return a.printJSON(newReplayResult(&experiment.Replay{}, failure))
+	case slices.Contains([]string{"contract", "explain", "list", "version"}, args[command]):
 		return a.printJSON(map[string]string{"error": message})
 	case args[command] == "shrink":
 		return a.printJSON(shrinkResult{Summary: s})
@@ -153,4 +156,18 @@ func ensureNonNil[T any](list *[]T) {
 	if *list == nil {
 		*list = []T{}
 	}
+}
+
+// convertAll converts each element of a list. The result is never nil, so its JSON is never null.
+func convertAll[From, To any](list []From, convert func(*From) To) []To {
+	converted := make([]To, len(list))
+	for i := range list {
+		converted[i] = convert(&list[i])
+	}
+	return converted
+}
+
+// plainStrings returns a list of names as strings. The result is never nil.
+func plainStrings[S ~string](names []S) []string {
+	return convertAll(names, func(name *S) string { return string(*name) })
 }

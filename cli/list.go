@@ -14,7 +14,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/usage"
-	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/nemesis/scenarios"
 )
@@ -25,7 +24,7 @@ var listCategories = [...]string{"modes", "faults", "workloads", "options", "pla
 // listFlags are the flags of `assay list`.
 type listFlags struct {
 	env, target, mode string
-	all               bool
+	all, json         bool
 	hidden            int // number of entries omitted without --all
 }
 
@@ -54,6 +53,9 @@ func (a *app) listCommand() *cobra.Command {
 				return err
 			}
 			f.target, _, _ = strings.Cut(f.target, "@") // the lists are the same for all versions
+			if f.json {
+				return a.listJSON(cmd.Context(), args, &f)
+			}
 			if err := a.list(cmd.Context(), strings.Join(args, ""), &f); err != nil || f.hidden == 0 {
 				return err
 			}
@@ -64,6 +66,7 @@ func (a *app) listCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.env, "env", "", "list only the faults and options of this environment")
 	cmd.Flags().StringVar(&f.target, "target", "", "list the modes, options, faults or workloads of this target")
 	cmd.Flags().StringVar(&f.mode, "mode", "", "list only this mode's options and the workload options")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object on standard output; implies --all")
 	return cmd
 }
 
@@ -73,6 +76,11 @@ func (a *app) validateEnvironment(env string) error {
 		return usage.Unknown("environment", env, names)
 	}
 	return nil
+}
+
+// managedEnvironments returns the names of the environments in which assay starts the nodes itself.
+func (a *app) managedEnvironments() []string {
+	return slices.DeleteFunc(a.catalog.EnvironmentNames(), func(name string) bool { return name == experiment.EnvExternal })
 }
 
 // catalogForList returns the catalog of the target to list. That is the target in --target, or else
@@ -94,10 +102,11 @@ func (a *app) catalogForList(f *listFlags) (experiment.Catalog, error) {
 	return c, usage.Unknown("mode", f.mode, names)
 }
 
-func (a *app) list(ctx context.Context, category string, f *listFlags) error {
+// catalogForCategory returns a catalog with the targets that a category's list covers.
+func (a *app) catalogForCategory(category string, f *listFlags) (experiment.Catalog, error) {
 	c, err := a.catalogForList(f)
 	if err != nil {
-		return err
+		return c, err
 	}
 	if f.target == "" && (category == "workloads" || category == "targets") {
 		c = a.catalog
@@ -109,6 +118,14 @@ func (a *app) list(ctx context.Context, category string, f *listFlags) error {
 		c.Targets = slices.DeleteFunc(slices.Clone(c.Targets), func(t *target.Target) bool {
 			return t != first && t.Server != nil
 		})
+	}
+	return c, nil
+}
+
+func (a *app) list(ctx context.Context, category string, f *listFlags) error {
+	c, err := a.catalogForCategory(category, f)
+	if err != nil {
+		return err
 	}
 	switch category {
 	case "":
@@ -257,12 +274,8 @@ func (a *app) listScenarios(f *listFlags) error {
 	for _, s := range scenarios.All() {
 		fmt.Fprintln(a.stdout, s.Name)
 		a.printIndented(s.Why)
-		var needs []string
-		for _, feature := range s.Needs {
-			needs = append(needs, string(feature))
-		}
-		if len(needs) > 0 {
-			a.printIndented("Needs: " + strings.Join(needs, ", "))
+		if len(s.Needs) > 0 {
+			a.printIndented("Needs: " + strings.Join(plainStrings(s.Needs), ", "))
 		}
 		if f.all {
 			fmt.Fprintln(a.stdout, "    - "+strings.Join(s.Steps(), "\n    - "))
@@ -275,19 +288,25 @@ func (a *app) listScenarios(f *listFlags) error {
 	return a.printf("\n%s", wrapHanging("", footer))
 }
 
+// selectFaults returns the faults that match the flags.
+func selectFaults(c experiment.Catalog, flags *listFlags) ([]experiment.FaultEntry, error) {
+	all, err := c.FaultEntries()
+	return slices.DeleteFunc(all, func(f experiment.FaultEntry) bool {
+		envLacksIt := flags.env != "" && !slices.Contains(f.Envs, flags.env)
+		targetLacksIt := flags.target != "" && len(f.Envs) == 0
+		return envLacksIt || targetLacksIt || flags.hideIfAdvanced("faults", f.Name, isBuiltinFault(f.Name))
+	}), err
+}
+
 // listFaults prints each fault's kind, environments and description, and the suffixes that it
 // accepts. A role selects the nodes (kill:leader), a variant selects the form of the fault
 // (partition/alone), and a trigger selects the node event at which it is injected (kill@led).
 func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
-	faults, err := c.FaultEntries()
+	faults, err := selectFaults(c, flags)
 	if err != nil {
 		return err
 	}
 	for _, f := range faults {
-		if flags.env != "" && !slices.Contains(f.Envs, flags.env) || flags.target != "" && len(f.Envs) == 0 ||
-			flags.hideIfAdvanced("faults", f.Name, isBuiltinFault(f.Name)) {
-			continue
-		}
 		var suffixes []string
 		for _, r := range f.Roles {
 			if flags.all || !isBuiltinFault(f.Name) || slices.Contains(basicNames("roles"), r) {
@@ -302,11 +321,7 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 				suffixes = append(suffixes, "@"+string(m))
 			}
 		}
-		timing := "one-shot"
-		if f.Kind == nemesis.Lasting {
-			timing = "sustained"
-		}
-		fmt.Fprintf(a.stdout, "%-10s  %-9s  %s\n", f.Name, timing, strings.Join(f.Envs, ","))
+		fmt.Fprintf(a.stdout, "%-10s  %-9s  %s\n", f.Name, timingName(f.Kind), strings.Join(f.Envs, ","))
 		a.printIndented(f.Doc)
 		if len(suffixes) > 0 {
 			a.printIndented(strings.Join(suffixes, " "))

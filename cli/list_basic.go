@@ -45,12 +45,6 @@ func withoutLadderValue(o harness.Option) harness.Option {
 
 // printOverview prints the entry names of each category, without descriptions.
 func (a *app) printOverview(c experiment.Catalog, f *listFlags) error {
-	names := func(all []experiment.Entry) (names []string) {
-		for _, e := range all {
-			names = append(names, e.Name)
-		}
-		return names
-	}
 	var targets, faults, options []string
 	for _, t := range a.catalog.Targets {
 		targets = append(targets, t.Name)
@@ -73,13 +67,17 @@ func (a *app) printOverview(c experiment.Catalog, f *listFlags) error {
 		list, flag string
 		names      []string
 	}{
-		{"targets", "target", targets}, {"modes", "mode", names(c.Modes())}, {"faults", "nemesis", faults},
-		{"options", "set", slices.Compact(options)}, {"workloads", "workload", names(c.WorkloadEntries())},
+		{"targets", "target", targets}, {"modes", "mode", entryNames(c.Modes())}, {"faults", "nemesis", faults},
+		{"options", "set", slices.Compact(options)}, {"workloads", "workload", entryNames(c.WorkloadEntries())},
 		{"environments", "env", c.EnvironmentNames()}, {"plans", "plan", schedules},
 	} {
 		text += fmt.Sprintf("%s, for --%s\n%s", l.list, l.flag, wrapHanging("  ", strings.Join(l.names, ", ")))
 	}
 	return cmp.Or(err, a.printf("%s\nFor descriptions, name a list, as in: %s list faults\n", text, a.programName()))
+}
+
+func entryNames(all []experiment.Entry) []string {
+	return convertAll(all, func(e *experiment.Entry) string { return e.Name })
 }
 
 func isBuiltinFault(name string) bool {

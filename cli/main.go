@@ -107,6 +107,10 @@ func exitWith(code int) error {
 // JSON object on standard output.
 func (a *app) execute(ctx context.Context, args []string) int {
 	root := a.rootCommand()
+	if isCompletionRequest(args) {
+		a.registerCompletions(root)
+		args = redirectRunFlags(args)
+	}
 	root.SetArgs(args)
 	stop := func() {}
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { stop = a.startDefaultProgress(cmd) }
@@ -187,14 +191,15 @@ func oneLine(err error) string {
 }
 
 func (a *app) rootCommand() *cobra.Command {
+	var showVersion bool
 	root := &cobra.Command{
 		Use:   a.programName(),
 		Short: "Test whether a replicated message broker loses acknowledged messages",
 		Long: `assay starts a replicated message broker, produces and consumes messages, injects faults, and records
 every operation. It then reports which acknowledged messages were lost, duplicated or reordered.
 
-Exit codes:
-  0  valid: no anomalies, except stale reads that the configuration allows
+Exit codes of a run (each command's help lists its own):
+  0  valid: no anomaly was found
   1  error: incorrect usage, or the harness failed
   2  unknown: the run is inconclusive
   3  invalid: an anomaly violates the configuration's guarantees
@@ -210,9 +215,13 @@ Exit codes:
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		Args:              cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if showVersion {
+				return a.printVersion()
+			}
 			return cmd.Help()
 		},
 	}
+	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
 	root.SetIn(a.stdin)
@@ -226,7 +235,7 @@ Exit codes:
 		a.replayCommand(), a.shrinkCommand(), a.fixedCommand(), a.bisectCommand(), a.findingsCommand())
 	addCommands(root, "Manage saved runs", a.serveCommand(), a.exportCommand(), a.corpusCommand(), a.cleanCommand())
 	addCommands(root, "Use the reference broker", a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.benchCommand())
-	root.AddCommand(a.versionCommand(), a.agentCommand())
+	root.AddCommand(a.versionCommand(), a.completionCommand(), a.agentCommand())
 	a.substituteProgramName(root)
 	return root
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -56,6 +57,9 @@ func runCLIContext(ctx context.Context, args ...string) cliResult {
 	a := &app{catalog: experiment.Standard(), stdin: strings.NewReader(""), stdout: &out, stderr: &errOut}
 	a.catalog.Packed = true // use the compact in-memory history, as in the real binary
 	code := a.executeWithRecovery(ctx, args)
+	if !isDocumentedExit(a, args, code) { // so every test of a command also tests the table
+		panic(fmt.Sprintf("%q exited with %d, which exitCodeTable lacks", args, code))
+	}
 	return cliResult{code, out.String(), errOut.String()}
 }
 
@@ -88,7 +92,6 @@ func TestHelpHasExamples(t *testing.T) {
 		if args != "clean" {
 			require.Contains(t, r.stdout, "Examples:", args)
 		}
-		require.NotContains(t, r.stdout, "completion")
 		require.NotContains(t, r.stdout, "  agent")
 	}
 }
@@ -142,6 +145,8 @@ func TestVersion(t *testing.T) {
 	r := runCLI(t, "version")
 	require.Zero(t, r.code)
 	require.Regexp(t, `^assay \S+ go1\.\S+ \S+/\S+\n$`, r.stdout)
+	require.Equal(t, r, runCLI(t, "--version"))
+	require.Equal(t, strings.Fields(r.stdout)[1], decodeOutput[versionResult](t, 0, "version").Version)
 }
 
 // Go's exit code for a panic, 2, would be mistaken for an unknown verdict.

@@ -61,13 +61,7 @@ Kafka and RocketMQ run in the linux environment, and the reference broker in --e
 real system differs from the reference broker and no documented limitation explains the difference.
 
 With --contract and --target, run each failure scenario of "assay contract" before and after its
-remedy. A row fails if the measured loss is larger than predicted. This also supports nats and redis.
-
-Exit codes:
-  0  every row that can run on this machine passed
-  1  the harness failed
-  2  a row is inconclusive
-  3  a row failed`,
+remedy. A row fails if the measured loss is larger than predicted. This also supports nats and redis.`,
 		Example: `  assay matrix                            all rows, simulated
   assay matrix --rows 'VKF-*' --seeds 5   the isr rows, each with five seeds
   assay matrix --env docker --jobs 2      the rows that can run in containers
@@ -96,11 +90,11 @@ Exit codes:
 	fl.StringSliceVar(&f.targets, "target", nil, "compare these comma-separated `SYSTEMS`, as NAME or NAME@VERSION; --jobs then defaults to 1\n"+
 		"kafka\nrocketmq\nreference")
 	fl.BoolVar(&f.contract, "contract", false, "test the predictions and remedies of assay contract on the systems of --target")
-	fl.StringVar(&f.env, "env", f.env, "where the clusters run\n"+strings.Join(a.catalog.EnvironmentNames(), "\n"))
+	fl.StringVar(&f.env, "env", f.env, "where the clusters run\n"+strings.Join(a.managedEnvironments(), "\n"))
 	fl.StringVar(&f.rows, "rows", "", "run only the rows whose id matches this `PATTERN`, such as VMS-*; see assay explain")
 	fl.IntVar(&f.seeds, "seeds", f.seeds, "number of seeds for each row that expects no anomaly")
 	fl.Uint64Var(&f.seed, "seed", f.seed, "first seed for each row that expects no loss")
-	fl.IntVar(&f.jobs, "jobs", f.jobs, "number of parallel runs")
+	fl.IntVar(&f.jobs, "jobs", f.jobs, "number of parallel runs (default: one per CPU)")
 	fl.StringVar(&f.shard, "shard", f.shard, "run only shard `i/n` of the rows")
 	fl.StringArrayVar(&f.merge, "merge", nil,
 		"merge the results in `DIR`, a shard's --store, instead of running; may be repeated")

@@ -28,6 +28,7 @@ type progress struct {
 	stopOnce     sync.Once
 
 	outMu      sync.Mutex // guards terminal writes and the fields below
+	drawn      string     // the line on the screen, or "" if it was cleared
 	drawnWidth int        // columns currently occupied by the line
 	midLine    bool       // other output has left an unfinished line
 
@@ -122,14 +123,16 @@ func (p *progress) redrawLoop() {
 	}
 }
 
-// draw overwrites the progress line. It does nothing if line is empty or other output is mid-line.
+// draw overwrites the progress line. It does nothing if line is empty or unchanged, or if other
+// output is mid-line.
 func (p *progress) draw(line string) {
 	if r := []rune(line); len(r) > p.width {
 		line = string(r[:p.width])
 	}
 	p.outMu.Lock()
 	defer p.outMu.Unlock()
-	if line != "" && !p.midLine {
+	if line != "" && line != p.drawn && !p.midLine {
+		p.drawn = line
 		fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", max(0, p.drawnWidth-len(line))))
 		p.drawnWidth = max(p.drawnWidth, len(line))
 	}
@@ -143,7 +146,7 @@ func (p *progress) withLineCleared(write func()) {
 	if p.drawnWidth > 0 {
 		fmt.Fprintf(p.w, "\r%s\r", strings.Repeat(" ", p.drawnWidth))
 	}
-	p.drawnWidth = 0
+	p.drawn, p.drawnWidth = "", 0
 	write()
 }
 

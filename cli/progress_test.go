@@ -160,6 +160,6 @@ func TestCheckShowsProgress(t *testing.T) {
 		require.NoError(t, err)
 		<-time.After(progressInterval)
 		stop()
-		require.Equal(t, "\rreading: 25 %\rreading: 25 %\rjudging: 100 %\r              \r", screen.String())
+		require.Equal(t, "\rreading: 25 %\rjudging: 100 %\r              \r", screen.String())
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 func (a *app) replayCommand() *cobra.Command {
 	opts := experiment.ReplayOptions{Tries: 20}
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "replay RUN",
 		Short: "Reproduce a recorded run",
@@ -22,12 +23,7 @@ func (a *app) replayCommand() *cobra.Command {
 operations, events and logs at the same virtual times. If a replay diverges, the earliest difference is shown.
 
 Exact replay is not possible for real-time runs, on some machines, or with a different build, such as
-one with a fix. In those cases, use --runs to count how many replays show the same anomaly.
-
-Exit codes:
-  0  reproduced
-  1  error
-  2  diverged or interrupted; a simulated replay that is not byte-identical has diverged`,
+one with a fix. In those cases, use --runs to count how many replays show the same anomaly.`,
 		Example: `  assay replay runs/NAME                 retry until identical, up to 20 times
   assay replay runs/NAME --runs 5        count how many of 5 replays match
   assay replay runs/NAME --trace         save the nodes' debug logs
@@ -45,7 +41,7 @@ Exit codes:
 			if err := checkPathExists(args[0]); err != nil {
 				return err
 			}
-			return a.replay(cmd.Context(), args[0], opts)
+			return a.replay(cmd.Context(), args[0], opts, asJSON)
 		},
 	}
 	cmd.Flags().SortFlags = false
@@ -55,14 +51,22 @@ Exit codes:
 	cmd.Flags().DurationVar(&opts.Until, "until", 0,
 		"stop at this virtual time, rounded up to 0.1 s, and print the state of every node")
 	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for saved replays (default: next to the run)")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
 	return cmd
 }
 
-func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOptions) error {
+func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOptions, asJSON bool) error {
 	ctx, stop := a.cancelOnSignal(ctx, "stopping")
 	defer stop()
 	opts.Hooks = a.hooks()
 	r, err := a.catalog.Replay(ctx, path, opts)
+	if r != nil && asJSON {
+		if err != nil {
+			a.printError(oneLine(err))
+		}
+		result := newReplayResult(r, err)
+		return cmp.Or(a.printJSON(result), exitWith(result.Exit))
+	}
 	if r != nil && (err == nil || r.Runs > 0) {
 		err = errors.Join(err, a.printWrapped("%s", r))
 	}

@@ -46,10 +46,7 @@ each input gives an output with its ID. Then inject one fault per round, until o
 Filters and aggregates are out of scope.
 
 The service finds the brokers in $ASSAY_BROKERS, $KAFKA_BOOTSTRAP_SERVERS and similar variables. Some rounds
-run two copies, whose $ASSAY_INSTANCE is 0 and 1. The service is killed often, so give it a test database.
-
-The exit code is 0 if the guarantee held, 3 if it was broken or the service stalled, 2 if the service does
-not work even without faults, and 1 after an error.`,
+run two copies, whose $ASSAY_INSTANCE is 0 and 1. The service is killed often, so give it a test database.`,
 		Example: `  assay service --in orders --out invoices -- python billing.py
   assay service --in orders --out invoices,dead-letters -- node billing.js
   assay service --in orders --out-command 'cat invoices.txt' -- ./billing`,

@@ -15,7 +15,7 @@ func requireTotalsAgree(t *testing.T, output string) {
 	output = strings.Join(strings.Fields(output), " ")
 	m := regexp.MustCompile(` sent = ([\d,]+) acknowledged`).FindStringSubmatch(output)
 	require.NotNil(t, m, output)
-	require.Contains(t, output, "of the "+m[1]+" acknowledged messages")
+	require.Contains(t, output, " of "+m[1]+" messages were protected")
 	require.Regexp(t, `VALID \(exit 0\): no anomalies( in `+m[1]+` |, but)`, output)
 }
 

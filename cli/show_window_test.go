@@ -113,7 +113,7 @@ func TestShowTwoFailovers(t *testing.T) {
 		require.NoError(t, run.WriteJSON(histories.VerdictFile, report.Document{Summary: s}))
 		for i, in := range s.Incidents {
 			value := in.Cause.Values[len(in.Cause.Values)-1]
-			require.Regexp(t, fmt.Sprintf(`^message %d, partition \d, offset \d+ lost: [^:]* Cause: cut-off [^:]*: %s acknowledged it .* Part of incident %d, `,
+			require.Regexp(t, fmt.Sprintf(`^message %d, partition \d, offset \d+ lost: [^:]* Cause: cut-off [^:]*: after [^,]*, %s acknowledged it .* Part of incident %d, `,
 				value, s.Faults[i].Nodes[0], in.Number), showText(t, s.Run, "--message", fmt.Sprint(value)))
 		}
 	})

@@ -26,9 +26,7 @@ Real-time runs are not deterministic. For them, a candidate is accepted if --nee
 show the anomaly, and the load is not reduced.
 
 The result is an ordinary run: assay run --plan repeats its faults, including in other environments.
-Ctrl-C stops the search and saves the smallest run so far.
-
-The exit code is the smallest run's exit code, or 1 if no run was found.`,
+Ctrl-C stops the search and saves the smallest run so far.`,
 		Example: `  assay shrink runs/NAME
   assay shrink runs/NAME --json
   assay shrink runs/NAME --need 1 --runs 6   for a rare anomaly in real time`,

@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) versionCommand() *cobra.Command {
-	var replay, envs bool
+	var replay, envs, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
@@ -27,17 +27,33 @@ func (a *app) versionCommand() *cobra.Command {
 			if replay {
 				return a.printDeterminism()
 			}
-			name := "assay"
-			if a.programName() != name {
-				name = a.programName() + " with assay"
+			if asJSON {
+				return a.printJSON(versionResult{buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH})
 			}
-			return a.printf("%s %s %s %s/%s\n", name, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			return a.printVersion()
 		},
 	}
 	cmd.Flags().BoolVar(&replay, "replay", false, "show whether simulations replay exactly on this machine")
 	cmd.Flags().BoolVar(&envs, "env", false, "show each environment's capabilities on this machine")
-	cmd.MarkFlagsMutuallyExclusive("replay", "env")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
+	cmd.MarkFlagsMutuallyExclusive("replay", "env", "json")
 	return cmd
+}
+
+// versionResult is the JSON output of `assay version`.
+type versionResult struct {
+	Version string `json:"version"`
+	Go      string `json:"go"`
+	OS      string `json:"os"`
+	Arch    string `json:"arch"`
+}
+
+func (a *app) printVersion() error {
+	name := "assay"
+	if a.programName() != name {
+		name = a.programName() + " with assay"
+	}
+	return a.printf("%s %s %s %s/%s\n", name, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // printEnvironments probes each environment, and prints its supported faults or the reason why it

@@ -118,7 +118,7 @@ func TestEachOfTwoFailoversIsExplained(t *testing.T) {
 	for _, value := range lostMessages(res) {
 		inc, own := res.IncidentOf(value)
 		send := &res.Recorded().Sends[res.Recorded().SendOf(value)]
-		require.Contains(t, own.Text, "1 message was lost: "+send.Node+" acknowledged it")
+		require.Regexp(t, "^1 message was lost: (after [^,]*, )?"+send.Node+" acknowledged it", own.Text)
 		require.Contains(t, inc.Cause.Text, send.Node+" acknowledged them")
 		require.LessOrEqual(t, inc.FromMS, send.Return/1e6)
 		require.GreaterOrEqual(t, inc.ToMS, send.Call/1e6)
