@@ -149,7 +149,7 @@ func TestLogStartOffsets(t *testing.T) {
 			sendEverySecond(b, 3)
 			completeRead(b.At(time.Minute).Final(2, 0, 0), 3)
 		}, nil},
-		{"anomalies below the log start offset are ignored", byAge, func(b *histtest.Builder) {
+		{"below the log start offset, only an overwritten message is reported", byAge, func(b *histtest.Builder) {
 			sendEverySecond(b, 3)
 			b.Send(1, 0, 20).OK(2)
 			for range 3 {
@@ -158,7 +158,7 @@ func TestLogStartOffsets(t *testing.T) {
 			b.List(3, 0, 1).OK(1)
 			b.Send(1, 0, 21).OK(3)
 			completeRead(b.At(time.Minute).Final(2, 0, 0), 3, 21)
-		}, nil},
+		}, []checker.Class{checker.LostWrite}},
 		{"replicas begin at different offsets", byAge, func(b *histtest.Builder) {
 			sendEverySecond(b, 9)
 			completeRead(b.At(9*time.Second).Final(2, 0, 0), 3, 13, 14, 15, 16, 17, 18)
