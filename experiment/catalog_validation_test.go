@@ -92,7 +92,7 @@ func TestUnsupportedEnvironmentListsNoFaults(t *testing.T) {
 	require.NotEmpty(t, faults)
 	for _, f := range faults {
 		require.NotContains(t, f.Envs, "moon")
-		if f.Name != "upgrade" { // the simulation has only one version
+		if f.Name != "upgrade" && f.Name != "serve" { // these need real processes
 			require.Contains(t, f.Envs, "sim")
 		}
 	}

@@ -143,7 +143,9 @@ func TestRunRecordsFetchedVersion(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
 	require.Equal(t, "fetching", progress.String())
-	require.Equal(t, target.Config{Mode: "mirrored", Nodes: 2, Options: map[string]string{"version": "1.5.0", "log.flush": "1"}, Program: "/opt/pair"}, f.started[0].Config)
+	require.Equal(t, target.Config{
+		Mode: "mirrored", Nodes: 2, Options: map[string]string{"version": "1.5.0", "log.flush": "1"}, Program: "/opt/pair", Workload: "log",
+	}, f.started[0].Config)
 	require.Equal(t, map[string]string{"disk": "posix"}, f.started[0].Options)
 	require.Contains(t, res.Summary.Reproduce, "--env linux --target pair@1.5.0 --set disk=posix --set log.flush=1 --nodes 2")
 	require.NoError(t, report.Text(&text, &res.Document, &res.Stats, report.Terminal{}))
