@@ -36,7 +36,9 @@ func (h *History) Add(night Night, observations ...Observation) {
 		p := h.problemFor(s.Sighting, s.Mark)
 		p.addSighting(s.Sighting, s.Mark, night.Dir)
 		h.absorbUnidentified(p, s.Sighting)
-		plans[p] = cheaperPlan(plans[p], s.Plan)
+		if h.sameAs(s.Sighting) == p { // the plan of a presumed consequence cannot show that p is fixed
+			plans[p] = cheaperPlan(plans[p], s.Plan)
+		}
 	}
 	for _, o := range observations {
 		for i := range o.Reruns {
@@ -75,9 +77,8 @@ func (h *History) addNight(night Night, observations []Observation) (fresh []Obs
 func (h *History) sameAs(s *Sighting) *Problem {
 	return cmp.Or(h.withID(s.ID), h.find(func(p *Problem) bool {
 		isRecurrence := p.ID == s.Of && p.isIdentified()
-		// After a fix, another rule's violation is more likely another bug.
-		mayFollow := !p.IsFixed() && slices.ContainsFunc(p.Related, s.Symptom.matches)
-		isAlias := slices.Contains(p.Aliases, s.Symptom) && (mayFollow || p.Symptom.Rule == s.Symptom.Rule)
+		// A consequence is no evidence of p by itself, because another bug can have the same one.
+		isAlias := slices.Contains(p.Aliases, s.Symptom) && p.Symptom.Rule == s.Symptom.Rule
 		return isRecurrence || isAlias || p.Symptom.matches(s.Symptom)
 	}))
 }
@@ -99,11 +100,13 @@ func (h *History) problemFor(s *Sighting, at Mark) *Problem {
 }
 
 // absorbUnidentified removes the problems that had only a command and turn out to be p. p inherits
-// their first night.
+// their first night. Only a migrated problem can turn out to be a violation: any other had none, so a
+// violation in its rerun is new.
 func (h *History) absorbUnidentified(p *Problem, s *Sighting) {
 	h.Problems = slices.DeleteFunc(h.Problems, func(old *Problem) bool {
 		hasSameGroup := old.Symptom.Detail == cmp.Or(s.Group, s.ID)
-		isSame := old != p && !old.isIdentified() && (old.ID == s.Of || hasSameGroup)
+		mayBecome := old != p && !old.isIdentified() && (old.Migrated || !p.isIdentified())
+		isSame := mayBecome && (old.ID == s.Of || hasSameGroup)
 		if isSame && old.First.Night.Before(p.First.Night) {
 			p.First = old.First
 		}

@@ -27,12 +27,15 @@ func (h *History) UnmarshalJSON(b []byte) error {
 	var header struct {
 		Format int `json:"past_format"`
 		Nights json.RawMessage
+		Failed json.RawMessage
 	}
 	switch err := json.Unmarshal(b, &header); {
 	case err != nil:
 		return err
 	case header.Format > currentFormat:
 		return fmt.Errorf("%w (format %d, want up to %d)", errNewer, header.Format, currentFormat)
+	case header.Format < currentFormat && header.Failed == nil:
+		return errors.New(`"past_format" is missing or invalid`)
 	case header.Nights == nil:
 		return errors.New(`"nights" is missing`)
 	}
@@ -90,7 +93,7 @@ func (h *History) migrate(f *failedCommand) error {
 	s.Symptom.Detail = reason
 	p := &Problem{
 		ID: s.ID, Title: s.Title, Symptom: s.Symptom, Command: f.Args, First: first, Seen: []Seen{{Mark: first, Count: 1}},
-		LastRerun: f.Tried, CleanReruns: f.Clean,
+		LastRerun: f.Tried, CleanReruns: f.Clean, Migrated: true,
 	}
 	if f.Clean > 0 {
 		p.LastClean = f.Tried

@@ -66,6 +66,8 @@ type Problem struct {
 	Related []Symptom `json:"related,omitempty"`
 	First   Mark      `json:"first"`
 	Seen    []Seen    `json:"seen"` // the oldest first; never empty
+	// Migrated means that it comes from format 1, which stored no symptoms.
+	Migrated bool `json:"migrated,omitempty"`
 
 	Plan       *Plan     `json:"plan,omitempty"`
 	PlanFailed time.Time `json:"plan_failed,omitzero"` // the last night on which Plan showed the failure

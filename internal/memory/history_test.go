@@ -66,6 +66,45 @@ func TestAbsentProblemExplainsNoOtherRule(t *testing.T) {
 	require.Contains(t, h.Report(day(2).StartTime).Text(), "the bug may still be there")
 }
 
+// violationWithLoss returns a violation that led to a loss, and the same loss in another run.
+func violationWithLoss() (origin, loss Sighting) {
+	origin, loss = violation("a"), sighting(Symptom{Target: "reference", Mode: "isr", Class: "lost-write"})
+	origin.Related = []Symptom{loss.Symptom}
+	return origin, loss
+}
+
+func TestLossThatOutlivesItsPresumedOriginIsNew(t *testing.T) {
+	origin, loss := violationWithLoss()
+	h := new(History)
+	require.Equal(t, []string{"a: new"}, h.statuses(1, observed("1", loss, origin)))
+	require.Equal(t, []string{"a: ongoing"}, h.statuses(2, observed("1", loss, origin)))
+	require.Equal(t, []string{"lost-write: new", "a: not retested"}, h.statuses(3, observed("1", loss)))
+}
+
+func TestProblemKeepsAPlanOfItsOwnSymptom(t *testing.T) {
+	origin, loss := violationWithLoss()
+	origin.Plan.Env = "docker"
+	h := new(History)
+	h.Add(day(1), observed("1", origin, loss))
+	require.Equal(t, origin.Plan, h.Problems[0].Plan)
+}
+
+func TestEntryOfARuleNamesTheLoss(t *testing.T) {
+	origin, _ := violationWithLoss()
+	h := new(History)
+	h.Add(day(1), observed("1", violation("a")))
+	h.Add(day(2), observed("1", origin))
+	require.Contains(t, h.Report(day(2).StartTime).Text(), "Led to: lost-write")
+}
+
+func TestViolationInTheRerunOfAnotherFailureIsNew(t *testing.T) {
+	row, s := CommandSighting("isr", "row", "the expected anomaly is missing", []string{"matrix"}), violation("a")
+	s.Of = row.ID
+	h := new(History)
+	h.Add(day(1), observed("1", row))
+	require.Equal(t, []string{"a: new", "unidentified: not retested"}, h.statuses(2, observed("1", s)))
+}
+
 func TestTwoBugsInOneIncidentStayApart(t *testing.T) {
 	o := observed("1", violation("a", "b"), violation("b"), violation("a"))
 	require.Equal(t, []string{"a: new", "b: new"}, new(History).statuses(1, o))

@@ -80,6 +80,9 @@ func (e Entry) facts() (all []fact) {
 		rule += "; also seen as " + text.And(e.Also)
 	}
 	add("Rule", rule)
+	if len(e.LedTo) > 0 {
+		add("Led to", text.And(e.LedTo))
+	}
 	add("First seen", e.First.describe())
 	if len(e.Counts) > 0 {
 		var counts []string

@@ -45,6 +45,7 @@ type Entry struct {
 	Mode     string   `json:"mode"`
 	Rule     string   `json:"rule"`             // the violated invariant, or else the anomaly class
 	Also     []string `json:"also,omitempty"`   // the rules of its other symptoms
+	LedTo    []string `json:"led_to,omitempty"` // the anomaly classes that followed the violated invariant
 	Groups   []string `json:"groups,omitempty"` // on the last night with it
 	Accepted bool     `json:"accepted"`
 	First    Mark     `json:"first"`
@@ -136,6 +137,11 @@ func (h *History) entry(p *Problem, tonight time.Time) Entry {
 	for _, s := range p.Aliases {
 		if rule := cmp.Or(s.Rule, s.Class); rule != e.Rule {
 			e.Also = union(e.Also, rule)
+		}
+	}
+	for _, s := range p.Related {
+		if s.Rule == "" {
+			e.LedTo = union(e.LedTo, s.Class)
 		}
 	}
 	return e
