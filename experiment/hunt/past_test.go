@@ -104,6 +104,32 @@ func TestUnusableHistoryHidesNoFailure(t *testing.T) {
 	}
 }
 
+func TestHistoryOfAnotherSystemIsReportedAndKept(t *testing.T) {
+	o := optionsWithPast(t, time.Minute)
+	foreign := memory.Sighting{ID: "lost-write-1", Symptom: memory.Symptom{Target: "old.yaml", Class: "lost-write"}, Plan: new(memory.Plan)}
+	before := new(memory.History)
+	before.Add(memory.Night{StartTime: time.Unix(0, 0).UTC()}, memory.Observation{Sightings: []memory.Sighting{foreign}})
+	require.NoError(t, before.Save(o.Past.File))
+
+	r := huntOnDay(t, 0, true, o)
+	require.Contains(t, r.Text(), `Warning: The history has only problems of other systems, such as "old.yaml"`)
+	require.NotEmpty(t, r.Past.New)
+	require.Empty(t, r.Past.NoLongerSeen)
+	after, _ := memory.Load(o.Past.File)
+	require.Equal(t, before.Problems[0], after.Problems[0])
+}
+
+func TestAnotherRuleInARerunGetsItsOwnSighting(t *testing.T) {
+	violationOf := func(rule string) memory.Sighting {
+		return memory.Sighting{ID: rule, Group: "lost-write-1", Symptom: memory.Symptom{Rule: rule}}
+	}
+	all := []memory.Sighting{violationOf("commit-quorum"), violationOf("election-safety")}
+	for rule, want := range map[string]int{"log-recovery": -1, "election-safety": 1, "leader-completeness": 0, "": 0} {
+		s := violationOf(rule)
+		require.Equal(t, want, indexOfSighting(all, &s, kindRerun), rule)
+	}
+}
+
 func TestSavedPlanCannotChooseCommandsOrClusters(t *testing.T) {
 	h := &hunter{Options: testOptions(t), catalog: new(fakeSystem).catalog()}
 	own := h.catalog.Targets[0]

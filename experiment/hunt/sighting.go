@@ -98,10 +98,7 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 	if run.problem != nil && origin.isRecurrenceOf(run.problem.Plan.Symptom) {
 		s.Of = run.problem.ID
 	}
-	isOtherForm := run.kind != kindSearch && s.Of == "" // of the group that the rerun joined
-	i := slices.IndexFunc(o.Sightings, func(old memory.Sighting) bool {
-		return old.Group == s.Group && (old.ID == s.ID || isOtherForm)
-	})
+	i := indexOfSighting(o.Sightings, &s, run.kind)
 	if i < 0 {
 		s.Related = related
 		i = len(o.Sightings)
@@ -123,6 +120,18 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 		counted.Plan = savedPlan(&spec, origin)
 	}
 	return err
+}
+
+// indexOfSighting returns the sighting for which s counts, or -1. In a rerun, other damage in the same
+// group is a form of the same problem. Another rule is not, because two bugs can cause the same loss.
+func indexOfSighting(all []memory.Sighting, s *memory.Sighting, runKind string) int {
+	exact := slices.IndexFunc(all, func(old memory.Sighting) bool { return old.Group == s.Group && old.ID == s.ID })
+	isDamage := s.Symptom.Rule == "" || slices.Contains(damageRules(), s.Symptom.Rule)
+	mayBeOtherForm := runKind != kindSearch && s.Of == "" && isDamage
+	if exact >= 0 || !mayBeOtherForm {
+		return exact
+	}
+	return slices.IndexFunc(all, func(old memory.Sighting) bool { return old.Group == s.Group })
 }
 
 // findRecurrence is Symptom.findIn for a symptom's ID.
