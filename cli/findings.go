@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/experiment/hunt"
 )
 
 // maxFindingSeeds limits --seeds, so that the statistics that compare the bad and fixed sides do
@@ -144,7 +145,7 @@ func (a *app) findingsRunCommand() *cobra.Command {
 Each system is downloaded once. Runs with anomalies are saved.
 
 A finding is confirmed (AS STATED) if the bad side reproduces it, not significantly less often than
-recorded, and the fixed side never does. Any violation that the finding does not explain fails it.
+recorded, and the fixed side never does. Any violation that no known finding explains fails it.
 Inconclusive runs are replaced. A bad side that has not reproduced it gets up to 100 runs.`,
 		Example: `  assay findings run nats-6888
   assay findings run 'etcd-*' --side bad --seeds 3
@@ -163,7 +164,7 @@ Inconclusive runs are replaced. A bad side that has not reproduced it gets up to
 	fl.StringVar(&f.Side, "side", "", "run only one side\n"+
 		"bad: the version or configuration that fails\n"+
 		"fixed: the version or configuration that passes")
-	fl.IntVar(&f.Seeds, "seeds", 10, "number of runs per side")
+	fl.IntVar(&f.Seeds, "seeds", 10, "number of runs per side; the bad side gets more until it first fails")
 	fl.Uint64Var(&f.Seed, "seed", 0, "first seed (default: random, printed first)")
 	fl.IntVar(&f.Jobs, "jobs", 1, "number of parallel runs")
 	fl.StringVar(&f.Store, "store", a.catalog.Default().Store, "directory for saved runs")
@@ -228,6 +229,18 @@ func (a *app) newTargetFetcher(p *progress) func(context.Context, string) error 
 	}
 }
 
+// newRecognizer returns a function that names the findings that explain a stored run. It still works
+// after an interruption, because the result so far is printed.
+func (a *app) newRecognizer(ctx context.Context, p *progress) func(run string) []string {
+	return func(run string) []string {
+		names, err := hunt.KnownFindings(context.WithoutCancel(ctx), a.catalog, run)
+		if err != nil { // the violation then counts as unexplained
+			p.withLineCleared(func() { a.printError("comparing " + run + " with the findings: " + judge.OneLine(err)) })
+		}
+		return names
+	}
+}
+
 func (a *app) runFindings(ctx context.Context, f *findingsFlags, selected []findings.Finding) error {
 	ignoreSIGPIPE()
 	ctx, stop := a.cancelOnSignal(ctx, "stopping; the result so far will be printed")
@@ -236,6 +249,7 @@ func (a *app) runFindings(ctx context.Context, f *findingsFlags, selected []find
 	progress := a.newProgress(&runFlags{progress: f.progress}, 1, "")
 	defer progress.stop()
 	f.Progress, f.Fetch = progress.setText, a.newTargetFetcher(progress)
+	f.Recognize = a.newRecognizer(ctx, progress)
 	res := findingsResult{Seed: f.Seed}
 	var writeErr error
 	confirmed := 0
@@ -279,6 +293,10 @@ func (a *app) findingResultText(f *findings.Finding, r *findings.Result) string 
 	}
 	for _, v := range r.Violations {
 		text += wrapLabeled("invalid", fmt.Sprintf("%s on the %s side, in %s", v.Class, v.Side, v.Run))
+	}
+	for _, v := range r.KnownViolations {
+		text += wrapLabeled("known", fmt.Sprintf("%s on the %s side resembles %s, in %s",
+			v.Class, v.Side, strings.Join(v.Resembles, ", "), v.Run))
 	}
 	for _, s := range []*fixed.Side{r.Bad, r.Fixed} {
 		if s != nil && s.Silent > 0 && r.Exit != judge.ExitUnknown {

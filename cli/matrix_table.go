@@ -72,6 +72,7 @@ func (a *app) runTable(ctx context.Context, f *matrixFlags, rows tableRows, prin
 	defer progress.stop()
 	return rows.Run(ctx, table.Options{
 		Seed: f.seed, Seeds: f.seeds, Jobs: f.jobs, Store: f.store, Hooks: a.hooks(),
+		Recognize: a.newRecognizer(ctx, progress),
 		Ended: func(r *table.Row) {
 			progress.recordVerdict(judge.Summary{Verdict: string(r.Status)})
 			progress.withLineCleared(func() { printRow(r) })

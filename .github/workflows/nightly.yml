@@ -149,7 +149,9 @@ jobs:
         with:
           go-version: 1.26.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
-      - run: make table
+      - name: Run # it is interrupted before the job times out, so that it still saves its violations
+        shell: bash # with pipefail
+        run: timeout -s INT 105m make table | cat # cat waits for assay, which can outlive make
       - name: No guarantee was violated
         if: always()
         run: ci/violations.sh bin/table/table-*.json
@@ -181,7 +183,8 @@ jobs:
       - if: matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y redis-server
       - run: make build
-      - run: bin/assay matrix --contract --target ${{ matrix.system }} --seed ${{ github.run_number }}00 --store bin/contract
+      # It is interrupted before the job times out, so that it still saves its violations.
+      - run: timeout --foreground -s INT 105m bin/assay matrix --contract --target ${{ matrix.system }} --seed ${{ github.run_number }}00 --store bin/contract
       - name: No guarantee was violated
         if: always()
         run: ci/violations.sh bin/contract/contract-*.json

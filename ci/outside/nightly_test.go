@@ -113,7 +113,9 @@ func TestNightlyJobsTellViolationsFromOtherFailures(t *testing.T) {
 		return map[string][]findings.Result{"findings": {{Exit: judge.ExitInvalid, Violations: make([]findings.Violation, violations)}}}
 	}
 	cell := func(exit int) any {
-		return table.Table{Rows: []table.Row{{Status: table.Differ, Cells: []table.Cell{{}, {Verdict: judge.VerdictName(exit)}}}}}
+		known := table.Cell{Verdict: judge.VerdictName(judge.ExitInvalid), Resembles: []string{"nats-6888"}}
+		cells := []table.Cell{known, {Verdict: judge.VerdictName(exit)}}
+		return table.Table{Rows: []table.Row{{Status: table.Differ, Cells: cells}}}
 	}
 	truncated, file := filepath.Join(t.TempDir(), "truncated.json"), filepath.Join(t.TempDir(), "result.json")
 	require.NoError(t, os.WriteFile(truncated, []byte(`{"rows":[`), 0o644))

@@ -138,6 +138,43 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+func TestOtherKnownFindingsAreListed(t *testing.T) {
+	o := fakeOptions(t)
+	o.Seeds = 2
+	for name, c := range map[string]struct {
+		bad, fixed, resembles string
+		exit, known, unknown  int
+	}{
+		"on both sides":                 {"mixed", "phantom", "other", judge.ExitValid, 2, 0},
+		"no signature matches":          {"mixed", "phantom", "", judge.ExitInvalid, 0, 2},
+		"the fixed side has this bug":   {"always", "phantom", "mine other", judge.ExitInvalid, 0, 1},
+		"the sides no longer differ":    {"always", "always", "other", judge.ExitInvalid, 2, 0},
+		"only the other bug reproduces": {"phantom", "never", "other", judge.ExitInvalid, 1, 0},
+	} {
+		f, err := parse("mine", []byte(customFinding))
+		require.NoError(t, err)
+		f.Bad.Target, f.Fixed.Target = "sys@"+c.bad, "sys@"+c.fixed
+		o.Recognize = func(string) []string { return strings.Fields(c.resembles) }
+		r := f.Measure(t.Context(), o)
+		require.Equal(t, c.exit, r.Exit, "%s: %s", name, r.Why)
+		require.Len(t, r.KnownViolations, c.known, name)
+		require.Len(t, r.Violations, c.unknown, name)
+	}
+}
+
+func TestExtraRunsEndAtTheFirstReproduction(t *testing.T) {
+	o := fakeOptions(t)
+	o.Seeds, o.Jobs = 2, 1
+	f, err := parse("mine", []byte(customFinding))
+	require.NoError(t, err)
+	for bad, runs := range map[string]int{"once": 2, "late": 15} {
+		f.Bad.Seen, f.Bad.Target = "1/1", "sys@"+bad
+		r := f.Measure(t.Context(), o)
+		require.Equal(t, runs, r.Bad.Conclusive(), bad)
+		require.Equal(t, o.Seeds, r.Fixed.Conclusive(), bad)
+	}
+}
+
 func TestMeasure(t *testing.T) {
 	o := fakeOptions(t)
 	dir := o.Store

@@ -36,6 +36,9 @@ type Options struct {
 	Fetch func(ctx context.Context, target string) error
 	// Progress receives progress messages.
 	Progress func(text string)
+	// Recognize returns the findings that together explain every violation of a stored run, if there
+	// are any. It may be nil.
+	Recognize func(run string) []string
 }
 
 // Result is the outcome of running a finding.
@@ -49,8 +52,10 @@ type Result struct {
 	Why   string      `json:"why,omitempty"`
 	Bad   *fixed.Side `json:"bad,omitempty"`
 	Fixed *fixed.Side `json:"fixed,omitempty"`
-	// Violations are the forbidden anomalies that the finding does not explain.
+	// Violations are the forbidden anomalies that no finding explains.
 	Violations []Violation `json:"violations,omitempty"`
+	// KnownViolations are those that other findings explain.
+	KnownViolations []Violation `json:"known_violations,omitempty"`
 	// Chance is the p-value of the difference between the sides, or 0 if only one side ran.
 	Chance float64 `json:"chance,omitempty"`
 	// Story describes the first run that reproduced the finding, one line per step.
@@ -150,7 +155,12 @@ func (f *Finding) measureSide(ctx context.Context, side string, attempts int, o 
 		}
 	}
 	runs, first, err := exp.Measure(ctx, o.Seed, o.Seeds, attempts)
-	r.Violations = append(r.Violations, f.violations(side, &exp.Failure, invalid)...)
+	for _, v := range f.violations(side, &exp.Failure, invalid) {
+		if o.Recognize != nil {
+			v.Resembles = o.Recognize(v.Run)
+		}
+		r.addViolation(v)
+	}
 	if err != nil {
 		return nil, err
 	}

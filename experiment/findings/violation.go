@@ -10,17 +10,28 @@ import (
 )
 
 // Violation is a run with a forbidden anomaly that its finding does not explain. A single one fails
-// the finding.
+// the finding, unless other findings explain it.
 type Violation struct {
 	Side  string        `json:"side"`  // SideBad or SideFixed
 	Class checker.Class `json:"class"` // of the first such anomaly
 	Seed  uint64        `json:"seed"`
 	Run   string        `json:"run"` // the run's directory
+	// Resembles names the findings whose signatures together match every failure of the run.
+	Resembles []string `json:"resembles,omitempty"`
 }
 
 // String describes the violation in a sentence.
 func (v Violation) String() string {
 	return fmt.Sprintf("the %s side unexpectedly violated its guarantee (%s), in %s", v.Side, v.Class, v.Run)
+}
+
+func (r *Result) addViolation(v Violation) {
+	contradictsFix := v.Side == SideFixed && slices.Contains(v.Resembles, r.Name)
+	if len(v.Resembles) == 0 || contradictsFix {
+		r.Violations = append(r.Violations, v)
+	} else {
+		r.KnownViolations = append(r.KnownViolations, v)
+	}
 }
 
 // violations returns the invalid runs of a side that the finding does not explain. Only the bad

@@ -7,6 +7,7 @@ package hunt
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path"
@@ -61,6 +62,34 @@ func newKnownFailures(accept []string) (*knownFailures, error) {
 		}
 	}
 	return k, nil
+}
+
+// KnownFindings checks a stored run again, and returns the names of the built-in findings that its
+// failures resemble. It returns none if any failure resembles no finding.
+func KnownFindings(ctx context.Context, catalog experiment.Catalog, run string) ([]string, error) {
+	k, err := newKnownFailures(nil)
+	if err != nil {
+		return nil, err
+	}
+	res, err := catalog.Judge(ctx, run, experiment.JudgeOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return k.recognizeAll(res), nil
+}
+
+func (k *knownFailures) recognizeAll(res *experiment.Result) (names []string) {
+	for _, f := range independentFailures(res) {
+		resembled := k.resemblances(res, &f)
+		if len(resembled) == 0 {
+			return nil
+		}
+		for _, r := range resembled {
+			names = append(names, r.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // isGroupID reports whether an --accept value is a symptom ID, with or without a finding's suffix.

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/report"
 )
 
 // DLedger logs a truncation in most crash recoveries, so that line alone does not identify a bug.
@@ -54,4 +55,17 @@ func TestLostConsumeQueueDoesNotResembleATruncatedOne(t *testing.T) {
 		require.Len(t, got, 1, c)
 		require.Equal(t, c.want, got[0].Name, c)
 	}
+}
+
+func TestRunIsKnownOnlyIfEveryFailureIs(t *testing.T) {
+	known, err := newKnownFailures(nil)
+	require.NoError(t, err)
+	res := new(experiment.Result)
+	res.Summary.Target = "kafka"
+	res.Settings = []report.Setting{{Name: "transaction.protocol", Value: "v1"}}
+	addIncident(res, newFinding(checker.AbortedRead, 11, 1)).Cause.Name = "late-request"
+	require.Equal(t, []string{"kafka-17754"}, known.recognizeAll(res))
+
+	addIncident(res, newFinding(checker.Duplicate, 10, 0))
+	require.Empty(t, known.recognizeAll(res))
 }

@@ -49,6 +49,9 @@ type Cell struct {
 	// used virtual time.
 	Load float64 `json:"load"`
 	Run  string  `json:"run,omitempty"` // the run's directory, if it was kept
+	// Resembles names the findings (known bugs) that together explain every violation of the run.
+	// Only Predictions sets it.
+	Resembles []string `json:"resembles,omitempty"`
 }
 
 // Figures holds the measurements of a cell.

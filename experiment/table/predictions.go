@@ -226,6 +226,9 @@ func (p *Predictions) measure(ctx context.Context, r *prediction, o *Options) (c
 			break
 		}
 		c.Seeds = 1
+		if c.violatesGuarantees() && o.Recognize != nil {
+			c.Resembles = o.Recognize(c.Run)
+		}
 		if c.Service != NotMeasured && r.describeExcessLoss(&c) == "" && !c.violatesGuarantees() {
 			c.removeRun()
 		}

@@ -43,6 +43,9 @@ func (r *Row) writePredictionText(w io.Writer) error {
 		if c.violatesGuarantees() {
 			note(fmt.Sprintf("the run is invalid, with the anomalies %v", c.Anomalies))
 		}
+		if len(c.Resembles) > 0 {
+			note("it resembles " + strings.Join(c.Resembles, ", "))
+		}
 		if c.Run != "" {
 			b.WriteString("    " + c.Run + "\n")
 		}

@@ -27,6 +27,8 @@ type Options struct {
 	// Ended is called with each finished row, in order and never concurrently. It may be nil.
 	Ended func(r *Row)
 	Hooks experiment.Hooks
+	// Recognize returns Cell.Resembles for the directory of an invalid run. It may be nil.
+	Recognize func(run string) []string
 }
 
 // Sheet is a selection of table rows that is ready to be measured.
