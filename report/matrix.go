@@ -50,6 +50,9 @@ type MatrixRow struct {
 	FailedSeed uint64    `json:"failed_seed"` // the seed with an unexpected result; 0 if no single seed is responsible
 	WallMS     int64     `json:"wall_ms"`
 	Runs       []string  `json:"runs"` // directories of the runs with unexpected results
+	// Violations are those of Runs with an anomaly that the row or the guarantees forbid. A row has
+	// them even if another of its cases had an error.
+	Violations []string `json:"violations,omitempty"`
 }
 
 // Matrix is the result of the verification matrix, as printed by `assay matrix --json`.

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/experiment"
 )
@@ -28,6 +29,7 @@ func Mutants(dir string) func(ctx context.Context, ids []string) (map[string]exp
 		var stderr bytes.Buffer
 		cmd := exec.CommandContext(ctx, "go", append([]string{"run", "./" + mutantsTool, "-build", dir}, ids...)...)
 		cmd.Dir, cmd.Stderr = root, &stderr
+		cmd.WaitDelay = 5 * time.Second // after an interruption, the children of `go run` keep its output open
 		out, err := cmd.Output()
 		if err != nil {
 			return nil, fmt.Errorf("building the mutants: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))

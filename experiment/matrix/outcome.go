@@ -19,7 +19,7 @@ func (c *Case) evaluate(r *experiment.Result) (series.Outcome, string) {
 	switch {
 	case s.Exit == judge.ExitError:
 		return series.Error, s.Error
-	case s.Interrupted:
+	case s.Interrupted && !c.isViolatedBy(s):
 		return series.Aborted, "interrupted"
 	}
 	if outcome, why := c.checkForbiddenAnomalies(s); outcome != series.Pass {
@@ -62,6 +62,15 @@ func (c *Case) evaluate(r *experiment.Result) (series.Outcome, string) {
 		}
 	}
 	return series.Pass, ""
+}
+
+// isViolatedBy reports whether a run has an anomaly that the case forbids. In an incomplete run,
+// only a violation of the guarantees counts.
+func (c *Case) isViolatedBy(s *judge.Summary) bool {
+	outcome, _ := c.checkForbiddenAnomalies(s)
+	isComplete := !s.Interrupted && s.Exit != judge.ExitError
+	breaksGuarantee := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return !a.Permitted })
+	return outcome == series.Fail && (isComplete || breaksGuarantee)
 }
 
 // describeIneffectiveFault describes a planned fault that had no effect, which makes a clean run

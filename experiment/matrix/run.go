@@ -138,15 +138,18 @@ func (m *runner) runSeeds(ctx context.Context, c *Case) report.MatrixRow {
 		if c.expectsAnomaly() { // fixed seeds, so that finding the anomaly does not depend on luck
 			seed = 1 + uint64(n)
 		}
-		outcome, run, why := m.runSeed(ctx, c, seed)
+		s := m.runSeed(ctx, c, seed)
 		r.Seeds++
-		if run != "" { // keep only the latest unexpected run
+		if s.run != "" { // keep only the latest unexpected run
 			if err := removeRuns(&r); err != nil {
 				return withStatus(r, report.RowError, err.Error())
 			}
-			r.Runs = []string{run}
+			r.Runs = []string{s.run}
 		}
-		switch outcome {
+		if s.isViolation {
+			r.Violations = r.Runs
+		}
+		switch s.outcome {
 		case series.Pass:
 			if passed++; passed < required {
 				continue
@@ -159,10 +162,10 @@ func (m *runner) runSeeds(ctx context.Context, c *Case) report.MatrixRow {
 			}
 			return r
 		case series.Inconclusive:
-			lastReason = why
+			lastReason = s.why
 		default:
 			r.FailedSeed = seed
-			return withStatus(r, outcome.Status(), fmt.Sprintf("seed %d: %s", seed, why))
+			return withStatus(r, s.outcome.Status(), fmt.Sprintf("seed %d: %s", seed, s.why))
 		}
 	}
 	return withStatus(r, report.RowFail, fmt.Sprintf("%d of %d seeds were inconclusive; last seed: %s",
@@ -209,9 +212,15 @@ func (m *runner) seedLimits(c *Case) (required, maxSeeds int) {
 	return m.Seeds, stats.SeedLimit(m.Seeds)
 }
 
-// runSeed runs one seed. It keeps and returns the run's directory only if the outcome is
-// unexpected.
-func (m *runner) runSeed(ctx context.Context, c *Case, seed uint64) (outcome series.Outcome, run, why string) {
+// seedResult is the result of one run of a case.
+type seedResult struct {
+	outcome     series.Outcome
+	why         string
+	run         string // its directory, which is kept only if the outcome is unexpected
+	isViolation bool
+}
+
+func (m *runner) runSeed(ctx context.Context, c *Case, seed uint64) seedResult {
 	hooks := m.Hooks
 	if c.Mutant != "" {
 		build := m.builds[c.Mutant]
@@ -219,7 +228,7 @@ func (m *runner) runSeed(ctx context.Context, c *Case, seed uint64) (outcome ser
 	}
 	spec, err := m.specFor(c, seed)
 	if err != nil {
-		return series.Error, "", err.Error()
+		return seedResult{outcome: series.Error, why: err.Error()}
 	}
 	hooks.Removing = func(res *experiment.Result) error { // keep even a valid run if it is unexpected
 		if outcome, why := c.evaluate(res); !c.isExpectedOutcome(outcome) {
@@ -229,15 +238,24 @@ func (m *runner) runSeed(ctx context.Context, c *Case, seed uint64) (outcome ser
 	}
 	res, err := m.catalog.Run(ctx, spec, hooks)
 	if res == nil {
-		return series.Error, "", err.Error()
+		res = &experiment.Result{}
+		res.Summary.Fail(err)
 	}
-	if outcome, why = c.evaluate(res); !c.isExpectedOutcome(outcome) {
-		return outcome, res.Summary.Run, why
+	s := seedResult{run: res.Summary.Run, isViolation: c.isViolatedBy(&res.Summary)}
+	s.outcome, s.why = c.evaluate(res)
+	// An interruption while the cluster starts ends the run with an error.
+	wasInterrupted := ctx.Err() != nil && (res.Summary.Interrupted || s.outcome == series.Error)
+	switch {
+	case wasInterrupted && !s.isViolation:
+		s.outcome, s.why = series.Aborted, "interrupted"
+	case !c.isExpectedOutcome(s.outcome):
+		return s
 	}
-	if err := os.RemoveAll(res.Summary.Run); err != nil { // a run without anomalies is already removed
-		return series.Error, res.Summary.Run, err.Error()
+	if err := os.RemoveAll(s.run); err != nil { // a run without anomalies is already removed
+		return seedResult{outcome: series.Error, why: err.Error(), run: s.run}
 	}
-	return outcome, "", why
+	s.run = ""
+	return s
 }
 
 // withStatus returns r with the given status and reason.
@@ -280,6 +298,7 @@ func mergeCaseResults(row *Row, caseResults []report.MatrixRow) report.MatrixRow
 		}
 		r.WallMS += p.WallMS
 		r.Runs = append(r.Runs, p.Runs...)
+		r.Violations = append(r.Violations, p.Violations...)
 		name := ""
 		if len(row.Cases) > i && row.Cases[i].Name != "" {
 			name = row.Cases[i].Name + ": "
