@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 // exitScenario is one way in which a command can end, with its expected classification.
@@ -51,7 +52,7 @@ func writeScore(exit int, score string) func([]string) {
 	}
 }
 
-// exitScenarios returns ten guarantee violations, ten harness errors and ten passes.
+// exitScenarios returns guarantee violations, harness errors and passes.
 func exitScenarios() []exitScenario {
 	run := strings.Fields("run --mode isr --workload log --nemesis swarm")
 	oneSeed := &workItem{ID: "one", Stage: stageSwarm, Args: append(run[:len(run):len(run)], "--seed", "7")}
@@ -101,7 +102,7 @@ func exitScenarios() []exitScenario {
 		{"a seed is missing from runs.jsonl", series.Error, fiveSeeds, printResult(0, func(args []string) any {
 			return fakeHuntResult(args).with("runs", jsonObject{"total": 6})
 		})},
-		{"a row that the harness could not run, among bad ones", series.Error, rows, printResult(1, matrix("fail", "error", "pass"))},
+		{"a row that the harness could not run, among bad ones", series.Fail, rows, printResult(1, matrix("fail", "error", "pass"))},
 
 		{"valid", series.Pass, oneSeed, printResult(0, seed(0))},
 		{"permitted", series.Pass, oneSeed, printResult(4, seed(4, permitted))},
@@ -134,7 +135,7 @@ func TestCommandOutcomesAreClassified(t *testing.T) {
 			out := r.execute(context.Background(), scenario.item, store, timeout)
 			outcomes := scenario.item.parseOutcomes(&out)
 			s := summarize(&plan{Shards: 1, Shard: 1, Finished: true}, results{scenario.item.ID: {Item: *scenario.item, Outcomes: outcomes}})
-			require.Equal(t, scenario.want.Exit(), s.Exit, "%+v", outcomes)
+			require.Equal(t, scenario.want.Exit(), s.Exit(), "%+v", outcomes)
 			counts[scenario.want]++
 			if scenario.want.AtLeast(series.Fail) {
 				require.Equal(t, scenario.want, s.Problems[0].Kind)
@@ -142,11 +143,11 @@ func TestCommandOutcomesAreClassified(t *testing.T) {
 			}
 		})
 	}
-	require.Equal(t, map[series.Outcome]int{series.Fail: 10, series.Error: 10, series.Pass: 10}, counts)
+	require.Equal(t, map[series.Outcome]int{series.Fail: 11, series.Error: 9, series.Pass: 10}, counts)
 }
 
-// An unknown verdict is not a pass, a violation or a harness error. It makes the nightly run
-// inconclusive.
+// An unknown verdict is not a pass, a violation or a harness error. A nightly run with no other
+// result is inconclusive.
 func TestUnknownVerdictIsInconclusive(t *testing.T) {
 	it := &workItem{ID: "one", Stage: stageSwarm, Args: strings.Fields("run --mode isr --workload log --seed 7")}
 	for _, out := range []series.Output{
@@ -157,9 +158,9 @@ func TestUnknownVerdictIsInconclusive(t *testing.T) {
 		require.Len(t, all, 1)
 		require.Equal(t, series.Inconclusive, all[0].Kind)
 		require.Equal(t, "no fault had an effect", all[0].Reason)
-		require.Equal(t, 2, summarize(&plan{Finished: true}, results{"one": {Item: *it, Outcomes: all}}).Exit)
+		require.Equal(t, 2, summarize(&plan{Finished: true}, results{"one": {Item: *it, Outcomes: all}}).Exit())
 	}
-	require.Equal(t, 2, summarize(&plan{Finished: true}, results{}).Exit, "a nightly run without results is inconclusive")
+	require.Equal(t, 2, summarize(&plan{Finished: true}, results{}).Exit(), "a nightly run without results is inconclusive")
 }
 
 // If an environment supports no row of a matrix part, `assay matrix` exits with 2. That is not a
@@ -179,9 +180,9 @@ func TestFailedMatrixSeedIsAddedToHistory(t *testing.T) {
 	o := fakeMatrixResult("pass", "fail")
 	o["rows"].([]jsonObject)[1]["failed_seed"] = 1123
 	out := series.Output{Exit: 3, Status: "exit status 3", Stdout: []byte(o.String())}
-	history := planForDay(0, failureHistory{}).historyAfter(results{"rows": {Item: *it, Outcomes: it.parseOutcomes(&out)}})
-	require.Len(t, history.Failed, 1)
-	require.Equal(t, strings.Fields("matrix --env sim --rows VMS-02 --seeds 1 --seed 1123"), history.Failed[0].Args)
+	history := planForDay(0, memory.History{}).historyAfter(results{"rows": {Item: *it, Outcomes: it.parseOutcomes(&out)}})
+	require.Len(t, history.Problems, 1)
+	require.Equal(t, strings.Fields("matrix --env sim --rows VMS-02 --seeds 1 --seed 1123"), history.Problems[0].Command)
 }
 
 // A result whose seed, counts or anomalies contradict the command or its exit code is a harness

@@ -2,10 +2,10 @@
 // builds and starts it, and ci/README.md documents it.
 //
 // A nightly run is a list of work items. Each item is one command: a shard of the matrix or the
-// mutants, a hunt (a search over seeds with `assay hunt`), or a seed that failed before. plan.go
+// mutants, a hunt (a search over seeds with `assay hunt`), or the rerun of a failure. plan.go
 // derives the items only from the plan and the results so far, and each result file is written
 // atomically. An interrupted run can therefore be resumed, shards need no coordination, and the
 // same code summarizes complete, resumed and merged runs.
 //
-// Like a user's script, the command relies only on assay's exit codes and JSON output.
+// verdict.go decides the exit code. Package memory tells new failures from earlier ones.
 package main

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,132 +14,134 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 var firstNight = time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 
 // planForDay returns the plan of a run that started day days after firstNight, with the given
 // history.
-func planForDay(day int, before failureHistory) *plan {
+func planForDay(day int, before memory.History) *plan {
 	return &plan{StartTime: firstNight.AddDate(0, 0, day), Budget: time.Hour, Shard: 1, Shards: 1, History: before, Finished: true}
 }
 
-// historyAfter returns the failure history after a run with these results.
-func (p *plan) historyAfter(done results) failureHistory {
-	history := p.History
-	history.add(p, done, &summarize(p, done).Tonight)
-	return history
+// historyOf returns a history of failures that have only a command.
+func historyOf(commands ...string) (h memory.History) {
+	var o memory.Observation
+	for _, command := range commands {
+		o.Sightings = append(o.Sightings, memory.CommandSighting("isr", command, command, strings.Fields(command)))
+	}
+	h.Add(memory.Night{StartTime: firstNight.AddDate(0, 0, -1)}, o)
+	return h
 }
 
-// Later nightly runs retry a failed seed first, until it has passed ten times in a row.
-func TestKnownFailuresAreRetriedFirst(t *testing.T) {
-	o, done := failureWithReruns()
-	history := planForDay(0, failureHistory{}).historyAfter(done)
-	require.Equal(t, []knownFailure{{Args: o.RerunArgs, Signature: "broken: isr: lost-write", Since: "2026-03-01"}}, history.Failed)
-	for day := range nightsUntilExpiry {
-		p := planForDay(day+1, history)
-		first, ok := p.nextItem(results{})
-		require.True(t, ok)
-		require.Equal(t, o.RerunArgs, first.Args)
-		tonight := results{first.ID: {Item: first, Outcomes: []outcome{{Kind: series.Pass}}}}
-		if day == 3 { // another failure would reset the streak
-			tonight[first.ID].Outcomes[0].Kind = series.Fail
-			require.Zero(t, p.historyAfter(tonight).Failed[0].CleanStreak)
-			tonight[first.ID].Outcomes[0].Kind = series.Pass
+func readFile(t *testing.T, parts ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(parts...))
+	require.NoError(t, err)
+	return string(b)
+}
+
+// requireOneProblem checks the reports of one of three nights, of which the first two had a bug that
+// violates commit-quorum.
+func requireOneProblem(t *testing.T, night int, out string, exit int) {
+	t.Helper()
+	markdown, page := readFile(t, out, "summary.md"), readFile(t, out, "index.html")
+	require.Equal(t, []int{3, 3, 0}[night], exit, markdown)
+	for i, heading := range []string{"New", "Ongoing", "No longer seen"} {
+		count := ": none"
+		if i == night {
+			count = ": 1"
 		}
-		history = p.historyAfter(tonight)
-		require.Len(t, history.Nights, day+2)
+		require.Contains(t, markdown, "## "+heading+count+"\n")
+		require.Contains(t, page, "<h2>"+heading+count+"</h2>")
 	}
-	require.Empty(t, history.Failed)
+	require.Contains(t, markdown, "Rule: commit-quorum")
+	link := regexp.MustCompile(`Report: \[.*\]\((.*)\)`).FindStringSubmatch(markdown)
+	require.NotNil(t, link, markdown)
+	require.FileExists(t, filepath.Join(out, link[1]))
+	if exit == 0 {
+		require.Contains(t, markdown, "clean rerun")
+	} else {
+		require.Regexp(t, `\| commit-quorum \| [\d,]+ \| [1-9]`, markdown)
+	}
 }
 
-// failingSeeds returns results in which n consecutive seeds violate a guarantee with the same
-// anomaly class.
-func failingSeeds(class string, from, n int) results {
-	r := result{Item: workItem{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: strings.Fields("run --mode isr")}}
-	for i := range n {
-		rerun := fmt.Sprintf("run --mode isr --seed %d", from+i)
-		r.Outcomes = append(r.Outcomes, outcome{ID: rerun, Mode: "isr", Kind: series.Fail, Classes: []string{class}, RerunArgs: strings.Fields(rerun)})
+func TestBugIsOneProblemOverThreeNights(t *testing.T) {
+	t.Setenv("GITHUB_SERVER_URL", "") // link to files
+	bin := fakeBinaries(t)
+	for _, shards := range []int{1, 2} {
+		dir := t.TempDir()
+		for night, rule := range []string{"commit-quorum", "commit-quorum", ""} {
+			t.Setenv(envBrokenRule, rule)
+			out, exit, merge := "", 0, []string{"--merge"}
+			for i := range shards {
+				out = t.TempDir()
+				exit = runToExit(t, nightlyCommand(t.Context(), bin, dir, "--out", out, "--shard", fmt.Sprintf("%d/%d", i+1, shards)))
+				merge = append(merge, out)
+			}
+			if shards > 1 {
+				out = t.TempDir()
+				exit = runToExit(t, nightlyCommand(t.Context(), bin, dir, append(merge, "--out", out)...))
+			}
+			requireOneProblem(t, night, out, exit)
+		}
 	}
-	return results{r.Item.ID: r}
 }
 
-// A bug that fails every seed does not evict other bugs from the history.
-func TestOneBugDoesNotFillFailureHistory(t *testing.T) {
-	history := planForDay(0, failureHistory{}).historyAfter(failingSeeds("lost-write", 1, 250))
-	require.Len(t, history.Failed, maxPerSignature)
-	history = planForDay(1, history).historyAfter(failingSeeds("stall", 1000, 1))
-	require.Len(t, history.Failed, maxPerSignature+1)
-	history.Failed[2].CleanStreak = 3 // this failure may be fixed, so a new one replaces it
-	history = planForDay(1, history).historyAfter(failingSeeds("lost-write", 500, 2))
-	require.Len(t, history.Failed, maxPerSignature+1)
-	require.Equal(t, "run --mode isr --seed 500", strings.Join(history.Failed[maxPerSignature].Args, " "))
-	for i := range 2 * maxKnownFailures {
-		history = planForDay(2, history).historyAfter(failingSeeds(fmt.Sprint("class ", i), 2000+i, 1))
-	}
-	require.Len(t, history.Failed, maxKnownFailures)
-	require.Equal(t, fmt.Sprint("run --mode isr --seed ", 1999+2*maxKnownFailures), strings.Join(history.Failed[maxKnownFailures-1].Args, " "))
-}
-
-// Failures that were never retried come first, followed by the least recently tried.
-func TestLeastRecentlyTriedFailureRunsFirst(t *testing.T) {
-	history := failureHistory{Failed: []knownFailure{{Args: []string{"a"}, LastTried: firstNight.AddDate(0, 0, 2)}, {Args: []string{"b"}, LastTried: firstNight}, {Args: []string{"c"}}}}
-	var order []string
-	for it := range knownFailureItems(planForDay(3, history), nil) {
-		order = append(order, it.Args[0])
-	}
-	require.Equal(t, []string{"c", "b", "a"}, order)
-}
-
-// A run that finishes after later runs does not overwrite their history, and adding it again
-// changes nothing.
-func TestHistoryAcceptsRunsOutOfOrder(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "nights", "past.json")
-	add := func(p *plan, done results) failureHistory {
-		history, err := updateHistoryFile(file, p, done, &summarize(p, done).Tonight)
+// One shard finds a real mutant in a matrix row, and the other in a hunt.
+func TestMutantIsOneProblemOverThreeNights(t *testing.T) {
+	trials.Integration(t, "builds a mutant")
+	t.Setenv("GITHUB_SERVER_URL", "")
+	r := runner{binDir: t.TempDir(), jobs: 2, grace: time.Minute}
+	built, err := exec.CommandContext(t.Context(), "go", "run", "../mutants", "-build", r.binDir, "MS-03").CombinedOutput()
+	require.NoError(t, err, string(built))
+	past := filepath.Join(t.TempDir(), "past.json")
+	for night, mutant := range []string{"MS-03", "MS-03", ""} {
+		t.Setenv("ASSAY_MUTANT", mutant)
+		history, _ := memory.Load(past)
+		out := t.TempDir()
+		merge := []string{"--merge", "--past", past, "--out", out}
+		for i, search := range []workItem{
+			{ID: "row", Stage: stageSim, Args: strings.Fields("matrix --env sim --rows VMS-06 --seeds 1 --seed 1")},
+			{ID: "hunt", Stage: stageSwarm, Args: strings.Fields(
+				"hunt --mode master-slave --workload log --set replication=sync --nodes 2 --time 10s --seeds 2 --seed 1 --budget 30s")},
+		} {
+			st, p := store(t.TempDir()), planForDay(night, *history)
+			p.Shard, p.Shards = i+1, 2
+			require.NoError(t, series.WriteJSON(st.path("plan.json"), p))
+			for _, it := range append(slices.Collect(knownFailureItems(p, nil)), search) {
+				res, err := r.runItem(t.Context(), st, &it, p.historyFor(&it, nil))
+				require.NoError(t, err)
+				require.Equal(t, mutant != "", len(res.Observation.Sightings) > 0, "%+v", res)
+			}
+			merge = append(merge, string(st))
+		}
+		exit, err := runCommand(t.Context(), merge, t.Output())
 		require.NoError(t, err)
-		return history
+		requireOneProblem(t, night, out, exit)
 	}
-	early, late := planForDay(0, failureHistory{}), planForDay(1, failureHistory{})
-	add(late, failingSeeds("lost-write", 1, 1))
-	history := add(early, failingSeeds("stall", 2, 1))
-	require.Len(t, history.Failed, 2)
-	require.Equal(t, history, add(early, failingSeeds("stall", 2, 1)))
-	require.Equal(t, []time.Time{early.StartTime, late.StartTime}, []time.Time{history.Nights[0].StartTime, history.Nights[1].StartTime})
-
-	retryPlan := planForDay(2, history)
-	it := history.Failed[0].retryItem()
-	clean := results{it.ID: {Item: it, Outcomes: []outcome{{Kind: series.Pass}}}}
-	require.Equal(t, 1, add(retryPlan, clean).Failed[0].CleanStreak)
-	require.Equal(t, 1, add(retryPlan, clean).Failed[0].CleanStreak, "the same run must count only once")
-	require.NoError(t, os.Remove(file))
-	require.Len(t, add(retryPlan, clean).Failed, 2, "without the file, the plan's history must be used")
 }
 
 // A known failure that cannot run is reported as skipped, and counts as neither a pass nor a
 // failure.
 func TestKnownFailuresThatCannotRun(t *testing.T) {
-	container := knownFailure{Args: strings.Fields("matrix --env docker --rows VMS-01 --seeds 1 --seed 7"), CleanStreak: 3}
-	obsolete := knownFailure{Args: strings.Fields("run --mode isr --set gone.option=1 --seed 7")}
-	p := planForDay(1, failureHistory{Failed: []knownFailure{container, obsolete}})
+	const obsolete = "run --mode isr --set gone.option=1 --seed 7"
+	p := planForDay(1, historyOf("matrix --env docker --rows VMS-01 --seeds 1 --seed 7", obsolete))
 	p.Unavailable = map[string]string{stageDocker: "Docker is unavailable"}
 	it, ok := p.nextItem(results{})
 	require.True(t, ok)
-	require.Equal(t, obsolete.Args, it.Args)
+	require.Equal(t, strings.Fields(obsolete), it.Args)
 
 	out := series.Output{Exit: 1, Status: "exit status 1", Stderr: "seed 7\nassay: mode isr has no option \"gone.option\"\n", Stdout: []byte(fakeRunResult(it.Args, 1).with("run", "", "error", "mode isr has no option").String())}
 	done := results{it.ID: {Item: it, Outcomes: it.parseOutcomes(&out)}}
 	s := summarize(p, done)
-	require.Equal(t, 2, s.Exit, "nothing ran")
-	require.Contains(t, s.Skipped, "seeds that failed before: 1 of 2 parts (Docker is unavailable)")
+	require.Equal(t, 2, s.Exit(), "nothing ran")
+	require.Contains(t, s.Skipped, "reruns of earlier failures: 1 of 2 parts (Docker is unavailable)")
 	require.True(t, slices.ContainsFunc(s.Skipped, func(l string) bool { return strings.Contains(l, `has no option "gone.option"`) }), s.Skipped)
-	history := p.historyAfter(done)
-	require.Equal(t, []int{3, 0}, []int{history.Failed[0].CleanStreak, history.Failed[1].CleanStreak}, "neither must count as a pass")
-	for day := range nightsUntilExpiry - 1 {
-		p = planForDay(day+2, history)
-		history = p.historyAfter(done)
-	}
-	require.Equal(t, []knownFailure{container}, history.Failed, "a repeatedly rejected command must expire")
+	absent := p.historyAfter(done).Report(p.StartTime).NoLongerSeen
+	require.Equal(t, []string{memory.StatusUntested, memory.StatusUntested}, []string{absent[0].Status, absent[1].Status})
 
 	row := workItem{ID: "known", Stage: stageKnown, Args: strings.Fields("matrix --env sim --rows gone --seeds 1 --seed 7")}
 	rejected := series.Output{Exit: 1, Status: "exit status 1", Stderr: "assay: no row of the matrix matches \"gone\"\n"}

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/experiment/series"
 )
 
 // Hunts on the reference broker are short, because --resume repeats an interrupted one.
@@ -96,8 +98,10 @@ func (p *plan) skippedSwarmWork(done results, reason string) (all []string) {
 			continue
 		}
 		mode := r.Item.mode()
-		seeds[mode] += len(r.Outcomes)
-		total += len(r.Outcomes)
+		if !r.has(series.Skipped) {
+			seeds[mode] += len(r.Outcomes)
+			total += len(r.Outcomes)
+		}
 		for workload, n := range r.Workloads {
 			seeds[mode+", workload "+workload] += n
 		}

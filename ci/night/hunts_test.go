@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 func commandOutput(o jsonObject) *series.Output {
@@ -26,6 +27,7 @@ func TestOnlyACompleteHuntPasses(t *testing.T) {
 	for _, stage := range []string{stageSwarm, stageSystems} {
 		it, empty := huntItem(t, stage, "--seeds 3 --seed 7"), huntItem(t, stage, "--seeds 0 --seed 7")
 		valid := func(fields ...any) *series.Output { return commandOutput(fakeHuntResult(it.Args).with(fields...)) }
+		emptyExit := map[string]int{stageSwarm: 0, stageSystems: 2}[stage]
 		for name, c := range map[string]struct {
 			out  *series.Output
 			exit int
@@ -40,12 +42,12 @@ func TestOnlyACompleteHuntPasses(t *testing.T) {
 			"rejected":           {valid("exit", 1, "verdict", "error", "configurations", nil), 1},
 			"error in a rerun":   {valid("exit", 1, "verdict", "error"), 1},
 			"interrupted":        {valid("exit", 2, "verdict", "unknown", "interrupted", true), 2},
-			"empty":              {commandOutput(fakeHuntResult(empty.Args).with("exit", 2, "verdict", "unknown")), 2},
+			"empty":              {commandOutput(fakeHuntResult(empty.Args).with("exit", 2, "verdict", "unknown")), emptyExit},
 			"empty but valid":    {commandOutput(fakeHuntResult(empty.Args)), 1},
 		} {
 			row := result{Item: workItem{Stage: stageSim}, Outcomes: []outcome{{Kind: series.Pass}}}
-			s := summarize(planForDay(0, failureHistory{}), results{"row": row, it.ID: *it.newResult(c.out, 0)})
-			require.Equal(t, c.exit, s.Exit, "%s: %s", stage, name)
+			s := summarize(planForDay(0, memory.History{}), results{"row": row, it.ID: *it.newResult(c.out)})
+			require.Equal(t, c.exit, s.Exit(), "%s: %s", stage, name)
 		}
 	}
 }
@@ -54,15 +56,15 @@ func TestHungSimulationIsAnError(t *testing.T) {
 	it := huntItem(t, stageSwarm, "--seeds 3 --seed 7")
 	for searchMS, exit := range map[int]int{4000: 0, 580000: 1} {
 		out := commandOutput(fakeHuntResult(it.Args).with("runs", jsonObject{"total": 3, "cancelled": 1}, "search_ms", searchMS))
-		require.Equal(t, exit, summarize(planForDay(0, failureHistory{}), results{it.ID: *it.newResult(out, 0)}).Exit)
+		require.Equal(t, exit, summarize(planForDay(0, memory.History{}), results{it.ID: *it.newResult(out)}).Exit())
 	}
 }
 
 func TestReferenceFailureIsShrunkOnceAndAlwaysCounts(t *testing.T) {
-	st, p := store(t.TempDir()), planForDay(0, failureHistory{})
+	st, p := store(t.TempDir()), planForDay(0, memory.History{})
 	it := workItem{ID: "first", Stage: stageSwarm, Args: append(huntModes()[1].args(), "--seeds", "3", "--seed", "7")}
 	args := slices.Concat(it.Args, []string{"--out", st.path(it.dir())})
-	r := it.newResult(commandOutput(fakeHuntResult(args, 0, 3, 3)), 0)
+	r := it.newResult(commandOutput(fakeHuntResult(args, 0, 3, 3)))
 	require.NoError(t, st.saveResult(r))
 	done := results{it.ID: *r}
 	s := summarize(p, done)
@@ -70,18 +72,18 @@ func TestReferenceFailureIsShrunkOnceAndAlwaysCounts(t *testing.T) {
 	require.Equal(t, "0 of 10 attempts (95 % interval: 0 to 28 %)", s.Problems[0].Rate)
 	require.FileExists(t, st.path(s.Problems[0].Runs[0], "report.md"))
 	require.Equal(t, "run --mode master-slave --set failover=controller --set all-ack=true --workload log --nemesis swarm --seed 8",
-		strings.Join(p.historyAfter(done).Failed[0].Args, " "))
+		strings.Join(s.Problems[0].RerunArgs, " "))
 
 	p.Seeds = 4
 	require.Equal(t, lossGroup, slices.Collect(swarmItems(p, done))[0].flagValue("--accept"))
-	later := it.newResult(commandOutput(fakeHuntResult(append(args, "--accept", lossGroup), 3)), 0)
-	require.Equal(t, 3, summarize(p, results{it.ID: *later}).Exit)
+	later := it.newResult(commandOutput(fakeHuntResult(append(args, "--accept", lossGroup), 3)))
+	require.Equal(t, 3, summarize(p, results{it.ID: *later}).Exit())
 }
 
 func TestGroupWithoutASeedKeepsItsReport(t *testing.T) {
 	it := huntItem(t, stageSwarm, "--seeds 1 --seed 7")
 	hunt := fakeHuntResult(it.Args, 3).with("groups", []jsonObject{{"id": "stall-1a2b3c4d"}, {"id": lossGroup}})
-	runs := it.newResult(commandOutput(hunt), 0).Outcomes[0].Runs
+	runs := it.newResult(commandOutput(hunt)).Outcomes[0].Runs
 	require.Len(t, runs, 2)
 	require.Contains(t, runs[1], "stall-1a2b3c4d")
 }
@@ -116,6 +118,8 @@ func TestHuntsOnRealSystems(t *testing.T) {
 	shard, merged := t.TempDir(), t.TempDir()
 	exit, _ = run(shard, []string{linuxAvailable, findsLoss, envKillAt + "=after 1"})
 	require.Equal(t, -1, exit)
+	exit, _ = run(t.TempDir(), nil, "--merge", filepath.Join(shard, "out"))
+	require.Equal(t, 3, exit, "a killed shard must not hide its violation")
 	exit, _ = run(shard, []string{linuxAvailable}, "--resume")
 	require.Equal(t, 3, exit, "a second hunt would have found nothing")
 	exit, summary = run(merged, nil, "--merge", filepath.Join(shard, "out"))
@@ -123,20 +127,20 @@ func TestHuntsOnRealSystems(t *testing.T) {
 	const report = "hunts/nats/" + lossGroup + "/report.md"
 	require.Contains(t, summary, report)
 	require.FileExists(t, filepath.Join(merged, "out", report))
-	var history failureHistory
-	require.NoError(t, series.ReadJSON(filepath.Join(merged, "past.json"), &history))
-	require.Empty(t, history.Failed, "a seed does not reproduce a real-time run")
+	history, _ := memory.Load(filepath.Join(merged, "past.json"))
+	require.Len(t, history.Problems, 1)
+	require.Equal(t, "nats", history.Problems[0].Symptom.Target)
 }
 
 func TestSystemsLeaveTimeForEveryStage(t *testing.T) {
 	p := &plan{Budget: 4 * time.Hour, Shard: 1, Shards: 1, Systems: []string{"kafka", "rocketmq", "nats@2.10.18"}}
-	p.History.Failed = []knownFailure{{Args: []string{"run"}}}
+	p.History = historyOf("run")
 	done := simulate(p, twoCoreDurations(p))
 	require.Equal(t, time.Hour, done.elapsed(stageSystems))
 	require.LessOrEqual(t, done.elapsed(""), p.Budget)
 	require.Contains(t, done["nats@2.10.18"].Item.Args, "nats-*")
 	for _, s := range stages() {
-		require.Positive(t, done.count(s.name), s.name)
+		require.Equal(t, s.name != stageNew, done.count(s.name) > 0, s.name)
 	}
 }
 

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/assay-project/assay/internal/filelock"
@@ -20,12 +18,4 @@ func lockDir(dir string) (release func() error, err error) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), lockWait, busy)
 	defer cancel()
 	return filelock.Wait(ctx, dir, nil)
-}
-
-// lockFile waits for the lock on a file, which it creates if necessary.
-func lockFile(name string) (release func() error, err error) {
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return nil, err
-	}
-	return filelock.Wait(context.Background(), name, nil)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 const usage = `Run the verification matrix, the mutants, and hunts in all modes within a time budget. See ci/README.md.
@@ -27,7 +28,11 @@ const usage = `Run the verification matrix, the mutants, and hunts in all modes 
   ci/nightly --resume [--out DIR]          resume an interrupted run
   ci/nightly --merge DIR... [--out DIR]    merge the results of several shards
 
-Exit codes: 0 passed, 1 the harness failed, 2 inconclusive, 3 a guarantee was violated.
+Exit codes (the first that applies):
+  3  a guarantee was violated
+  1  assay missed a known bug, the harness failed, or another job failed
+  2  the run is incomplete, or too many seeds were inconclusive
+  0  passed
 
 `
 
@@ -36,6 +41,7 @@ type options struct {
 	plan        plan
 	out         string
 	historyFile string
+	jobsFile    string
 	resume      bool
 	merge       bool
 	dirs        []string
@@ -49,7 +55,7 @@ func main() {
 	stop()
 	if err != nil && !errors.Is(err, pflag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "nightly:", err)
-		exit = series.Error.Exit()
+		exit = worseOutcome(series.OutcomeOf(exit), series.Error).Exit()
 	}
 	os.Exit(exit)
 }
@@ -70,9 +76,12 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) (exit int,
 	}
 	defer func() { err = errors.Join(err, release()) }()
 	if o.merge {
-		err = st.merge(o.dirs)
+		err = st.merge(ctx, o.dirs)
 	} else {
-		err = o.runNightly(ctx, st)
+		err = o.prepare(ctx, st)
+	}
+	if errors.Is(err, errNoShard) && o.jobsFile != "" { // the other jobs still have results
+		return o.report(ctx, &plan{StartTime: time.Now().UTC(), Shards: 1}, nil, err, stdout)
 	}
 	if err != nil {
 		return 0, err
@@ -81,24 +90,26 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) (exit int,
 	if err != nil {
 		return 0, err
 	}
-	s := summarize(p, done)
-	history := p.History
-	var historyErr error // returned only after the summary is written
-	if p.Shard == 0 || p.Shards == 1 {
-		history, historyErr = updateHistoryFile(o.historyFile, p, done, &s.Tonight)
-	} else { // a single shard lacks the other shards' results, so it does not save the history
-		history.add(p, done, &s.Tonight)
+	return o.report(ctx, p, done, o.runRemaining(ctx, st, p, done), stdout)
+}
+
+// report writes and prints the summary. runErr is the error that ended the run early, or nil. The
+// exit code is valid even with an error.
+func (o *options) report(ctx context.Context, p *plan, done results, runErr error, stdout io.Writer) (exit int, err error) {
+	st, s := store(o.out), summarize(p, done)
+	s.addError(runErr)
+	if o.jobsFile != "" {
+		s.Jobs, err = readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
+		s.addError(err)
 	}
-	if n := len(history.Nights); n > 0 {
-		s.Nights = history.Nights[max(0, n-14):]
+	s.addError(o.remember(ctx, s, done))
+	markdown, err := s.write(st)
+	fmt.Fprintln(stdout, markdown)
+	if err != nil {
+		return s.Exit(), err
 	}
-	text, err := s.write(st)
-	if err = errors.Join(err, historyErr); err != nil {
-		return 0, err
-	}
-	fmt.Fprintf(stdout, "%s\nFull report: %s\n", text, st.path("index.html"))
-	fmt.Fprintf(stdout, "Result: %s (exit %d)\n", outcomeLabel(series.OutcomeOf(s.Exit)), s.Exit)
-	return s.Exit, nil
+	fmt.Fprintf(stdout, "Full report: %s\nResult: %s (exit %d)\n", st.path("index.html"), outcomeLabel(s.Verdict()), s.Exit())
+	return s.Exit(), nil
 }
 
 func parseFlags(args []string) (*options, error) {
@@ -122,6 +133,7 @@ func parseFlags(args []string) (*options, error) {
 		"`file` that stores earlier failures and the trend")
 	fl.BoolVar(&o.resume, "resume", false, "resume the run in --out (default: the latest), or start it if there is none")
 	fl.BoolVar(&o.merge, "merge", false, "merge the shard directories given as arguments")
+	fl.StringVar(&o.jobsFile, "jobs-file", "", "also report the workflow's other jobs, from this `file` with GitHub's list of them")
 	fl.StringVar(&o.runner.binDir, "bin", "bin", "directory with the assay and mutants binaries, inside the source tree")
 	if err := fl.Parse(args); err != nil {
 		return nil, err
@@ -157,53 +169,58 @@ func parseFlags(args []string) (*options, error) {
 	return o, errors.Join(errs[:]...)
 }
 
-// runNightly runs the remaining work items of the nightly run in st. It creates the plan if there
-// is none.
-func (o *options) runNightly(ctx context.Context, st store) error {
-	p, done, err := st.load()
-	switch {
+// prepare creates the plan of the nightly run in st, or checks that the run can be resumed.
+func (o *options) prepare(ctx context.Context, st store) error {
+	switch p, _, err := st.load(); {
 	case errors.Is(err, fs.ErrNotExist):
-		if p, err = o.newPlan(ctx); err == nil {
-			err = series.WriteJSON(st.path("plan.json"), p)
-		}
-		done = make(results)
-	case err == nil && !o.resume:
-		err = fmt.Errorf("%s already contains a nightly run: give --resume to continue it, or another --out", st)
-	case err == nil:
-		err = o.checkResumable(ctx, p)
+		return series.WriteJSON(st.path("plan.json"), o.newPlan(ctx))
+	case err != nil:
+		return err
+	case !o.resume:
+		return fmt.Errorf("%s already contains a nightly run: give --resume to continue it, or another --out", st)
+	default:
+		return o.checkResumable(ctx, p)
 	}
-	if err != nil || p.Finished || p.Shard == 0 {
+}
+
+// runRemaining runs the unfinished work items, and adds their results to done.
+func (o *options) runRemaining(ctx context.Context, st store, p *plan, done results) error {
+	if p.Finished || p.Shard == 0 {
+		return nil
+	}
+	if err := o.runner.snapshotBinaries(st.path("bin-under-test")); err != nil {
 		return err
 	}
-	if err := o.runner.snapshotBinaries(st.path("bin")); err != nil {
-		return err
-	}
+	o.runner.scope = fmt.Sprintf("night-%d-%d", p.StartTime.UnixNano(), p.Shard)
 	if _, unavailable := p.Unavailable[stageDocker]; o.resume && !unavailable {
 		o.runner.removeContainers(ctx)
 	}
-	for {
+	for ctx.Err() == nil {
 		it, ok := p.nextItem(done)
 		if !ok {
 			p.Finished = true
 			return errors.Join(series.WriteJSON(st.path("plan.json"), p), os.RemoveAll(o.runner.binDir))
 		}
-		r, err := o.runner.runItem(ctx, st, &it)
-		if err != nil || ctx.Err() != nil { // --resume will repeat this item
+		r, err := o.runner.runItem(ctx, st, &it, p.historyFor(&it, done))
+		if r == nil { // --resume will repeat this item
 			return err
 		}
 		done[it.ID] = *r
 		fmt.Fprintf(os.Stderr, "%8v  %-40s %s\n", done.elapsed("").Round(time.Second), it.ID, r.formatCounts())
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // newPlan creates the plan of a new nightly run, and detects the stages that this machine cannot
 // run.
-func (o *options) newPlan(ctx context.Context) (*plan, error) {
+func (o *options) newPlan(ctx context.Context) *plan {
 	p := o.plan
-	p.StartTime, p.Unavailable = time.Now().UTC().Truncate(time.Second), make(map[string]string)
-	if err := series.ReadJSON(o.historyFile, &p.History); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
+	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
+	history, warning := memory.Load(o.historyFile)
+	p.History, p.HistoryWarning = *history, warning
 	if err := exec.CommandContext(ctx, "docker", "info").Run(); err != nil {
 		p.Unavailable[stageDocker] = "Docker is unavailable"
 	}
@@ -214,7 +231,12 @@ func (o *options) newPlan(ctx context.Context) (*plan, error) {
 		p.Unavailable[stageMutants] = "the source tree is unavailable"
 	}
 	p.Commit = o.runner.headCommit(ctx)
-	return &p, nil
+	for it := range systemItems(&p, nil) {
+		if p.unavailableReason(&it) == "" { // download the server outside its hunt's budget; the hunt reports any error
+			o.runner.probe(ctx, "--env", stageLinux, "--target", it.flagValue("--target"))
+		}
+	}
+	return &p
 }
 
 // checkResumable returns an error if the commit or an explicit flag differs from the stored plan.

@@ -17,6 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 // The tests start real processes: this test binary, linked as night, assay and mutants. These
@@ -26,10 +29,12 @@ const (
 	envJournal     = "NIGHT_TEST_JOURNAL" // a file to which each call adds a line
 	envKillAt      = "NIGHT_TEST_KILL"    // "before 3" or "after 3": the third call sends SIGKILL to its parent; "asks 3": SIGTERM
 	envLossyTarget = "NIGHT_TEST_LOSING"  // the target on which the fake hunt finds a lost write
+	envBrokenRule  = "NIGHT_TEST_RULE"    // the invariant that every hunt in isr mode finds violated
 	envLinuxProbe  = "NIGHT_TEST_PROBED"  // output of `run --env linux`; if empty, it reports an unsupported environment
 )
 
 func TestMain(m *testing.M) {
+	sim.ChildMain(experiment.Standard().SimHandlers())
 	switch filepath.Base(os.Args[0]) {
 	case "night":
 		main()
@@ -86,6 +91,8 @@ func runFakeCommand(args []string) {
 	output := fakeMatrixResult("pass", "pass").with("exit", 0)
 	switch {
 	case slices.Contains(args, os.Getenv(envLossyTarget)):
+		output = fakeHuntResult(args, 3)
+	case args[0] == "hunt" && os.Getenv(envBrokenRule) != "" && slices.Contains(args, "isr"):
 		output = fakeHuntResult(args, 3)
 	case args[0] == "hunt":
 		output = fakeHuntResult(args)
@@ -196,8 +203,26 @@ func fakeHuntResult(args []string, exits ...int) jsonObject {
 		"out": it.flagValue("--out"), "seed": seed, "verdict": judge.VerdictName(worst), "exit": worst, "finished": true,
 		"runs": jsonObject{"total": n}, "groups": groups, "configurations": []jsonObject{{"workload": "log", "runs": jsonObject{"total": n}}},
 	}
+	o["observation"] = fakeObservation(&it, len(groups) > 0, accepted)
 	write("runs.jsonl", records.String())
 	write("hunt.json", o.String())
+	return o
+}
+
+func fakeObservation(it *workItem, failed, accepted bool) memory.Observation {
+	o := memory.Observation{Build: memory.Build{System: cmp.Or(it.flagValue("--target"), referenceSystem)}}
+	symptom := memory.Symptom{Target: o.Build.System, Mode: it.flagValue("--mode"), Class: "lost-write", Rule: os.Getenv(envBrokenRule)}
+	if failed {
+		o.Sightings = []memory.Sighting{{
+			ID: lossGroup, Group: lossGroup, Title: "messages are lost", Symptom: symptom, Count: 1, Accepted: accepted,
+			Report: lossGroup + "/report.md", Plan: &memory.Plan{Env: stageSim, Mode: symptom.Mode},
+		}}
+		return o
+	}
+	past, _ := memory.Load(it.flagValue("--past"))
+	for _, p := range past.Problems {
+		o.Reruns = append(o.Reruns, memory.Rerun{Problem: p.ID, Passed: 3})
+	}
 	return o
 }
 
@@ -208,6 +233,9 @@ func fakeMatrixResult(statuses ...string) jsonObject {
 	for i, status := range statuses {
 		o[status] = o[status].(int) + 1
 		rows = append(rows, jsonObject{"id": fmt.Sprintf("VMS-%02d", i+1), "what": "the leader is killed", "expected": "nothing", "got": "lost-write", "status": status, "reason": "", "seeds": 5, "wall_ms": 900})
+		if status == "fail" {
+			rows[i]["failed_seed"] = 7
+		}
 	}
 	return o.with("rows", rows)
 }

@@ -192,18 +192,18 @@ func TestShardsAndMerge(t *testing.T) {
 	require.Equal(t, storedOutcomes(t, referenceDir), storedOutcomes(t, dir))
 	require.FileExists(t, filepath.Join(dir, "past.json"))
 
-	require.NoDirExists(t, filepath.Join(shards[1], "bin"))
+	require.NoDirExists(t, filepath.Join(shards[1], "bin-under-test"))
 
 	require.Equal(t, 1, runToExit(t, nightlyCommand(ctx, bin, dir, append(shards, shards[1])...)), "a shard is given twice")
 	p, _, err := store(shards[2]).load()
 	require.NoError(t, err)
-	p.History.Failed = []knownFailure{{Args: strings.Fields("run --seed 7")}}
+	p.History = historyOf("run --seed 7")
 	require.NoError(t, series.WriteJSON(filepath.Join(shards[2], "plan.json"), p))
 	require.Equal(t, 2, runToExit(t, nightlyCommand(ctx, bin, dir, shards...)), "a failure in only one shard's history was never retried")
 	page, err = os.ReadFile(filepath.Join(dir, "out", "summary.md"))
 	require.NoError(t, err)
 	require.Contains(t, string(page), "- shard 2/3 had a different failure history (give all shards the same --past)\n")
-	require.Contains(t, string(page), "- seeds that failed before: 1 of 1 parts (")
+	require.Contains(t, string(page), "- reruns of earlier failures: 1 of 1 parts (")
 	p.Commit = "abc1234"
 	require.NoError(t, series.WriteJSON(filepath.Join(shards[2], "plan.json"), p))
 	require.Equal(t, 1, runToExit(t, nightlyCommand(ctx, bin, dir, shards...)), "the shards tested different versions")
@@ -228,8 +228,10 @@ func TestPages(t *testing.T) {
 	text, err := s.write(dir)
 	require.NoError(t, err)
 	for _, want := range []string{
-		"# Nightly run of 2026-03-01: guarantee violated\n\nExit code 3. Commit abc1234, budget 1h0m0s, seeds from 0.",
-		`| guarantee violated | isr | swarm: seed 3 and 1 similar | lost-write: a \| b &lt;i> | 1 of 2 attempts (95 % interval: 9 to 91 %) | ` + "`assay run --mode isr --seed 3` |\n| unknown |",
+		"# Nightly run of 2026-03-01: guarantee violated\n\n- **Did a system violate its guarantee?** Yes",
+		"at most 1 night in 50",
+		"Exit code 3. Commit abc1234, budget 1h0m0s, seeds from 0.",
+		`| guarantee violated | isr | swarm: seed 3 and 1 similar | lost-write: a \| b \<i\> | 1 of 2 attempts (95 % interval: 9 to 91 %) | ` + "`assay run --mode isr --seed 3` |\n| unknown |",
 		"| swarm | 4 | 1 | 0 | 1 | 2 | 0 | 2 |\n",
 		": no frozen process in sim: VRF-15, VRF-16\n",
 		"| 2026-03-01 | abc1234 | guarantee violated | 4 | 1 | 2 | 0 | 0 |\n",
@@ -242,7 +244,7 @@ func TestPages(t *testing.T) {
 	require.Contains(t, string(html), "a | b &lt;i&gt;")
 	cases, err := os.ReadFile(dir.path("junit.xml"))
 	require.NoError(t, err)
-	require.Contains(t, string(cases), `tests="6" failures="2" errors="1" skipped="2"`)
+	require.Contains(t, string(cases), `tests="6" failures="2" errors="0" skipped="3"`)
 	require.Contains(t, string(cases), `<failure message="lost-write: a | b &lt;i&gt;">assay run --mode isr --seed 3</failure>`)
 }
 
@@ -283,7 +285,7 @@ func TestRunRetentionIsBounded(t *testing.T) {
 	require.NoError(t, os.CopyFS(string(other), os.DirFS(string(dir))))
 	require.NoError(t, series.WriteJSON(other.path("plan.json"), &plan{Shard: 2, Shards: 2}))
 	merged := store(t.TempDir())
-	require.NoError(t, merged.merge([]string{string(dir), string(other)}))
+	require.NoError(t, merged.merge(t.Context(), []string{string(dir), string(other)}))
 	runs, leftovers := merged.remainingQuota("")
 	require.Equal(t, []int{0, 0}, []int{runs, leftovers}, "a merged run must have the same quotas as one shard")
 }

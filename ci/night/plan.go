@@ -3,16 +3,15 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"hash/fnv"
 	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 // fullBudget is enough time for all stages on two CPU cores.
@@ -30,9 +29,11 @@ type plan struct {
 	Shard         int               `json:"shard"`     // counted from 1; 0 in a merged run
 	Shards        int               `json:"shards"`
 	Unavailable   map[string]string `json:"lacks"` // why a stage cannot run on this machine, by stage name
-	History       failureHistory    `json:"past"`
+	History       memory.History    `json:"past"`
 	Finished      bool              `json:"ended"`             // false if the run was interrupted
 	ShardProblems []string          `json:"missing,omitempty"` // missing, interrupted or inconsistent shards of a merged run
+
+	HistoryWarning string `json:"past_warning,omitempty"` // why History could not be read
 
 	Systems []string `json:"systems,omitempty"` // real systems to hunt on
 	Accept  []string `json:"accept,omitempty"`  // IDs of their failures to tolerate, besides the known bugs
@@ -43,7 +44,14 @@ type workItem struct {
 	ID    string   `json:"id"` // used in file names
 	Stage string   `json:"stage"`
 	Args  []string `json:"args"` // arguments for assay, or for ci/mutants in the mutants stage
+
+	Problem string        `json:"problem,omitempty"`  // the ID of the remembered problem that it reruns
+	Misses  int           `json:"misses,omitempty"`   // see outcome.Misses
+	Limit   time.Duration `json:"limit_ns,omitempty"` // when to interrupt the command; 0: never
+	Stopped bool          `json:"stopped,omitempty"`  // the nightly run interrupted the command
 }
+
+func (it *workItem) isMatrix() bool { return len(it.Args) > 0 && it.Args[0] == "matrix" }
 
 // flagValue returns the value of a flag in the item's arguments, or "".
 func (it *workItem) flagValue(flag string) string {
@@ -63,7 +71,7 @@ func (it *workItem) dir() string {
 
 // mode returns the heading of the summary table that the item belongs to.
 func (it *workItem) mode() string {
-	if it.Stage == stageMutants || it.Stage == stageSystems || it.Args[0] == "matrix" {
+	if it.Stage == stageMutants || it.Stage == stageSystems || it.isMatrix() {
 		return stageByName(it.Stage).title
 	}
 	mode := cmp.Or(it.flagValue("--mode"), "master-slave") // assay's default
@@ -76,6 +84,7 @@ func (it *workItem) mode() string {
 // The stages of a nightly run.
 const (
 	stageKnown   = "known"
+	stageNew     = "new"
 	stageSim     = "sim"
 	stageDocker  = "docker"
 	stageLinux   = "linux"
@@ -89,8 +98,8 @@ const (
 type stage struct {
 	name          string
 	title         string        // shown in the summary
-	deadlineShare float64       // fraction of the budget after which the stage starts no item
-	estimate      time.Duration // assumed duration of an item until one has been measured
+	deadlineShare float64       // fraction of the budget at which the stage ends, counted from the start of the run
+	minTime       time.Duration // no item starts with less time left
 	timeout       time.Duration // time allowed per item, in addition to its own --budget
 	items         func(*plan, results) iter.Seq[workItem]
 }
@@ -98,11 +107,12 @@ type stage struct {
 func stages() []stage {
 	return []stage{
 		{stageSystems, "real systems", 1, 0, 5 * time.Minute, systemItems},
-		{stageKnown, "seeds that failed before", 0.05, 5 * time.Second, 15 * time.Minute, knownFailureItems},
+		{stageKnown, "reruns of earlier failures", rerunShare, 0, 15 * time.Minute, knownFailureItems},
 		{stageSim, "matrix in sim", 0.30, 5 * time.Second, time.Hour, matrixItems(stageSim)},
-		{stageDocker, "matrix in docker", 0.40, 100 * time.Second, time.Hour, matrixItems(stageDocker)},
-		{stageLinux, "matrix in linux", 0.50, 100 * time.Second, time.Hour, matrixItems(stageLinux)},
-		{stageMutants, "mutants", 0.70, 10 * time.Minute, 2 * time.Hour, mutantItems},
+		{stageDocker, "matrix in docker", 0.45, time.Minute, 30 * time.Minute, matrixItems(stageDocker)},
+		{stageLinux, "matrix in linux", 0.55, time.Minute, 30 * time.Minute, matrixItems(stageLinux)},
+		{stageMutants, "mutants", 0.75, 2 * time.Minute, 2 * time.Hour, mutantItems},
+		{stageNew, "reruns of new failures", 1, 0, 15 * time.Minute, newFailureItems},
 		{stageSwarm, "swarm", 1, minHuntBudget, 5 * time.Minute, swarmItems},
 	}
 }
@@ -112,19 +122,29 @@ func stageByName(name string) stage {
 	return all[slices.IndexFunc(all, func(s stage) bool { return s.name == name })]
 }
 
+// minFirstItemTime lets a stage finish some work even in a very short nightly run.
+const minFirstItemTime = 30 * time.Second
+
 // nextItem returns the first unfinished item that fits the remaining time.
 func (p *plan) nextItem(done results) (workItem, bool) {
 	reserved := done.elapsed(stageSystems) // the deadlines are fractions of the remaining budget
 	used, budget := done.elapsed("")-reserved, p.Budget-reserved
 	for _, s := range stages() {
-		if _, unavailable := p.Unavailable[s.name]; unavailable ||
-			used+done.estimateNextItem(&s) > time.Duration(s.deadlineShare*float64(budget)) {
+		left := time.Duration(s.deadlineShare*float64(budget)) - used
+		if left < done.minTimeForItem(&s) {
 			continue
 		}
+		if done.count(s.name) == 0 {
+			left = max(left, minFirstItemTime)
+		}
 		for it := range s.items(p, done) {
-			if _, ok := done[it.ID]; !ok && p.unavailableReason(&it) == "" {
-				return it, true
+			if _, ok := done[it.ID]; ok || p.unavailableReason(&it) != "" {
+				continue
 			}
+			if it.isMatrix() || it.Stage == stageMutants { // they have no budget of their own
+				it.Limit = left
+			}
+			return it, true
 		}
 	}
 	return workItem{}, false
@@ -143,31 +163,6 @@ func (p *plan) ownsPart(i int) bool { return series.Shard{Index: p.Shard, Count:
 // runs cover different parts each time.
 func (p *plan) shuffledIndexes(n int) []int { return rand.New(rand.NewPCG(p.Seed, 0)).Perm(n) }
 
-// knownFailureItems yields the commands that failed in earlier nightly runs: new failures first,
-// and then the least recently tried.
-func knownFailureItems(p *plan, _ results) iter.Seq[workItem] {
-	all := slices.Clone(p.History.Failed)
-	slices.SortStableFunc(all, func(a, b knownFailure) int { return a.LastTried.Compare(b.LastTried) })
-	return func(yield func(workItem) bool) {
-		for _, f := range all {
-			if it := f.retryItem(); p.ownsPart(int(f.hash()%1e6)) && !yield(it) {
-				return
-			}
-		}
-	}
-}
-
-// retryItem returns the item that reruns a failure. Its ID is independent of the other failures.
-func (f *knownFailure) retryItem() workItem {
-	return workItem{ID: fmt.Sprintf("known-%08x", f.hash()), Stage: stageKnown, Args: f.Args}
-}
-
-func (f *knownFailure) hash() uint32 {
-	h := fnv.New32a()
-	_, _ = h.Write([]byte(strings.Join(f.Args, " ")))
-	return h.Sum32()
-}
-
 // matrixParts is the number of items per matrix stage. An interruption loses only one of them.
 const matrixParts = 16
 
@@ -177,12 +172,17 @@ const matrixSeeds = 200
 
 // matrixItems returns the item generator for the verification matrix in an environment.
 func matrixItems(env string) func(*plan, results) iter.Seq[workItem] {
-	return func(p *plan, _ results) iter.Seq[workItem] {
+	return func(p *plan, done results) iter.Seq[workItem] {
 		seeds := 1
 		if env == stageSim { // the other environments run in real time
 			seeds = max(1, min(matrixSeeds, int(matrixSeeds*p.Budget/fullBudget)))
 		}
 		return func(yield func(workItem) bool) {
+			for _, it := range done.rowsToRepeat(env) {
+				if !yield(it) {
+					return
+				}
+			}
 			for _, i := range p.shuffledIndexes(matrixParts) {
 				args := []string{"matrix", "--env", env, "--shard", fmt.Sprintf("%d/%d", i+1, matrixParts),
 					"--seeds", strconv.Itoa(seeds), "--seed", strconv.FormatUint(p.Seed, 10)}
@@ -194,7 +194,18 @@ func matrixItems(env string) func(*plan, results) iter.Seq[workItem] {
 	}
 }
 
-// mutantParts is the number of items in the mutants stage. Each also tests the unmodified broker.
+// rowsToRepeat returns an item for each row that missed an availability bound, perhaps by chance.
+func (r results) rowsToRepeat(env string) (all []workItem) {
+	for _, o := range r.filterOutcomes(func(o *outcome) bool { return o.Misses > 0 }) {
+		it := workItem{ID: o.ID, Stage: env, Args: o.RerunArgs, Misses: o.Misses}
+		if it.flagValue("--env") == env {
+			all = append(all, it)
+		}
+	}
+	return all
+}
+
+// mutantParts is the number of items in the mutants stage.
 const mutantParts = 8
 
 func mutantItems(p *plan, _ results) iter.Seq[workItem] {
@@ -211,11 +222,13 @@ func mutantItems(p *plan, _ results) iter.Seq[workItem] {
 	}
 }
 
+const outOfTime = "out of time"
+
 // skippedWork lists the planned work that did not run, with the reasons.
 func (p *plan) skippedWork(done results) []string {
 	var all []string
 	for _, s := range stages() {
-		reason := "out of time"
+		reason := outOfTime
 		if !p.Finished {
 			reason = "the run was interrupted"
 		}

@@ -27,6 +27,9 @@ func simulate(p *plan, durations map[string]time.Duration) results {
 		if budget, err := time.ParseDuration(it.flagValue("--budget")); err == nil {
 			elapsed = min(elapsed, budget)
 		}
+		if it.Limit > 0 {
+			elapsed = min(elapsed, it.Limit)
+		}
 		done[it.ID] = result{Item: it, Seconds: elapsed.Seconds(), Outcomes: []outcome{{ID: it.ID + ".1", Kind: series.Pass, Mode: it.mode()}}}
 	}
 }
@@ -70,6 +73,19 @@ func TestShortBudgetReportsSkippedWork(t *testing.T) {
 	require.True(t, slices.ContainsFunc(skipped, func(l string) bool { return strings.HasPrefix(l, "swarm: every seed of ") }), skipped)
 }
 
+func TestSlowStageLeavesTimeForTheOthers(t *testing.T) {
+	p := &plan{Budget: 20 * time.Minute, Shard: 1, Shards: 1, Systems: []string{"nats"}}
+	durations := make(map[string]time.Duration)
+	for _, name := range []string{stageSystems, stageSim, stageDocker, stageLinux, stageMutants, stageSwarm} {
+		durations[name] = time.Hour
+	}
+	done := simulate(p, durations)
+	for name := range durations {
+		require.Greater(t, done.elapsed(name), time.Minute, name)
+	}
+	require.LessOrEqual(t, done.elapsed(""), p.Budget)
+}
+
 // A stage's unused time carries over to later stages.
 func TestUnusedTimeGoesToSwarm(t *testing.T) {
 	allStages := &plan{Budget: time.Hour, Shard: 1, Shards: 1}
@@ -82,15 +98,12 @@ func TestUnusedTimeGoesToSwarm(t *testing.T) {
 func TestShardsPartitionWorkItems(t *testing.T) {
 	runCounts := make(map[string]int)
 	for shard := range 3 {
-		p := &plan{Budget: time.Hour, Shard: shard + 1, Shards: 3, Seeds: 48 * seedsPerHunt, History: failureHistory{Failed: make([]knownFailure, 7)}}
-		for i := range p.History.Failed {
-			p.History.Failed[i].Args = []string{"run", "--seed", string(rune('1' + i))}
-		}
+		p := &plan{Budget: time.Hour, Shard: shard + 1, Shards: 3, Seeds: 48 * seedsPerHunt, History: historyOf("run --seed 1", "run --seed 2", "run --seed 3")}
 		for id := range simulate(p, map[string]time.Duration{}) {
 			runCounts[id]++
 		}
 	}
-	require.Len(t, runCounts, 7+3*matrixParts+mutantParts+48)
+	require.Len(t, runCounts, 3+3*matrixParts+mutantParts+48)
 	for id, n := range runCounts {
 		require.Equal(t, 1, n, id)
 	}
@@ -115,12 +128,12 @@ func TestLegacyRerunsDoNotChangeVerdict(t *testing.T) {
 	require.Empty(t, done.legacyRecurrence(o))
 	_, done = failureWithReruns(slices.Repeat([]series.Outcome{series.Pass}, legacyRerunCount)...)
 	s := summarize(p, done)
-	require.Equal(t, 3, s.Exit)
+	require.Equal(t, 3, s.Exit())
 	require.Equal(t, "0 of 10 attempts (95 % interval: 0 to 28 %)", s.Problems[0].Rate)
 
 	_, done = failureWithReruns(series.Fail, series.Pass, series.Permitted, series.Fail, series.Error, series.Inconclusive)
 	s = summarize(p, done)
-	require.Equal(t, 3, s.Exit, "a harness error in a rerun must not hide the violation")
+	require.Equal(t, 3, s.Exit(), "a harness error in a rerun must not hide the violation")
 	require.Equal(t, "2 of 4 attempts (95 % interval: 15 to 85 %)", s.Problems[0].Rate, "reruns without a verdict do not count")
 
 	o, done = failureWithReruns(series.Fail, series.Fail)

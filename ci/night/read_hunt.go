@@ -20,6 +20,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
 // huntResult is the part of hunt.json that the nightly uses.
@@ -36,10 +37,11 @@ type huntResult struct {
 		Workload string
 		Runs     huntCounts
 	}
-	Rules      ruleCounts
-	Exemptions []judge.ExemptionUse
-	WallMS     int64 `json:"wall_ms"`
-	SearchMS   int64 `json:"search_ms"`
+	Observation memory.Observation
+	Rules       ruleCounts
+	Exemptions  []judge.ExemptionUse
+	WallMS      int64 `json:"wall_ms"`
+	SearchMS    int64 `json:"search_ms"`
 }
 
 type huntCounts struct {
@@ -92,39 +94,59 @@ func (it *workItem) decodeHunt(out *series.Output) (*huntResult, error) {
 		return nil, errors.New("the result is for another seed")
 	case h.Exit != judge.ExitError && h.hasNewGroup() != (h.Exit == judge.ExitInvalid):
 		return nil, fmt.Errorf("the verdict %s contradicts the groups", h.Verdict)
-	case passed && (!h.Finished || h.Interrupted || h.Runs.Total == 0):
+	case passed && (!h.Finished || h.Interrupted || h.isEmpty()):
 		return nil, fmt.Errorf("the verdict is %s, but the hunt is unfinished or empty", h.Verdict)
 	}
 	return h, nil
+}
+
+// isEmpty reports whether no search run finished, and no rerun was conclusive.
+func (h *huntResult) isEmpty() bool {
+	return h.Runs.Total == 0 && !slices.ContainsFunc(h.Observation.Reruns, func(r memory.Rerun) bool { return r.Passed+r.Failed > 0 })
 }
 
 func (h *huntResult) hasNewGroup() bool {
 	return slices.ContainsFunc(h.Groups, func(g huntGroup) bool { return !g.Accepted })
 }
 
-// readHunt returns an outcome for each seed of the reference broker, or for each new failure group
-// of a real system. It adds the hunt's overall verdict unless an outcome is at least as severe.
+// readHunt returns an outcome for each swarm seed, or for each new failure group of another hunt. It
+// adds the hunt's overall verdict unless the outcomes imply it.
 func (it *workItem) readHunt(out *series.Output) (all []outcome, err error) {
 	h, err := it.decodeHunt(out)
 	if err != nil {
 		return nil, err
 	}
-	if it.Stage == stageSystems {
+	if it.rerunsPlans() {
 		all = it.groupOutcomes(h)
 	} else if all, err = it.seedOutcomes(h); err != nil {
 		return nil, err
 	}
-	verdict := series.OutcomeOf(h.Exit)
-	if !slices.ContainsFunc(all, func(o outcome) bool { return o.Kind.AtLeast(verdict) }) {
+	verdict := it.huntKind(h)
+	isImplied := slices.ContainsFunc(all, func(o outcome) bool { return o.Kind.AtLeast(verdict) })
+	if !isImplied {
 		reason := cmp.Or(h.Error, strings.Join(h.Unknown, "; "))
 		all = append(all, outcome{Name: "the hunt", Mode: it.mode(), Kind: verdict, Reason: reason, RerunArgs: it.Args})
 	}
 	return all, nil
 }
 
+func (it *workItem) huntKind(h *huntResult) series.Outcome {
+	switch {
+	case h.Exit != judge.ExitUnknown:
+		return series.OutcomeOf(h.Exit)
+	case h.Interrupted, !h.Finished:
+		return series.Aborted
+	case h.Runs.Total > 0:
+		return series.Inconclusive
+	case it.Stage == stageSystems: // the user asked for this system, and nothing else tests it
+		return series.Aborted
+	}
+	return series.Skipped
+}
+
 func (it *workItem) groupOutcomes(h *huntResult) (all []outcome) {
 	for _, g := range h.Groups {
-		if !g.Accepted {
+		if !g.Accepted || it.Stage != stageSystems {
 			all = append(all, outcome{
 				Name: g.ID, Mode: it.mode(), Kind: series.Fail, Reason: g.Title, Group: g.ID,
 				Rate: formatRecurrence(g.Reproducer.Recurred, g.Reproducer.Reruns), Runs: []string{path.Join(it.dir(), g.ID)},
@@ -216,16 +238,14 @@ func (h *huntResult) readRecords() (all []huntRecord, err error) {
 
 // recordHuntTotals stores the totals of a swarm or real-system hunt. Other stages are not counted,
 // because they repeat seeds or run mutants.
-func (r *result) recordHuntTotals(out *series.Output) {
-	h, err := r.Item.decodeHunt(out)
-	switch {
-	case err != nil: // not a hunt, or its outcome reports the error
-	case r.Item.Stage == stageSwarm:
+func (r *result) recordHuntTotals(h *huntResult) {
+	switch r.Item.Stage {
+	case stageSwarm:
 		r.Rules, r.Exemptions, r.Workloads = h.Rules, h.Exemptions, make(map[string]int)
 		for _, c := range h.Configurations {
 			r.Workloads[c.Workload] = c.Runs.Total
 		}
-	case r.Item.Stage == stageSystems:
+	case stageSystems:
 		r.Hunt = &systemHunt{Version: h.Version, Runs: h.Runs}
 		for _, g := range h.Groups {
 			if g.Accepted {
@@ -233,18 +253,6 @@ func (r *result) recordHuntTotals(out *series.Output) {
 			}
 		}
 	}
-}
-
-// recoverInterruptedHunt returns the result of an interrupted hunt on a real system if it had found
-// a new failure, and otherwise nil. Repeating that hunt would delete the report of a failure that
-// may not recur.
-func (it *workItem) recoverInterruptedHunt(dir string) *result {
-	var h huntResult
-	b, err := os.ReadFile(filepath.Join(dir, "hunt.json"))
-	if it.Stage != stageSystems || err != nil || json.Unmarshal(b, &h) != nil || !h.hasNewGroup() {
-		return nil
-	}
-	return it.newResult(&series.Output{Exit: h.Exit, Status: "interrupted", Stdout: b}, time.Duration(h.WallMS)*time.Millisecond)
 }
 
 // formatRecurrence describes k failures in n reruns. It is empty if there was no rerun.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -28,27 +27,50 @@ func (it *workItem) readMatrix(out *series.Output) ([]outcome, error) {
 	case m.Exit() != out.Exit:
 		return nil, fmt.Errorf("%s, but the rows imply exit code %d", out.Status, m.Exit())
 	}
-	kinds := map[report.RowStatus]series.Outcome{
-		report.RowPass: series.Pass, report.RowFail: series.Fail, report.RowUnknown: series.Inconclusive,
-		report.RowUnsupported: series.Skipped, report.RowTodo: series.Skipped,
-	}
 	var all []outcome
-	for _, row := range m.Rows {
-		o := outcome{
-			Name: row.ID, Mode: modeOfRow(row.ID), Kind: cmp.Or(kinds[row.Status], series.Error),
-			Reason: row.Reason, Runs: row.Runs,
-		}
-		if o.Kind.AtLeast(series.Fail) {
-			o.Reason = strings.Trim(fmt.Sprintf("%s: expected %s, got %s; %s", row.What, row.Expected, row.Got, row.Reason), " ;")
-			seeds, seed := it.flagValue("--seeds"), it.flagValue("--seed")
-			if row.FailedSeed > 0 {
-				seeds, seed = "1", strconv.FormatUint(row.FailedSeed, 10)
-			}
-			o.RerunArgs = []string{"matrix", "--env", it.flagValue("--env"), "--rows", row.ID, "--seeds", seeds, "--seed", seed}
-		}
-		all = append(all, o)
+	for i := range m.Rows {
+		all = append(all, it.rowOutcome(&m.Rows[i]))
 	}
 	return all, nil
+}
+
+func (it *workItem) rowOutcome(row *report.MatrixRow) outcome {
+	o := outcome{
+		Name: row.ID, Mode: modeOfRow(row.ID), Kind: it.rowKind(row), Reason: row.Reason,
+		Runs: row.Runs, Violations: row.Violations, Detected: row.FoundAfter > 0,
+	}
+	if o.Kind == series.Skipped && row.Status == report.RowUnknown {
+		o.Reason = outOfTime
+	}
+	if !o.Kind.AtLeast(series.Fail) {
+		return o
+	}
+	o.Reason = strings.Trim(fmt.Sprintf("%s: expected %s, got %s; %s", row.What, row.Expected, row.Got, row.Reason), " ;")
+	env, seeds, seed := it.flagValue("--env"), it.flagValue("--seeds"), it.flagValue("--seed")
+	if row.FailedSeed > 0 {
+		seeds, seed = "1", strconv.FormatUint(row.FailedSeed, 10)
+	}
+	o.RerunArgs = []string{"matrix", "--env", env, "--rows", row.ID, "--seeds", seeds, "--seed", seed}
+	dependsOnTiming := o.Kind == series.Fail && len(row.Violations) == 0 && env != stageSim
+	if misses := it.Misses + 1; dependsOnTiming && !areMissesSignificant(misses) {
+		o.Kind, o.Misses = series.Inconclusive, misses
+		o.Reason = fmt.Sprintf("attempt %d missed an availability bound: %s", misses, row.Reason)
+	}
+	return o
+}
+
+func (it *workItem) rowKind(row *report.MatrixRow) series.Outcome {
+	switch {
+	case len(row.Violations) > 0, row.Status == report.RowFail && row.FailedSeed > 0:
+		return series.Fail
+	case row.Status == report.RowPass:
+		return series.Pass
+	case row.Status == report.RowUnsupported, row.Status == report.RowTodo, row.Status == report.RowUnknown && it.Stopped:
+		return series.Skipped
+	case row.Status == report.RowUnknown:
+		return series.Inconclusive
+	}
+	return series.Error // also if no seed showed the expected anomaly, which is a failure to detect it
 }
 
 // modeOfRow derives a matrix row's mode from the prefix of its ID.

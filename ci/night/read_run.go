@@ -19,16 +19,18 @@ func (it *workItem) parseOutcomes(out *series.Output) []outcome {
 	read := it.readRun
 	switch {
 	case it.Stage == stageMutants:
-		read = readMutantScore
+		read = it.readMutantScore
 	case it.isHunt():
 		read = it.readHunt
-	case it.Args[0] == "matrix":
+	case it.isMatrix():
 		read = it.readMatrix
 	}
 	all, err := read(out)
 	if err != nil {
 		o := outcome{Name: "the command", Mode: it.mode(), Kind: series.Error, Reason: out.Explain(err)}
 		switch {
+		case it.Stopped:
+			o.Kind, o.Name, o.Reason = series.Skipped, it.ID, outOfTime
 		case errors.As(err, new(*series.RejectedError)) && it.Stage == stageKnown: // its option or row no longer exists
 			o.Kind, o.Reason = series.Skipped, "assay "+strings.Join(it.Args, " ")+": "+text.LastLine(out.Stderr)
 		case it.Stage != stageMutants:
@@ -49,7 +51,7 @@ func (it *workItem) readRun(out *series.Output) ([]outcome, error) {
 		return nil, err
 	}
 	k := series.OutcomeOf(s.Exit)
-	violated := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return !a.Permitted })
+	violated := hasViolation(&s)
 	switch {
 	case strconv.FormatUint(s.Seed, 10) != it.flagValue("--seed"):
 		return nil, errors.New("the result is for another seed")
@@ -66,7 +68,14 @@ func (it *workItem) readRun(out *series.Output) ([]outcome, error) {
 	for i := range s.Seeds { // an older failure history can have commands with --seeds
 		o.Runs = append(o.Runs, sliceIfNonEmpty(s.Seeds[i].Run)...)
 	}
+	if violated {
+		o.Kind, o.Violations = series.Fail, o.Runs
+	}
 	return []outcome{o}, nil
+}
+
+func hasViolation(s *judge.Summary) bool {
+	return slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return !a.Permitted })
 }
 
 // checkVerdict rejects a verdict that contradicts its exit code or its number of anomalies.

@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"embed"
 	"errors"
+	"fmt"
 	htmltemplate "html/template"
+	"slices"
 	"strings"
 	"text/template"
 	"time"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/markup"
+	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/internal/stats"
 	"github.com/assay-project/assay/internal/text"
 	"github.com/assay-project/assay/report"
 )
@@ -20,18 +25,19 @@ var templates embed.FS
 // templateFuncs returns the functions that the summary templates can call.
 func templateFuncs() map[string]any {
 	return map[string]any{
-		"cell":       func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ", "<", "&lt;").Replace(s) },
-		"join":       func(all []string) string { return strings.Join(all, ", ") },
-		"list":       func(all []string) string { return strings.Join(all, "; ") },
-		"number":     text.Thousands[int],
-		"exemptions": formatExemptions,
-		"says":       outcomeLabel,
-		"round":      func(d time.Duration) time.Duration { return d.Round(time.Second) },
-		"first":      func(n int, all []*problem) []*problem { return all[:min(n, len(all))] },
-		"by":         func(p *problem) string { return p.rerunCommand() },
-		"ran":        nightStats.runCount,
-		"count":      func(t nightStats, k series.Outcome) int { return t.Counts[k] },
-		"exit":       func(exit int) string { return outcomeLabel(series.OutcomeOf(exit)) },
+		"cell":        markup.EscapeMarkdown,
+		"falseAlarms": func() string { return fmt.Sprintf("1 night in %.0f", 1/stats.Night) },
+		"join":        func(all []string) string { return strings.Join(all, ", ") },
+		"list":        func(all []string) string { return strings.Join(all, "; ") },
+		"number":      text.Thousands[int],
+		"exemptions":  formatExemptions,
+		"says":        outcomeLabel,
+		"round":       func(d time.Duration) time.Duration { return d.Round(time.Second) },
+		"first":       func(n int, all []*problem) []*problem { return all[:min(n, len(all))] },
+		"by":          func(p *problem) string { return p.rerunCommand() },
+		"ran":         runCount,
+		"count":       func(t memory.Night, k string) int { return t.Counts[k] },
+		"exit":        func(exit int) string { return outcomeLabel(series.OutcomeOf(exit)) },
 	}
 }
 
@@ -46,10 +52,10 @@ func outcomeLabel(k series.Outcome) string {
 	return string(k)
 }
 
-func (t nightStats) runCount() int {
+func runCount(t memory.Night) int {
 	n := 0
 	for k, count := range t.Counts {
-		if k != series.Skipped {
+		if k != string(series.Skipped) {
 			n += count
 		}
 	}
@@ -75,17 +81,38 @@ func (s *summary) write(st store) (markdown string, err error) {
 		series.WriteFile(st.path("index.html"), html.Bytes()), series.WriteFile(st.path("junit.xml"), junit.Bytes()))
 }
 
-// junit returns a test suite for each row of each table.
-func (s *summary) junit() (all report.JUnitSuites) {
+// junit returns a test suite with the answers, one with the jobs, and one for each row of each
+// table. Suites with a violation come first.
+func (s *summary) junit() report.JUnitSuites {
+	answers, jobs := report.JUnitSuite{Name: "nightly run"}, report.JUnitSuite{Name: "jobs"}
+	for _, a := range s.Answers() {
+		answers.Add(a.Question, "", a.Kind.Status(), report.JUnitReason{Message: a.Text()})
+	}
+	for _, j := range s.Jobs {
+		jobs.Add(j.Name, "", j.Kind().Status(), report.JUnitReason{Message: j.Result(), Details: j.Link()})
+	}
+	suites := []report.JUnitSuite{answers}
+	if len(s.Jobs) > 0 {
+		suites = append(suites, jobs)
+	}
 	for _, t := range s.Tables {
 		for _, row := range t.Rows {
-			suite := report.JUnitSuite{Name: t.Mode + ": " + row.Title}
-			for _, o := range row.outcomes {
-				message := strings.TrimPrefix(strings.Join(o.Classes, ", ")+": "+o.Reason, ": ")
-				suite.Add(o.Name, "", o.Kind.Status(), report.JUnitReason{Message: message, Details: o.rerunCommand()})
-			}
-			all.Suites = append(all.Suites, suite)
+			suites = append(suites, row.junit(t.Mode))
 		}
 	}
-	return all
+	slices.SortStableFunc(suites[1:], func(a, b report.JUnitSuite) int { return b.Failures - a.Failures })
+	return report.JUnitSuites{Suites: suites}
+}
+
+func (row *tableRow) junit(mode string) report.JUnitSuite {
+	suite := report.JUnitSuite{Name: mode + ": " + row.Title}
+	for _, o := range row.outcomes {
+		kind := o.Kind
+		if kind == series.Inconclusive { // the first answer fails if there are too many
+			kind = series.Skipped
+		}
+		message := strings.TrimPrefix(strings.Join(o.Classes, ", ")+": "+o.Reason, ": ")
+		suite.Add(o.Name, "", kind.Status(), report.JUnitReason{Message: message, Details: o.rerunCommand()})
+	}
+	return suite
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/internal/text"
 )
 
 // outcome is the result of one seed, matrix row or mutant, or of a command without usable output. A
@@ -29,6 +31,14 @@ type outcome struct {
 	Workload string         `json:"workload,omitempty"` // workload of a swarm seed
 	Group    string         `json:"group,omitempty"`    // the hunt's failure group ID; Runs then holds the group's directory
 	Rate     string         `json:"rate,omitempty"`     // how often it recurred; empty if it was not rerun
+
+	// Violations are those of Runs with a forbidden anomaly, outside a hunt.
+	Violations []string `json:"-"`
+	Identified bool     `json:"identified,omitempty"` // the result's observation has its symptom
+	Detected   bool     `json:"detected,omitempty"`   // assay found the anomaly that a mutant or row must show
+	// Misses counts the consecutive attempts in which a real-time row missed an availability bound,
+	// while they are too few to be significant.
+	Misses int `json:"misses,omitempty"`
 }
 
 // rerunCommand returns the command line that reproduces the outcome, or "".
@@ -36,7 +46,19 @@ func (o *outcome) rerunCommand() string {
 	if len(o.RerunArgs) == 0 {
 		return ""
 	}
-	return "assay " + strings.Join(o.RerunArgs, " ")
+	command := "assay"
+	for _, arg := range o.RerunArgs {
+		command += " " + text.ShellWord(arg)
+	}
+	return command
+}
+
+// ReportFile returns the name of the report in each of Runs.
+func (o outcome) ReportFile() string {
+	if o.Group != "" {
+		return "report.md"
+	}
+	return "report.html"
 }
 
 // signature returns a key shared by outcomes that probably have the same cause. It consists of the
@@ -55,9 +77,14 @@ type result struct {
 	Outcomes []outcome  `json:"outcomes"`
 	Rules    ruleCounts `json:"rules,omitempty"` // how often each invariant was checked, summed over its seeds
 
-	Exemptions []judge.ExemptionUse `json:"exemptions,omitempty"` // summed over its seeds
-	Workloads  map[string]int       `json:"workloads,omitempty"`  // seed counts by workload
-	Hunt       *systemHunt          `json:"hunt,omitempty"`
+	Exemptions  []judge.ExemptionUse `json:"exemptions,omitempty"` // summed over its seeds
+	Workloads   map[string]int       `json:"workloads,omitempty"`  // seed counts by workload
+	Hunt        *systemHunt          `json:"hunt,omitempty"`
+	Observation memory.Observation   `json:"observation,omitzero"` // the identified failures, and the reruns of plans
+}
+
+func (r *result) has(kinds ...series.Outcome) bool {
+	return slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return slices.Contains(kinds, o.Kind) })
 }
 
 // results maps the ID of each finished work item to its result.
@@ -87,16 +114,12 @@ func (r results) count(stage string) (n int) {
 	return n
 }
 
-// estimateNextItem returns the time to reserve for the next item of a stage.
-func (r results) estimateNextItem(s *stage) time.Duration {
-	switch n := r.count(s.name); {
-	case s.name == stageSwarm && n >= len(huntModes()):
-		return time.Minute // a shorter hunt might finish no seed, and would be inconclusive
-	case s.name == stageSwarm || n == 0:
-		return s.estimate
-	default:
-		return r.elapsed(s.name) / time.Duration(n)
+// minTimeForItem returns the time that the next item of a stage needs.
+func (r results) minTimeForItem(s *stage) time.Duration {
+	if s.name == stageSwarm && r.count(s.name) >= len(huntModes()) {
+		return time.Minute // a shorter hunt might finish no seed
 	}
+	return s.minTime
 }
 
 // failures returns the violations and harness errors, most severe first.
@@ -115,7 +138,7 @@ func (r results) filterOutcomes(match func(*outcome) bool) []outcome {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b outcome) int {
-		return cmp.Or(b.Kind.Compare(a.Kind), strings.Compare(a.ID, b.ID))
+		return cmp.Or(compareOutcomes(b.Kind, a.Kind), strings.Compare(a.ID, b.ID))
 	})
 	return all
 }

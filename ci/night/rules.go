@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -20,6 +21,22 @@ type ruleCounts []checker.RuleCount
 func (counts ruleCounts) withAllRules() ruleCounts {
 	for _, d := range invariants.Catalog() {
 		counts = series.AddRules(counts, []checker.RuleCount{{Rule: d.Name, Number: d.Number}})
+	}
+	return counts
+}
+
+// uncountedViolations counts a violation for each failing run whose rule is not violated in r.Rules,
+// which covers only swarm seeds.
+func (r *result) uncountedViolations() (counts ruleCounts) {
+	for _, s := range r.Observation.Sightings {
+		symptoms := append([]memory.Symptom{s.Symptom}, s.Related...)
+		for _, d := range invariants.Catalog() {
+			isViolated := slices.ContainsFunc(symptoms, func(s memory.Symptom) bool { return s.Rule == d.Name })
+			isCounted := slices.ContainsFunc(r.Rules, func(c checker.RuleCount) bool { return c.Rule == d.Name && c.Violated > 0 })
+			if runs := max(1, s.Count); isViolated && !isCounted {
+				counts = append(counts, checker.RuleCount{Rule: d.Name, Number: d.Number, Checked: runs, Violated: runs})
+			}
+		}
 	}
 	return counts
 }

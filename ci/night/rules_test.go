@@ -21,8 +21,7 @@ func TestSummarySumsRuleCounts(t *testing.T) {
 			{Rule: "busy", Number: 902, Checked: 1200, Violated: 1, Exempted: map[string]int{"rare": 1, "unused": 0}},
 		}).with("exemptions", []map[string]any{{"name": "event-log/x", "anomalies": map[string]int{"lost-write": 4}}})
 		out := &series.Output{Stdout: []byte(hunt.String())}
-		res := &result{Item: it, Outcomes: it.parseOutcomes(out)}
-		res.recordHuntTotals(out)
+		res := it.newResult(out)
 		require.NoError(t, st.saveResult(res))
 	}
 	p, done, err := st.load()
@@ -32,7 +31,7 @@ func TestSummarySumsRuleCounts(t *testing.T) {
 	require.Contains(t, markdown, "| 902 | busy | 2,400 | 2 | rare: 2; unused: 0 |\n| 909 | idle | 0 | 0 |  |\n")
 	require.Regexp(t, `Never checked: .*leader-completeness, .*idle \(missing evidence: votes\)\.`, markdown)
 	require.Contains(t, markdown, "Exemptions that never applied: busy/unused.")
-	require.Equal(t, 2, strings.Count(markdown, "Invariants never checked in this mode: idle"))
+	require.Equal(t, 2, strings.Count(markdown, "Invariants never checked in this mode's swarm seeds: idle"))
 	page, err := os.ReadFile(st.path("index.html"))
 	require.NoError(t, err)
 	require.Contains(t, markdown, "| event-log/x | lost-write | 8 |")

@@ -2,9 +2,7 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -21,7 +19,7 @@ import (
 //	runs/ID/         the item's runs that need investigation
 //	hunts/ID/        the complete output of `assay hunt` on a real system
 //	left/ID/         leftover files of a command that failed without reporting a run
-//	bin/             the binaries under test, until the nightly run finishes
+//	bin-under-test/  the binaries under test, until the nightly run finishes
 //
 // All other files are derived from these.
 type store string
@@ -30,19 +28,40 @@ func (s store) path(parts ...string) string {
 	return filepath.Join(append([]string{string(s)}, parts...)...)
 }
 
+// relative returns a path relative to the output directory, unless it is so already.
+func (s store) relative(name string) string {
+	if rel, err := filepath.Rel(string(s), name); err == nil {
+		return filepath.ToSlash(rel)
+	}
+	return name
+}
+
 // load reads the plan and the results. It returns fs.ErrNotExist if the directory has no plan.
 func (s store) load() (*plan, results, error) {
-	p, done := new(plan), make(results)
+	p := new(plan)
 	if err := series.ReadJSON(s.path("plan.json"), p); err != nil {
 		return nil, nil, err
 	}
-	files, err := filepath.Glob(s.path("results", "*.json"))
+	return p, s.loadResults(), nil
+}
+
+// loadResults turns an unreadable file into a harness error, so that it hides no other result.
+func (s store) loadResults() results {
+	done := make(results)
+	files, _ := fs.Glob(os.DirFS(string(s)), "results/*.json") // the pattern is valid
 	for _, file := range files {
 		var r result
-		err = errors.Join(err, series.ReadJSON(file, &r))
+		if err := series.ReadJSON(s.path(file), &r); err != nil {
+			r = unreadableResult(strings.TrimSuffix(path.Base(file), ".json"), err)
+		}
 		done[r.Item.ID] = r
 	}
-	return p, done, err
+	return done
+}
+
+// unreadableResult returns a harness error that belongs to no stage.
+func unreadableResult(id string, err error) result {
+	return result{Item: workItem{ID: id}, Outcomes: []outcome{{ID: id, Name: id, Mode: "stored files", Kind: series.Error, Reason: err.Error()}}}
 }
 
 // Limits on the directories that a nightly run retains, also after a merge. A bug that fails every
@@ -51,6 +70,15 @@ const (
 	maxRunDirs      = 100
 	maxLeftoverDirs = 10
 )
+
+// usableQuota returns how much of the remaining quota of runs an outcome may use. Half of the total
+// is reserved for violations.
+func (o *outcome) usableQuota(remaining int) int {
+	if o.Kind != series.Fail {
+		remaining -= maxRunDirs / 2
+	}
+	return max(0, remaining)
+}
 
 // remainingQuota returns how many more run and leftover directories may be retained. It does not
 // count the runs of item id.
@@ -68,11 +96,14 @@ func (s store) remainingQuota(id string) (runQuota, leftoverQuota int) {
 
 // saveResult prunes an item's runs and writes its result file.
 func (s store) saveResult(r *result) error {
+	var err error
 	if r.Item.Stage != stageSystems { // a hunt on a real system limits its own output
-		if err := s.prune(r); err != nil {
-			return err
-		}
+		err = s.prune(r)
 	}
+	return errors.Join(err, s.writeResult(r))
+}
+
+func (s store) writeResult(r *result) error {
 	return series.WriteJSON(s.path("results", r.Item.ID+".json"), r)
 }
 
@@ -97,8 +128,8 @@ func (s store) prune(r *result) error {
 			}
 		}
 		for _, run := range runs {
-			if rel, err := filepath.Rel(string(s), run); err == nil && filepath.IsLocal(rel) && len(keep) < runQuota {
-				o.Runs, keep = append(o.Runs, filepath.ToSlash(rel)), append(keep, run)
+			if rel := s.relative(run); filepath.IsLocal(rel) && len(keep) < o.usableQuota(runQuota) {
+				o.Runs, keep = append(o.Runs, rel), append(keep, s.path(rel))
 			}
 		}
 	}
@@ -121,111 +152,4 @@ func removeAllExcept(dir string, keep []string) error {
 		}
 	}
 	return err
-}
-
-// merge combines the output directories of shards into one nightly run. It records missing or
-// incomplete shards in the merged plan.
-func (s store) merge(dirs []string) error {
-	if old, _, err := s.load(); err == nil && old.Shard != 0 {
-		return fmt.Errorf("%s already contains a nightly run: give another --out", s)
-	}
-	merged, shardDirs := (*plan)(nil), make(map[int]string)
-	for _, name := range []string{"results", "runs", "left", "hunts"} {
-		if err := os.RemoveAll(s.path(name)); err != nil {
-			return err
-		}
-	}
-	for _, dir := range dirs {
-		p, done, err := store(dir).load()
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // reported as a missing shard below
-		}
-		if err != nil {
-			return err
-		}
-		if merged == nil {
-			merged = new(*p)
-			merged.Shard, merged.Finished, merged.ShardProblems = 0, true, nil
-			merged.History.Failed = slices.Clone(p.History.Failed)
-		}
-		switch {
-		case p.Shard == 0 || shardDirs[p.Shard] != "":
-			return fmt.Errorf("%s is not a distinct shard: give each shard's directory once", dir)
-		case p.Seed != merged.Seed || p.Shards != merged.Shards || p.Budget != merged.Budget || p.Seeds != merged.Seeds:
-			return fmt.Errorf("%s and %s are from different runs: shards need the same --seed, --budget and shard count", dir, dirs[0])
-		case !slices.Equal(p.Systems, merged.Systems):
-			return fmt.Errorf("%s and %s are from different runs: shards need the same --systems", dir, dirs[0])
-		case p.Commit != merged.Commit:
-			return fmt.Errorf("%s tested commit %s, and %s tested %s: merge shards of one commit",
-				dir, p.Commit, dirs[0], merged.Commit)
-		}
-		if !merged.History.merge(&p.History) {
-			merged.ShardProblems = append(merged.ShardProblems, fmt.Sprintf("shard %d/%d had a different failure history (give all shards the same --past)",
-				p.Shard, p.Shards))
-		}
-		shardDirs[p.Shard] = dir
-		if !p.Finished {
-			merged.ShardProblems = append(merged.ShardProblems,
-				fmt.Sprintf("shard %d/%d was interrupted (continue it with --resume)", p.Shard, p.Shards))
-		}
-		maps.Copy(merged.Unavailable, p.Unavailable)
-		if err := s.importShard(store(dir), done); err != nil {
-			return err
-		}
-	}
-	if merged == nil {
-		return fmt.Errorf("no shard in %s: give directories that ci/nightly --shard wrote", strings.Join(dirs, ", "))
-	}
-	for i := range merged.Shards {
-		if shardDirs[i+1] == "" {
-			merged.ShardProblems = append(merged.ShardProblems, fmt.Sprintf("shard %d/%d has no results", i+1, merged.Shards))
-		}
-	}
-	merged.Finished = len(merged.ShardProblems) == 0
-	return series.WriteJSON(s.path("plan.json"), merged)
-}
-
-// importShard copies a shard's results, and its runs up to the quota.
-func (s store) importShard(from store, done results) error {
-	copyDir := func(name string) error {
-		err := os.CopyFS(s.path(name), os.DirFS(from.path(name)))
-		if errors.Is(err, fs.ErrNotExist) { // CI artifacts omit empty directories
-			return nil
-		}
-		return err
-	}
-	runQuota, leftoverQuota := s.remainingQuota("")
-	for _, id := range done.ids() {
-		r := done[id]
-		for i := range r.Outcomes {
-			if r.Item.Stage == stageSystems { // the entire hunts directory is copied below
-				break
-			}
-			o := &r.Outcomes[i]
-			o.Runs = o.Runs[:min(len(o.Runs), max(0, runQuota))]
-			runQuota -= len(o.Runs)
-			for _, run := range o.Runs {
-				if err := copyDir(run); err != nil {
-					return err
-				}
-			}
-			if o.LeftoverDir == "" {
-				continue
-			}
-			if leftoverQuota--; leftoverQuota < 0 {
-				o.LeftoverDir = ""
-			} else if err := copyDir(o.LeftoverDir); err != nil {
-				return err
-			}
-		}
-		if r.Item.Stage == stageMutants {
-			if err := copyDir(path.Join("runs", id)); err != nil {
-				return err
-			}
-		}
-		if err := series.WriteJSON(s.path("results", id+".json"), r); err != nil {
-			return err
-		}
-	}
-	return copyDir("hunts")
 }

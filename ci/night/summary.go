@@ -8,25 +8,30 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/memory"
 )
 
-// summary is the data for the report templates. It is derived only from the stored plan and
-// results.
+// summary is the data for the report templates.
 type summary struct {
 	Plan      *plan
-	Verdict   series.Outcome
-	Exit      int
-	Elapsed   time.Duration // summed over all shards
+	Past      *memory.Report // the new, ongoing and no longer seen problems
+	Jobs      []job          // the other jobs of the workflow
+	Elapsed   time.Duration  // summed over all shards
 	Tables    []*modeTable
 	Hunts     []result   // results of `assay hunt` on real systems
 	Problems  []*problem // outcomes that need investigation
 	Rules     ruleCounts // how often each invariant was checked, summed over all modes
 	Skipped   []string
 	skipIndex map[string]int // index in Skipped, by reason
-	Tonight   nightStats
-	Nights    []nightStats // recent nightly runs, including this one
+	Nights    []memory.Night // recent nightly runs, including this one
 
-	Exemptions []judge.ExemptionUse // summed over all modes
+	Exemptions   []judge.ExemptionUse // summed over all modes
+	Inconclusive []*inconclusiveCount
+
+	counts                        map[string]int // of outcomes, by kind
+	caughtMutants, foundAnomalies int
+	lacksSystem                   bool     // a requested real system has no result
+	errors                        []string // of the nightly run itself
 }
 
 // modeTable holds the results of one replication mode, or of a stage without a mode, such as the
@@ -51,6 +56,9 @@ func (row *tableRow) N(k series.Outcome) int {
 	if k == "ran" {
 		return len(row.outcomes) - row.Counts[series.Skipped]
 	}
+	if k == series.Inconclusive {
+		return row.Counts[k] + row.Counts[series.Aborted]
+	}
 	return row.Counts[k]
 }
 
@@ -62,61 +70,82 @@ type problem struct {
 	Similar []outcome // one bug can fail many seeds
 }
 
-// summarize computes the summary and the overall verdict of a nightly run.
+// summarize sums up the results of a nightly run.
 func summarize(p *plan, done results) *summary {
 	s := &summary{
-		Plan:    p,
-		Verdict: series.Pass,
-		Elapsed: done.elapsed(""),
-		Skipped: append(slices.Clone(p.ShardProblems), p.skippedWork(done)...),
-	}
-	s.skipIndex = make(map[string]int)
-	s.Tonight = nightStats{
-		StartTime: p.StartTime,
-		Commit:    p.Commit,
-		Minutes:   int(s.Elapsed.Minutes()),
-		Counts:    make(map[series.Outcome]int),
+		Plan:         p,
+		Elapsed:      done.elapsed(""),
+		Skipped:      slices.Concat(p.ShardProblems, p.skippedWork(done)),
+		Inconclusive: done.countInconclusive(),
+		lacksSystem:  p.hasMissingSystem(done),
+		skipIndex:    make(map[string]int),
+		counts:       make(map[string]int),
 	}
 	for _, id := range done.ids() {
 		r := done[id]
 		if r.Item.Stage == stageLegacyRerun {
 			continue // a rerun never overrides the original failure
 		}
-		if len(r.Rules) > 0 {
-			t := s.tableFor(r.Item.mode())
-			s.Rules, t.Rules = series.AddRules(s.Rules, r.Rules), series.AddRules(t.Rules, r.Rules)
-		}
-		s.Exemptions = judge.AddExemptions(s.Exemptions, r.Exemptions)
-		if r.Item.Stage == stageSystems {
-			s.Hunts = append(s.Hunts, r)
-		}
+		s.addTotals(&r)
 		for _, o := range r.Outcomes {
-			title := r.Item.rowTitle(&o)
-			s.tableFor(o.Mode).rowFor(title).add(o)
-			s.tableFor(o.Mode).coverage.add(o.Covered)
-			if o.Kind == series.Skipped {
-				s.addSkipped(title+": "+o.Reason, o.Name)
-			}
-			s.Tonight.Counts[o.Kind]++
-			s.Verdict = s.Verdict.Worse(o.Kind)
 			if o.Kind.AtLeast(series.Inconclusive) {
 				o.Rate = cmp.Or(o.Rate, done.legacyRecurrence(&o))
-				s.addProblem(&problem{outcome: o, Title: title})
 			}
+			s.addOutcome(&r.Item, &o)
 		}
 	}
 	if len(s.Rules) > 0 {
 		s.Rules = s.Rules.withAllRules()
 	}
-	if s.Tonight.runCount() == 0 || !p.Finished || p.hasMissingSystem(done) {
-		s.Verdict = s.Verdict.Worse(series.Inconclusive) // the work that did not run might have failed
-	}
-	slices.SortStableFunc(s.Problems, func(a, b *problem) int { return b.Kind.Compare(a.Kind) })
+	slices.SortStableFunc(s.Problems, func(a, b *problem) int { return compareOutcomes(b.Kind, a.Kind) })
 	slices.SortFunc(s.Tables, func(a, b *modeTable) int { return strings.Compare(a.Mode, b.Mode) })
-	s.Exit = s.Verdict.Exit()
-	s.Tonight.Exit = s.Exit
-	s.Nights = []nightStats{s.Tonight}
+	s.Nights = []memory.Night{s.tonight()}
 	return s
+}
+
+func (s *summary) addTotals(r *result) {
+	if len(r.Rules) > 0 {
+		t := s.tableFor(r.Item.mode())
+		t.Rules = series.AddRules(t.Rules, r.Rules)
+	}
+	s.Rules = series.AddRules(s.Rules, slices.Concat(r.Rules, r.uncountedViolations()))
+	s.Exemptions = judge.AddExemptions(s.Exemptions, r.Exemptions)
+	if r.Item.Stage == stageSystems {
+		s.Hunts = append(s.Hunts, *r)
+	}
+}
+
+func (s *summary) addOutcome(it *workItem, o *outcome) {
+	if o.Kind.AtLeast(series.Error) { // including an unrecognized kind
+		o.Kind = series.Error
+	}
+	title, table := it.rowTitle(o), s.tableFor(o.Mode)
+	table.rowFor(title).add(*o)
+	table.coverage.add(o.Covered)
+	s.counts[string(o.Kind)]++
+	switch {
+	case o.Kind == series.Skipped:
+		s.addSkipped(title+": "+o.Reason, o.Name)
+	case o.Kind.AtLeast(series.Inconclusive):
+		s.addProblem(&problem{outcome: *o, Title: title})
+	case o.Detected && it.Stage == stageMutants:
+		s.caughtMutants++
+	case o.Detected:
+		s.foundAnomalies++
+	}
+}
+
+// addError records an error of the nightly run itself. It ignores nil.
+func (s *summary) addError(err error) {
+	if err != nil {
+		s.errors = append(s.errors, judge.OneLine(err))
+	}
+}
+
+func (s *summary) tonight() memory.Night {
+	return memory.Night{
+		StartTime: s.Plan.StartTime, Commit: s.Plan.Commit, Exit: s.Exit(), Minutes: int(s.Elapsed.Minutes()), Counts: s.counts,
+	}
 }
 
 // addProblem lists a problem, or groups it under an existing one with the same signature.
@@ -142,6 +171,8 @@ func (s *summary) addSkipped(reason, name string) {
 // rowTitle returns the title of the table row that counts an outcome.
 func (it *workItem) rowTitle(o *outcome) string {
 	switch workload := cmp.Or(o.Workload, it.flagValue("--workload")); {
+	case it.Stage == "":
+		return "unreadable results"
 	case it.Stage == stageSystems:
 		return "hunt on " + it.flagValue("--target")
 	case it.Stage == stageSwarm && workload != "":

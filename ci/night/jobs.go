@@ -1,0 +1,97 @@
+// This file reads the results of the GitHub workflow's other jobs.
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/experiment/series"
+)
+
+const (
+	workflowFile  = ".github/workflows/nightly.yml"
+	summaryJob    = "night"                     // the job that runs this command
+	violationStep = "No guarantee was violated" // it fails if its job saw a forbidden anomaly
+	jobMissing    = "missing"
+)
+
+// job is an entry of GitHub's list of a workflow run's jobs. Each entry of a job matrix is one.
+type job struct {
+	Name, Status, Conclusion string
+	URL                      string `json:"html_url"`
+	Steps                    []struct{ Name, Conclusion string }
+}
+
+// FailedSteps returns the names of the steps that failed.
+func (j job) FailedSteps() (names []string) {
+	for _, step := range j.Steps {
+		if step.Conclusion == "failure" {
+			names = append(names, step.Name)
+		}
+	}
+	return names
+}
+
+// Kind classifies the job's result.
+func (j job) Kind() series.Outcome {
+	if slices.Contains(j.FailedSteps(), violationStep) {
+		return series.Fail
+	}
+	switch j.Conclusion {
+	case "success":
+		return series.Pass
+	case "skipped", "cancelled", jobMissing, "":
+		return series.Aborted
+	}
+	return series.Error
+}
+
+// Result describes the job's result in a word or two.
+func (j job) Result() string {
+	if j.Kind() == series.Fail {
+		return outcomeLabel(series.Fail)
+	}
+	return cmp.Or(j.Conclusion, j.Status, "no result")
+}
+
+// readJobs returns the listed jobs and the workflow's unlisted ones, the most severe first. With an
+// error, it returns those that it could read.
+func readJobs(listFile, workflow string) ([]job, error) {
+	var list struct{ Jobs []job }
+	listErr := series.ReadJSON(listFile, &list)
+	var defined struct{ Jobs map[string]any }
+	b, err := os.ReadFile(workflow)
+	if err == nil {
+		err = yaml.Unmarshal(b, &defined)
+	}
+	all := list.Jobs
+	for _, id := range slices.Sorted(maps.Keys(defined.Jobs)) {
+		if !slices.ContainsFunc(all, func(j job) bool { return j.Name == id || strings.HasPrefix(j.Name, id+" (") }) {
+			all = append(all, job{Name: id, Conclusion: jobMissing})
+		}
+	}
+	all = slices.DeleteFunc(all, func(j job) bool { return j.Name == summaryJob })
+	slices.SortStableFunc(all, func(a, b job) int { return compareOutcomes(b.Kind(), a.Kind()) })
+	if err := cmp.Or(listErr, err); err != nil {
+		return all, fmt.Errorf("reading the workflow's jobs: %w", err)
+	}
+	return all, nil
+}
+
+var plainURL = regexp.MustCompile(`^https://[\w.:/-]+$`)
+
+// Link returns the address of the job's log, or "" if it is not safe in Markdown.
+func (j job) Link() string { return plainURL.FindString(j.URL) }
+
+// workflowRunURL returns the address of the current GitHub workflow run, or "".
+func workflowRunURL() string {
+	return plainURL.FindString(os.ExpandEnv("$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID"))
+}
