@@ -12,6 +12,7 @@ const (
 	simulatedInconclusiveRate = 0.05
 	realTimeInconclusiveRate  = 0.25
 	availabilityMissRate      = 0.05 // of a matrix row in real time
+	mutantSurvivalRate        = 0.05
 )
 
 // Inconclusive seeds and missed availability bounds share one part of the false-alarm budget.
@@ -35,6 +36,9 @@ type inconclusiveCount struct {
 	rate  float64
 }
 
+// seededMutants names the count in which an inconclusive result is a survivor.
+const seededMutants = "mutants with a recorded seed"
+
 func (c *inconclusiveCount) isSignificant() bool { return c.Hits > c.Limit }
 
 func (r results) countInconclusive() (all []*inconclusiveCount) {
@@ -50,7 +54,9 @@ func (r results) countInconclusive() (all []*inconclusiveCount) {
 			name, rate = stageByName(it.Stage).title, realTimeInconclusiveRate
 		case stageSystems:
 			name, rate = "hunt on "+it.ID, realTimeInconclusiveRate
-		default: // reruns are no random sample, and the mutation test has its own threshold
+		case stageMutants: // each part tests its own survivors, but has too few to notice a small rise
+			name, rate = seededMutants, mutantSurvivalRate
+		default: // reruns are no random sample
 			continue
 		}
 		findOrAppend(&all, func(c *inconclusiveCount) bool { return c.Name == name }, &inconclusiveCount{Name: name, rate: rate}).add(&res)
@@ -68,7 +74,8 @@ func (c *inconclusiveCount) add(r *result) {
 		return
 	}
 	for _, o := range r.Outcomes {
-		if o.Kind == series.Skipped || o.Misses > 0 {
+		hasOwnThreshold := o.Misses > 0 || r.Item.Stage == stageMutants && !o.HasSeed
+		if o.Kind == series.Skipped || hasOwnThreshold {
 			continue
 		}
 		c.Runs++

@@ -136,10 +136,10 @@ func (it *workItem) huntKind(h *huntResult) series.Outcome {
 		return series.OutcomeOf(h.Exit)
 	case h.Interrupted, !h.Finished:
 		return series.Aborted
+	case it.Stage == stageSystems && h.Runs.Unknown == h.Runs.Total: // nothing else tests this system
+		return series.Aborted
 	case h.Runs.Total > 0:
 		return series.Inconclusive
-	case it.Stage == stageSystems: // the user asked for this system, and nothing else tests it
-		return series.Aborted
 	}
 	return series.Skipped
 }

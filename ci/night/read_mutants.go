@@ -13,7 +13,8 @@ import (
 type mutantScore struct {
 	Results []struct {
 		ID, Breaks, How, Unexpected string
-		Survived                    bool // its seeds did not catch it, which may be chance
+		Expectation                 string // how it was caught before
+		Survived                    bool   // its seeds did not catch it, which may be chance
 	}
 	// Violations are the commands that violated a guarantee on the unmodified broker.
 	Violations []string
@@ -33,7 +34,7 @@ func (it *workItem) readMutantScore(out *series.Output) ([]outcome, error) {
 	all := s.violations()
 	unexpected := len(all)
 	for _, r := range s.Results {
-		o := outcome{Name: r.ID, Mode: "mutants", Kind: series.Pass}
+		o := outcome{Name: r.ID, Mode: "mutants", Kind: series.Pass, HasSeed: r.Expectation == "battery"}
 		switch {
 		case r.Unexpected != "":
 			unexpected++

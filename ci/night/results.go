@@ -36,6 +36,7 @@ type outcome struct {
 	Violations []string `json:"-"`
 	Identified bool     `json:"identified,omitempty"` // the result's observation has its symptom
 	Detected   bool     `json:"detected,omitempty"`   // assay found the anomaly that a mutant or row must show
+	HasSeed    bool     `json:"has_seed,omitempty"`   // a mutant with a recorded seed, which may survive by chance
 	// Misses counts the consecutive attempts in which a real-time row missed an availability bound,
 	// while they are too few to be significant.
 	Misses int `json:"misses,omitempty"`

@@ -63,10 +63,6 @@ func (s store) invalidRuns(it *workItem) (all []outcome) {
 // recoverKilled returns the result of an item that was killed with its nightly run, if it had found
 // a violation, and otherwise nil. Repeating it would delete a failure that may not recur.
 func (s store) recoverKilled(ctx context.Context, it *workItem) *result {
-	// A simulated row may have been running a mutant. It gives the same result when it is repeated.
-	if it.isMatrix() && it.flagValue("--env") == stageSim {
-		return nil
-	}
 	h := s.storedHunt(it)
 	r := &result{Item: *it, Seconds: float64(h.WallMS) / 1000}
 	s.salvage(r)

@@ -30,6 +30,7 @@ type summary struct {
 
 	counts                        map[string]int // of outcomes, by kind
 	caughtMutants, foundAnomalies int
+	needsMutants                  bool     // the mutant stage ran, with enough time for its builds
 	lacksSystem                   bool     // a requested real system has no result
 	errors                        []string // of the nightly run itself
 }
@@ -77,6 +78,7 @@ func summarize(p *plan, done results) *summary {
 		Elapsed:      done.elapsed(""),
 		Skipped:      slices.Concat(p.ShardProblems, p.skippedWork(done)),
 		Inconclusive: done.countInconclusive(),
+		needsMutants: done.count(stageMutants) > 0 && p.Budget >= time.Hour,
 		lacksSystem:  p.hasMissingSystem(done),
 		skipIndex:    make(map[string]int),
 		counts:       make(map[string]int),

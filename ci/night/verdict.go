@@ -69,9 +69,16 @@ func (s *summary) violationAnswer() answer {
 func (s *summary) detectionAnswer() answer {
 	const question = "Can assay still detect violations?"
 	reasons := slices.Concat(s.describe(series.Error, "missed a known bug or had an error"), s.errors)
+	for _, c := range s.Inconclusive {
+		if c.isSignificant() && c.Name == seededMutants {
+			reasons = append(reasons, fmt.Sprintf("%d of %d %s survived", c.Hits, c.Runs, c.Name))
+		}
+	}
 	switch {
 	case len(reasons) > 0:
 		return answer{question, series.Error, "Not reliably", reasons}
+	case s.needsMutants && s.caughtMutants == 0:
+		return answer{question, series.Inconclusive, "Unknown", []string{"the mutant stage caught no mutant in time"}}
 	case s.caughtMutants+s.foundAnomalies == 0:
 		return answer{question, series.Skipped, "Not tested", []string{"no mutant or matrix row with an expected anomaly had a result"}}
 	}
@@ -97,7 +104,7 @@ func (s *summary) missingEvidence() []string {
 		reasons = append(reasons, "no test passed")
 	}
 	for _, c := range s.Inconclusive {
-		if c.isSignificant() {
+		if c.isSignificant() && c.Name != seededMutants {
 			reasons = append(reasons, fmt.Sprintf("%d of %d results were inconclusive (%s)", c.Hits, c.Runs, c.Name))
 		}
 	}

@@ -172,3 +172,27 @@ func TestOnlyAMissedAvailabilityBoundIsRepeated(t *testing.T) {
 		require.Equal(t, 3, summarize(p, done).Exit())
 	}
 }
+
+func TestMutantPartsAreTestedTogether(t *testing.T) {
+	caught, survivor := outcome{Kind: series.Pass, Detected: true, HasSeed: true}, outcome{Kind: series.Inconclusive, HasSeed: true}
+	for exit, part := range [][]outcome{
+		append(slices.Repeat([]outcome{caught}, 24), survivor),
+		slices.Repeat([]outcome{caught, caught, caught, caught, survivor}, 5),
+		{{Kind: series.Skipped}},
+	} {
+		p, done := planForDay(0, memory.History{}), results{"isr": swarmResult("isr", series.Pass)}
+		for it := range mutantItems(p, nil) {
+			done[it.ID] = result{Item: it, Outcomes: part}
+		}
+		require.Equal(t, exit, summarize(p, done).Exit())
+	}
+}
+
+func TestRealSystemNeedsAVerdict(t *testing.T) {
+	it := huntItem(t, stageSystems, "--seed 7")
+	for unknown, exit := range map[int]int{2: 0, 3: 2} {
+		out := commandOutput(fakeHuntResult(it.Args, 2).with("runs", jsonObject{"total": 3, "unknown": unknown}))
+		done := results{"isr": swarmResult("isr", series.Pass), it.ID: *it.newResult(out)}
+		require.Equal(t, exit, summarize(planForDay(0, memory.History{}), done).Exit())
+	}
+}

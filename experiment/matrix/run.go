@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -268,6 +269,9 @@ func withStatus(r report.MatrixRow, s report.RowStatus, why string) report.Matri
 func (m *runner) specFor(c *Case, seed uint64) (experiment.Spec, error) {
 	s := m.catalog.Default()
 	s.Env, s.Mode, s.Options, s.Seed, s.Store = m.Env, c.Mode, c.Set, seed, m.Store
+	if c.Mutant != "" { // after a crash, its run must not pass for a violation of the unmodified broker
+		s.Store = filepath.Join(m.Store, "mutants")
+	}
 	if c.Nemesis != "" {
 		s.Nemesis = strings.Split(c.Nemesis, ",")
 	}
