@@ -11,9 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/yamlfile"
 )
 
 const (
@@ -67,13 +66,9 @@ func (j job) Result() string {
 func readJobs(listFile, workflow string) ([]job, error) {
 	var list struct{ Jobs []job }
 	listErr := series.ReadJSON(listFile, &list)
-	var defined struct{ Jobs map[string]any }
-	b, err := os.ReadFile(workflow)
-	if err == nil {
-		err = yaml.Unmarshal(b, &defined)
-	}
+	defined, err := definedJobs(workflow)
 	all := list.Jobs
-	for _, id := range slices.Sorted(maps.Keys(defined.Jobs)) {
+	for _, id := range defined {
 		if !slices.ContainsFunc(all, func(j job) bool { return j.Name == id || strings.HasPrefix(j.Name, id+" (") }) {
 			all = append(all, job{Name: id, Conclusion: jobMissing})
 		}
@@ -84,6 +79,21 @@ func readJobs(listFile, workflow string) ([]job, error) {
 		return all, fmt.Errorf("reading the workflow's jobs: %w", err)
 	}
 	return all, nil
+}
+
+// definedJobs returns the IDs of a workflow's jobs.
+func definedJobs(file string) ([]string, error) {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	root, err := yamlfile.Document(string(b))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	var workflow struct{ Jobs map[string]any }
+	err = root.Decode(&workflow)
+	return slices.Sorted(maps.Keys(workflow.Jobs)), err
 }
 
 var plainURL = regexp.MustCompile(`^https://[\w.:/-]+$`)

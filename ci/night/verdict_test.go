@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -91,9 +92,11 @@ func TestJobsAreReportedWithoutAnyShard(t *testing.T) {
 }
 
 func TestWorkflowHasTheExpectedNames(t *testing.T) {
-	workflow := readFile(t, "..", "..", workflowFile)
-	require.Contains(t, workflow, "name: "+violationStep)
-	require.Contains(t, workflow, "\n  "+summaryJob+":")
+	file := filepath.Join("..", "..", workflowFile)
+	require.Contains(t, readFile(t, file), "name: "+violationStep)
+	jobs, err := definedJobs(file)
+	require.NoError(t, err)
+	require.Subset(t, jobs, []string{summaryJob, "findings"})
 }
 
 // disabledChecker finds nothing.
