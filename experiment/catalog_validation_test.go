@@ -89,11 +89,8 @@ func TestUnsupportedEnvironmentListsNoFaults(t *testing.T) {
 	})
 	faults, err := c.FaultEntries()
 	require.NoError(t, err)
-	require.NotEmpty(t, faults)
-	for _, f := range faults {
-		require.NotContains(t, f.Envs, "moon")
-		if f.Name != "upgrade" && f.Name != "serve" { // these need real processes
-			require.Contains(t, f.Envs, "sim")
-		}
-	}
+	standard, err := Standard().FaultEntries()
+	require.NoError(t, err)
+	require.Equal(t, standard, faults)
+	require.Contains(t, faults[0].Envs, "sim")
 }
