@@ -36,7 +36,7 @@ func TestOutputsAreCounted(t *testing.T) {
 }
 
 func TestMessageExpansionIsLimited(t *testing.T) {
-	const endless, half = "{{range 2000000000}}0123456789{{end}}", `{{printf "%600000s" .id}}`
+	const endless, half = `{{range 2000000000}}{{printf "%10000s" ""}}{{end}}`, `{{printf "%600000s" .id}}`
 	for _, m := range []Message{
 		{Value: "{{.id}}" + endless},
 		{Value: "{{.id}}", Key: endless},

@@ -43,7 +43,7 @@ func TestTemplateErrorsIncludeLocation(t *testing.T) {
 		{`{{index .id 0}}`, `at <index .id 0>: cannot index a value of type string`},
 		{`{{env "ASSAY_UNSET"}}`, `at <env "ASSAY_UNSET">: the environment variable ASSAY_UNSET is not set`},
 		{`{{range .id}}{{end}}`, `at <.id>: range`},
-		{`{{range 2000000000}}0123456789{{end}}`, `the expansion exceeds the limit of 1 MiB of output`},
+		{`{{range 2000000000}}{{printf "%10000s" ""}}{{end}}`, `the expansion exceeds the limit of 1 MiB of output`},
 		{`{{eq 1}}`, `at <eq>: wrong number`},
 		{`{{add 1 2}}`, `function "add" not defined`},
 		{`{{define "peer"}}{{.typo}}{{end}}{{template "peer" .}}`, `at <.typo>: map has no entry`},
