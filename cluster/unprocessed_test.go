@@ -36,6 +36,7 @@ func TestTombstoneExpiresUnread(t *testing.T) {
 			produce("apple", []byte("1"))
 			if valueRead {
 				consume(1)
+				<-time.After(10 * time.Second) // or the closed consumer's last fetch may still return the tombstone
 			}
 			produce("apple", nil)
 			for _, key := range []string{"pear", "plum", "fig"} {
