@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -31,8 +32,8 @@ type control struct {
 }
 
 // passes reports whether the unmodified broker completes a run without a violation. Otherwise, that
-// run is no evidence about a mutant.
-func (c *control) passes(ctx context.Context, unmodified *builtMutant, flags []string, seed uint64) bool {
+// run is no evidence about a mutant. It is an error if the run hangs or fails.
+func (c *control) passes(ctx context.Context, unmodified *builtMutant, flags []string, seed uint64) (bool, error) {
 	args := strings.Join(runArgs(flags, seed), " ")
 	o, err := c.runs.get(args, func() (outcome, error) {
 		o := unmodified.runSeed(ctx, flags, seed)
@@ -45,9 +46,12 @@ func (c *control) passes(ctx context.Context, unmodified *builtMutant, flags []s
 		if o.Exit == judge.ExitInvalid {
 			c.violations = append(c.violations, args)
 		}
+		if !o.hasVerdict() {
+			return o, fmt.Errorf("the unmodified broker has no verdict for assay %s: %s", args, o.Reason)
+		}
 		return o, nil
 	})
-	return err == nil && o.hasVerdict() && o.Exit != judge.ExitInvalid
+	return err == nil && o.Exit != judge.ExitInvalid, err
 }
 
 // summary describes the runs so far, and lists the arguments of those with a violation.

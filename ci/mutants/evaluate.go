@@ -121,7 +121,10 @@ func (t *tool) catchWithRuns(ctx context.Context, m *mutant, r *result) error {
 	}
 	b.journal = t.journal
 	for _, a := range attempts {
-		runs, caught := t.runUntilCaught(ctx, &b, shared, a.seedSet)
+		runs, caught, err := t.runUntilCaught(ctx, &b, shared, a.seedSet)
+		if err != nil {
+			return err
+		}
 		if a.status == byStandardSeeds {
 			runs = append(r.StandardRuns, runs...)
 			r.StandardRuns = runs
@@ -141,7 +144,7 @@ func (t *tool) catchWithRuns(ctx context.Context, m *mutant, r *result) error {
 }
 
 // runUntilCaught runs the seeds until one has a violation with the mutant, and none without it.
-func (t *tool) runUntilCaught(ctx context.Context, b *builtMutant, shared sharedBinary, set seedSet) (runs []outcome, caught bool) {
+func (t *tool) runUntilCaught(ctx context.Context, b *builtMutant, shared sharedBinary, set seedSet) (runs []outcome, caught bool, err error) {
 	unmodified := &builtMutant{
 		mutant:         &mutant{ID: unmodifiedID},
 		dir:            filepath.Join(t.dir, unmodifiedID),
@@ -155,11 +158,14 @@ func (t *tool) runUntilCaught(ctx context.Context, b *builtMutant, shared shared
 		}
 		o := b.runSeed(ctx, set.flags, seed)
 		runs = append(runs, o)
-		if o.Exit == judge.ExitInvalid && t.control.passes(ctx, unmodified, set.flags, seed) {
-			return runs, true
+		if o.Exit != judge.ExitInvalid {
+			continue
+		}
+		if caught, err := t.control.passes(ctx, unmodified, set.flags, seed); caught || err != nil {
+			return runs, caught, err
 		}
 	}
-	return runs, false
+	return runs, false, nil
 }
 
 // setCaught records that the last of the runs caught the mutant.

@@ -29,7 +29,7 @@ for seed; do :; done
 run=$ASSAY_MUTANT/$5/$seed
 echo $run >>"$0.log"
 case $run in
-crashes/*) exit 2;;
+crashes/*|unmodified/crash/*) exit 2;;
 ` + violations + `) echo '{"verdict":"invalid","exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
 *) echo '{"verdict":"valid","exit":0}';;
 esac
@@ -82,12 +82,13 @@ func TestExpectationIsTriedFirst(t *testing.T) {
 
 func TestOneMutantCanFailTheCommand(t *testing.T) {
 	for want, m := range map[string]*mutant{
-		"nothing caught it: 5 valid":    {ID: "new"},
-		"the checkers miss the bug":     {ID: "targeted", Run: []string{"plan"}},
-		"no run has a verdict: 5 error": {ID: "crashes", Seed: 1},
-		"it is not equivalent":          {ID: "harmful", Equivalent: "harmless"},
+		"nothing caught it: 5 valid":           {ID: "new"},
+		"the checkers miss the bug":            {ID: "targeted", Run: []string{"plan"}},
+		"no run has a verdict: 5 error":        {ID: "crashes", Seed: 1},
+		"the unmodified broker has no verdict": {ID: "control", Run: []string{"crash"}},
+		"it is not equivalent":                 {ID: "harmful", Equivalent: "harmless"},
 	} {
-		fake := fakeTool(t, "harmful/*", m)
+		fake := fakeTool(t, "harmful/*|control/crash/*", m)
 		fake.exhaustive = true
 		_, _, err := runFake(t, fake)
 		require.ErrorContains(t, err, want)
@@ -152,7 +153,7 @@ func TestInterruptedRunContinuesWithTheSameInputs(t *testing.T) {
 	}
 	fake := start("?/*")
 	ctx, cancel := context.WithCancel(t.Context())
-	require.NoError(t, fake.evaluateAll(ctx, fake.allMutants, cancelingWriter(cancel)))
+	require.EqualError(t, fake.evaluateAll(ctx, fake.allMutants, cancelingWriter(cancel)), "interrupted")
 	var s score
 	require.NoError(t, series.ReadJSON(fake.out+".json", &s))
 	require.Equal(t, []string{"b"}, s.Skipped)

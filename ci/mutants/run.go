@@ -69,6 +69,9 @@ func (t *tool) evaluateAll(ctx context.Context, all []*mutant, stdout io.Writer)
 	fmt.Fprintln(stdout)
 	s.writeMarkdown(stdout)
 	err := errors.Join(s.failures(), t.save(s))
+	if errors.Is(ctx.Err(), context.Canceled) { // the time limit is no error
+		err = errors.Join(err, errors.New("interrupted"))
+	}
 	if t.recordSeeds {
 		err = errors.Join(err, writeSeeds(t.patchDir(), t.allMutants, results))
 	}
