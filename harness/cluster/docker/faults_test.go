@@ -186,19 +186,11 @@ func TestShutdown(t *testing.T) {
 func TestRulesApplyBeforeNodeListens(t *testing.T) {
 	f := startFixture(t, 2)
 	undo := f.applyRules(twoWayRules("n1", "n2", drop)...)
-	countStartupDatagrams := func() int {
-		_, err := f.cluster.Kill(t.Context(), "n1")
-		require.NoError(t, err)
-		f.call("n2", request{Op: "heard"})
-		require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
-		f.call("n1", request{Op: "ping"}) // once it listens, it has sent its datagrams
-		return f.call("n2", request{Op: "heard"}).Count[f.cluster.nodeIP("n1").String()]
-	}
-	require.Zero(t, countStartupDatagrams())
+	f.requireStartupDatagrams(f.cluster.Kill, 0)
 	require.False(t, f.canReach("n1", "n2"))
 	require.False(t, f.canReach("n2", "n1"))
 	require.Positive(t, f.heal(undo).Count)
-	require.Equal(t, 3, countStartupDatagrams(), "control: without a partition, the datagrams arrive")
+	f.requireStartupDatagrams(f.cluster.Kill, 3) // control: without a partition, they arrive
 	require.True(t, f.canReach("n1", "n2"))
 }
 

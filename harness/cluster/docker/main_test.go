@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
@@ -248,6 +249,36 @@ func (f *fixture) countDelivered(from, to harness.NodeID) int {
 	}, 20*time.Second, 100*time.Millisecond)
 	require.NoError(f.t, lastErr)
 	return count
+}
+
+type stopFunc func(context.Context, harness.NodeID) (harness.Effect, error)
+
+// restartFirstNode returns when n1 listens again, and so has sent its startup datagrams. It resets
+// n2's count while n1 is down.
+func (f *fixture) restartFirstNode(stop stopFunc) {
+	f.t.Helper()
+	_, err := stop(f.t.Context(), "n1")
+	require.NoError(f.t, err)
+	f.call("n2", request{Op: "heard"})
+	require.NoError(f.t, f.cluster.Boot(f.t.Context(), "n1"))
+	f.call("n1", request{Op: "ping"})
+}
+
+// requireStartupDatagrams restarts n1, and checks how many of its startup datagrams reach n2. They
+// can arrive after n1 listens: they wait for ARP, and then for n2 to read them.
+func (f *fixture) requireStartupDatagrams(stop stopFunc, want int) {
+	f.t.Helper()
+	const arpRetry = time.Second
+	f.restartFirstNode(stop)
+	count, started := 0, time.Now()
+	require.EventuallyWithT(f.t, func(c *assert.CollectT) {
+		got, err := f.tryCall("n2", request{Op: "heard"})
+		require.NoError(c, err)
+		count += got.Count[f.cluster.nodeIP("n1").String()]
+		require.GreaterOrEqual(c, count, want)
+		require.Greater(c, time.Since(started), 2*arpRetry, "more may arrive")
+	}, 20*time.Second, 100*time.Millisecond)
+	require.Equal(f.t, want, count)
 }
 
 // leftovers returns all Docker resources that have a run's label.

@@ -101,24 +101,16 @@ func TestThirdPartyNodeStaysPartitionedAfterRestart(t *testing.T) {
 	require.True(t, f.canReach("n1", "n2"))
 	undo := f.applyRules(twoWayRules("n1", "n2", drop)...)
 	require.False(t, f.canReach("n1", "n2"))
-	countStartupDatagrams := func(stop func(context.Context, harness.NodeID) (harness.Effect, error)) int {
-		_, err := stop(t.Context(), "n1")
-		require.NoError(t, err)
-		f.call("n2", request{Op: "heard"})
-		require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
-		f.call("n1", request{Op: "ping"}) // once it listens, it has sent its datagrams
-		return f.call("n2", request{Op: "heard"}).Count[f.cluster.nodeIP("n1").String()]
-	}
-	require.Zero(t, countStartupDatagrams(f.cluster.Kill))
-	require.Zero(t, countStartupDatagrams(f.cluster.Shutdown))
-	require.Zero(t, countStartupDatagrams(f.cluster.Wipe))
+	f.requireStartupDatagrams(f.cluster.Kill, 0)
+	f.requireStartupDatagrams(f.cluster.Shutdown, 0)
+	f.requireStartupDatagrams(f.cluster.Wipe, 0)
 	require.False(t, f.canReach("n1", "n2"))
 	require.False(t, f.canReach("n2", "n1"))
 	require.Positive(t, f.heal(undo).Count)
-	require.Equal(t, 3, countStartupDatagrams(f.cluster.Kill), "control: without a partition, the datagrams arrive")
+	f.requireStartupDatagrams(f.cluster.Kill, 3) // control: without a partition, they arrive
 	slow := func(rule *harness.Rule) { rule.DelayMin, rule.DelayMax = 20*time.Millisecond, 30*time.Millisecond }
 	undo = f.applyRules(twoWayRules("n1", "n2", slow)...)
-	countStartupDatagrams(f.cluster.Kill)
+	f.restartFirstNode(f.cluster.Kill)
 	got := f.call("n1", request{Op: "rtt", Addr: f.addr("n2"), N: 3, Timeout: time.Second})
 	require.Empty(t, got.Err)
 	require.GreaterOrEqual(t, got.RTT[0], 40*time.Millisecond, "both ends delay")
