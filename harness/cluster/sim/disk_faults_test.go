@@ -57,6 +57,10 @@ func TestFullDiskRejectsWritesUntilHealed(t *testing.T) {
 		m := tc.machines[0]
 		require.False(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append"), "a full disk does not justify an exit during an append")
 		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "begin anew: no space left on device"))
+		m.lostLog.Store(true)
+		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "conflicting entry"))
+		require.False(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append: no space left on device"), "nor does an earlier loss")
+		m.lostLog.Store(false)
 		tc.system.Sim.WaitsForRoom = nil
 		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append"))
 		require.False(tc, m.faultExplainsDiskFailure(histories.CauseCorrupt, ""), "a full disk does not explain corruption")

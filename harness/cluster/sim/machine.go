@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -147,7 +148,8 @@ func (m *machine) boot(ctx context.Context) error {
 		errors.As(err, &causer)
 		state := failedState(reason, causer)
 		m.setExitState(state)
-		if m.currentDisk().Counters().FailedReads > failedReadsBefore && !m.faultExplainsDiskFailure(state.Cause, reason) { // a restart would hide this bug
+		readFailed := m.currentDisk().Counters().FailedReads > failedReadsBefore
+		if readFailed && state.Cause == histories.CauseCorrupt && !m.faultExplainsDiskFailure(state.Cause, reason) { // a restart would hide this bug
 			m.recordPanic("mistook a read error for corruption, and " + reason)
 		}
 		return fmt.Errorf("%s: %w: %w", m.id, harness.ErrNodeExited, err)
@@ -161,17 +163,22 @@ func (m *machine) boot(ctx context.Context) error {
 // faultExplainsDiskFailure reports whether an injected fault justifies the node's claim that its
 // disk has failed or is corrupt. That holds if the disk returned an error or lost a file, or if any
 // node lost durable data, after which the logs may conflict. A full or unreadable disk does not
-// explain corruption.
+// explain corruption, and only a full disk explains a lack of space.
 func (m *machine) faultExplainsDiskFailure(cause histories.Cause, failure string) bool {
 	counters, shouldSurviveFullDisk := m.currentDisk().Counters(), m.cluster.system.Sim.WaitsForRoom
-	full := counters.FailedWrites > 0 && cause == histories.CauseDisk &&
-		(shouldSurviveFullDisk == nil || !shouldSurviveFullDisk(failure))
+	mayExitWhenFull := shouldSurviveFullDisk == nil || !shouldSurviveFullDisk(failure)
+	full := counters.FailedWrites > 0 && cause == histories.CauseDisk && mayExitWhenFull
+	if strings.Contains(failure, vfs.ErrNoSpace.Error()) {
+		return full
+	}
 	unreadable := counters.FailedReads > 0 && cause != histories.CauseCorrupt
-	return counters.FailedSyncs > 0 || unreadable || full || m.lostStateFile.Load() ||
-		slices.ContainsFunc(m.cluster.machines, func(other *machine) bool {
-			otherCounters := other.currentDisk().Counters()
-			return otherCounters.FlippedBits+otherCounters.LostBytes > 0 || other.lostLog.Load()
-		})
+	logsMayConflict := slices.ContainsFunc(m.cluster.machines, (*machine).lostDurableData)
+	return counters.FailedSyncs > 0 || unreadable || full || m.lostStateFile.Load() || logsMayConflict
+}
+
+func (m *machine) lostDurableData() bool {
+	counters := m.currentDisk().Counters()
+	return counters.FlippedBits+counters.LostBytes > 0 || m.lostLog.Load()
 }
 
 // watchForFailure crashes the process when its node reports a fatal error. A node that blames a
