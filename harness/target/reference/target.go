@@ -55,6 +55,7 @@ func Target() *target.Target {
 			if err != nil {
 				return contract.Promise{}, err
 			}
+			cfg.SendTimeout = shortestSendTimeout(c)
 			return cfg.Promise(), nil
 		},
 	}

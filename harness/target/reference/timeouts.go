@@ -1,8 +1,11 @@
 package reference
 
 import (
+	"time"
+
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 )
 
@@ -21,4 +24,13 @@ func timeouts(c target.Config) harness.Timeouts {
 		return harness.Timeouts{Lag: cfg.Timeout}
 	}
 	return harness.Timeouts{}
+}
+
+// shortestSendTimeout returns how long the workload's least patient producer waits for replication.
+func shortestSendTimeout(c target.Config) time.Duration {
+	hurry, err := time.ParseDuration(c.Options["hurry"])
+	if err != nil { // "never", or a workload without that option
+		return kafkaclient.DefaultTimeout
+	}
+	return kafkaclient.SendTimeout(hurry)
 }

@@ -111,10 +111,20 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 // timeout.
 func (c *Client) brokerTimeout(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline() // Invoke always sets a deadline
-	if left := time.Until(deadline); left > retryBackoff && left < c.cfg.Timeout/2 {
+	return brokerTimeoutWithin(time.Until(deadline), c.cfg.Timeout)
+}
+
+func brokerTimeoutWithin(left, clientTimeout time.Duration) time.Duration {
+	if left > retryBackoff && left < clientTimeout/2 {
 		return left / 3
 	}
-	return c.cfg.Timeout
+	return clientTimeout
+}
+
+// SendTimeout returns how long a client with DefaultTimeout waits for replication, in a send that
+// must complete within opTimeout.
+func SendTimeout(opTimeout time.Duration) time.Duration {
+	return min(opTimeout, brokerTimeoutWithin(opTimeout, DefaultTimeout))
 }
 
 // Record is a record for Config.Send to produce.

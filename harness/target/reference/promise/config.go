@@ -52,6 +52,9 @@ type Config struct {
 	Retries     int  // the producer's retry limit
 	Resends     bool // some idempotent producers resend a batch after a lost response
 	Blind       bool // non-idempotent producers resend too
+	// SendTimeout is the shortest time for which a producer waits for replication. Zero means
+	// longer than Timeout.
+	SendTimeout time.Duration
 	// Heartbeat is how long nodes in dledger mode reject vote requests after they hear from their
 	// leader.
 	Heartbeat time.Duration

@@ -118,13 +118,20 @@ func powerLossRules() []Rule {
 		{
 			Name: "master-slave/sends-rejected",
 			Rows: "VMS-24", When: "a leader that lost power rejects a follower, too few replicas remain, " +
-				"and the producer retries or on-timeout=refuse: until a promotion",
-			Reason:  "sends are rejected, or retried until they time out, so none is acknowledged",
+				"and a producer retries or times out first, or on-timeout=refuse: until a promotion",
+			Reason:  "sends are rejected or time out, so none is acknowledged",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.followerAheadStallSpans((c.Retries > 0 || c.OnTimeout == Refuse) && c.NeededCopies() > 1)
+				return c.followerAheadStallSpans(c.mayMissWeakAcks() && c.NeededCopies() > 1)
 			},
 		},
 	}
+}
+
+// mayMissWeakAcks reports whether a send can end without even a weak acknowledgement while the
+// followers do not replicate. A leader that degrades stops waiting for them instead.
+func (c *Config) mayMissWeakAcks() bool {
+	timesOutFirst := c.SendTimeout > 0 && c.SendTimeout <= c.Timeout && c.OnTimeout == Weak
+	return c.Retries > 0 || c.OnTimeout == Refuse || timesOutFirst
 }
 
 // unflushedTopicRule returns the rule for topics that are created just before matching damage, and

@@ -2,6 +2,7 @@ package promise_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -158,6 +159,7 @@ func TestStallMustBeCausedByDamagedNode(t *testing.T) {
 // then, a retrying producer gets no acknowledgement.
 func TestStallIsAllowedUntilPromotion(t *testing.T) {
 	retrying := func(c promise.Config) promise.Config { c.Retries = 3; return c }
+	waiting := func(d time.Duration, c promise.Config) promise.Config { c.SendTimeout = d; return c }
 	refusing := func(c promise.Config) promise.Config { c.OnTimeout = promise.Refuse; return c }
 	power := factsWith(newDamage("power", "n1", true, 10, 12))
 	promotedLater := withPromotions(power, contract.Promotion{Leader: "n2", Forced: true, Moved: true, From: 69 * sec, Done: 70 * sec})
@@ -172,6 +174,10 @@ func TestStallIsAllowedUntilPromotion(t *testing.T) {
 		{"before the promotion", retrying(syncConfig(2, "async")), promotedLater, 60, true},
 		{"after the promotion", retrying(syncConfig(2, "async")), promotedLater, 75, false},
 		{"without retries, weak acknowledgements complete the sends", syncConfig(2, "async"), power, 60, false},
+		{"a producer times out before the weak acknowledgement", waiting(time.Second, syncConfig(2, "async")), power, 60, true},
+		{"it times out after the promotion", waiting(time.Second, syncConfig(2, "async")), promotedLater, 75, false},
+		{"it times out although no follower is ahead", waiting(time.Second, syncConfig(2, "sync")), power, 60, false},
+		{"it waits for the weak acknowledgement", waiting(5*time.Second, syncConfig(2, "async")), power, 60, false},
 		{"only flushed records were replicated", retrying(syncConfig(2, "sync")), power, 60, false},
 		{"one copy is enough", retrying(asyncConfig("async")), power, 60, false},
 		{"on-timeout=refuse without a promotion", refusing(syncConfig(2, "async")), power, 60, true},
