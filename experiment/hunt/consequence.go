@@ -7,42 +7,76 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 )
 
-// unsafeStepRules returns the invariants whose violation lets a later failover lose acknowledged messages.
-func unsafeStepRules() []string {
-	return []string{
-		"ack-after-commit", "commit-quorum", "replica-ack-truthful", "maximal-isr", "isr-consistency", "isr-expand-requested",
-		"rejoin-after-catch-up", "completeness-claim", "data-loss-detected", "log-recovery", "truncate-only-divergent",
-		"election-safety", "election-quorum", "election-restriction", "one-vote-per-term", "single-membership-change", "safe-promotion",
+// origins maps the first failure of a chain to that of the chain which accounts for it. It has no cycles.
+type origins map[*failure]*failure
+
+func (o origins) rootOf(lead *failure) *failure {
+	for o[lead] != nil {
+		lead = o[lead]
 	}
+	return lead
 }
 
-// damageRules returns the invariants that can fail merely because replicas lack what counts as committed.
-func damageRules() []string {
-	return []string{
-		"leader-completeness", "candidate-completeness", "committed-never-truncated", "latest-offset-complete", "degraded-mode-ends",
+// originOf returns the first failure of another chain that accounts for c, or nil.
+func (gr *grouping) originOf(res *experiment.Result, c chain, chains []chain, known origins) *failure {
+	others := slices.DeleteFunc(slices.Clone(chains), func(other chain) bool { return known.rootOf(other[0]) == c[0] })
+	origin := gr.causeAmong(res, c, slices.Concat(others...))
+	for _, other := range others {
+		if slices.Contains(other, origin) {
+			return other[0]
+		}
 	}
+	return nil
 }
 
-// originOf returns the failure of another incident that accounts for an incident, or nil. Origins form no
-// cycle: an outage leads to a failed recovery, that to a violation, and that to an unsafe step.
-func (gr *grouping) originOf(res *experiment.Result, incident, all []*failure) *failure {
-	if step := gr.unsafeStepBefore(incident, all); step != nil {
-		return step
+func (gr *grouping) causeAmong(res *experiment.Result, c chain, others []*failure) *failure {
+	if gr.hasEventLog {
+		return gr.causeInEventLog(c.head(), others)
 	}
-	if firstViolation(incident) != nil {
+	if firstViolation(c) != nil {
 		return nil
 	}
-	if violation := firstViolation(all); gr.mayFollow(&res.Summary, incident[0], violation) {
+	if violation := firstViolation(others); mayFollow(&res.Summary, c[0], violation) {
 		return violation
 	}
-	return failedRecoveryAfter(res.Recorded().Sends, incident, all)
+	return failedRecoveryAfter(res.Recorded().Sends, c, others)
+}
+
+// causeInEventLog returns a failure that can have led to effect, or nil. It prefers the first violation of an invariant.
+func (gr *grouping) causeInEventLog(effect *failure, others []*failure) *failure {
+	causes := slices.DeleteFunc(slices.Clone(others), func(f *failure) bool { return !gr.accountsFor(f, effect) })
+	if len(causes) == 0 {
+		return nil
+	}
+	return slices.MinFunc(causes, violationsFirst)
+}
+
+// accountsFor reports whether f can have caused effect. Two views of one defect come in any order, so the
+// one that was grouped first accounts for the other. Within a run, that is the more serious one.
+func (gr *grouping) accountsFor(f, effect *failure) bool {
+	if f.Symptom == effect.Symptom || !f.canCause(effect.Symptom) {
+		return false
+	}
+	if effect.canCause(f.Symptom) {
+		return slices.Contains(gr.placed, f) || gr.withSameID(f) != nil
+	}
+	earliest, _ := f.timeSpan()
+	_, latest := effect.timeSpan()
+	return earliest <= latest
+}
+
+// timeSpan returns the period in which f occurred, in ms.
+func (f *failure) timeSpan() (earliest, latest int64) {
+	if at := time.Duration(f.anomaly.At).Milliseconds(); f.isViolation() && at > 0 {
+		return at, at
+	}
+	return f.incident.FromMS, f.incident.ToMS
 }
 
 // failedRecoveryAfter returns the run's failure to recover if an incident is an outage that never ended, or nil.
@@ -65,34 +99,11 @@ func failedRecoveryAfter(sends []recorded.Send, incident, all []*failure) *failu
 
 // mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
 // replication shows in the same anomalies as a loss, such as stale reads.
-func (gr *grouping) mayFollow(s *judge.Summary, f, violation *failure) bool {
+func mayFollow(s *judge.Summary, f, violation *failure) bool {
 	if violation == nil || f.anomaly.Kind == checker.WithinResponse {
 		return false
 	}
-	mayBeAffected := gr.hasEventLog || violation.anomaly.Part == f.anomaly.Part
+	mayBeAffected := violation.anomaly.Part == f.anomaly.Part
 	isLater := violation.incident.FromMS <= f.incident.FromMS
 	return mayBeAffected && isLater && isConsequence(s, f.Class, checker.LostWrite)
-}
-
-// unsafeStepBefore returns the first violation of unsafeStepRules that begins an incident, if the given
-// incident is only damage that followed it. Otherwise it returns nil.
-func (gr *grouping) unsafeStepBefore(incident, all []*failure) *failure {
-	lead := incident[0]
-	isDamage := lead.Class == checker.LostWrite && lead.Cause != cause.RemovedByRetention
-	damagedAt := lead.incident.ToMS * int64(time.Millisecond)
-	if own := firstViolation(incident); own != nil {
-		isDamage, damagedAt = slices.Contains(damageRules(), own.Detail), own.anomaly.At
-	}
-	if !gr.hasEventLog || !isDamage {
-		return nil
-	}
-	var steps []*failure
-	for _, other := range splitByIncident(all) {
-		v := firstViolation(other)
-		isUnsafeStep := v != nil && slices.Contains(unsafeStepRules(), v.Detail)
-		if isUnsafeStep && v.anomaly.At <= damagedAt {
-			steps = append(steps, v)
-		}
-	}
-	return firstViolation(steps)
 }

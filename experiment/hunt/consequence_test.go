@@ -36,13 +36,6 @@ func TestOnlyDamageAfterAnUnsafeStepJoinsItsGroup(t *testing.T) {
 	}
 }
 
-// A rule in both lists would make an incident its own origin, and grouping would never end.
-func TestNoUnsafeStepIsDamage(t *testing.T) {
-	for _, rule := range unsafeStepRules() {
-		require.NotContains(t, damageRules(), rule)
-	}
-}
-
 func TestOnlyAnEndlessOutageBelongsToAFailedRecovery(t *testing.T) {
 	outage := &failure{Symptom: Symptom{Detail: detailUnavailable}, incident: &judge.Incident{FromMS: 2000, ToMS: 9000}}
 	recovery := &failure{Symptom: Symptom{Detail: detailNoRecovery}, incident: new(judge.Incident)}

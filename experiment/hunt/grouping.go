@@ -8,16 +8,15 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 )
 
 // assignment links a run to one of its groups.
 type assignment struct {
-	group *Group
-	opens bool
-	// failures has the most serious unaccepted failure of each incident that belongs to the group.
-	failures []*failure
+	group    *Group
+	opens    bool
+	chains   []chain
+	failures []*failure // the most serious one of each chain
 }
 
 // grouping holds the groups of one run's incidents.
@@ -26,6 +25,7 @@ type grouping struct {
 	kind        string   // of the run; see Occurrence.Kind
 	stopped     bool     // the run ended early, so its sizes are only lower bounds
 	assignments []*assignment
+	placed      []*failure // those that have a group or an origin so far
 	// An event log shows the violation that caused some damage. Without one, a violated invariant is
 	// only a wrong response or a panic, which unrelated bugs can have in common.
 	hasEventLog bool
@@ -61,51 +61,41 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 	}
 	gr.assignUnaccepted(res, unaccepted)
 	for _, incident := range splitByIncident(accepted) {
-		gr.assign(incident[0], gr.withSameID(incident[0]))
+		gr.assign(incident, gr.withSameID(incident[0]))
 	}
 	return gr
 }
 
 func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {
-	symptoms, groupOf := symptomsByIncident(res), make(map[*judge.Incident]*Group)
 	gr.violatedAt = violationTimes(failures)
-	var consequences []*failure
-	originOf := make(map[*judge.Incident]*failure)
-	for _, incident := range splitByIncident(failures) {
-		lead := incident[0]
-		g := cmp.Or(gr.withSameID(lead), gr.explaining(incident))
+	chains := splitByIncident(failures)
+	if gr.hasEventLog {
+		chains = splitIntoChains(failures)
+	}
+	symptoms, groupOf, originOf := symptomsByIncident(res), make(map[*failure]*Group), make(origins)
+	var consequences []chain
+	for _, c := range chains {
+		lead := c[0]
+		g := cmp.Or(gr.withSameID(lead), gr.explaining(c))
 		if g == nil {
-			originOf[lead.incident] = gr.originOf(res, incident, failures)
+			originOf[lead] = gr.originOf(res, c, chains, originOf)
 		}
-		if originOf[lead.incident] != nil {
-			consequences = append(consequences, lead)
+		gr.placed = append(gr.placed, c...)
+		if originOf[lead] != nil {
+			consequences = append(consequences, c)
 			continue
 		}
-		groupOf[lead.incident] = gr.assign(lead, g)
-		groupOf[lead.incident].addRelated(symptoms[lead.incident])
-		if own := gr.withSameID(lead); own != nil {
-			own.narrowRules(symptoms[lead.incident])
+		isForeign := func(s Symptom) bool { return gr.hasEventLog && !c.covers(s) }
+		own := slices.DeleteFunc(slices.Clone(symptoms[lead.incident]), isForeign)
+		groupOf[lead] = gr.assign(c, g)
+		groupOf[lead].addRelated(own)
+		if sameID := gr.withSameID(lead); sameID != nil {
+			sameID.narrowRules(own)
 		}
 	}
-	for _, f := range consequences {
-		origin := originOf[f.incident]
-		for groupOf[origin.incident] == nil { // it is a consequence itself
-			origin = originOf[origin.incident]
-		}
-		gr.assign(f, groupOf[origin.incident]).addRelated([]Symptom{f.Symptom})
+	for _, c := range consequences {
+		gr.assign(c, groupOf[originOf.rootOf(c[0])]).addRelated([]Symptom{c[0].Symptom})
 	}
-}
-
-// splitByIncident keeps the order of the failures.
-func splitByIncident(failures []*failure) (all [][]*failure) {
-	for _, f := range failures {
-		if i := slices.IndexFunc(all, func(others []*failure) bool { return others[0].incident == f.incident }); i >= 0 {
-			all[i] = append(all[i], f)
-		} else {
-			all = append(all, []*failure{f})
-		}
-	}
-	return all
 }
 
 func (gr *grouping) withSameID(f *failure) *Group {
@@ -148,9 +138,9 @@ func (gr *grouping) repeats(earlier, s Symptom) bool {
 	return gr.kind != kindSearch && earlier.recursAs(s)
 }
 
-// assign adds a failure to g, or to a new group if g is nil. It returns that group.
-func (gr *grouping) assign(f *failure, g *Group) *Group {
-	opens := g == nil
+// assign adds a chain to g, or to a new group if g is nil. It returns that group.
+func (gr *grouping) assign(c chain, g *Group) *Group {
+	f, opens := c[0], g == nil
 	if opens {
 		g = gr.bySymptom[f.Symptom]
 		g.needsFullRuns = gr.stopped
@@ -160,9 +150,9 @@ func (gr *grouping) assign(f *failure, g *Group) *Group {
 		g.firstSizes[f.Class] = f.size
 	}
 	if a := gr.assignmentTo(g); a != nil {
-		a.failures = append(a.failures, f)
+		a.failures, a.chains = append(a.failures, f), append(a.chains, c)
 	} else {
-		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}})
+		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}, chains: []chain{c}})
 	}
 	return g
 }

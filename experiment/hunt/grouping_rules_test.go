@@ -31,23 +31,42 @@ func groupsWithEventLog(t *testing.T, res *experiment.Result) []*Group {
 }
 
 func TestSecondBugInTheSameIncidentGetsItsOwnGroup(t *testing.T) {
+	for _, dirtyReadAt := range []int64{1, 3} {
+		res := new(experiment.Result)
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("retention-limits", 2), violationAt("no-dirty-reads", dirtyReadAt)).
+			Cause.Name = "removed-by-retention"
+		displaced := newFinding(checker.Duplicate, 11, 1)
+		displaced.Kind = detailDisplaced
+		addIncident(res, displaced)
+		require.Equal(t, []string{retentionLoss, "no-dirty-reads"}, kindsOf(groupsWithEventLog(t, res)))
+	}
+}
+
+func TestRuleThatALossDoesNotNeedGetsItsOwnGroup(t *testing.T) {
 	for name, c := range map[string]struct {
-		dirtyReadAt int64
-		lossAlone   bool
-		want        int
+		voteAt    int64
+		lossAlone bool
+		want      int
 	}{
-		"neither cause nor effect": {dirtyReadAt: 1, lossAlone: true, want: 2},
-		"possibly an effect":       {dirtyReadAt: 3, lossAlone: true, want: 1},
-		"possibly the cause":       {dirtyReadAt: 1, want: 1},
+		"neither cause nor effect": {voteAt: 1, lossAlone: true, want: 2},
+		"possibly an effect":       {voteAt: 3, lossAlone: true, want: 1},
+		"possibly the cause":       {voteAt: 1, want: 1},
 	} {
 		res := new(experiment.Result)
-		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("retention-limits", 2), violationAt("no-dirty-reads", c.dirtyReadAt))
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("leader-completeness", 2), violationAt("election-restriction", c.voteAt))
 		if c.lossAlone {
-			addIncident(res, newFinding(checker.LostWrite, 11, 1), violationAt("retention-limits", 4))
+			addIncident(res, newFinding(checker.LostWrite, 11, 1), violationAt("leader-completeness", 4))
 		}
-		addIncident(res, violationAt("no-dirty-reads", 5))
+		addIncident(res, violationAt("election-restriction", 5))
 		require.Len(t, groupsWithEventLog(t, res), c.want, name)
 	}
+}
+
+func kindsOf(groups []*Group) (kinds []string) {
+	for _, g := range groups {
+		kinds = append(kinds, g.Symptom.kind())
+	}
+	return kinds
 }
 
 func TestAnotherFormOfALossJoinsOnlyWithTheSameCause(t *testing.T) {

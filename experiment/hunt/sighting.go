@@ -41,7 +41,7 @@ func (a *assignment) origin(res *experiment.Result) (_ Symptom, related []memory
 	lead := a.failures[0]
 	var violations []*failure
 	for _, f := range allFailures(res) {
-		isAssigned := slices.ContainsFunc(a.failures, func(other *failure) bool { return other.incident == f.incident })
+		isAssigned := slices.ContainsFunc(a.chains, func(c chain) bool { return c[0].incident == f.incident && c.covers(f.Symptom) })
 		if isAssigned && f.Class == checker.Invariant {
 			violations = append(violations, &f)
 		}
@@ -126,7 +126,7 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 // group is a form of the same problem. Another rule is not, because two bugs can cause the same loss.
 func indexOfSighting(all []memory.Sighting, s *memory.Sighting, runKind string) int {
 	exact := slices.IndexFunc(all, func(old memory.Sighting) bool { return old.Group == s.Group && old.ID == s.ID })
-	isDamage := s.Symptom.Rule == "" || slices.Contains(damageRules(), s.Symptom.Rule)
+	isDamage := s.Symptom.Rule == "" || inSet(incompleteReplicas, s.Symptom.Rule)
 	mayBeOtherForm := runKind != kindSearch && s.Of == "" && isDamage
 	if exact >= 0 || !mayBeOtherForm {
 		return exact

@@ -1,0 +1,82 @@
+// Separates the failures of different bugs within one incident.
+
+package hunt
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+)
+
+// chain holds the failures of one incident that a single bug can account for, the most serious first.
+type chain []*failure
+
+// head returns the failure with which c begins.
+func (c chain) head() *failure { return cmp.Or(firstViolation(c), c[0]) }
+
+// covers reports whether a symptom of c's incident belongs to c.
+func (c chain) covers(s Symptom) bool {
+	return slices.ContainsFunc(c, func(f *failure) bool { return f.canCause(s) })
+}
+
+// splitByIncident keeps the order of the failures.
+func splitByIncident(failures []*failure) []chain {
+	return splitBy(failures, func(f *failure) int { return f.incident.Number })
+}
+
+func splitBy[K comparable](failures []*failure, key func(*failure) K) (all []chain) {
+	for _, f := range failures {
+		if i := slices.IndexFunc(all, func(c chain) bool { return key(c[0]) == key(f) }); i >= 0 {
+			all[i] = append(all[i], f)
+		} else {
+			all = append(all, chain{f})
+		}
+	}
+	return all
+}
+
+// splitIntoChains divides each incident further, because an incident has everything that happened at
+// about the same time. It keeps the order of the failures.
+func splitIntoChains(failures []*failure) []chain {
+	headOf := make(map[*failure]*failure)
+	for _, incident := range splitByIncident(failures) {
+		slices.SortStableFunc(incident, violationsFirst)
+		for i, f := range incident {
+			headOf[f] = cmp.Or(headOf[f.predecessorIn(incident[:i])], f)
+		}
+	}
+	return splitBy(failures, func(f *failure) *failure { return headOf[f] })
+}
+
+func (f *failure) isViolation() bool { return f.Class == checker.Invariant }
+
+// violationsFirst orders the violations of invariants by time, before all other anomalies.
+func violationsFirst(a, b *failure) int {
+	switch {
+	case a.isViolation() && b.isViolation():
+		return cmp.Compare(a.anomaly.At, b.anomaly.At)
+	case a.isViolation():
+		return -1
+	case b.isViolation():
+		return 1
+	}
+	return 0
+}
+
+// predecessorIn returns the failure of f's incident whose chain f continues, or nil. Anomalies that no
+// violation explains stay together.
+func (f *failure) predecessorIn(earlier []*failure) *failure {
+	for _, e := range earlier {
+		isSameEvent := f.isViolation() && e.anomaly.At == f.anomaly.At && e.anomaly.Node == f.anomaly.Node
+		if isSameEvent || e.canCause(f.Symptom) || f.isViolation() && f.canCause(e.Symptom) {
+			return e
+		}
+	}
+	for _, e := range earlier {
+		if !e.isViolation() {
+			return e
+		}
+	}
+	return nil
+}

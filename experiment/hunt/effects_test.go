@@ -1,0 +1,57 @@
+package hunt
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/experiment"
+)
+
+func TestEffectsCoverEveryRuleAndClass(t *testing.T) {
+	want := append(checker.Classes(), retentionLoss, displacedDuplicate,
+		// These rules need no event log, and are not in the catalog.
+		"no-panic", "consistent-response", "storage-error-justified", "retry-recognized", "sequence-gap-justified",
+		"latest-offset-complete", "end-offset-from-leader", "offset-in-range", "log-start-monotonic",
+		"delete-records-durable", "retention-limits", "isolated-leader-steps-down")
+	for _, d := range invariants.Catalog() {
+		want = append(want, d.Name)
+	}
+	got := []string{string(checker.Invariant)}
+	for _, row := range effects {
+		got = append(got, strings.Fields(row.of+" "+row.are)...)
+	}
+	slices.Sort(got)
+	require.ElementsMatch(t, want, slices.Compact(got))
+}
+
+// Each word is an incident, in order of time.
+func TestOnlyPossibleEffectsShareAGroup(t *testing.T) {
+	for incidents, want := range map[string]string{
+		"election-restriction leader-completeness no-panic stall": "election-restriction",
+		"election-restriction no-panic":                           "election-restriction no-panic",
+		"no-dirty-reads rolled-back-read":                         "no-dirty-reads",
+		"no-dirty-reads duplicate":                                "no-dirty-reads duplicate",
+		"no-dirty-reads stall":                                    "no-dirty-reads stall",
+		"stall lost-write":                                        "stall lost-write",
+		"precommitted-read aborted-read":                          "aborted-read",
+		"aborted-read precommitted-read":                          "aborted-read",
+		"commit-quorum replica-ack-truthful maximal-isr":          "commit-quorum",
+	} {
+		res := new(experiment.Result)
+		for i, kind := range strings.Fields(incidents) {
+			second := int64(i + 1)
+			finding := violationAt(kind, second*1e9)
+			if slices.Contains(checker.Classes(), kind) {
+				finding = newFinding(checker.Class(kind), 10, 0)
+			}
+			inc := addIncident(res, finding)
+			inc.FromMS, inc.ToMS = second*1000, second*1000
+		}
+		require.ElementsMatch(t, strings.Fields(want), kindsOf(groupsWithEventLog(t, res)), incidents)
+	}
+}
