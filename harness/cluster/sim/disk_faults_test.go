@@ -60,6 +60,7 @@ func TestFullDiskRejectsWritesUntilHealed(t *testing.T) {
 		m.lostLog.Store(true)
 		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "conflicting entry"))
 		require.False(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append: no space left on device"), "nor does an earlier loss")
+		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append: no space left on device\ninput/output error on sync"))
 		m.lostLog.Store(false)
 		tc.system.Sim.WaitsForRoom = nil
 		require.True(tc, m.faultExplainsDiskFailure(histories.CauseDisk, "append"))

@@ -168,7 +168,9 @@ func (m *machine) faultExplainsDiskFailure(cause histories.Cause, failure string
 	counters, shouldSurviveFullDisk := m.currentDisk().Counters(), m.cluster.system.Sim.WaitsForRoom
 	mayExitWhenFull := shouldSurviveFullDisk == nil || !shouldSurviveFullDisk(failure)
 	full := counters.FailedWrites > 0 && cause == histories.CauseDisk && mayExitWhenFull
-	if strings.Contains(failure, vfs.ErrNoSpace.Error()) {
+	// The cleanup after a rejected write can fail to sync, and then the failure has both errors.
+	onlyLacksSpace := strings.Contains(failure, vfs.ErrNoSpace.Error()) && !strings.Contains(failure, vfs.ErrSync.Error())
+	if onlyLacksSpace {
 		return full
 	}
 	unreadable := counters.FailedReads > 0 && cause != histories.CauseCorrupt
