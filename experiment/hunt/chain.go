@@ -43,7 +43,7 @@ func splitIntoChains(failures []*failure) []chain {
 	for _, incident := range splitByIncident(failures) {
 		slices.SortStableFunc(incident, violationsFirst)
 		for i, f := range incident {
-			headOf[f] = cmp.Or(headOf[f.predecessorIn(incident[:i])], f)
+			headOf[f] = cmp.Or(headOf[f.predecessorIn(incident[:i], headOf)], f)
 		}
 	}
 	return splitBy(failures, func(f *failure) *failure { return headOf[f] })
@@ -66,15 +66,16 @@ func violationsFirst(a, b *failure) int {
 
 // predecessorIn returns the failure of f's incident whose chain f continues, or nil. Anomalies that no
 // violation explains stay together.
-func (f *failure) predecessorIn(earlier []*failure) *failure {
+func (f *failure) predecessorIn(earlier []*failure, headOf map[*failure]*failure) *failure {
 	for _, e := range earlier {
 		isSameEvent := f.isViolation() && e.anomaly.At == f.anomaly.At && e.anomaly.Node == f.anomaly.Node
-		if isSameEvent || e.canCause(f.Symptom) || f.isViolation() && f.canCause(e.Symptom) {
+		isCauseDetectedLate := f.isViolation() && f.canCause(e.Symptom)
+		if isSameEvent || isCauseDetectedLate || e.canCause(f.Symptom) {
 			return e
 		}
 	}
 	for _, e := range earlier {
-		if !e.isViolation() {
+		if !headOf[e].isViolation() {
 			return e
 		}
 	}

@@ -37,7 +37,7 @@ func (gr *grouping) originOf(res *experiment.Result, c chain, chains []chain, kn
 
 func (gr *grouping) causeAmong(res *experiment.Result, c chain, others []*failure) *failure {
 	if gr.hasEventLog {
-		return gr.causeInEventLog(c.head(), others)
+		return gr.causeInEventLog(c, others)
 	}
 	if firstViolation(c) != nil {
 		return nil
@@ -49,7 +49,7 @@ func (gr *grouping) causeAmong(res *experiment.Result, c chain, others []*failur
 }
 
 // causeInEventLog returns a failure that can have led to effect, or nil. It prefers the first violation of an invariant.
-func (gr *grouping) causeInEventLog(effect *failure, others []*failure) *failure {
+func (gr *grouping) causeInEventLog(effect chain, others []*failure) *failure {
 	causes := slices.DeleteFunc(slices.Clone(others), func(f *failure) bool { return !gr.accountsFor(f, effect) })
 	if len(causes) == 0 {
 		return nil
@@ -57,18 +57,23 @@ func (gr *grouping) causeInEventLog(effect *failure, others []*failure) *failure
 	return slices.MinFunc(causes, violationsFirst)
 }
 
-// accountsFor reports whether f can have caused effect. Two views of one defect come in any order, so the
-// one that was grouped first accounts for the other. Within a run, that is the more serious one.
-func (gr *grouping) accountsFor(f, effect *failure) bool {
-	if f.Symptom == effect.Symptom || !f.canCause(effect.Symptom) {
+// accountsFor reports whether f can have caused c. Two views of one defect come in any order, so the one
+// that was grouped first accounts for the other, unless that one is both earlier and more serious.
+func (gr *grouping) accountsFor(f *failure, c chain) bool {
+	effect := c.head()
+	isSameRule := f.isViolation() && f.Symptom == effect.Symptom // see grouping.explaining
+	if isSameRule || !f.canCause(effect.Symptom) {
 		return false
-	}
-	if effect.canCause(f.Symptom) {
-		return slices.Contains(gr.placed, f) || gr.withSameID(f) != nil
 	}
 	earliest, _ := f.timeSpan()
 	_, latest := effect.timeSpan()
-	return earliest <= latest
+	mayPrecede := earliest <= latest
+	if !effect.canCause(f.Symptom) {
+		return mayPrecede
+	}
+	isGrouped := slices.Contains(gr.placed, f) || gr.withSameID(f) != nil
+	isAsSerious := f.Class.Weight() <= c[0].Class.Weight()
+	return isGrouped && (mayPrecede || isAsSerious)
 }
 
 // timeSpan returns the period in which f occurred, in ms.

@@ -42,10 +42,12 @@ const (
 var effects = [...]struct{ of, are string }{
 	// Steps that endanger committed entries.
 	{earlyCommits, earlyCommits + "ack-after-commit" + lostData},
-	{"ack-after-commit topic-config-enforced degrade-after-timeout degraded-mode-ends recovery-picks-best-log", lostData},
+	{"ack-after-commit topic-config-enforced degrade-after-timeout", lostData},
 	{"isr-consistency isr-expand-requested rejoin-after-catch-up", earlyCommits + "only-isr-serves safe-promotion" + lostData + outages},
 	{"completeness-claim data-loss-detected", "safe-promotion one-vote-per-term" + twoLeaders + lostData},
-	{"log-recovery fail-stop flush-before-replicate", earlyCommits + conflictingLogs + lostData + outages + "no-panic"},
+	{"log-recovery fail-stop flush-before-replicate", earlyCommits + conflictingLogs + lostData + outages + "flush-before-replicate no-panic"},
+	{"recovery-picks-best-log topic-deletion-requested", lostData + outages},
+	{"election-quorum one-vote-per-term", "election-restriction"},
 	{"election-restriction safe-promotion", "promotion-takes-effect" + lostData},
 	{"one-vote-per-term election-quorum single-membership-change epoch-monotonic restarted-leader-checks-epoch", twoLeaders + lostData},
 
@@ -53,21 +55,20 @@ var effects = [...]struct{ of, are string }{
 	{
 		twoLeaders + conflictingLogs,
 		conflictingLogs + earlyCommits + dirtyReads + repeatedBatches + lostData + outages +
-			"ack-after-commit commit-before-serving isr-consistency phantom no-panic",
+			"ack-after-commit commit-before-serving diverged-leader-steps-down isr-consistency phantom no-panic",
 	},
 	{incompleteReplicas, conflictingLogs + lostData + outages + "no-panic"},
-	{"lost-write", rolledBackReads + staleReads + "uncommitted-read replica-divergence"},
+	{"lost-write", rolledBackReads + staleReads + "uncommitted-read replica-divergence leader-completeness"},
 
 	// Reads, which change no log.
 	{dirtyReads + "follower-reads-match-leader commit-before-serving", dirtyReads + rolledBackReads},
 	{staleReads, staleReads + "read-confirms-leadership high-watermark-monotonic"},
 	{"read-confirms-leadership high-watermark-monotonic only-isr-serves commit-before-serving isolated-leader-steps-down", staleReads},
-	{"consistent-response", rolledBackReads + staleReads},
+	{"consistent-response", "consistent-response duplicate" + rolledBackReads + staleReads},
 
 	// Deletion.
 	{"retention-limits retention-only-committed " + retentionLoss, "retention-limits poll-skip " + retentionLoss + staleReads},
 	{"delete-records-durable log-start-monotonic", "delete-records-durable log-start-monotonic wrong-list-offset"},
-	{"topic-deletion-requested", lostData + outages},
 
 	// Producers, consumer groups and transactions.
 	{repeatedBatches + "sequence-error-confirms-leadership", repeatedBatches + "nonlinearizable " + displacedDuplicate},
@@ -95,6 +96,8 @@ func (s Symptom) kind() string {
 		return retentionLoss
 	case s.Class == checker.Duplicate && s.Detail == detailDisplaced:
 		return displacedDuplicate
+	case s.Detail == string(checker.WithinResponse) && s.Class != checker.UncommittedRead:
+		return "consistent-response" // no earlier event makes a response contradict itself
 	}
 	return string(s.Class)
 }

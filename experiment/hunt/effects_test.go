@@ -55,3 +55,30 @@ func TestOnlyPossibleEffectsShareAGroup(t *testing.T) {
 		require.ElementsMatch(t, strings.Fields(want), kindsOf(groupsWithEventLog(t, res)), incidents)
 	}
 }
+
+func TestSelfContradictingResponseIsNoEffect(t *testing.T) {
+	res := new(experiment.Result)
+	poll := newFinding(checker.NonmonotonicPoll, 10, 0)
+	poll.Kind = checker.WithinResponse
+	addIncident(res, poll, violation("commit-quorum"))
+	require.Len(t, groupsWithEventLog(t, res), 2)
+}
+
+func TestUnexplainedAnomalyLeavesAnExplainedOne(t *testing.T) {
+	res := new(experiment.Result)
+	addIncident(res, newFinding(checker.LostWrite, 10, 0), violation("commit-quorum"), newFinding(checker.Duplicate, 11, 1))
+	require.Equal(t, []string{"lost-write", "duplicate"}, kindsOf(groupsWithEventLog(t, res)))
+}
+
+func TestLaterDivergenceDoesNotAccountForALoss(t *testing.T) {
+	res := new(experiment.Result)
+	addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("leader-completeness", 5e9))
+	addIncident(res, newFinding(checker.ReplicaDivergence, 11, 1)).FromMS = 50_000
+	all := allFailures(res)
+	loss, divergence := chain{&all[0], &all[2]}, &all[1]
+	gr := &grouping{placed: []*failure{divergence}}
+	require.False(t, gr.accountsFor(divergence, loss))
+
+	divergence.incident.FromMS = 1000
+	require.True(t, gr.accountsFor(divergence, loss))
+}

@@ -15,7 +15,7 @@ import (
 type assignment struct {
 	group    *Group
 	opens    bool
-	chains   []chain
+	members  []*failure // of all chains that belong to the group
 	failures []*failure // the most serious one of each chain
 }
 
@@ -150,9 +150,9 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 		g.firstSizes[f.Class] = f.size
 	}
 	if a := gr.assignmentTo(g); a != nil {
-		a.failures, a.chains = append(a.failures, f), append(a.chains, c)
+		a.failures, a.members = append(a.failures, f), append(a.members, c...)
 	} else {
-		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}, chains: []chain{c}})
+		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}, members: slices.Clone(c)})
 	}
 	return g
 }

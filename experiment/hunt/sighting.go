@@ -41,7 +41,7 @@ func (a *assignment) origin(res *experiment.Result) (_ Symptom, related []memory
 	lead := a.failures[0]
 	var violations []*failure
 	for _, f := range allFailures(res) {
-		isAssigned := slices.ContainsFunc(a.chains, func(c chain) bool { return c[0].incident == f.incident && c.covers(f.Symptom) })
+		isAssigned := slices.ContainsFunc(a.members, func(m *failure) bool { return m.incident == f.incident && m.Symptom == f.Symptom })
 		if isAssigned && f.Class == checker.Invariant {
 			violations = append(violations, &f)
 		}
