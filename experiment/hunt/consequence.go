@@ -67,7 +67,9 @@ func (gr *grouping) accountsFor(f *failure, c chain) bool {
 	}
 	earliest, _ := f.timeSpan()
 	_, latest := effect.timeSpan()
-	mayPrecede := earliest <= latest
+	// The order of two violations says little, because some rules are checked only on a sample of events.
+	isKnownBug := f.isViolation() && c[0].isViolation() && gr.withSameID(f) != nil
+	mayPrecede := earliest <= latest || isKnownBug
 	if !effect.canCause(f.Symptom) {
 		return mayPrecede
 	}

@@ -13,7 +13,7 @@ import (
 // Kinds that are not implied by a failure's class, because they have other causes than the rest of it.
 const (
 	retentionLoss      = "retention-loss"      // a lost write that retention removed
-	displacedDuplicate = "displaced-duplicate" // a message that was read at one offset, truncated, and stored at another
+	displacedDuplicate = "displaced-duplicate" // a duplicate whose first copy may have been read and then truncated
 )
 
 // Sets of kinds, separated by spaces.
@@ -45,7 +45,8 @@ var effects = [...]struct{ of, are string }{
 	{"ack-after-commit topic-config-enforced degrade-after-timeout", lostData},
 	{"isr-consistency isr-expand-requested rejoin-after-catch-up", earlyCommits + "only-isr-serves safe-promotion" + lostData + outages},
 	{"completeness-claim data-loss-detected", "safe-promotion one-vote-per-term" + twoLeaders + lostData},
-	{"log-recovery fail-stop flush-before-replicate", earlyCommits + conflictingLogs + lostData + outages + "flush-before-replicate no-panic"},
+	{"log-recovery fail-stop flush-before-replicate", earlyCommits + conflictingLogs + lostData + outages + "no-panic"},
+	{"fail-stop flush-before-replicate", "flush-before-replicate epoch-starts-once no-dirty-reads"}, // these rules require a flush
 	{"recovery-picks-best-log topic-deletion-requested", lostData + outages},
 	{"election-quorum one-vote-per-term", "election-restriction"},
 	{"election-restriction safe-promotion", "promotion-takes-effect" + lostData},
@@ -94,10 +95,10 @@ func (s Symptom) kind() string {
 		return rule
 	case s.Class == checker.LostWrite && s.Cause == cause.RemovedByRetention:
 		return retentionLoss
-	case s.Class == checker.Duplicate && s.Detail == detailDisplaced:
-		return displacedDuplicate
 	case s.Detail == string(checker.WithinResponse) && s.Class != checker.UncommittedRead:
 		return "consistent-response" // no earlier event makes a response contradict itself
+	case s.Class == checker.Duplicate && s.Cause != cause.SentAgain:
+		return displacedDuplicate
 	}
 	return string(s.Class)
 }

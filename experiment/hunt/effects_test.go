@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 )
 
@@ -35,7 +36,8 @@ func TestOnlyPossibleEffectsShareAGroup(t *testing.T) {
 		"election-restriction leader-completeness no-panic stall": "election-restriction",
 		"election-restriction no-panic":                           "election-restriction no-panic",
 		"no-dirty-reads rolled-back-read":                         "no-dirty-reads",
-		"no-dirty-reads duplicate":                                "no-dirty-reads duplicate",
+		"no-dirty-reads duplicate":                                "no-dirty-reads",
+		"no-dirty-reads producer-sequence duplicate":              "no-dirty-reads producer-sequence",
 		"no-dirty-reads stall":                                    "no-dirty-reads stall",
 		"stall lost-write":                                        "stall lost-write",
 		"precommitted-read aborted-read":                          "aborted-read",
@@ -66,8 +68,8 @@ func TestSelfContradictingResponseIsNoEffect(t *testing.T) {
 
 func TestUnexplainedAnomalyLeavesAnExplainedOne(t *testing.T) {
 	res := new(experiment.Result)
-	addIncident(res, newFinding(checker.LostWrite, 10, 0), violation("commit-quorum"), newFinding(checker.Duplicate, 11, 1))
-	require.Equal(t, []string{"lost-write", "duplicate"}, kindsOf(groupsWithEventLog(t, res)))
+	addIncident(res, newFinding(checker.LostWrite, 10, 0), violation("commit-quorum"), newFinding(checker.Phantom, 11, 1))
+	require.Equal(t, []string{"lost-write", "phantom"}, kindsOf(groupsWithEventLog(t, res)))
 }
 
 func TestLaterDivergenceDoesNotAccountForALoss(t *testing.T) {
@@ -81,4 +83,29 @@ func TestLaterDivergenceDoesNotAccountForALoss(t *testing.T) {
 
 	divergence.incident.FromMS = 1000
 	require.True(t, gr.accountsFor(divergence, loss))
+}
+
+func TestKnownBugAccountsForAnEarlierViolation(t *testing.T) {
+	first, second, alone := new(experiment.Result), new(experiment.Result), new(experiment.Result)
+	addIncident(first, violationAt("flush-before-replicate", 1e9))
+	addIncident(second, violationAt("commit-quorum", 1e9))
+	addIncident(second, violationAt("flush-before-replicate", 2e9))
+	addIncident(alone, violationAt("commit-quorum", 1e9))
+	groups := groupsWithEventLog(t, first)
+	require.Len(t, groupsWithEventLog(t, second, groups...), 1)
+	require.Len(t, groupsWithEventLog(t, alone, groups...), 2)
+}
+
+func TestFarLargerLossJoinsOnlyAfterTheSameUnsafeStep(t *testing.T) {
+	for rule, want := range map[string]int{"maximal-isr": 1, "leader-completeness": 2} {
+		var groups []*Group
+		for i, name := range []string{"cut-off", "never-copied"} {
+			res := new(experiment.Result)
+			inc := addIncident(res, newFinding(checker.LostWrite, 10, 0), violation(rule))
+			inc.Cause.Name = name
+			inc.Anomalies = []judge.IncidentAnomalies{{Class: checker.LostWrite, Ruling: judge.Forbidden, Count: int64(3 + 500*i)}}
+			groups = groupsWithEventLog(t, res, groups...)
+		}
+		require.Len(t, groups, want, rule)
+	}
 }

@@ -114,7 +114,7 @@ func (gr *grouping) find(matches func(*Group) bool) *Group {
 func (gr *grouping) explaining(incident []*failure) *Group {
 	lead, violation := incident[0], firstViolation(incident)
 	return gr.find(func(g *Group) bool {
-		if g.Accepted || g.Symptom.Mode != lead.Mode || g.isFarLarger(lead) {
+		if g.Accepted || g.Symptom.Mode != lead.Mode {
 			return false
 		}
 		if gr.isIndependent(violation, g) {
@@ -123,6 +123,9 @@ func (gr *grouping) explaining(incident []*failure) *Group {
 		sharesRule := violation != nil && slices.Contains(g.related, violation.Symptom)
 		if !gr.hasEventLog {
 			sharesRule = sharesRule && lead.Class == checker.Invariant && gr.assignmentTo(g) != nil
+		}
+		if g.isFarLarger(lead) { // only the same unsafe step links it to g; any loss leaves replicas incomplete
+			return sharesRule && !inSet(incompleteReplicas, violation.kind())
 		}
 		recurs := slices.ContainsFunc(gr.relatedBefore[g], func(s Symptom) bool { return gr.repeats(s, lead.Symptom) })
 		return sharesRule || recurs || (violation == nil && gr.differsOnlyInForm(lead, g))

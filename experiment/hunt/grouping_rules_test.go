@@ -17,10 +17,10 @@ func violationAt(rule string, at int64) report.Finding {
 }
 
 // groupsWithEventLog returns the groups of a search run that has an event log.
-func groupsWithEventLog(t *testing.T, res *experiment.Result) []*Group {
+func groupsWithEventLog(t *testing.T, res *experiment.Result, existing ...*Group) []*Group {
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
-	gr := &grouping{kind: kindSearch, hasEventLog: true, bySymptom: make(map[Symptom]*Group)}
+	gr := &grouping{groups: existing, kind: kindSearch, hasEventLog: true, bySymptom: make(map[Symptom]*Group)}
 	var failures []*failure
 	for _, f := range independentFailures(res) {
 		gr.bySymptom[f.Symptom] = known.newGroup(res, &f)
