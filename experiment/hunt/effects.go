@@ -48,7 +48,7 @@ var effects = [...]struct{ of, are string }{
 	{"log-recovery fail-stop flush-before-replicate", earlyCommits + conflictingLogs + lostData + outages + "no-panic"},
 	{"fail-stop flush-before-replicate", "flush-before-replicate epoch-starts-once no-dirty-reads"}, // these rules require a flush
 	{"recovery-picks-best-log topic-deletion-requested", lostData + outages},
-	{"election-quorum one-vote-per-term", "election-restriction"},
+	{"election-quorum one-vote-per-term", "election-restriction" + outages}, // a node that lost its vote cannot rejoin
 	{"election-restriction safe-promotion", "promotion-takes-effect" + lostData},
 	{"one-vote-per-term election-quorum single-membership-change epoch-monotonic restarted-leader-checks-epoch", twoLeaders + lostData},
 
