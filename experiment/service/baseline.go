@@ -24,9 +24,8 @@ const (
 
 // profile describes the service's behavior without faults. All timeouts are scaled to it.
 type profile struct {
-	hasGroup bool
-	startup  time.Duration // time until it first fetches the input
-	latency  time.Duration // the longest time from an input to its output
+	startup time.Duration // time until it first fetches the input
+	latency time.Duration // the longest time from an input to its output
 	// commitDelay is the longest time from an input to its commit, or 0 if the service does not commit.
 	commitDelay time.Duration
 	topics      []string // the output topics that it normally writes, excluding dead-letter topics
@@ -34,14 +33,14 @@ type profile struct {
 
 // runBaseline measures the service, and returns a summary.
 func (d *driver) runBaseline() string {
-	d.Log("starting the service; its log is " + d.logPath(0))
+	d.Log("starting the service; its log is " + d.procs.logPath(0))
 	began := time.Now()
-	d.startInstance(0)
+	d.procs.startInstance(0)
 	if !d.awaitFirstFetch() {
 		return ""
 	}
 	d.profile.startup = time.Since(began)
-	d.profile.hasGroup = len(d.cluster.Members()) > 0
+	d.procs.hasGroup = len(d.cluster.Members()) > 0
 	d.sendToAll(d.feeder.plain, 2, false)
 	firstInputs := len(d.inputs)
 	d.awaitBaselineOutput()
@@ -82,23 +81,16 @@ func (d *driver) awaitFirstFetch() bool {
 	// A process that is still computing, such as a JVM on a busy machine, gets more time.
 	const maxPeriods, busyShare = 5, 50
 	for range maxPeriods {
-		before := d.cpuTime()
+		before := d.procs.cpuTime()
 		if d.await(timeout, ready) {
 			return d.ctx.Err() == nil
 		}
-		if d.cpuTime()-before < timeout/busyShare {
+		if d.procs.cpuTime()-before < timeout/busyShare {
 			break
 		}
 	}
 	d.abort(inconclusiveError(d.whyNotReady() + ". If it starts slowly, raise --patience"))
 	return false
-}
-
-func (d *driver) cpuTime() time.Duration {
-	if p := d.instances[0].process; p != nil {
-		return p.CPUTime()
-	}
-	return 0
 }
 
 // whyNotReady returns "" once the service fetches all input partitions.
@@ -123,7 +115,7 @@ func (d *driver) whyNotReady() string {
 
 // abortCrashLoop ends the run if the service keeps exiting, and reports whether it did.
 func (d *driver) abortCrashLoop() bool {
-	inst := d.instances[0]
+	inst := d.procs.instances[0]
 	if inst.exits >= crashLoopExits {
 		d.abort(inconclusiveError(fmt.Sprintf("the service exited %d times without any fault (%s). It must keep running in "+
 			"the foreground, and accept the --message", inst.exits, inst.lastExit)))
@@ -164,7 +156,7 @@ func (d *driver) awaitBaselineOutput() {
 func (d *driver) awaitCommit(from int) bool {
 	d.feeder.rate = steadyRate
 	timeout := d.Cluster.Patience + d.Grace // the default outlasts the 30 s of Kafka Streams
-	if !d.profile.hasGroup {
+	if !d.procs.hasGroup {
 		timeout = d.Grace + time.Second
 	}
 	committed := func(delivery testcluster.Delivery) bool { return delivery.Committed }

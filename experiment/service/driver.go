@@ -1,7 +1,7 @@
 package service
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -10,35 +10,25 @@ import (
 
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
 
 // awaitInterval is the pause between two iterations of await.
 const awaitInterval = 25 * time.Millisecond
 
-// inconclusiveError aborts a run with the verdict UNKNOWN.
-type inconclusiveError string
-
-func (reason inconclusiveError) Error() string { return string(reason) }
-
 // driver runs the test of a user's service. The test is a series of rounds: first a baseline
 // without faults, and then one round for each kind of fault.
 type driver struct {
 	Options
+	*runContext
+	procs      *supervisor
 	plan       []round
 	ids        idScheme
 	template   *recordTemplate
 	partitions int // of the input topic
-	cluster    *testcluster.Cluster
-	dir        *histories.Run
-	// Once ctx has ended, all waits return false at once. Its cause is the reason.
-	ctx   context.Context
-	abort context.CancelCauseFunc
 
 	// These belong to the driving goroutine.
 	rng             *rand.Rand
-	instances       []*instance
 	feeder          feeder
 	outputs         outputs
 	deliveries      []testcluster.Delivery // the delivery state of each input at the last poll
@@ -46,15 +36,12 @@ type driver struct {
 	rounds          []report.ServiceRound // so far, beginning with the baseline
 	outcome         outcome               // how the last wait for the service to catch up ended
 	confirmedAt     time.Duration         // when a failure was confirmed; later signals are not faults
-	notes           []string
-	rejectedProcess *process // received a non-retriable error in this round
+	rejectedProcess *process              // received a non-retriable error in this round
 
-	hook    atomic.Pointer[hook]
-	crashed atomic.Pointer[process] // the process whose requests are dropped; see blockRequests
+	hook atomic.Pointer[hook]
 
-	mu                           sync.Mutex // guards what follows; never held across a wait
-	inputs                       []*input   // by sequence number minus 1; only the driving goroutine appends
-	events                       []event
+	mu                           sync.Mutex     // guards what follows; never held across a wait
+	inputs                       []*input       // by sequence number minus 1; only the driving goroutine appends
 	connected                    bool           // a client has sent a request
 	fetched                      map[int32]bool // input partitions
 	consumed                     []string       // all fetched topics
@@ -64,49 +51,12 @@ type driver struct {
 	lastCommit                   time.Time
 }
 
-// eventKind classifies the events that anomaly explanations refer to.
-type eventKind int
-
-const (
-	otherEvent eventKind = iota
-	faultEvent           // a fault other than a signal that ends the service
-	killEvent
-	terminateEvent
-	exitEvent // the service exited without being asked to
-)
-
-// event is something that happened to the service or the cluster.
-type event struct {
-	at   time.Time
-	kind eventKind
-	text string
-}
-
-func (d *driver) recordEvent(kind eventKind, format string, args ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.events = append(d.events, event{time.Now(), kind, fmt.Sprintf(format, args...)})
-}
-
-// addNote adds a remark to the result.
-func (d *driver) addNote(text string) {
-	d.notes = appendUnique(d.notes, text)
-}
-
-// abortOnError aborts the run if err is not nil. It returns true if the run is still active.
-func (d *driver) abortOnError(err error) bool {
-	if err != nil {
-		d.abort(err)
-	}
-	return d.ctx.Err() == nil
-}
-
 // await supervises the service, polls its output and sends input until done returns true. It
 // returns false after the timeout.
 func (d *driver) await(timeout time.Duration, done func() bool) bool {
 	for deadline := time.Now().Add(timeout); d.ctx.Err() == nil; harness.Sleep(d.ctx, awaitInterval) {
 		expired := time.Now().After(deadline) // before the poll, which may be slow
-		d.supervise()
+		d.procs.supervise()
 		d.pollIfDue()
 		if done() {
 			return true
@@ -122,9 +72,31 @@ func (d *driver) await(timeout time.Duration, done func() bool) bool {
 // wait is like await, for a fixed duration.
 func (d *driver) wait(duration time.Duration) { d.await(duration, never) }
 
-// elapsed converts a time to the duration since the cluster started, which is how the cluster
-// timestamps deliveries.
-func (d *driver) elapsed(at time.Time) time.Duration { return at.Sub(d.cluster.Started()) }
+// awaitRunning waits for the process of the first instance. It returns nil if the run has ended.
+func (d *driver) awaitRunning() *process {
+	inst := d.procs.instances[0]
+	if !d.await(d.stallTimeout(), func() bool { return inst.process != nil && !inst.process.killed.Load() }) {
+		d.abort(errors.New("the service survived SIGKILL"))
+		return nil
+	}
+	inst.process.Scan()
+	return inst.process
+}
+
+// stop stops an instance as an orchestrator does: with SIGTERM, and with SIGKILL after stopTimeout.
+func (d *driver) stop(inst *instance) {
+	inst.stopped = true
+	p := inst.process
+	if p == nil {
+		return
+	}
+	d.procs.terminate(p)
+	if !d.await(stopTimeout, p.reaped.Load) && d.ctx.Err() == nil {
+		d.addNote(fmt.Sprintf("The service did not exit within %v of SIGTERM, and was killed.", stopTimeout))
+		d.procs.sendKill(p, "because it did not exit")
+		d.await(stopTimeout, p.reaped.Load)
+	}
+}
 
 // run runs the baseline and the rounds, up to the first failure.
 func (d *driver) run() {

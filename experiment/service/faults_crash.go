@@ -28,8 +28,8 @@ const (
 // the response arrives, p is only paused, because a disconnect would cancel the request.
 func (d *driver) killAfterRequest(p *process, when string) testcluster.Decision {
 	p.Pause()
-	d.blockRequests(p)
-	return testcluster.Decision{Done: func(kmsg.Response) { d.kill(p, when) }}
+	d.procs.blockRequests(p)
+	return testcluster.Decision{Done: func(kmsg.Response) { d.procs.kill(p, when) }}
 }
 
 // awaitKill waits until a hook has killed p, p has exited, or giveUp returns true. It keeps the service
@@ -41,7 +41,7 @@ func (d *driver) awaitKill(p *process, timeout time.Duration, giveUp func() bool
 			d.profile.commitDelay < 2*time.Second {
 			d.feeder.rate = busyRate
 		}
-		return p.killed.Load() || p.reaped.Load() || !d.requestsBlocked() && giveUp()
+		return p.killed.Load() || p.reaped.Load() || !d.procs.requestsBlocked() && giveUp()
 	})
 	return p.killed.Load()
 }
@@ -60,7 +60,7 @@ func (d *driver) killAtEarlyCommit(p *process) (report.RoundStatus, string) {
 		semaphore <- struct{}{}
 		defer func() { <-semaphore }()
 		defer inspected.Add(1)
-		if d.requestsBlocked() {
+		if d.procs.requestsBlocked() {
 			return testcluster.Decision{DropRequest: true}
 		}
 		return d.inspectCommit(p, r, commandTimeout)
@@ -97,7 +97,7 @@ func (d *driver) inspectCommit(p *process, commit *request, commandTimeout time.
 func (d *driver) killBeforeCommit(p *process) (report.RoundStatus, string) {
 	defer d.installHook(func(r *request) testcluster.Decision {
 		if r.output == nil {
-			d.kill(p, "before its commit reached the broker")
+			d.procs.kill(p, "before its commit reached the broker")
 		}
 		return testcluster.Decision{DropRequest: r.output == nil}
 	})()
@@ -125,21 +125,21 @@ func (d *driver) makeBusy() {
 
 func (d *driver) killWhileBusy(p *process) (report.RoundStatus, string) {
 	d.makeBusy()
-	d.kill(p, "while it was busy")
+	d.procs.kill(p, "while it was busy")
 	return firedIf(p.killed.Load(), "the service had exited")
 }
 
 func (d *driver) terminateWhileBusy(p *process) (report.RoundStatus, string) {
 	d.makeBusy()
-	d.stop(d.instances[0])
-	d.startInstance(0)
+	d.stop(d.procs.instances[0])
+	d.procs.startInstance(0)
 	return firedIf(p.terminated, "the service had exited")
 }
 
 // killBeforeFirstCommit sends a partition's first input while the service is down. The feeder has left
 // that partition empty, so the group may have no offset for it.
 func (d *driver) killBeforeFirstCommit(p *process) (report.RoundStatus, string) {
-	d.kill(p, fmt.Sprintf("before %s/%d had its first message", d.In, d.partitions-1))
+	d.procs.kill(p, fmt.Sprintf("before %s/%d had its first message", d.In, d.partitions-1))
 	d.feeder.partitions = d.partitions
 	d.sendToAll(d.feeder.plain, 2, false)
 	return report.RoundFired, ""

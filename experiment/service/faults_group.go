@@ -27,12 +27,12 @@ func (d *driver) hasNewMember(earlier []testcluster.Member, assigned bool) bool 
 // empty if the instance joined the group, and otherwise gives the reason.
 func (d *driver) startSecondInstance(earlier []testcluster.Member) (second *instance, failure string) {
 	d.mu.Lock()
-	if len(d.instances) == 1 {
+	if len(d.procs.instances) == 1 {
 		d.firstInstanceIDs = d.claimedIDs
 	}
 	d.claimedIDs = nil
 	d.mu.Unlock()
-	second = d.startInstance(1)
+	second = d.procs.startInstance(1)
 	isCrashLooping := func() bool { return second.exits >= 2 }
 	joined := d.await(d.Cluster.Patience+3*d.profile.startup, func() bool {
 		return isCrashLooping() || d.hasNewMember(earlier, false)
@@ -64,11 +64,11 @@ func (d *driver) hasReusedID() bool {
 func (d *driver) stopSecondInstance(second *instance, first *process, fenced bool) {
 	d.stop(second)
 	d.wait(busyTime)
-	d.expireClients(false) // on a busy machine, the proxy notices a disconnect late
+	d.procs.expireClients(false) // on a busy machine, the proxy notices a disconnect late
 	if fenced && !first.reaped.Load() {
 		d.addNote("Both instances used the same transactional.id or group.instance.id, so assay restarted the fenced one. " +
 			"Derive these IDs from $ASSAY_INSTANCE.")
-		d.kill(first, "because instance 1 had fenced it")
+		d.procs.kill(first, "because instance 1 had fenced it")
 	}
 }
 

@@ -53,7 +53,7 @@ func (d *driver) withholdOutput(p *process) (report.RoundStatus, string) {
 		return report.RoundNotFired, reasonNoOutput
 	}
 	d.await(time.Second+2*d.profile.commitDelay, func() bool { return held.Err() != nil })
-	d.kill(p, "while its output was withheld")
+	d.procs.kill(p, "while its output was withheld")
 	return report.RoundFired, ""
 }
 

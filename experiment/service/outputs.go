@@ -158,7 +158,7 @@ func (d *driver) pollCommand() error {
 		return err
 	}
 	command := d.outputs.destinations[0]
-	if d.instances[0].stopped { // the command may need the service, and then print nothing
+	if d.procs.instances[0].stopped { // the command may need the service, and then print nothing
 		for sequence, n := range command.counts {
 			printed[sequence] = max(printed[sequence], n)
 		}
@@ -173,7 +173,7 @@ func (d *driver) pausedCommandTimeout() time.Duration { return time.Second + 3*d
 func (d *driver) runOutCommand(timeout time.Duration) (outputCounts, error) {
 	var stdout, stderr limitedBuffer
 	cmd := exec.Command("/bin/sh", "-c", d.OutCommand)
-	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, d.environment()
+	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, d.procs.environment()
 	tree, err := proctree.Start(cmd)
 	if err != nil {
 		return nil, fmt.Errorf("--out-command: %w", err)

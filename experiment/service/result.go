@@ -41,7 +41,7 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 		r.Rounds = append(r.Rounds, report.ServiceRound{Name: skipped.name, Status: report.RoundNotRun})
 	}
 	for _, e := range d.events {
-		r.Events = append(r.Events, report.ServiceEvent{AtMS: d.elapsed(e.at).Milliseconds(), Text: e.text})
+		r.Events = append(r.Events, report.ServiceEvent{AtMS: e.at.Milliseconds(), Text: e.text})
 	}
 	if len(d.rounds) > 1 || abortErr == nil {
 		r.Anomalies = append(r.Anomalies, d.anomalies()...)
@@ -52,7 +52,7 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 	failure := slices.IndexFunc(r.Anomalies, func(a report.ServiceAnomaly) bool { return !a.Permitted })
 	switch {
 	case errors.As(abortErr, new(inconclusiveError)):
-		r.Unknown, r.LastLines = []string{abortErr.Error()}, d.logTail(0)
+		r.Unknown, r.LastLines = []string{abortErr.Error()}, d.procs.logTail(0)
 	case errors.Is(abortErr, context.Canceled):
 		r.Unknown, r.Interrupted = []string{"the run was interrupted"}, true
 	case abortErr != nil:
@@ -73,7 +73,7 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 	}
 	switch d.outcome {
 	case stalled:
-		r.LastLines = d.logTail(0)
+		r.LastLines = d.procs.logTail(0)
 	case lost:
 		r.Notes = append(r.Notes, fmt.Sprintf("assay waited %v for the missing output, and then stopped the service. "+
 			"If it retries later from its own storage, raise --grace.", d.gracePeriod().Round(time.Second/10)))
@@ -87,6 +87,7 @@ func (d *driver) collectEvidence() []evidence {
 	all := make([]evidence, len(ids))
 	for i, history := range d.cluster.DeliveryHistories(d.In, ids) {
 		all[i] = evidence{input: d.inputs[i], history: history, reached: d.outputs.reachedDestinations(i + 1)}
+		all[i].isOvertaken = d.isOvertaken(d.inputs[i])
 		if i < len(d.deliveries) {
 			all[i].Delivery = d.deliveries[i]
 		}
@@ -111,13 +112,13 @@ func (d *driver) anomalyClass(e *evidence) report.ServiceClass {
 
 // anomalies returns one anomaly for each class that occurred, the most severe first.
 func (d *driver) anomalies() (all []report.ServiceAnomaly) {
-	inputs := d.collectEvidence()
+	inputs, x := d.collectEvidence(), d.newExplainer()
 	for _, kind := range []struct {
 		class   report.ServiceClass
 		explain func(*evidence) (cause, string)
 	}{
-		{report.ServiceLost, d.explainLoss}, {report.ServiceAbortedProcessed, d.explainAborted},
-		{report.ServiceStalled, d.explainStall}, {report.ServiceDuplicated, d.explainDuplicate},
+		{report.ServiceLost, x.explainLoss}, {report.ServiceAbortedProcessed, x.explainAborted},
+		{report.ServiceStalled, x.explainStall}, {report.ServiceDuplicated, x.explainDuplicate},
 	} {
 		a := report.ServiceAnomaly{
 			Class:     kind.class,
@@ -188,4 +189,21 @@ func (d *driver) messageTimeline(e *evidence) report.ServiceMessage {
 	add("assay saw an output", e.history.Reported...)
 	slices.SortStableFunc(m.Events, func(a, b report.ServiceEvent) int { return cmp.Compare(a.AtMS, b.AtMS) })
 	return m
+}
+
+func (d *driver) newExplainer() *explainer {
+	first := d.procs.instances[0]
+	return &explainer{
+		started: d.cluster.Started(), events: d.eventsSoFar(), confirmedAt: d.confirmedAt, stallTimeout: d.stallTimeout(),
+		roundStart: time.Duration(d.rounds[len(d.rounds)-1].StartMS) * time.Millisecond, exits: first.exits, lastExit: first.lastExit,
+	}
+}
+
+func (d *driver) isOvertaken(in *input) bool {
+	for _, last := range slices.Backward(d.inputs) {
+		if last.partition == in.partition {
+			return last.outputs > 0
+		}
+	}
+	return false
 }

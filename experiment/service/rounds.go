@@ -120,7 +120,7 @@ func (d *driver) runRound(name string, run func() (report.RoundStatus, string)) 
 	began, duplicated := time.Now(), d.tally().duplicated
 	d.rounds = append(d.rounds, report.ServiceRound{Name: name, StartMS: d.elapsed(began).Milliseconds()})
 	d.rejectedProcess = nil
-	for _, in := range d.instances {
+	for _, in := range d.procs.instances {
 		in.exits = 0
 	}
 	r := &d.rounds[len(d.rounds)-1]

@@ -100,12 +100,15 @@ func Run(ctx context.Context, o Options) (*report.Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	shared := new(runContext)
 	d := &driver{
-		Options: o,
-		plan:    plan,
-		ids:     newIDScheme(),
-		outputs: newOutputs(&o),
-		rng:     rand.New(rand.NewPCG(o.Cluster.Seed, 0)),
+		runContext: shared,
+		procs:      &supervisor{runContext: shared, command: o.Command},
+		Options:    o,
+		plan:       plan,
+		ids:        newIDScheme(),
+		outputs:    newOutputs(&o),
+		rng:        rand.New(rand.NewPCG(o.Cluster.Seed, 0)),
 	}
 	if d.template, err = o.Message.compile(d.ids); err != nil {
 		return nil, err
@@ -122,7 +125,7 @@ func Run(ctx context.Context, o Options) (*report.Service, error) {
 	d.run()
 	abortErr := context.Cause(d.ctx)
 	d.abort(nil) // releases the requests that a fault holds
-	result := d.buildResult(abortErr, errors.Join(d.killAll(), d.cluster.Stop()))
+	result := d.buildResult(abortErr, errors.Join(d.procs.killAll(), d.cluster.Stop()))
 	return result, d.save(result)
 }
 

@@ -118,7 +118,7 @@ func (d *driver) settle() outcome {
 		return undecided
 	}
 	d.addNote("Some outputs appeared only when the service was stopped, long after their offsets were committed.")
-	d.startInstance(0)
+	d.procs.startInstance(0)
 	return completed
 }
 
@@ -175,14 +175,14 @@ func (d *driver) restartIfShutDown(connected time.Time) time.Time {
 	if time.Since(connected) > d.gracePeriod() {
 		d.addNote("After a non-retriable error, the service closed all its connections, but did not exit. " +
 			"assay restarted it. In production, that needs a liveness probe.")
-		d.kill(p, "because it had closed all its connections")
+		d.procs.kill(p, "because it had closed all its connections")
 	}
 	return connected
 }
 
 // stopAndPoll lets the service flush its buffers, and reads the output again.
 func (d *driver) stopAndPoll() {
-	d.stop(d.instances[0])
+	d.stop(d.procs.instances[0])
 	d.poll()
 	if !d.await(brokerTimeout, func() bool { return d.outputs.topicsRead }) { // transaction markers may be on their way
 		d.abort(inconclusiveError("the output topics cannot be read to their ends"))

@@ -43,21 +43,12 @@ func (d *driver) installHook(h hook) (remove func()) {
 	return func() { d.hook.Store(nil) }
 }
 
-// blockRequests discards all outputs and commits until p has ended, as the crash of its machine
-// would. Otherwise, the requests in its socket buffers would still arrive.
-func (d *driver) blockRequests(p *process) { d.crashed.Store(p) }
-
-func (d *driver) requestsBlocked() bool {
-	p := d.crashed.Load()
-	return p != nil && !p.reaped.Load()
-}
-
 func (d *driver) intercept(req *testcluster.ClientRequest) (decision testcluster.Decision) {
 	r := d.observe(req)
 	if r.output == nil && len(r.offsets) == 0 {
 		return decision
 	}
-	if d.requestsBlocked() {
+	if d.procs.requestsBlocked() {
 		return testcluster.Decision{DropRequest: true}
 	}
 	if h := d.hook.Load(); h != nil {

@@ -34,6 +34,16 @@ const (
 const bootstrapVariables = "ASSAY_BROKERS BROKERS BOOTSTRAP_SERVERS KAFKA_BROKERS KAFKA_BOOTSTRAP_SERVERS " +
 	"SPRING_KAFKA_BOOTSTRAP_SERVERS SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS"
 
+// supervisor starts, restarts and signals the service's processes. It knows nothing of messages or
+// rounds. Unless a method says otherwise, only the driving goroutine calls it.
+type supervisor struct {
+	*runContext
+	command   []string
+	hasGroup  bool // the service was in a consumer group in the baseline
+	instances []*instance
+	crashed   atomic.Pointer[process] // the process whose requests are dropped; see blockRequests
+}
+
 // instance is one copy of the service, across its restarts.
 type instance struct {
 	number    int
@@ -54,12 +64,12 @@ type process struct {
 	reaped     atomic.Bool // it has ended, and its connections are closed
 }
 
-func (d *driver) environment() []string {
+func (s *supervisor) environment() []string {
 	env := os.Environ()
 	for name := range strings.FieldsSeq(bootstrapVariables) {
-		env = append(env, name+"="+strings.Join(d.cluster.Brokers(), ","))
+		env = append(env, name+"="+strings.Join(s.cluster.Brokers(), ","))
 	}
-	if file := d.cluster.CertificateFile(); file != "" {
+	if file := s.cluster.CertificateFile(); file != "" {
 		if path, err := filepath.Abs(file); err == nil {
 			env = append(env, "ASSAY_CA_FILE="+path)
 		}
@@ -67,49 +77,49 @@ func (d *driver) environment() []string {
 	return env
 }
 
-func (d *driver) logPath(number int) string { return d.dir.NodeLog(fmt.Sprint("service-", number)) }
+func (s *supervisor) logPath(number int) string { return s.dir.NodeLog(fmt.Sprint("service-", number)) }
 
 // startInstance starts the first or the second instance, and keeps it running.
-func (d *driver) startInstance(number int) *instance {
-	if number == len(d.instances) {
-		d.instances = append(d.instances, &instance{number: number})
+func (s *supervisor) startInstance(number int) *instance {
+	if number == len(s.instances) {
+		s.instances = append(s.instances, &instance{number: number})
 	}
-	inst := d.instances[number]
+	inst := s.instances[number]
 	inst.stopped, inst.restartAt = false, time.Time{}
-	d.supervise()
+	s.supervise()
 	return inst
 }
 
-func (d *driver) spawn(inst *instance) error {
-	log, err := os.OpenFile(d.logPath(inst.number), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+func (s *supervisor) spawn(inst *instance) error {
+	log, err := os.OpenFile(s.logPath(inst.number), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	fmt.Fprintf(log, "[assay] started at %s\n", text.Seconds(d.elapsed(time.Now()), 1))
-	cmd := exec.Command(d.Command[0], d.Command[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(d.environment(), fmt.Sprint("ASSAY_INSTANCE=", inst.number))
+	fmt.Fprintf(log, "[assay] started at %s\n", text.Seconds(s.elapsed(time.Now()), 1))
+	cmd := exec.Command(s.command[0], s.command[1:]...)
+	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(s.environment(), fmt.Sprint("ASSAY_INSTANCE=", inst.number))
 	tree, err := proctree.Start(cmd)
 	if err != nil {
 		return fmt.Errorf("cannot run the service: %w", err)
 	}
 	inst.process = &process{Tree: tree, instance: inst.number}
-	d.recordEvent(otherEvent, "instance %d started", inst.number)
+	s.recordEvent(otherEvent, "instance %d started", inst.number)
 	return nil
 }
 
 // supervise cleans up after processes that have exited, and restarts them.
-func (d *driver) supervise() {
-	for _, inst := range d.instances {
+func (s *supervisor) supervise() {
+	for _, inst := range s.instances {
 		if p := inst.process; p != nil && time.Since(p.lastScan) > scanInterval {
 			p.Scan()
 			p.lastScan = time.Now()
 		}
 		if inst.process != nil && inst.process.hasExited() {
-			d.reap(inst)
+			s.reap(inst)
 		}
-		if inst.process == nil && !inst.stopped && time.Now().After(inst.restartAt) && d.ctx.Err() == nil {
-			d.abortOnError(d.spawn(inst))
+		if inst.process == nil && !inst.stopped && time.Now().After(inst.restartAt) && s.ctx.Err() == nil {
+			s.abortOnError(s.spawn(inst))
 		}
 	}
 }
@@ -127,7 +137,7 @@ func (p *process) hasExited() bool {
 
 // reap kills any remaining children of an exited process, and expires its sessions and
 // transactions.
-func (d *driver) reap(inst *instance) {
+func (s *supervisor) reap(inst *instance) {
 	p := inst.process
 	defer p.reaped.Store(true)
 	inst.process, inst.lastExit = nil, "exit status 0"
@@ -135,89 +145,84 @@ func (d *driver) reap(inst *instance) {
 		inst.lastExit = err.Error()
 	}
 	if !p.terminated && !p.killed.Load() {
-		d.recordEvent(exitEvent, "instance %d exited by itself (%s)", inst.number, inst.lastExit)
+		s.recordEvent(exitEvent, "instance %d exited by itself (%s)", inst.number, inst.lastExit)
 		inst.restartAt = time.Now().Add(min(time.Duration(inst.exits)*250*time.Millisecond, 2*time.Second))
 		inst.exits++
 	}
-	d.abortOnError(p.Close())
-	noneRunning := !slices.ContainsFunc(d.instances, func(other *instance) bool { return other.process != nil })
+	s.abortOnError(p.Close())
+	noneRunning := !slices.ContainsFunc(s.instances, func(other *instance) bool { return other.process != nil })
 	if noneRunning {
-		d.awaitDisconnect()
+		s.awaitDisconnect()
 	}
-	harness.Sleep(d.ctx, 2*awaitInterval) // let its in-flight requests complete
-	d.expireClients(noneRunning)
+	harness.Sleep(s.ctx, 2*awaitInterval) // let its in-flight requests complete
+	s.expireClients(noneRunning)
 }
 
 // expireClients ends the sessions and transactions of all clients, or of those that have
 // disconnected.
-func (d *driver) expireClients(all bool) {
-	d.abortOnError(errors.Join(d.cluster.ExpireTransactions(d.ctx, all), d.cluster.ExpireSessions(d.ctx, all)))
+func (s *supervisor) expireClients(all bool) {
+	s.abortOnError(errors.Join(s.cluster.ExpireTransactions(s.ctx, all), s.cluster.ExpireSessions(s.ctx, all)))
 }
 
 // awaitDisconnect verifies that a kill took effect: the group members must lose their connections.
 // Without a consumer group, the service is indistinguishable from other clients, so all clients
 // must disconnect.
-func (d *driver) awaitDisconnect() {
+func (s *supervisor) awaitDisconnect() {
 	connected := func(m testcluster.Member) bool { return m.Connected }
 	for range disconnectTimeout / awaitInterval {
-		disconnected := !slices.ContainsFunc(d.cluster.Members(), connected) &&
-			(d.profile.hasGroup || d.cluster.Connections() == 0)
-		if disconnected || !harness.Sleep(d.ctx, awaitInterval) {
+		disconnected := !slices.ContainsFunc(s.cluster.Members(), connected) &&
+			(s.hasGroup || s.cluster.Connections() == 0)
+		if disconnected || !harness.Sleep(s.ctx, awaitInterval) {
 			return
 		}
 	}
-	d.abort(inconclusiveError("a client is still connected after the command ended, so faults do not reach it. " +
+	s.abort(inconclusiveError("a client is still connected after the command ended, so faults do not reach it. " +
 		"Stop it yourself, and run the service directly instead of in a container or through a daemon"))
 }
 
-// awaitRunning waits for the process of the first instance. It returns nil if the run has ended.
-func (d *driver) awaitRunning() *process {
-	inst := d.instances[0]
-	if !d.await(d.stallTimeout(), func() bool { return inst.process != nil && !inst.process.killed.Load() }) {
-		d.abort(errors.New("the service survived SIGKILL"))
-		return nil
-	}
-	inst.process.Scan()
-	return inst.process
-}
-
 // kill crashes the only running process. Any goroutine may call it.
-func (d *driver) kill(p *process, when string) {
-	d.blockRequests(p)
-	d.sendKill(p, when)
+func (s *supervisor) kill(p *process, when string) {
+	s.blockRequests(p)
+	s.sendKill(p, when)
 }
 
-func (d *driver) sendKill(p *process, when string) {
+func (s *supervisor) sendKill(p *process, when string) {
 	if !p.reaped.Load() && !p.killed.Swap(true) {
 		p.Kill()
-		d.recordEvent(killEvent, "instance %d was killed %s", p.instance, when)
+		s.recordEvent(killEvent, "instance %d was killed %s", p.instance, when)
 	}
 }
 
-// stop stops an instance as an orchestrator does: with SIGTERM, and with SIGKILL after stopTimeout.
-func (d *driver) stop(inst *instance) {
-	inst.stopped = true
-	p := inst.process
-	if p == nil {
-		return
-	}
+// terminate sends SIGTERM.
+func (s *supervisor) terminate(p *process) {
 	p.Scan()
 	kind := terminateEvent
-	if inst.number > 0 {
+	if p.instance > 0 {
 		kind = faultEvent // a later commit may be that of the first instance
 	}
-	d.recordEvent(kind, "instance %d got SIGTERM", inst.number)
+	s.recordEvent(kind, "instance %d got SIGTERM", p.instance)
 	p.terminated = true
 	p.Terminate()
-	if !d.await(stopTimeout, p.reaped.Load) && d.ctx.Err() == nil {
-		d.addNote(fmt.Sprintf("The service did not exit within %v of SIGTERM, and was killed.", stopTimeout))
-		d.sendKill(p, "because it did not exit")
-		d.await(stopTimeout, p.reaped.Load)
-	}
 }
 
-func (d *driver) killAll() (err error) {
-	for _, inst := range d.instances {
+// blockRequests discards all outputs and commits until p has ended, as the crash of its machine
+// would. Otherwise, the requests in its socket buffers would still arrive.
+func (s *supervisor) blockRequests(p *process) { s.crashed.Store(p) }
+
+func (s *supervisor) requestsBlocked() bool {
+	p := s.crashed.Load()
+	return p != nil && !p.reaped.Load()
+}
+
+func (s *supervisor) cpuTime() time.Duration {
+	if p := s.instances[0].process; p != nil {
+		return p.CPUTime()
+	}
+	return 0
+}
+
+func (s *supervisor) killAll() (err error) {
+	for _, inst := range s.instances {
 		if inst.process != nil {
 			err = errors.Join(err, inst.process.Close())
 		}
@@ -226,9 +231,9 @@ func (d *driver) killAll() (err error) {
 }
 
 // logTail returns the end of an instance's log, or nothing if that cannot be read.
-func (d *driver) logTail(number int) []string {
+func (s *supervisor) logTail(number int) []string {
 	const maxBytes, maxLines = 4 << 10, 12
-	log, err := os.Open(d.logPath(number))
+	log, err := os.Open(s.logPath(number))
 	if err != nil {
 		return nil
 	}
