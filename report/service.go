@@ -28,10 +28,19 @@ type Service struct {
 	Rounds      []ServiceRound   `json:"rounds"`
 	Events      []ServiceEvent   `json:"events,omitempty"` // faults, starts and exits
 	Notes       []string         `json:"notes,omitempty"`
-	LastLines   []string         `json:"last_lines,omitempty"` // the service's last output, if it failed to work
-	WallMS      int64            `json:"wall_ms"`
-	Run         string           `json:"run"`
-	Reproduce   string           `json:"reproduce"`
+	Untested    []ServiceGap     `json:"untested,omitempty"`
+	// HealError says why the --heal command failed. The user's dependency may then still be broken.
+	HealError string   `json:"heal_error,omitempty"`
+	LastLines []string `json:"last_lines,omitempty"` // the service's last output, if it failed to work
+	WallMS    int64    `json:"wall_ms"`
+	Run       string   `json:"run"`
+	Reproduce string   `json:"reproduce"`
+}
+
+// ServiceGap is something that a service test did not cover.
+type ServiceGap struct {
+	What string `json:"what"`
+	Flag string `json:"flag,omitempty"` // the flags that would test it, if there are any
 }
 
 // ServiceClass is the anomaly class of an input message.
@@ -43,6 +52,7 @@ const (
 	ServiceDuplicated       ServiceClass = "duplicated"            // has several outputs
 	ServiceAbortedProcessed ServiceClass = "aborted-but-processed" // has an output, although its transaction was aborted
 	ServiceStalled          ServiceClass = "stalled"               // has no output, and the service makes no progress
+	ServiceReordered        ServiceClass = "reordered"             // its first output follows that of a later input with its key
 )
 
 // ServiceAnomaly summarizes the inputs with one anomaly class. Story explains what happened to the
