@@ -33,6 +33,7 @@ type serviceFlags struct {
 	gate        gateFlags
 	in          []string
 	messageFile string
+	malformed   string
 }
 
 func (a *app) serviceCommand() *cobra.Command {
@@ -42,7 +43,7 @@ func (a *app) serviceCommand() *cobra.Command {
 		Use:   "service --in TOPIC --out TOPIC -- COMMAND...",
 		Short: "Test whether your Kafka service loses or duplicates messages",
 		Long: `Start a test cluster, run your service against it, and send it messages with unique IDs. First check that
-each input gives an output with its ID. Then inject one fault per round, until one exposes a bug.
+each input gives an output with its ID. Then inject one fault per round, and report what each one exposes.
 Filters and aggregates are out of scope.
 
 The service finds the brokers in $ASSAY_BROKERS, $KAFKA_BOOTSTRAP_SERVERS and similar variables. Some rounds
@@ -78,6 +79,12 @@ func (f *serviceFlags) bind(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.Rounds, "rounds", nil,
 		"comma-separated `ROUNDS` to run (default: all but the last)\n"+strings.Join(service.RoundNames(), "\n"))
 	fl.StringSliceVar(&f.Skip, "skip", nil, "comma-separated `ROUNDS` to leave out")
+	fl.BoolVar(&f.FailFast, "fail-fast", false, "stop at the first finding")
+	fl.DurationVar(&f.Outage, "outage", f.Outage, "duration of the rounds output-outage and dependency")
+	fl.StringVar(&f.Break, "break", "", "shell `COMMAND` that makes a dependency fail, such as your test database; adds the round dependency")
+	fl.StringVar(&f.Heal, "heal", "", "shell `COMMAND` that undoes --break; it runs even if the test is interrupted")
+	fl.StringVar(&f.malformed, "malformed", "", "`TEXT` of a message that the service cannot process; adds the round malformed-input")
+	fl.BoolVar(&f.Ordered, "ordered", false, "require the outputs of one key to keep their order; needs a constant --key")
 	fl.DurationVar(&f.Grace, "grace", f.Grace, "minimum wait for the output of a committed input, before it is lost")
 	c := &f.cluster
 	fl.DurationVar(&c.Patience, "patience", c.Patience,
@@ -93,6 +100,7 @@ func (f *serviceFlags) bind(fl *pflag.FlagSet) {
 	c.bindListener(fl)
 	groupFlags(fl, commonFlags, "in", "out", "out-command", "message", "guarantee")
 	groupFlags(fl, loadFlags, "message-file", "placeholder", "key", "header", "rounds", "skip", "grace", "patience", "seed")
+	groupFlags(fl, loadFlags, "fail-fast", "outage", "break", "heal", "malformed", "ordered")
 	groupFlags(fl, outputFlags, "store", "json", "junit")
 }
 
@@ -107,12 +115,19 @@ func (f *serviceFlags) resolve(cmd *cobra.Command, args []string) (err error) {
 		return fmt.Errorf("unexpected argument %q: put the service's command after --", args[0])
 	case isSet("rounds") && len(f.Rounds) == 0:
 		return errors.New("--rounds is empty: specify rounds, or omit the flag")
+	case f.Outage == 0:
+		return errors.New("--outage 0s (want more than 0; --skip leaves a round out)")
+	case isSet("break") && strings.TrimSpace(f.Break) == "":
+		return errors.New("--break is empty: specify a command, or omit the flag")
 	case isSet("message") && isSet("message-file"):
 		return errors.New("--message and --message-file cannot be combined")
 	case isSet("message-file"):
 		if f.Message.Value, err = readMessageFile(f.messageFile, f.Message.Placeholder != ""); err != nil {
 			return fmt.Errorf("--message-file: %w", err)
 		}
+	}
+	if isSet("malformed") {
+		f.Malformed = append([]byte{}, f.malformed...) // an empty message is not nil
 	}
 	for _, list := range [][]string{f.Out, f.Rounds, f.Skip} {
 		for i := range list {
@@ -155,6 +170,10 @@ func (f *serviceFlags) commandLine(cmd *cobra.Command, rounds []string) string {
 	}
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if slices.Contains(omitted, flag.Name) {
+			return
+		}
+		if flag.NoOptDefVal != "" { // a Boolean flag takes no separate value
+			words = append(words, strings.TrimSuffix("--"+flag.Name+"="+flag.Value.String(), "=true"))
 			return
 		}
 		values := []string{flag.Value.String()}

@@ -17,6 +17,8 @@ import (
 
 const (
 	baselineName = "baseline"
+	// maxPadding limits the inputs that fill a service's buffer, because each round needs them again.
+	maxPadding = 2_000
 	// startupNoticeDelay is how long assay waits for the service to start before it logs the reason
 	// for the wait.
 	startupNoticeDelay = 10 * time.Second
@@ -29,6 +31,10 @@ type profile struct {
 	// commitDelay is the longest time from an input to its commit, or 0 if the service does not commit.
 	commitDelay time.Duration
 	topics      []string // the output topics that it normally writes, excluding dead-letter topics
+	// padding is how many more inputs per partition make it flush, or 0 if it flushes by itself.
+	padding       int
+	delayedInputs int           // the first inputs, which waited until assay had learned the padding
+	cost          time.Duration // the time per input under load; 0 until measureCost has run
 }
 
 // runBaseline measures the service, and returns a summary.
@@ -54,7 +60,7 @@ func (d *driver) runBaseline() string {
 		d.awaitCommit(secondWave)
 	}
 	d.feeder.rate = 0
-	d.sendToAll(d.feeder.plain, 1, false)
+	d.sendProbes(1)
 	d.awaitBaselineOutput()
 	d.learnDestinations(firstInputs)
 	if d.ctx.Err() != nil {
@@ -129,11 +135,14 @@ func (d *driver) awaitBaselineOutput() {
 	if d.tally().pending == 0 {
 		d.awaitProgress(2*d.Grace, complete)
 	}
+	if d.tally().pending > 0 || d.tally().handled == 0 {
+		d.learnPadding(complete)
+	}
 	t := d.tally()
 	if t.missing() == 0 {
 		return
 	}
-	reason := fmt.Sprintf("%d of %d inputs have no output, even without faults. ", t.missing(), len(d.inputs))
+	reason := fmt.Sprintf("%d of %d inputs have no output, even without faults. ", t.missing(), t.missing()+t.handled)
 	if d.outputs.err != nil {
 		d.abort(inconclusiveError(reason + d.outputs.err.Error()))
 		return
@@ -149,6 +158,23 @@ func (d *driver) awaitBaselineOutput() {
 	}
 	d.abort(inconclusiveError(reason + "Each input needs an output that contains its ID, so filters and aggregates are out of scope. " +
 		"Check --message, --out and --out-command. If the output is only late, raise " + flag))
+}
+
+// learnPadding sends ever more input to a service that may flush only when its buffer is full.
+func (d *driver) learnPadding(complete func() bool) {
+	if complete() || d.ctx.Err() != nil {
+		return
+	}
+	d.Log("some output is missing; sending more input, in case the service flushes by count")
+	sent := d.profile.padding
+	for more := max(sent, burstSize); (sent+more)*d.feeder.partitions <= maxPadding; more = sent {
+		d.sendPadding(more)
+		sent += more
+		if d.awaitProgress(time.Second, complete) {
+			d.profile.padding, d.profile.delayedInputs = sent+burstSize, len(d.inputs)
+			return
+		}
+	}
 }
 
 // awaitCommit waits until the service commits past any input at or after index from. It keeps
@@ -168,6 +194,9 @@ func (d *driver) awaitCommit(from int) bool {
 func (d *driver) measureLatencies(secondWave int) {
 	t := &d.profile
 	for i, h := range d.cluster.DeliveryHistories(d.In, d.inputIDs()) {
+		if i < t.delayedInputs {
+			continue
+		}
 		if len(h.Reported) > 0 {
 			t.latency = max(t.latency, h.Reported[0]-h.Acknowledged)
 		}

@@ -14,6 +14,9 @@ const (
 	redeliveryIgnored
 	offsetReset
 	skippedOffset
+	skippedAfterError
+	droppedWithMalformed
+	droppedUnderLoad
 	droppedInput
 	producerRetry
 	redelivery
@@ -22,6 +25,8 @@ const (
 	crashLoop
 	overtaken
 	noProgress
+	retriedOutOfOrder
+	processedOutOfOrder
 )
 
 // advice has the name and the remedy of each cause.
@@ -38,6 +43,15 @@ var advice = [...]struct{ name, remedy string }{
 	redeliveryIgnored: {"redelivery-ignored", "Mark a message as seen only together with its output, or after it."},
 	offsetReset:       {"offset-reset", "Set auto.offset.reset=earliest (fromBeginning in kafkajs)."},
 	skippedOffset:     {"skipped-offset", "Resume at the first message without output. Check each seek, and each offset that you compute."},
+	skippedAfterError: {"skipped-after-error", "Retry without a limit, exit without committing, or store the message in a " +
+		"dead-letter topic (add that to --out). A framework's default error handler may skip a message after a few attempts."},
+	droppedWithMalformed: {"dropped-with-malformed", "Handle a parse error for each message, and not for its whole batch."},
+	droppedUnderLoad: {"dropped-under-load", "When a queue or batch is full, wait or pause the consumer. Check what happens " +
+		"to the message that finds it full."},
+	retriedOutOfOrder: {"retried-out-of-order", "Send no later output of a key until the failed one is stored. " +
+		"For the producer's own retries, set enable.idempotence=true."},
+	processedOutOfOrder: {"processed-out-of-order", "Process the messages of one key in one worker, one at a time. " +
+		"Also check that --out-command prints the rows in the order in which they were written."},
 	droppedInput: {"dropped-input", "Do not discard fetched messages after an error or a rebalance, unless you seek back to them. " +
 		"If the service filters its input, choose a --message that always passes."},
 	producerRetry: {"producer-retry", "Set enable.idempotence=true, and leave retries to the producer."},
@@ -46,7 +60,6 @@ var advice = [...]struct{ name, remedy string }{
 	repeatedOutput:  {"repeated-output", "Retry only the outputs that failed, or write them in a transaction."},
 	readUncommitted: {"read-uncommitted", "Set isolation.level=read_committed. If no producer of this topic uses transactions, add --skip aborted-input."},
 	crashLoop:       {"crash-loop", "Handle redelivered messages, and the state that a crash leaves behind. The service's log has its error."},
-	overtaken: {"overtaken", "Retry a message that failed. If the service stores its own offsets, the message is " +
-		"probably lost: store them only together with the output, or after it."},
-	noProgress: {"no-progress", "After an error, resume consuming or exit. If the service only backs off for longer, raise --patience."},
+	overtaken:       {"overtaken", "Retry a message that failed. Do not rely on a restart to deliver it again."},
+	noProgress:      {"no-progress", "After an error, resume consuming or exit. If the service only backs off for longer, raise --patience."},
 }

@@ -28,15 +28,19 @@ type driver struct {
 	partitions int // of the input topic
 
 	// These belong to the driving goroutine.
-	rng             *rand.Rand
-	feeder          feeder
-	outputs         outputs
-	deliveries      []testcluster.Delivery // the delivery state of each input at the last poll
-	profile         profile
-	rounds          []report.ServiceRound // so far, beginning with the baseline
-	outcome         outcome               // how the last wait for the service to catch up ended
-	confirmedAt     time.Duration         // when a failure was confirmed; later signals are not faults
-	rejectedProcess *process              // received a non-retriable error in this round
+	rng         *rand.Rand
+	feeder      feeder
+	outputs     outputs
+	deliveries  []testcluster.Delivery // the delivery state of each input at the last poll
+	profile     profile
+	rounds      []report.ServiceRound // so far, beginning with the baseline
+	confirmedAt time.Duration         // when a failure was confirmed; later signals are not faults
+	fault       faultState
+	findings    []*finding
+	stallLog    []string // the service's last lines at its latest stall
+	isStuck     bool     // the service does not recover, so no further round can run
+	backlog     int      // the size of the tested backlog
+	healErr     error
 
 	hook atomic.Pointer[hook]
 
@@ -49,6 +53,14 @@ type driver struct {
 	produced                     []string
 	commits                      int // requests that advance input offsets
 	lastCommit                   time.Time
+}
+
+// faultState is what the current round's fault means for the waits and explanations that follow it.
+type faultState struct {
+	rejectedProcess    *process // received an error on which it may shut down
+	isDependencyBroken bool
+	backoff            time.Duration // extends all waits for the service
+	dropCause          cause         // of an input that the running service discards; droppedInput by default
 }
 
 // await supervises the service, polls its output and sends input until done returns true. It
@@ -98,20 +110,28 @@ func (d *driver) stop(inst *instance) {
 	}
 }
 
-// run runs the baseline and the rounds, up to the first failure.
+// run runs the baseline and the rounds.
 func (d *driver) run() {
 	if !d.abortOnError(d.connectFeeder()) {
 		return
 	}
 	defer d.feeder.close()
 	d.runRound(baselineName, func() (report.RoundStatus, string) { return report.RoundBaseline, d.runBaseline() })
+	if d.ctx.Err() != nil {
+		return
+	}
+	d.recordWrongOutputs()
 	for _, r := range d.plan {
-		if d.ctx.Err() != nil || d.failed() {
-			break
+		if d.canContinue() {
+			d.runRound(r.name, func() (report.RoundStatus, string) { return d.injectAndSettle(r) })
 		}
-		d.runRound(r.name, func() (report.RoundStatus, string) { return d.injectAndSettle(r) })
 	}
-	if d.ctx.Err() == nil && d.outcome == completed {
-		d.stopAndPoll() // a shutdown can still write duplicates
+	if d.canContinue() {
+		d.shutDown()
 	}
+}
+
+func (d *driver) canContinue() bool {
+	hasFailedFast := d.FailFast && d.countViolations() > 0
+	return d.ctx.Err() == nil && !d.isStuck && !hasFailedFast
 }

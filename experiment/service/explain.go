@@ -29,7 +29,9 @@ type explainer struct {
 	roundStart   time.Duration
 	confirmedAt  time.Duration // when a failure was confirmed; later signals are not faults
 	stallTimeout time.Duration
-	exits        int // of the first instance
+	exits        int   // of the first instance
+	dropCause    cause // see faultState
+	unhandled    int   // inputs that are committed, but have no output
 	lastExit     string
 }
 
@@ -129,10 +131,14 @@ func (x *explainer) explainMissingOutput(e *evidence) (cause, string) {
 		return commitBeforeOutput, explanation + x.describeEvent(end)
 	}
 	if first := e.history.Fetched[0]; first < fetched {
-		return redeliveryIgnored, fmt.Sprintf("%s was fetched at %s.%s It was fetched again at %s, and committed at %s without an output.",
+		c := x.dropCause // an error handler may fetch the message again for each attempt
+		if c == droppedInput {
+			c = redeliveryIgnored
+		}
+		return c, fmt.Sprintf("%s was fetched at %s.%s It was fetched again at %s, and committed at %s without an output.",
 			e.id, formatSeconds(first), x.describeEvent(x.lastFault(fetched)), formatSeconds(fetched), formatSeconds(committed))
 	}
-	return droppedInput, explanation + x.describeEvent(x.lastFault(committed)) + " The service kept running."
+	return x.dropCause, explanation + x.describeEvent(x.lastFault(committed)) + " The service kept running."
 }
 
 // explainFailedSend explains a loss by the last attempt to send the output. The explanation is ""
@@ -200,6 +206,9 @@ func (x *explainer) explainStall(e *evidence) (cause, string) {
 	explanation := fmt.Sprintf("%s was sent at %s, and %s.%s The message has no output, and the service made no progress for %s.", e.id,
 		formatSeconds(e.history.Acknowledged), fetched,
 		x.describeEvent(x.lastFault(x.confirmedAt)), text.Seconds(x.stallTimeout, 0))
+	if x.unhandled > 0 {
+		explanation += " Apart from the stalled inputs, it had committed past " + text.Count(x.unhandled, "input") + " without an output."
+	}
 	if x.exits >= crashLoopExits {
 		return crashLoop, explanation + fmt.Sprintf(" It exited %d times (%s).", x.exits, x.lastExit)
 	}
@@ -207,4 +216,46 @@ func (x *explainer) explainStall(e *evidence) (cause, string) {
 		return overtaken, explanation + " Later messages of its partition were processed."
 	}
 	return noProgress, explanation
+}
+
+// explainSkipped explains the loss of an overtaken input in a service that commits no offsets.
+func (x *explainer) explainSkipped(e *evidence) (cause, string) {
+	ending := " Later messages of its partition were processed, and it was still missing after a restart."
+	if e.outputs > 0 {
+		ending = " Later messages of its partition were processed. It got an output only when assay restarted the service, " +
+			"which then read the whole topic again."
+	}
+	fault := x.describeEvent(x.lastFault(x.confirmedAt))
+	if e.lastFetch() == 0 {
+		return skippedOffset, fmt.Sprintf("%s was sent at %s, and never fetched.%s%s", e.id, formatSeconds(e.history.Acknowledged), fault, ending)
+	}
+	fetched := fmt.Sprintf("%s was fetched at %s.", e.id, formatSeconds(e.lastFetch()))
+	if x.firstEvent(e.lastFetch(), x.confirmedAt, killEvent, terminateEvent, exitEvent) != nil {
+		return skippedOffset, fetched + fault + ending
+	}
+	for _, a := range slices.Backward(e.attempts) {
+		sent := x.elapsed(a.sent)
+		if sent > x.confirmedAt {
+			continue
+		}
+		story := fmt.Sprintf("%s Its output at %s %s.%s", fetched, formatSeconds(sent), a.describeOutcome(), ending)
+		switch acknowledged := a.responded && a.code == 0; {
+		case a.acks == 0, a.acks == 1 && acknowledged:
+			return weakAcks, story
+		case !acknowledged:
+			return ignoredSendError, story
+		}
+	}
+	return x.dropCause, fetched + fault + ending
+}
+
+func (x *explainer) explainReordering(e *evidence, overtaker *input) (cause, string) {
+	story := fmt.Sprintf("%s is at offset %d of partition %d, but its first output follows that of %s, which has the same key and offset %d.",
+		e.id, e.offset, e.partition, overtaker.id, overtaker.offset)
+	if len(e.attempts) > 1 {
+		if first := e.attempts[0]; !first.responded || first.code != 0 {
+			return retriedOutOfOrder, story + fmt.Sprintf(" Its output at %s %s.", formatSeconds(x.elapsed(first.sent)), first.describeOutcome())
+		}
+	}
+	return processedOutOfOrder, story
 }

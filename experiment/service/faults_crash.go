@@ -87,7 +87,7 @@ func (d *driver) inspectCommit(p *process, commit *request, commandTimeout time.
 	if err != nil { // probably, the service is in the middle of a write, and holds a lock
 		return d.killAfterRequest(p, "at a commit, while its output could not be read")
 	}
-	if slices.ContainsFunc(unwritten, func(sequence int) bool { return printed[sequence] == 0 }) {
+	if slices.ContainsFunc(unwritten, func(sequence int) bool { return printed.counts[sequence] == 0 }) {
 		return d.killAfterRequest(p, atEarlyCommit)
 	}
 	p.Resume()
@@ -131,8 +131,7 @@ func (d *driver) killWhileBusy(p *process) (report.RoundStatus, string) {
 
 func (d *driver) terminateWhileBusy(p *process) (report.RoundStatus, string) {
 	d.makeBusy()
-	d.stop(d.procs.instances[0])
-	d.procs.startInstance(0)
+	d.restart()
 	return firedIf(p.terminated, "the service had exited")
 }
 

@@ -15,6 +15,8 @@ import (
 // rebalanceTimeout covers two rebalances with the default heartbeat interval, as cooperative assignors need.
 const rebalanceTimeout = 12 * time.Second
 
+const maxRebalanceBacklog = 1_000
+
 // hasNewMember reports whether a group has a member that is not among the earlier ones.
 func (d *driver) hasNewMember(earlier []testcluster.Member, assigned bool) bool {
 	return slices.ContainsFunc(d.cluster.Members(), func(m testcluster.Member) bool {
@@ -74,9 +76,11 @@ func (d *driver) stopSecondInstance(second *instance, first *process, fenced boo
 
 // rebalance adds an instance while the service is busy, and removes it again.
 func (d *driver) rebalance(p *process) (report.RoundStatus, string) {
+	// The input must continue while the group stands still, so that the service's buffers are not empty.
+	d.feeder.minBacklog, d.feeder.rate = min(d.backlogFor(3*time.Second), maxRebalanceBacklog), steadyRate
+	defer func() { d.feeder.minBacklog = 0 }()
 	second, failure := d.startSecondInstance(d.cluster.Members())
 	d.makeBusy()
-	d.feeder.rate = steadyRate
 	d.stopSecondInstance(second, p, d.hasReusedID())
 	return firedIf(failure == "", failure)
 }

@@ -58,19 +58,19 @@ func (d *driver) withholdOutput(p *process) (report.RoundStatus, string) {
 }
 
 func (d *driver) rejectOutputOnce(p *process) (report.RoundStatus, string) {
-	d.rejectedProcess = p
+	d.fault.rejectedProcess = p
 	return d.rejectOutput(kerr.InvalidRecord, 1)
 }
 
 func (d *driver) rejectOutputRepeatedly(p *process) (report.RoundStatus, string) {
-	d.rejectedProcess = p
+	d.fault.rejectedProcess = p
 	return d.rejectOutput(kerr.InvalidRecord, 3)
 }
 
 // rejectDeadLetter rejects output until the service turns to a dead-letter topic, and rejects that too.
 func (d *driver) rejectDeadLetter(p *process) (report.RoundStatus, string) {
 	var rejected atomic.Bool
-	d.rejectedProcess = p
+	d.fault.rejectedProcess = p
 	d.recordEvent(faultEvent, "the brokers began to reject all output with INVALID_RECORD")
 	defer d.installHook(func(r *request) testcluster.Decision {
 		if r.output == nil || r.output.acks == 0 || rejected.Load() {

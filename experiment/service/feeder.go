@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/report"
 )
 
 // Rates of input, in messages per second. A slow service gets less: see feed.
@@ -33,17 +34,25 @@ type input struct {
 	partition int32
 	aborted   bool
 
+	// Padding only makes a service flush the earlier inputs, and may itself stay in its buffer.
+	isPadding bool
+	classes   []report.ServiceClass // of its recorded anomalies
+
 	offset    int64 // -1 until it is acknowledged
 	outputs   int   // output count at the last poll
+	isGivenUp bool  // it is recorded as missing
 	firstSeen time.Time
 	attempts  []*produceAttempt
 }
+
+func (in *input) isAwaited() bool { return !in.isPadding && !in.isGivenUp }
 
 // feeder produces the input.
 type feeder struct {
 	plain, transactional *kgo.Client
 	partitions           int // number of partitions that receive input; see killBeforeFirstCommit
 	rate                 int
+	minBacklog           int // raises the limit in feed
 	lastSent             time.Time
 }
 
@@ -75,6 +84,9 @@ func (f *feeder) close() {
 func (d *driver) feed() {
 	f, sent := &d.feeder, d.rounds[len(d.rounds)-1].Inputs
 	rate := f.rate
+	if rate > 0 {
+		rate = max(rate, d.profile.padding*f.partitions) // fill the service's buffer every second
+	}
 	if sent > maxRoundInputs {
 		rate = min(rate, steadyRate)
 	}
@@ -84,21 +96,23 @@ func (d *driver) feed() {
 	}
 	backlog, processed := len(d.inputs)-len(d.deliveries), 0
 	for i, delivery := range d.deliveries {
-		if delivery.State == testcluster.Pending {
+		if delivery.State == testcluster.Pending && !d.inputs[i].isGivenUp {
 			backlog++
 		} else if time.Since(d.inputs[i].firstSeen) < time.Second {
 			processed++
 		}
 	}
-	for quota := min(due, max(processed, 2*burstSize)-backlog); quota >= burstSize; quota -= burstSize {
+	limit := max(processed, 2*burstSize, f.minBacklog, 2*d.profile.padding*f.partitions)
+	for quota := min(due, limit-backlog); quota >= burstSize; quota -= burstSize {
 		d.sendBurst()
 		f.lastSent = time.Now()
 	}
 }
 
 // sendBurst sends several inputs to one partition, so that a commit can pass over some of them.
-func (d *driver) sendBurst() {
-	partition := d.rng.IntN(d.feeder.partitions)
+func (d *driver) sendBurst() { d.sendBurstTo(d.rng.IntN(d.feeder.partitions)) }
+
+func (d *driver) sendBurstTo(partition int) {
 	for range burstSize {
 		d.send(d.feeder.plain, partition, false)
 	}
@@ -113,6 +127,28 @@ func (d *driver) sendToAll(client *kgo.Client, n int, aborted bool) {
 	defer cancel()
 	if err := client.Flush(ctx); err != nil {
 		d.abort(fmt.Errorf("the brokers do not acknowledge the input: %w", err))
+	}
+}
+
+// sendProbes sends n inputs to each partition, after which the service must process all inputs so far.
+func (d *driver) sendProbes(n int) {
+	d.requirePadding()
+	d.sendToAll(d.feeder.plain, n, false)
+	d.sendPadding(d.profile.padding)
+}
+
+func (d *driver) sendPadding(perPartition int) {
+	first := len(d.inputs)
+	d.sendToAll(d.feeder.plain, perPartition, false)
+	for _, in := range d.inputs[first:] {
+		in.isPadding = true
+	}
+}
+
+// requirePadding turns the padding so far into ordinary inputs.
+func (d *driver) requirePadding() {
+	for _, in := range d.inputs {
+		in.isPadding = false
 	}
 }
 
@@ -138,6 +174,11 @@ func (d *driver) send(client *kgo.Client, partition int, aborted bool) {
 	d.mu.Unlock()
 	record := d.template.render(sequence)
 	record.Partition = in.partition
+	d.produce(client, record, func(offset int64) { in.offset = offset })
+}
+
+// produce sends a record, and calls acknowledged under the driver's lock.
+func (d *driver) produce(client *kgo.Client, record *kgo.Record, acknowledged func(offset int64)) {
 	client.Produce(d.ctx, record, func(r *kgo.Record, err error) {
 		if err != nil {
 			d.abort(fmt.Errorf("produce to %s: %w", d.In, err))
@@ -145,7 +186,7 @@ func (d *driver) send(client *kgo.Client, partition int, aborted bool) {
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		in.offset = r.Offset
+		acknowledged(r.Offset)
 	})
 }
 

@@ -103,6 +103,19 @@ func (t *recordTemplate) render(sequence int) *kgo.Record {
 	return r
 }
 
+// size returns the bytes of an input.
+func (t *recordTemplate) size() int {
+	n := len(t.record.Key) + len(t.record.Value)
+	for _, header := range t.record.Headers {
+		n += len(header.Value)
+	}
+	return n
+}
+
+func (t *recordTemplate) hasSharedKey() bool {
+	return len(t.record.Key) > 0 && len(t.ids.find(t.record.Key)) == 0
+}
+
 func (m *Message) compile(s idScheme) (t *recordTemplate, err error) {
 	t = &recordTemplate{ids: s}
 	expander := new(usertemplate.Expander)
@@ -111,6 +124,9 @@ func (m *Message) compile(s idScheme) (t *recordTemplate, err error) {
 	}
 	if t.record.Key, err = expandTemplate(expander, "key", m.Key, s); err != nil {
 		return nil, err
+	}
+	if s.messageID(t.record.Key, t.record.Value) == "" {
+		return nil, errors.New("the message has no ID: put {{.id}} into its value or key, or use --placeholder with a binary sample")
 	}
 	for _, header := range m.Headers {
 		name, source, ok := strings.Cut(header, "=")
@@ -131,11 +147,7 @@ func (m *Message) compileValue(expander *usertemplate.Expander, s idScheme) ([]b
 	case len(m.Value) > MaxMessageBytes:
 		return nil, fmt.Errorf("the message exceeds %d KiB", MaxMessageBytes>>10)
 	case m.Placeholder == "":
-		value, err := expandTemplate(expander, "message", m.Value, s)
-		if err == nil && len(s.find(value)) == 0 {
-			err = errors.New("the message has no ID: put {{.id}} into it, or use --placeholder with a binary sample")
-		}
-		return value, err
+		return expandTemplate(expander, "message", m.Value, s)
 	case len(m.Placeholder) < idDigits:
 		return nil, fmt.Errorf("--placeholder %q is too short for a unique ID (want at least %d bytes)", m.Placeholder, idDigits)
 	case !strings.Contains(m.Value, m.Placeholder):

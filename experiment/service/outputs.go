@@ -20,12 +20,19 @@ const (
 	maxCommandOutput = 64 << 20
 )
 
-// outputCounts has the number of outputs by the input's sequence number.
-type outputCounts map[int]int
+// contents has the outputs of one destination, by the input's sequence number.
+type contents struct {
+	counts       map[int]int
+	firstOutputs map[int32][]int // in the order of each partition; a command prints partition 0
+}
 
-func (c outputCounts) add(sequences []int) {
+func newContents() contents { return contents{map[int]int{}, map[int32][]int{}} }
+
+func (c contents) add(partition int32, sequences []int) {
 	for _, sequence := range sequences {
-		c[sequence]++
+		if c.counts[sequence]++; c.counts[sequence] == 1 {
+			c.firstOutputs[partition] = append(c.firstOutputs[partition], sequence)
+		}
 	}
 }
 
@@ -34,9 +41,9 @@ func (c outputCounts) add(sequences []int) {
 type destination struct {
 	topic       string          // "" for the command
 	nextOffsets map[int32]int64 // by partition
-	counts      outputCounts
-	required    bool // it gets every input when nothing fails
-	perInput    int  // outputs expected per input; 0 means 1
+	contents
+	required bool // it gets every input when nothing fails
+	perInput int  // outputs expected per input; 0 means 1
 }
 
 func (dest *destination) name() string { return cmp.Or(dest.topic, "--out-command") }
@@ -58,6 +65,9 @@ type outputs struct {
 	topicsRead   bool           // the last poll read all topics to their ends
 	duration     time.Duration  // of the last successful poll
 	nextPoll     time.Time
+	// mayBeIncomplete is true while the user's fault can make the command print only a part.
+	mayBeIncomplete bool
+	printedNothing  bool // the command's last successful execution printed no ID
 }
 
 func newOutputs(o *Options) (all outputs) {
@@ -67,7 +77,7 @@ func newOutputs(o *Options) (all outputs) {
 	for i, topic := range o.Out {
 		if slices.Index(o.Out, topic) == i {
 			all.destinations = append(all.destinations, &destination{
-				topic: topic, nextOffsets: map[int32]int64{}, counts: outputCounts{},
+				topic: topic, nextOffsets: map[int32]int64{}, contents: newContents(),
 			})
 		}
 	}
@@ -137,7 +147,7 @@ func (d *driver) pollTopics() (firstErr error) {
 	for _, dest := range o.destinations {
 		if dest.topic != "" {
 			blocked, err := d.cluster.ReadCommitted(d.ctx, dest.topic, dest.nextOffsets, func(r *kgo.Record) {
-				dest.counts.add(d.ids.findInRecord(r))
+				dest.add(r.Partition, d.ids.findInRecord(r))
 			})
 			firstErr, o.topicsRead = cmp.Or(firstErr, err), o.topicsRead && !blocked && err == nil
 		}
@@ -150,7 +160,8 @@ func (d *driver) pollCommand() error {
 		return nil
 	}
 	timeout := d.Cluster.Patience
-	if d.hook.Load() != nil { // the service may be paused, and block the command
+	mayBePaused := d.hook.Load() != nil // the service can then block the command
+	if mayBePaused || d.fault.isDependencyBroken {
 		timeout = d.pausedCommandTimeout()
 	}
 	printed, err := d.runOutCommand(timeout)
@@ -158,19 +169,21 @@ func (d *driver) pollCommand() error {
 		return err
 	}
 	command := d.outputs.destinations[0]
-	if d.procs.instances[0].stopped { // the command may need the service, and then print nothing
+	d.outputs.printedNothing = len(printed.counts) == 0
+	isServiceDown := d.procs.instances[0].stopped // the command may need the service, and then print nothing
+	if isServiceDown || d.outputs.mayBeIncomplete {
 		for sequence, n := range command.counts {
-			printed[sequence] = max(printed[sequence], n)
+			printed.counts[sequence] = max(printed.counts[sequence], n)
 		}
 	}
-	command.counts = printed
+	command.contents = *printed
 	return nil
 }
 
 func (d *driver) pausedCommandTimeout() time.Duration { return time.Second + 3*d.outputs.duration }
 
 // runOutCommand counts the outputs that the command prints. Any goroutine may call it.
-func (d *driver) runOutCommand(timeout time.Duration) (outputCounts, error) {
+func (d *driver) runOutCommand(timeout time.Duration) (*contents, error) {
 	var stdout, stderr limitedBuffer
 	cmd := exec.Command("/bin/sh", "-c", d.OutCommand)
 	cmd.Stdout, cmd.Stderr, cmd.Env = &stdout, &stderr, d.procs.environment()
@@ -193,11 +206,11 @@ func (d *driver) runOutCommand(timeout time.Duration) (outputCounts, error) {
 		return nil, fmt.Errorf("--out-command failed (%w): %.300s",
 			err, cmp.Or(text.LastLine(string(stderr.data)), "no error message"))
 	}
-	printed := outputCounts{}
+	printed := newContents()
 	for line := range bytes.Lines(stdout.data) {
-		printed.add(d.ids.find(line))
+		printed.add(0, d.ids.find(line))
 	}
-	return printed, nil
+	return &printed, nil
 }
 
 // limitedBuffer collects up to maxCommandOutput bytes.

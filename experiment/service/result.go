@@ -9,14 +9,10 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/report"
 )
 
 // This file builds the result. All goroutines have ended by then, except for the feeder's callbacks.
-
-// maxListedIDs limits the IDs of one anomaly in the result. The messages file has all.
-const maxListedIDs = 100
 
 // FailedResult returns the result of a test that could not run.
 func FailedResult(message string) *report.Service {
@@ -33,6 +29,7 @@ func newResult() *report.Service {
 // buildResult builds the report. abortErr is the reason why the run ended early, and cleanupErr is
 // the error from its cleanup. Both may be nil.
 func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
+	d.noteUnusualOutputs()
 	r := newResult()
 	r.Seed, r.Run, r.Command, r.Guarantee = d.Cluster.Seed, d.dir.Dir(), d.Command, d.Guarantee
 	r.Inputs, r.WallMS, r.Notes = len(d.inputs), d.elapsed(time.Now()).Milliseconds(), d.notes
@@ -43,9 +40,7 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 	for _, e := range d.events {
 		r.Events = append(r.Events, report.ServiceEvent{AtMS: e.at.Milliseconds(), Text: e.text})
 	}
-	if len(d.rounds) > 1 || abortErr == nil {
-		r.Anomalies = append(r.Anomalies, d.anomalies()...)
-	}
+	r.Anomalies, r.Untested, r.LastLines = append(r.Anomalies, d.anomalies()...), d.gaps(), d.stallLog
 	tested := func(r report.ServiceRound) bool {
 		return r.Status == report.RoundFired || r.Status == report.RoundAvoided
 	}
@@ -55,12 +50,16 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 		r.Unknown, r.LastLines = []string{abortErr.Error()}, d.procs.logTail(0)
 	case errors.Is(abortErr, context.Canceled):
 		r.Unknown, r.Interrupted = []string{"the run was interrupted"}, true
+	case abortErr != nil && failure >= 0: // a later round's error does not hide a violation
+		r.Error = abortErr.Error()
 	case abortErr != nil:
 		cleanupErr = errors.Join(abortErr, cleanupErr)
 	case failure < 0 && !slices.ContainsFunc(r.Rounds, tested):
 		r.Unknown = []string{"no fault fired"}
 	}
 	switch {
+	case d.healErr != nil:
+		r.Exit, r.Error, r.HealError = judge.ExitError, cmp.Or(cleanupErr, d.healErr).Error(), d.healErr.Error()
 	case cleanupErr != nil:
 		r.Exit, r.Error = judge.ExitError, cleanupErr.Error()
 	case failure >= 0:
@@ -71,102 +70,16 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *report.Service {
 	if failure >= 0 && r.Anomalies[failure].Round != baselineName {
 		r.Reproduce = d.Reproduce(r.Anomalies[failure].Round)
 	}
-	switch d.outcome {
-	case stalled:
-		r.LastLines = d.procs.logTail(0)
-	case lost:
-		r.Notes = append(r.Notes, fmt.Sprintf("assay waited %v for the missing output, and then stopped the service. "+
-			"If it retries later from its own storage, raise --grace.", d.gracePeriod().Round(time.Second/10)))
-	}
 	r.Verdict = judge.VerdictName(r.Exit)
 	return r
 }
 
-func (d *driver) collectEvidence() []evidence {
-	ids := d.inputIDs()
-	all := make([]evidence, len(ids))
-	for i, history := range d.cluster.DeliveryHistories(d.In, ids) {
-		all[i] = evidence{input: d.inputs[i], history: history, reached: d.outputs.reachedDestinations(i + 1)}
-		all[i].isOvertaken = d.isOvertaken(d.inputs[i])
-		if i < len(d.deliveries) {
-			all[i].Delivery = d.deliveries[i]
-		}
-	}
-	return all
-}
-
-// anomalyClass returns an input's anomaly class, or "". A loss cannot be confirmed during a stall.
-func (d *driver) anomalyClass(e *evidence) report.ServiceClass {
-	switch {
-	case e.State == testcluster.Aborted && e.Reports > 0:
-		return report.ServiceAbortedProcessed
-	case e.State == testcluster.Handled && e.Reports > 1:
-		return report.ServiceDuplicated
-	case e.State == testcluster.Unhandled && d.outcome == lost:
-		return report.ServiceLost
-	case (e.State == testcluster.Pending || e.State == testcluster.Unhandled) && d.outcome == stalled:
-		return report.ServiceStalled
-	}
-	return ""
-}
-
-// anomalies returns one anomaly for each class that occurred, the most severe first.
-func (d *driver) anomalies() (all []report.ServiceAnomaly) {
-	inputs, x := d.collectEvidence(), d.newExplainer()
-	for _, kind := range []struct {
-		class   report.ServiceClass
-		explain func(*evidence) (cause, string)
-	}{
-		{report.ServiceLost, x.explainLoss}, {report.ServiceAbortedProcessed, x.explainAborted},
-		{report.ServiceStalled, x.explainStall}, {report.ServiceDuplicated, x.explainDuplicate},
-	} {
-		a := report.ServiceAnomaly{
-			Class:     kind.class,
-			Permitted: kind.class == report.ServiceDuplicated && d.Guarantee == AtLeastOnce,
-		}
-		primary := cause(len(advice))
-		for i := range inputs {
-			e := &inputs[i]
-			if d.anomalyClass(e) != kind.class {
-				continue
-			}
-			a.Count++
-			if len(a.IDs) < maxListedIDs {
-				a.IDs = append(a.IDs, e.id)
-			}
-			if c, story := kind.explain(e); c < primary {
-				primary, a.Example, a.Story, a.Round = c, e.id, story, d.causingRound(e)
-			}
-		}
-		if a.Count > 0 {
-			a.Cause, a.Remedy = advice[primary].name, advice[primary].remedy
-			all = append(all, a)
-		}
-	}
-	return all
-}
-
-// causingRound returns the name of the round that caused an input's anomaly. A round is the phase
-// of the test that injects one kind of fault.
-func (d *driver) causingRound(e *evidence) string {
-	if e.aborted {
-		return d.rounds[e.round].Name
-	}
-	at := d.confirmedAt
-	if e.Reports > 1 {
-		at = e.history.Reported[1]
-	}
-	for _, r := range slices.Backward(d.rounds) {
-		if r.Inputs > 0 && r.StartMS <= at.Milliseconds() {
-			return r.Name
-		}
-	}
-	return baselineName
-}
-
 // messageTimeline lists the events of an input in time order.
 func (d *driver) messageTimeline(e *evidence) report.ServiceMessage {
-	m := report.ServiceMessage{ID: e.id, Round: d.rounds[e.round].Name, Class: d.anomalyClass(e), Outputs: e.Reports}
+	m := report.ServiceMessage{ID: e.id, Round: d.rounds[e.round].Name, Outputs: e.Reports}
+	if len(e.classes) > 0 {
+		m.Class = slices.MinFunc(e.classes, compareSeverity)
+	}
 	add := func(text string, times ...time.Duration) {
 		for _, at := range times {
 			if at > 0 {
@@ -189,21 +102,4 @@ func (d *driver) messageTimeline(e *evidence) report.ServiceMessage {
 	add("assay saw an output", e.history.Reported...)
 	slices.SortStableFunc(m.Events, func(a, b report.ServiceEvent) int { return cmp.Compare(a.AtMS, b.AtMS) })
 	return m
-}
-
-func (d *driver) newExplainer() *explainer {
-	first := d.procs.instances[0]
-	return &explainer{
-		started: d.cluster.Started(), events: d.eventsSoFar(), confirmedAt: d.confirmedAt, stallTimeout: d.stallTimeout(),
-		roundStart: time.Duration(d.rounds[len(d.rounds)-1].StartMS) * time.Millisecond, exits: first.exits, lastExit: first.lastExit,
-	}
-}
-
-func (d *driver) isOvertaken(in *input) bool {
-	for _, last := range slices.Backward(d.inputs) {
-		if last.partition == in.partition {
-			return last.outputs > 0
-		}
-	}
-	return false
 }

@@ -24,6 +24,9 @@ const (
 	needsThreeBrokers
 )
 
+// The rounds that other files refer to.
+const outageRound, dependencyRound, malformedRound = "output-outage", "dependency", "malformed-input"
+
 // round is a phase of the test that injects one kind of fault.
 type round struct {
 	name  string
@@ -38,7 +41,7 @@ type round struct {
 
 // defaultRounds returns the default rounds, beginning with the quick ones for common bugs. Withheld
 // output precedes rejected output: both expose an early commit, but the latter would misdiagnose it
-// as an ignored error.
+// as an ignored error. Likewise, the backlog precedes the rebalance, which also has one.
 func defaultRounds() []round {
 	return []round{
 		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput},
@@ -54,11 +57,15 @@ func defaultRounds() []round {
 		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably},
 		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement},
 		{"kill-before-first-commit", needsUnusedPartition, 1, (*driver).killBeforeFirstCommit},
+		{outageRound, needsOutputTopic, 1, (*driver).rejectOutputForLong},
+		{"backlog", 0, 1, (*driver).startBehindBacklog},
 		{"rebalance", needsGroup, 1, (*driver).rebalance},
 		{"pause", needsGroup, 1, (*driver).pauseAndReplace},
 		{"output-failover", needsOutputTopic | needsThreeBrokers, 1, (*driver).failOverOutput},
 		{"input-failover", needsThreeBrokers, 1, (*driver).failOverInput},
 		{"coordinator-failover", needsGroup | needsThreeBrokers, 1, (*driver).failOverCoordinator},
+		{dependencyRound, 0, 1, (*driver).breakDependency},
+		{malformedRound, 0, 2, (*driver).sendMalformed}, // last, because it can block the service for good
 	}
 }
 
@@ -74,15 +81,30 @@ func RoundNames() (names []string) {
 	return names
 }
 
-func selectRounds(names, skip []string) (plan []round, err error) {
-	known := RoundNames()
+// missingFlags returns the flags without which a round cannot run, or "" if they are set.
+func (o *Options) missingFlags(round string) string {
+	switch {
+	case round == dependencyRound && o.Break == "":
+		return "--break and --heal"
+	case round == malformedRound && o.Malformed == nil:
+		return "--malformed"
+	}
+	return ""
+}
+
+func (o *Options) defaultRoundNames() []string {
+	return slices.DeleteFunc(RoundNames()[:len(defaultRounds())], func(name string) bool { return o.missingFlags(name) != "" })
+}
+
+func (o *Options) selectRounds() (plan []round, err error) {
+	known, names, skip := RoundNames(), o.Rounds, o.Skip
 	for _, name := range slices.Concat(names, skip) {
 		if !slices.Contains(known, name) {
 			return nil, usage.Unknown("round", name, known)
 		}
 	}
 	if len(names) == 0 {
-		names = known[:len(defaultRounds())]
+		names = o.defaultRoundNames()
 	}
 	for _, name := range names {
 		if !slices.Contains(skip, name) {
@@ -119,7 +141,7 @@ func (d *driver) unmetRequirement(needs requirements) string {
 func (d *driver) runRound(name string, run func() (report.RoundStatus, string)) {
 	began, duplicated := time.Now(), d.tally().duplicated
 	d.rounds = append(d.rounds, report.ServiceRound{Name: name, StartMS: d.elapsed(began).Milliseconds()})
-	d.rejectedProcess = nil
+	d.fault = faultState{dropCause: droppedInput}
 	for _, in := range d.procs.instances {
 		in.exits = 0
 	}
@@ -134,9 +156,13 @@ func (d *driver) runRound(name string, run func() (report.RoundStatus, string)) 
 }
 
 func (d *driver) injectAndSettle(r round) (status report.RoundStatus, detail string) {
+	if flags := d.missingFlags(r.name); flags != "" {
+		return report.RoundNotApplicable, "it needs " + flags
+	}
 	if why := d.unmetRequirement(r.needs); why != "" {
 		return report.RoundNotApplicable, why
 	}
+	violations := d.countViolations()
 	for i := range r.repeats {
 		p := d.awaitRunning()
 		if p == nil {
@@ -147,8 +173,8 @@ func (d *driver) injectAndSettle(r round) (status report.RoundStatus, detail str
 		if i == 0 {
 			status, detail = result, why
 		}
-		d.outcome = d.settle()
-		if result != report.RoundFired || d.failed() {
+		d.settleAndRecover()
+		if result != report.RoundFired || d.countViolations() > violations {
 			break
 		}
 	}

@@ -3,13 +3,14 @@
 //
 // Every input has a unique ID (message.go). The IDs in the output (outputs.go) are reported to the
 // cluster's ledger, which decides the state of each input. This package decides only how long to wait
-// (settle.go), and explains the result (explain.go).
+// (settle.go), records each round's anomalies (findings.go), and explains them (explain.go).
 //
 // One goroutine drives a run: whenever it waits, it restarts the service, sends input and polls the
 // output (driver.go). Faults that depend on a request run on the proxy's goroutines (traffic.go).
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ const (
 // defaultPartitions is the partition count of input and output topics that Options.Cluster does not define.
 const defaultPartitions = 3
 
+const defaultOutage = 25 * time.Second
+
 // Options describes a test. Start from Default.
 type Options struct {
 	Command []string
@@ -48,6 +51,17 @@ type Options struct {
 	Skip       []string
 	// Grace is the minimum wait for the output of a committed input, before it counts as lost.
 	Grace time.Duration
+	// Outage is the duration of the lasting faults. Zero means the default.
+	Outage time.Duration
+	// Break and Heal are shell commands that inject and end a fault in a dependency of the service.
+	// Once Break has started, Heal runs in any case, even if this process is killed.
+	Break, Heal string
+	// Malformed is the value of a message that the service cannot process, or nil.
+	Malformed []byte
+	// Ordered requires the outputs to keep the order of the inputs, which must share Message.Key.
+	Ordered bool
+	// FailFast ends the test at the first violation.
+	FailFast bool
 	// Cluster configures the test cluster. It includes the seed, and the timeout (Patience) for a
 	// service that makes no progress.
 	Cluster testcluster.Config
@@ -65,7 +79,7 @@ func Default() Options {
 		Message: Message{Value: `{"id":"{{.id}}"}`, Key: "{{.id}}"}, Guarantee: AtLeastOnce, Grace: 5 * time.Second,
 		Cluster: testcluster.Default(), Store: "runs", Reproduce: func(...string) string { return "" }, Log: func(string) {},
 	}
-	o.Cluster.Patience = 30 * time.Second
+	o.Cluster.Patience, o.Outage = 30*time.Second, defaultOutage
 	return o
 }
 
@@ -83,6 +97,17 @@ func (o *Options) validate() error {
 		return usage.Unknown("guarantee", o.Guarantee, []string{AtLeastOnce, ExactlyOnce})
 	case o.Grace <= 0:
 		return fmt.Errorf("--grace %v (want more than 0)", o.Grace)
+	case o.Outage < 0:
+		return fmt.Errorf("--outage %v (want more than 0)", o.Outage)
+	case (o.Break == "") != (o.Heal == ""):
+		return errors.New("--break and --heal need each other; if the fault ends by itself, use --heal true")
+	case len(o.Malformed) > MaxMessageBytes:
+		return fmt.Errorf("--malformed exceeds %d KiB", MaxMessageBytes>>10)
+	}
+	if o.Heal != "" { // a typing error must not be found when the dependency is already broken
+		if out, err := exec.Command("/bin/sh", "-n", "-c", o.Heal).CombinedOutput(); err != nil {
+			return fmt.Errorf("--heal is not a valid shell command (%w): %s", err, strings.TrimSpace(string(out)))
+		}
 	}
 	if _, err := exec.LookPath(o.Command[0]); err != nil {
 		return fmt.Errorf("cannot run the service: %w (for shell syntax, use sh -c 'COMMAND')", err)
@@ -91,12 +116,13 @@ func (o *Options) validate() error {
 }
 
 // Run tests a service, and saves the run. An error means that nothing was run, or nothing was saved.
-// If ctx ends, the result is that of the rounds so far. No process outlives the call.
+// If ctx ends, the result is that of the rounds so far. No process of the service outlives the call.
 func Run(ctx context.Context, o Options) (*report.Service, error) {
+	o.Outage, o.Break, o.Heal = cmp.Or(o.Outage, defaultOutage), strings.TrimSpace(o.Break), strings.TrimSpace(o.Heal)
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	plan, err := selectRounds(o.Rounds, o.Skip)
+	plan, err := o.selectRounds()
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +138,9 @@ func Run(ctx context.Context, o Options) (*report.Service, error) {
 	}
 	if d.template, err = o.Message.compile(d.ids); err != nil {
 		return nil, err
+	}
+	if o.Ordered && !d.template.hasSharedKey() {
+		return nil, errors.New("--ordered needs a key that the inputs share, such as --key customer-1")
 	}
 	d.ctx, d.abort = context.WithCancelCause(ctx)
 	defer d.abort(nil)

@@ -23,19 +23,21 @@ const (
 )
 
 // tally counts the inputs by delivery state. An input is handled if it has an output. Without one,
-// it is pending until the service commits past it, and unhandled afterwards. abortedHandled counts
-// the inputs from aborted transactions that have an output.
+// it is pending until the service commits past it, and unhandled afterwards. Only awaited inputs count.
 type tally struct {
 	pending, unhandled, handled int
 	committed, outputs          int
-	duplicated, abortedHandled  int
+	duplicated                  int
 }
 
 func (t tally) missing() int { return t.pending + t.unhandled }
 
 func (d *driver) tally() tally {
 	t := tally{pending: len(d.inputs) - len(d.deliveries)}
-	for _, delivery := range d.deliveries {
+	for i, delivery := range d.deliveries {
+		if !d.inputs[i].isAwaited() {
+			continue
+		}
 		t.outputs += delivery.Reports
 		if delivery.Committed {
 			t.committed++
@@ -45,8 +47,6 @@ func (d *driver) tally() tally {
 			t.pending++
 		case testcluster.Unhandled:
 			t.unhandled++
-		case testcluster.Aborted:
-			t.abortedHandled += min(delivery.Reports, 1)
 		case testcluster.Handled:
 			t.handled++
 			t.duplicated += min(delivery.Reports-1, 1)
@@ -55,18 +55,14 @@ func (d *driver) tally() tally {
 	return t
 }
 
-// failed reports whether the service has violated its guarantee.
-func (d *driver) failed() bool {
-	t := d.tally()
-	return d.outcome == lost || d.outcome == stalled || t.abortedHandled > 0 || t.duplicated > 0 && d.Guarantee == ExactlyOnce
-}
-
 // stallTimeout outlasts the default request and session timeouts of Kafka's clients.
 func (d *driver) stallTimeout() time.Duration {
-	return max(2*d.Cluster.Patience, d.Grace) + 3*(d.profile.startup+max(d.profile.latency, d.profile.commitDelay))
+	return max(2*d.Cluster.Patience, d.Grace) + 3*(d.profile.startup+max(d.profile.latency, d.profile.commitDelay)) + d.fault.backoff
 }
 
-func (d *driver) gracePeriod() time.Duration { return max(d.Grace, 3*d.profile.latency) }
+func (d *driver) gracePeriod() time.Duration {
+	return max(d.Grace, 3*d.profile.latency) + d.fault.backoff
+}
 
 // awaitProgress is like await, but the timeout restarts with each new output or commit. Duplicates
 // extend it only a few times, because a service may repeat the same inputs forever.
@@ -135,14 +131,14 @@ func (d *driver) catchUp() bool {
 	caughtUp := func() bool {
 		connected = d.restartIfShutDown(connected)
 		handled := func(probe testcluster.Delivery) bool { return probe.State == testcluster.Handled }
-		return d.tally().pending == 0 && slices.ContainsFunc(d.deliveries[firstProbe:], handled)
+		return d.tally().pending == 0 && slices.ContainsFunc(d.deliveries[min(firstProbe, len(d.deliveries)):], handled)
 	}
 	for i := range reprobes + 1 {
 		timeout := 2*time.Second + d.profile.startup + max(d.profile.latency, d.profile.commitDelay)
 		if i == reprobes {
 			timeout = d.stallTimeout()
 		}
-		d.sendToAll(d.feeder.plain, 1+i, false)
+		d.sendProbes(1 + i)
 		if d.awaitProgress(timeout, caughtUp) {
 			return true
 		}
@@ -168,12 +164,12 @@ func (d *driver) confirmFailure(failure outcome) outcome {
 // restartIfShutDown acts as a liveness probe after a non-retriable error, on which Kafka Streams closes
 // its clients but leaves the JVM running. It returns when the service was last connected.
 func (d *driver) restartIfShutDown(connected time.Time) time.Time {
-	p := d.rejectedProcess
+	p := d.fault.rejectedProcess
 	if p == nil || p.reaped.Load() || d.cluster.Connections() > 0 {
 		return time.Now()
 	}
 	if time.Since(connected) > d.gracePeriod() {
-		d.addNote("After a non-retriable error, the service closed all its connections, but did not exit. " +
+		d.addNote("After an error, the service closed all its connections, but did not exit. " +
 			"assay restarted it. In production, that needs a liveness probe.")
 		d.procs.kill(p, "because it had closed all its connections")
 	}

@@ -130,7 +130,9 @@ func (d *driver) unwrittenInputs(commit *request) (sequences []int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, in := range d.inputs {
-		if in.outputs > 0 || in.aborted || in.offset < 0 || in.offset >= commit.offsets[in.partition] {
+		needsOutput := in.outputs == 0 && !in.aborted && !in.isGivenUp
+		isCovered := 0 <= in.offset && in.offset < commit.offsets[in.partition]
+		if !needsOutput || !isCovered {
 			continue
 		}
 		if !slices.ContainsFunc(in.attempts, func(a *produceAttempt) bool { return a.forwarded }) {

@@ -151,3 +151,10 @@ func (t *Tree) stopWatchdog() {
 	_ = t.toWatchdog.Close() // the pipe has no buffer to flush
 	_ = t.watchdog.Wait()    // it fails if a group has already ended
 }
+
+// Detach makes a command that has not started independent of the caller's terminal and signals. Unlike
+// a Tree, it and its descendants may outlive the caller.
+func Detach(cmd *exec.Cmd) { cmd.SysProcAttr = newSessionAttr() }
+
+// KillDetached kills the process group of a detached command that has started.
+func KillDetached(cmd *exec.Cmd) { kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -1,0 +1,125 @@
+package service
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/assay-project/assay/internal/proctree"
+	"github.com/assay-project/assay/internal/text"
+)
+
+// This file runs the user's --break and --heal commands. Whatever they start keeps running, because
+// it may be the user's database.
+
+// guardScript runs the heal command ($1) when its input ends, which also happens if assay is killed.
+// Its last line of input is the PID of a break command that still runs. That gets $2 seconds to
+// finish, or it could take effect after the heal. File descriptor 3 is assay's standard error.
+const guardScript = `trap : HUP INT TERM
+while read -r line; do breaker=$line; done
+left=$2
+while [ -n "$breaker" ] && kill -0 "$breaker" 2>/dev/null; do
+	[ "$left" -gt 0 ] || { kill -s KILL -- "-$breaker"; break; }
+	left=$((left - 1))
+	sleep 1
+done
+/bin/sh -c "$1" </dev/null 3>&- && exit
+status=$?
+[ "$line" = awaited ] && kill -0 "$PPID" 2>/dev/null ||
+	echo "assay: ERROR: --heal failed (exit status $status). Your dependency may still be broken: see $3" >&3
+exit "$status"`
+
+// faultCommands describes a fault that the user supplies.
+type faultCommands struct {
+	breakCommand, healCommand string
+	env                       []string
+	logPath                   string        // gets the output of both
+	timeout                   time.Duration // of each
+}
+
+// commandFault is an active fault. Its heal command runs exactly once: in heal, or when assay ends.
+type commandFault struct {
+	faultCommands
+	guard      *exec.Cmd
+	toGuard    io.WriteCloser
+	breakEnded chan struct{} // closed when breakErr is set
+	breakErr   error
+}
+
+// start starts the break command. After an error, nothing has been broken.
+func (c faultCommands) start() (f *commandFault, err error) {
+	log, err := os.OpenFile(c.logPath, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	shell := func(args ...string) *exec.Cmd {
+		cmd := exec.Command("/bin/sh", append([]string{"-c"}, args...)...)
+		cmd.Stdout, cmd.Stderr, cmd.Env = log, log, c.env
+		proctree.Detach(cmd)
+		return cmd
+	}
+	f = &commandFault{faultCommands: c, breakEnded: make(chan struct{})}
+	f.guard = shell(guardScript, "heal-guard", c.healCommand, fmt.Sprint(int(c.timeout.Seconds())), c.logPath)
+	f.guard.ExtraFiles = []*os.File{os.Stderr}
+	if f.toGuard, err = f.guard.StdinPipe(); err == nil {
+		err = f.guard.Start()
+	}
+	if err != nil {
+		log.Close()
+		return nil, fmt.Errorf("cannot prepare --heal: %w", err)
+	}
+	go func() {
+		defer close(f.breakEnded)
+		defer log.Close()
+		f.breakErr = f.runBreak(shell(c.breakCommand))
+	}()
+	return f, nil
+}
+
+func (f *commandFault) runBreak(cmd *exec.Cmd) error {
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("cannot run --break: %w", err)
+	}
+	fmt.Fprintln(f.toGuard, cmd.Process.Pid)
+	defer fmt.Fprintln(f.toGuard)
+	timer := time.AfterFunc(f.timeout, func() { proctree.KillDetached(cmd) })
+	err := cmd.Wait()
+	if !timer.Stop() {
+		return fmt.Errorf("--break did not exit within %v, and was killed: it must return once the fault is in place", f.timeout)
+	}
+	return f.describeFailure("--break", err)
+}
+
+func (f *commandFault) hasBreakEnded() bool {
+	select {
+	case <-f.breakEnded:
+		return true
+	default:
+		return false
+	}
+}
+
+// heal waits for the break command, and then runs the heal command. One that times out keeps running.
+func (f *commandFault) heal() error {
+	<-f.breakEnded
+	fmt.Fprint(f.toGuard, "awaited") // without a line ending, so it is no PID
+	f.toGuard.Close()
+	exited := make(chan error, 1)
+	go func() { exited <- f.guard.Wait() }()
+	select {
+	case err := <-exited:
+		return f.describeFailure("--heal", err)
+	case <-time.After(f.timeout):
+		return fmt.Errorf("--heal is still running after %v (its log is %s)", f.timeout, f.logPath)
+	}
+}
+
+func (f *commandFault) describeFailure(flag string, err error) error {
+	if err == nil {
+		return nil
+	}
+	log, _ := os.ReadFile(f.logPath) // it only adds detail
+	return fmt.Errorf("%s failed (%w); the last line of %s is %.300q", flag, err, f.logPath, text.LastLine(string(log)))
+}
