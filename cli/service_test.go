@@ -26,7 +26,7 @@ func TestServiceExample(t *testing.T) {
 	billing, junit := filepath.Join(dir, "billing"), filepath.Join(dir, "junit.xml")
 	built, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", billing, "../"+example[1]).CombinedOutput()
 	require.NoError(t, err, "%s", built)
-	args := slices.Concat(strings.Fields(example[2]+" --rounds withheld-output --grace 500ms --seed 1 --json"),
+	args := slices.Concat(strings.Fields(example[2]+" --rounds withheld-output --fail-fast --grace 500ms --seed 1 --json"),
 		[]string{"--message", "<b>{{.id}}", "--store", dir, "--junit", junit, "--", billing})
 
 	correct := runCLI(t, args...)
@@ -39,7 +39,7 @@ func TestServiceExample(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(buggy.stdout), &r))
 	loss := r.Anomalies[0]
 	require.Equal(t, []any{report.ServiceLost, "commit-before-output"}, []any{loss.Class, loss.Cause})
-	require.Regexp(t, `^assay service --in orders .*--message '<b>\{\{.id}}' .*--rounds withheld-output --seed 1 -- .* -commit-first$`, r.Reproduce)
+	require.Regexp(t, `^assay service --in orders .*--fail-fast --grace 500ms .*--message '<b>\{\{.id}}' .*--rounds withheld-output --seed 1 -- .* -commit-first$`, r.Reproduce)
 	require.Contains(t, readPage(t, junit), loss.Story)
 	page := readPage(t, filepath.Join(r.Run, "report.html"))
 	require.Contains(t, page, loss.Story)
@@ -73,7 +73,11 @@ func TestServiceRejectsBadInput(t *testing.T) {
 		"--in c --out b -- true":                     "want the one topic",
 		"--out b --guarantee once -- true":           "unknown guarantee",
 		"--out b --rounds kill -- true":              "unknown round",
-		"--out b --message {} -- true":               "the message has no ID",
+		"--out b --break true -- true":               "need each other",
+		"--out b --break true --heal ( -- true":      "not a valid shell command",
+		"--out b --outage 0 -- true":                 "want more than 0",
+		"--out b --ordered -- true":                  "needs a key that the inputs share",
+		"--out b --message {} --key k -- true":       "the message has no ID",
 		"--out b --message {{.ID}} -- true":          "want {{.id}}",
 		"--out b --placeholder id -- true":           "too short",
 		"--out b --placeholder XXXXXXXXXXXX -- true": "does not contain the placeholder",

@@ -31,6 +31,9 @@ status=$?
 	echo "assay: ERROR: --heal failed (exit status $status). Your dependency may still be broken: see $3" >&3
 exit "$status"`
 
+// breakScript runs the break command ($1) after a line of input, when the guard knows its PID.
+const breakScript = `read -r line && exec /bin/sh -c "$1" </dev/null`
+
 // faultCommands describes a fault that the user supplies.
 type faultCommands struct {
 	breakCommand, healCommand string
@@ -73,19 +76,24 @@ func (c faultCommands) start() (f *commandFault, err error) {
 	go func() {
 		defer close(f.breakEnded)
 		defer log.Close()
-		f.breakErr = f.runBreak(shell(c.breakCommand))
+		f.breakErr = f.runBreak(shell(breakScript, "break", c.breakCommand))
 	}()
 	return f, nil
 }
 
 func (f *commandFault) runBreak(cmd *exec.Cmd) error {
-	if err := cmd.Start(); err != nil {
+	release, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
 		return fmt.Errorf("cannot run --break: %w", err)
 	}
 	fmt.Fprintln(f.toGuard, cmd.Process.Pid)
 	defer fmt.Fprintln(f.toGuard)
+	fmt.Fprintln(release)
 	timer := time.AfterFunc(f.timeout, func() { proctree.KillDetached(cmd) })
-	err := cmd.Wait()
+	err = cmd.Wait()
 	if !timer.Stop() {
 		return fmt.Errorf("--break did not exit within %v, and was killed: it must return once the fault is in place", f.timeout)
 	}

@@ -50,3 +50,9 @@ func TestMessageExpansionIsLimited(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, template.render(1).Value, 600_000)
 }
+
+func TestIDMayBeInTheKeyAlone(t *testing.T) {
+	template, err := (&Message{Value: "{}", Key: "{{.id}}"}).compile(fixedIDs())
+	require.NoError(t, err)
+	require.Equal(t, []int{17}, fixedIDs().findInRecord(template.render(17)))
+}

@@ -6,6 +6,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,8 +20,16 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == "relay" {
 		(&relay{variant: os.Args[2], file: os.Args[3]}).run()
 	}
+	if len(os.Args) == 3 && os.Args[1] == "break-and-die" {
+		breakAndDie(os.Args[2])
+	}
 	os.Exit(m.Run())
 }
+
+// The relay's dependency is broken while its FILE exists with this suffix.
+const brokenSuffix = ".broken"
+
+const malformedOrder = "{"
 
 // relay copies orders to invoices. Unless its variant says otherwise, it does so at least once.
 type relay struct {
@@ -44,6 +53,8 @@ func (r *relay) options() []kgo.Opt {
 	return append(options, map[string][]kgo.Opt{
 		"transactional":    {kgo.TransactionalID(fmt.Sprint("billing-", os.Getpid())), kgo.ServerSideBalancer()},
 		"read-uncommitted": {kgo.FetchIsolationLevel(kgo.ReadUncommitted())},
+		"two-bugs":         {kgo.FetchIsolationLevel(kgo.ReadUncommitted())},
+		"gives-up":         {kgo.DisableIdempotentWrite(), kgo.RecordRetries(1)},
 		"latest":           {kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())},
 		"acks-1":           {kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())},
 	}[r.variant]...)
@@ -80,6 +91,9 @@ func (r *relay) run() {
 	}
 	for {
 		orders := r.PollFetches(ctx).Records()
+		for r.variant == "file-by-count" && len(orders) < 30 {
+			orders = append(orders, r.PollFetches(ctx).Records()...)
+		}
 		if r.variant == "file-commit-first" {
 			must(r.CommitRecords(ctx, orders...))
 		}
@@ -87,9 +101,28 @@ func (r *relay) run() {
 			must(r.CommitRecords(ctx, orders...))
 			os.Exit(0)
 		}
-		r.process(orders)
-		must(r.CommitRecords(ctx, orders...))
+		r.process(r.admit(orders))
+		if r.variant != "no-commits" {
+			must(r.CommitRecords(ctx, orders...))
+		}
 	}
+}
+
+// admit returns the orders that the relay goes on to process.
+func (r *relay) admit(fetched []*kgo.Record) []*kgo.Record {
+	orders := slices.DeleteFunc(slices.Clone(fetched), func(order *kgo.Record) bool { return string(order.Value) == malformedOrder })
+	_, err := os.Stat(r.file + brokenSuffix)
+	switch isBroken := err == nil; {
+	case r.variant == "drop-batch" && (isBroken || len(orders) < len(fetched)):
+		return nil
+	case isBroken:
+		log.Fatal("the dependency is broken")
+	case r.variant == "full-queue":
+		return orders[:min(len(orders), 500)]
+	case r.variant == "file-reversed":
+		slices.Reverse(orders)
+	}
+	return orders
 }
 
 func (r *relay) process(orders []*kgo.Record) {
@@ -124,7 +157,7 @@ func (r *relay) process(orders []*kgo.Record) {
 
 func (r *relay) handleFailure(failed kgo.ProduceResult) {
 	switch r.variant {
-	case "ignore-errors", "fan-out", "two-parts", "two-parts-delayed":
+	case "ignore-errors", "two-bugs", "gives-up", "no-commits", "fan-out", "two-parts", "two-parts-delayed":
 	case "dead-letters":
 		must(r.ProduceSync(context.Background(), &kgo.Record{Topic: "dead", Value: failed.Record.Value}).FirstErr())
 	case "unchecked-dead-letters":

@@ -16,13 +16,15 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-const testGrace = 500 * time.Millisecond
+const testGrace, shortPatience = 500 * time.Millisecond, 8 * time.Second
 
 func relayOptions(t *testing.T, variant string, rounds ...string) Options {
 	o := Default()
 	o.Store, o.Grace, o.Cluster.Seed, o.Rounds = t.TempDir(), testGrace, 1, rounds
 	file := filepath.Join(o.Store, "invoices")
 	o.In, o.Out, o.Command = "orders", []string{"invoices", "dead"}, []string{os.Args[0], "relay", variant, file}
+	marker := text.ShellWord(file + brokenSuffix)
+	o.Break, o.Heal, o.Outage, o.Malformed = "touch "+marker, "rm "+marker, 3*time.Second, []byte(malformedOrder)
 	if strings.HasPrefix(variant, "file") {
 		o.Out, o.OutCommand = nil, "cat "+text.ShellWord(file)
 	}
@@ -84,6 +86,10 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 		{"acks-1", "unacknowledged-output", "producer-retry", report.ServiceDuplicated},
 		{"file", "kill-before-commit", "redelivery", report.ServiceDuplicated},
 		{"read-uncommitted", "aborted-input", "read-uncommitted", report.ServiceAbortedProcessed},
+		{"full-queue", "backlog", "dropped-under-load", report.ServiceLost},
+		{"gives-up", "output-outage", "ignored-send-error", report.ServiceLost},
+		{"drop-batch", "dependency", "skipped-after-error", report.ServiceLost},
+		{"drop-batch", "malformed-input", "dropped-with-malformed", report.ServiceLost},
 		{"hang", "rejected-output", "no-progress", report.ServiceStalled},
 	} {
 		t.Run(c.variant+"/"+c.round, func(t *testing.T) {
@@ -92,12 +98,22 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 			case report.ServiceDuplicated:
 				o.Guarantee = ExactlyOnce
 			case report.ServiceStalled:
-				o.Cluster.Patience = 8 * time.Second
+				o.Cluster.Patience = shortPatience
 			}
 			a := requireVerdict(t.Context(), t, o, "invalid").Anomalies[0]
 			require.Equal(t, []any{c.class, c.round, c.cause}, []any{a.Class, a.Round, a.Cause})
 		})
 	}
+}
+
+func TestOrderIsCheckedOnRequest(t *testing.T) {
+	trials.Integration(t, "runs a service in real time")
+	t.Parallel()
+	o := relayOptions(t, "file-reversed", "kill-before-commit")
+	o.Message.Key = "k"
+	requireVerdict(t.Context(), t, o, "valid")
+	o.Ordered = true
+	require.Equal(t, report.ServiceReordered, requireVerdict(t.Context(), t, o, "invalid").Anomalies[0].Class)
 }
 
 func TestDelayedSecondOutputIsNotALoss(t *testing.T) {

@@ -1,0 +1,82 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/trials"
+	"github.com/assay-project/assay/report"
+)
+
+func violations(r *report.Service) (all []string) {
+	for _, a := range r.Anomalies {
+		if !a.Permitted {
+			all = append(all, fmt.Sprint(a.Class, " ", a.Round, " ", a.Cause))
+		}
+	}
+	return all
+}
+
+func TestEachRoundIsChargedWithItsOwnDamage(t *testing.T) {
+	trials.Integration(t, "runs a service in real time")
+	t.Parallel()
+	const aborted = "aborted-but-processed aborted-input read-uncommitted"
+	o := relayOptions(t, "two-bugs", "aborted-input", "rejected-output", "kill-before-commit")
+	var progress strings.Builder
+	o.Log = func(line string) { progress.WriteString(line) }
+	r := requireVerdict(t.Context(), t, o, "invalid")
+	require.Equal(t, []string{"lost rejected-output ignored-send-error", aborted}, violations(r))
+	require.Regexp(t, `rejected-output: FOUND \d+ lost.*kill-before-commit: fired`, progress.String())
+
+	o.FailFast = true
+	r = requireVerdict(t.Context(), t, o, "invalid")
+	require.Equal(t, []string{aborted}, violations(r))
+	require.Equal(t, report.RoundNotRun, r.Rounds[2].Status)
+}
+
+func TestOvertakenInputIsLostWithoutCommits(t *testing.T) {
+	trials.Integration(t, "runs a service in real time")
+	t.Parallel()
+	o := relayOptions(t, "no-commits", "rejected-output")
+	o.Cluster.Patience = shortPatience
+	require.Equal(t, []string{"lost rejected-output ignored-send-error"}, violations(requireVerdict(t.Context(), t, o, "invalid")))
+}
+
+func TestServiceThatFlushesByCountIsValid(t *testing.T) {
+	trials.Integration(t, "runs a service in real time")
+	t.Parallel()
+	o := relayOptions(t, "file-by-count", "kill-while-busy")
+	o.Cluster.Patience, o.Ordered, o.Message.Key, o.Break, o.Heal = shortPatience, true, "k", "", ""
+	r := requireVerdict(t.Context(), t, o, "valid")
+	require.Contains(t, fmt.Sprint(r.Untested), "--break COMMAND")
+	require.NotContains(t, fmt.Sprint(r.Untested), "--ordered")
+}
+
+func TestDependencyIsAlwaysHealed(t *testing.T) {
+	trials.Integration(t, "runs services in real time")
+	t.Parallel()
+	o := relayOptions(t, "file", dependencyRound)
+	marker := o.Command[3] + brokenSuffix
+	o.OutCommand = fmt.Sprintf("test -e %q || %s", marker, o.OutCommand) // prints nothing during the fault
+	require.Equal(t, report.RoundFired, requireVerdict(t.Context(), t, o, "valid").Rounds[1].Status)
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	interrupted := o
+	interrupted.Outage, interrupted.Log = time.Hour, func(line string) {
+		if line == "running --break" {
+			interrupt()
+		}
+	}
+	r := requireVerdict(ctx, t, interrupted, "unknown")
+	require.Contains(t, fmt.Sprint(r.Events), "--heal succeeded")
+	require.NoFileExists(t, marker)
+
+	o.Heal = "echo denied; false"
+	require.Regexp(t, "denied.*may still be broken", requireVerdict(t.Context(), t, o, "error").HealError)
+}
