@@ -105,9 +105,9 @@ func (f *showFlags) validate(hasRun bool) error {
 func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 	if service.IsRun(path) {
 		if f.wantsWindow() {
-			return errors.New("a service test records no incidents or windows: use --message or --anomaly")
+			return a.showServiceWindow(ctx, path, f)
 		}
-		return a.showService(path, f.isSet, f.message, f.anomaly)
+		return a.showService(ctx, path, f.isSet, f.message, f.anomaly)
 	}
 	if err := checkPathExists(path); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,7 +27,7 @@ func (v *messageValue) Set(word string) error {
 }
 
 // showService shows a saved service test: one message, one anomaly, or else the result.
-func (a *app) showService(dir string, isSet func(flag string) bool, message int64, anomaly string) error {
+func (a *app) showService(ctx context.Context, dir string, isSet func(flag string) bool, message int64, anomaly string) error {
 	r, err := service.ReadResult(dir)
 	id := fmt.Sprint("m-", message)
 	switch {
@@ -51,7 +52,57 @@ func (a *app) showService(dir string, isSet func(flag string) bool, message int6
 	if err != nil {
 		return err
 	}
-	return r.MessageText(a.stdout, m, a.term)
+	if err := r.MessageText(a.stdout, m, a.term); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(r.Anomalies, func(a report.ServiceAnomaly) bool { return a.Example == m.ID }); i >= 0 {
+		return a.showServiceLog(ctx, dir, &r.Anomalies[i])
+	}
+	return nil
+}
+
+// showServiceLog prints the window around an anomaly.
+func (a *app) showServiceLog(ctx context.Context, dir string, anomaly *report.ServiceAnomaly) error {
+	recording, err := service.ReadRecording(dir)
+	if err != nil {
+		return err
+	}
+	q := recording.IncidentWindow(anomaly)
+	q.Limit = incidentWindowLimit
+	view, err := recording.Incident(ctx, anomaly, q)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(a.stdout)
+	return view.Window.WriteText(a.stdout, a.term)
+}
+
+// showServiceWindow prints a time window or an incident. Each anomaly of a service is an incident.
+func (a *app) showServiceWindow(ctx context.Context, dir string, f *showFlags) error {
+	recording, err := service.ReadRecording(dir)
+	if err != nil {
+		return err
+	}
+	if !f.isSet("incident") {
+		w, err := recording.Window(ctx, f.window.apply(report.WindowQuery{ToMS: -1, Limit: windowLimit}, f.isSet))
+		if err != nil {
+			return err
+		}
+		return a.printResult(f.json, w, 0, func() error { return w.WriteText(a.stdout, a.term) })
+	}
+	if err := checkIncidentNumber(f.incident, len(recording.Result.Anomalies)); err != nil {
+		return err
+	}
+	anomaly := &recording.Result.Anomalies[f.incident-1]
+	q, err := f.incidentQuery(recording.IncidentWindow(anomaly))
+	if err != nil {
+		return err
+	}
+	view, err := recording.Incident(ctx, anomaly, q)
+	if err != nil {
+		return err
+	}
+	return a.printResult(f.json, view, 0, func() error { return view.WriteText(a.stdout, a.term) })
 }
 
 // checkService prints the stored verdict of a service test, which has no history to check again.

@@ -84,21 +84,16 @@ func (a *app) showIncident(ctx context.Context, path string, f *showFlags, assum
 		return err
 	}
 	incidents := d.Summary.Incidents
-	if len(incidents) == 0 {
-		return fmt.Errorf("incident %d: this run has no incidents", f.incident)
-	}
-	if f.incident < 1 || f.incident > len(incidents) {
-		return fmt.Errorf("incident %d: this run has incidents 1 to %d", f.incident, len(incidents))
+	if err := checkIncidentNumber(f.incident, len(incidents)); err != nil {
+		return err
 	}
 	in := &incidents[f.incident-1]
 	q := report.IncidentWindow(in)
-	q.Limit = incidentWindowLimit
 	if in.Unanalyzed { // it has no times
 		q.ToMS = -1
 	}
-	if q = f.window.apply(q, f.isSet); q.ToMS >= 0 && q.ToMS < q.FromMS {
-		return fmt.Errorf("the window would end at %v, before it begins at %v: set both --from and --to",
-			time.Duration(q.ToMS)*time.Millisecond, time.Duration(q.FromMS)*time.Millisecond)
+	if q, err = f.incidentQuery(q); err != nil {
+		return err
 	}
 	recording, err := a.readRecording(path, d)
 	if err != nil {
@@ -109,4 +104,24 @@ func (a *app) showIncident(ctx context.Context, path string, f *showFlags, assum
 		return err
 	}
 	return a.printResult(f.json, view, 0, func() error { return view.WriteText(a.stdout, a.term) })
+}
+
+func checkIncidentNumber(number, count int) error {
+	if count == 0 {
+		return fmt.Errorf("incident %d: this run has no incidents", number)
+	}
+	if number < 1 || number > count {
+		return fmt.Errorf("incident %d: this run has incidents 1 to %d", number, count)
+	}
+	return nil
+}
+
+// incidentQuery applies the flags to the window around an incident.
+func (f *showFlags) incidentQuery(q report.WindowQuery) (report.WindowQuery, error) {
+	q.Limit = incidentWindowLimit
+	if q = f.window.apply(q, f.isSet); q.ToMS >= 0 && q.ToMS < q.FromMS {
+		return q, fmt.Errorf("the window would end at %v, before it begins at %v: set both --from and --to",
+			time.Duration(q.ToMS)*time.Millisecond, time.Duration(q.FromMS)*time.Millisecond)
+	}
+	return q, nil
 }

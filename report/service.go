@@ -133,15 +133,44 @@ func (s *Service) countRounds(status RoundStatus) (n int) {
 	return n
 }
 
-// headline is the verdict in one line.
+// headline is the verdict in one line. A failed heal comes first, because the user must act on it.
 func (s *Service) headline() string {
+	if s.HealError == "" {
+		return s.outcomeText()
+	}
+	if failures := s.failures(); len(failures) > 0 {
+		return fmt.Sprintf("%s. The test also found: %s", strings.TrimSuffix(s.HealError, "."), serviceCounts(failures))
+	}
+	return s.HealError
+}
+
+// errorLines returns the harness's error, unless the headline states it.
+func (s *Service) errorLines() []string {
+	if strings.Contains(s.headline(), s.Error) {
+		return nil
+	}
+	return []string{s.Error}
+}
+
+// untestedLines lists what a valid verdict does not cover.
+func (s *Service) untestedLines() (lines []string) {
+	if s.Exit != judge.ExitValid {
+		return nil
+	}
+	for _, gap := range s.Untested {
+		line := gap.What
+		if gap.Flag != "" {
+			line += ": " + gap.Flag
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (s *Service) outcomeText() string {
 	switch {
 	case s.Exit == judge.ExitInvalid:
-		var counts []string
-		for _, a := range s.failures() {
-			counts = append(counts, a.countText())
-		}
-		return fmt.Sprintf("%s: %s", text.Count(s.Inputs, "input"), strings.Join(counts, ", "))
+		return text.Count(s.Inputs, "input") + ": " + serviceCounts(s.failures())
 	case s.Exit == judge.ExitUnknown && len(s.Unknown) > 0:
 		reason, _, _ := strings.Cut(s.Unknown[0], ". ")
 		return reason
@@ -156,11 +185,16 @@ func (s *Service) headline() string {
 		text.Count(s.Inputs, "input"), text.Count(s.countRounds(RoundFired), "fault"), duplicated)
 }
 
-// roundRows returns a table of the rounds that sent input.
+// isListed reports whether a round has a number in the table and in the chart.
+func (s *Service) isListed(r *ServiceRound) bool {
+	return r.Inputs > 0 || len(s.failuresIn(r.Name)) > 0
+}
+
+// roundRows returns a table of the rounds.
 func (s *Service) roundRows() [][]string {
 	rows := [][]string{{"round", "inputs", "duplicated", "result"}}
 	for _, r := range s.Rounds {
-		if r.Inputs == 0 {
+		if !s.isListed(&r) {
 			continue
 		}
 		result := hyphensToSpaces(r.Status)
@@ -170,9 +204,7 @@ func (s *Service) roundRows() [][]string {
 		case RoundBaseline:
 			result = r.Detail
 		}
-		if a := s.failureIn(r.Name); a != nil {
-			result = a.countText()
-		}
+		result = cmp.Or(serviceCounts(s.failuresIn(r.Name)), result)
 		rows = append(rows,
 			[]string{fmt.Sprintf("%2d %s", len(rows), r.Name),
 				text.Thousands(r.Inputs), text.Thousands(r.Duplicated), result})
@@ -180,13 +212,8 @@ func (s *Service) roundRows() [][]string {
 	return rows
 }
 
-func (s *Service) failureIn(round string) *ServiceAnomaly {
-	for _, a := range s.failures() {
-		if a.Round == round {
-			return &a
-		}
-	}
-	return nil
+func (s *Service) failuresIn(round string) []ServiceAnomaly {
+	return slices.DeleteFunc(s.failures(), func(a ServiceAnomaly) bool { return a.Round != round })
 }
 
 // unfiredFaultLines lists the faults that never fired, with one line for each reason.
@@ -242,21 +269,35 @@ func (s *Service) Line(name string) RunLine {
 	return RunLine{Name: name, Verdict: s.Verdict, Text: s.headline(), About: about}
 }
 
-// JUnit writes a test case for the verdict, and one for each round.
+// JUnit writes a test case for the verdict, and one for each round. A failed heal is a case too.
 func (s *Service) JUnit(w io.Writer) error {
 	suite := JUnitSuite{Name: "assay service"}
+	if s.HealError != "" {
+		suite.Add("heal", "", RowFail, JUnitReason{Message: s.HealError})
+	}
+	if lines := s.untestedLines(); len(lines) > 0 {
+		suite.Output = "Not tested:\n" + strings.Join(lines, "\n")
+	}
 	verdict := map[int]RowStatus{judge.ExitValid: RowPass, judge.ExitInvalid: RowFail}[s.Exit]
-	details := strings.Join(slices.Concat(s.Unknown, s.LastLines, []string{s.Run, s.Reproduce}), "\n")
+	details := strings.Join(slices.Concat(s.errorLines(), s.Unknown, s.LastLines, []string{s.Run, s.Reproduce}), "\n")
 	suite.Add("verdict", fmt.Sprintf("%.3f", ms(s.WallMS).Seconds()),
 		verdict, JUnitReason{Message: s.headline(), Details: details})
 	for _, r := range s.Rounds {
 		status, reason := RowUnsupported, JUnitReason{Message: cmp.Or(r.Detail, hyphensToSpaces(r.Status))}
-		if a := s.failureIn(r.Name); a != nil {
-			status, reason = RowFail, JUnitReason{Message: a.title(), Details: a.Story + "\n" + a.Remedy + "\n" + s.Reproduce}
+		if failures := s.failuresIn(r.Name); len(failures) > 0 {
+			status, reason = RowFail, s.junitReason(failures)
 		} else if slices.Contains([]RoundStatus{RoundBaseline, RoundFired, RoundAvoided}, r.Status) {
 			status = RowPass
 		}
 		suite.Add(r.Name, fmt.Sprintf("%.3f", ms(r.DurationMS).Seconds()), status, reason)
 	}
 	return WriteJUnit(w, suite)
+}
+
+func (s *Service) junitReason(failures []ServiceAnomaly) JUnitReason {
+	var titles, details []string
+	for _, a := range failures {
+		titles, details = append(titles, a.title()), append(details, a.Story, a.Remedy)
+	}
+	return JUnitReason{Message: strings.Join(titles, "; "), Details: strings.Join(append(details, s.Reproduce), "\n")}
 }

@@ -1,9 +1,9 @@
 package report
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -12,10 +12,29 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
+// serviceWindowLimit is the most entries that the page lists around an anomaly.
+const serviceWindowLimit = 200
+
 // HTML writes the result of testing a user's Kafka application as one page, without scripts or
 // external resources. messages holds the trace of each input message that was sent to the
 // application.
 func (s *Service) HTML(w io.Writer, messages []ServiceMessage) error {
+	return (&ServiceRecording{Result: s, Messages: messages}).HTML(context.Background(), w)
+}
+
+// HTML is like Service.HTML, and includes the service's log around each finding.
+func (r *ServiceRecording) HTML(ctx context.Context, w io.Writer) error {
+	s, messages := r.Result, r.Messages
+	var findings g.Group
+	for _, f := range s.findings() {
+		q := r.IncidentWindow(f.ServiceAnomaly)
+		q.Limit = serviceWindowLimit
+		incident, err := r.Incident(ctx, f.ServiceAnomaly, q)
+		if err != nil {
+			return err
+		}
+		findings = append(findings, f.render(&incident.Window))
+	}
 	list := func(title string, items []string) g.Node {
 		return g.If(len(items) > 0, section(title, noteList(items)))
 	}
@@ -28,8 +47,10 @@ func (s *Service) HTML(w io.Writer, messages []ServiceMessage) error {
 			{"wall time", formatSeconds(ms(s.WallMS))},
 		})),
 		h.Main(
+			list("The harness failed", s.errorLines()),
 			list("Inconclusive", s.Unknown),
-			g.Map(s.failures(), func(a ServiceAnomaly) g.Node { return s.anomalySection(&a, messages) }),
+			findings,
+			list("Not tested", s.untestedLines()),
 			verbatim("The service's last lines", strings.Join(s.LastLines, "\n")),
 			g.If(len(messages) > 0, section("Rounds", s.chart(messages), tableLayout("lrrl").simpleTable(s.roundRows()))),
 			list("Faults that never fired", s.unfiredFaultLines()),
@@ -39,13 +60,20 @@ func (s *Service) HTML(w io.Writer, messages []ServiceMessage) error {
 			verbatim("Reproduce", s.Reproduce))))
 }
 
-func (s *Service) anomalySection(a *ServiceAnomaly, messages []ServiceMessage) g.Node {
-	example := slices.IndexFunc(messages, func(m ServiceMessage) bool { return m.ID == a.Example })
-	return section(a.title(),
-		h.P(g.Text(a.Story)),
-		h.P(h.B(g.Text("Usual remedy: ")), g.Text(a.Remedy)),
-		g.Iff(example >= 0, func() g.Node { return tableLayout("rl").simpleTable(s.timeline(&messages[example])) }),
-		h.Details(h.Summary(g.Textf("%d of %d IDs", len(a.IDs), a.Count)), mutedParagraph(g.Text(strings.Join(a.IDs, " ")))))
+func (f *serviceFinding) render(w *Window) g.Node {
+	command := fmt.Sprintf("assay show RUN --from %v --to %v", ms(w.FromMS), ms(w.ToMS))
+	return section(f.title(),
+		h.P(g.Text(f.Story)),
+		h.P(h.B(g.Text("Usual remedy: ")), g.Text(f.Remedy)),
+		g.If(len(f.repeats) > 0, h.P(g.Text(f.repeatsText()))),
+		h.H3(g.Text(w.title())),
+		h.Div(h.Class("entries service"), h.TabIndex("0"), h.Role("region"), h.Aria("label", "Events in time order"),
+			g.Map(w.Entries, renderEntry)),
+		mutedParagraph(g.Text(strings.Join(w.Notes, " ")+" To list more: "), h.Code(g.Text(command))),
+		g.Map(append([]ServiceAnomaly{*f.ServiceAnomaly}, f.repeats...), func(a ServiceAnomaly) g.Node {
+			title := fmt.Sprintf("%d of %d IDs in round %s", len(a.IDs), a.Count, a.Round)
+			return disclosure(title, false, mutedParagraph(g.Text(strings.Join(a.IDs, " "))))
+		}))
 }
 
 // chart renders histograms by send time, one for all inputs and one for each anomaly class.
@@ -56,7 +84,7 @@ func (s *Service) chart(messages []ServiceMessage) g.Node {
 	label := func(fraction float64) string { return text.Seconds(ms(int64(fraction*float64(length))), 1) }
 	var lines, marks, axis g.Group
 	for _, r := range s.Rounds {
-		if r.Inputs > 0 {
+		if s.isListed(&r) {
 			left := h.Style(fmt.Sprintf("left:%.2f%%", 100*float64(r.StartMS)/float64(length)))
 			lines = append(lines, h.Div(h.Class("cursor"), left))
 			marks = append(marks, h.A(left, h.Title(r.Name), g.Text(fmt.Sprint(len(marks)+1))))
@@ -72,7 +100,7 @@ func (s *Service) chart(messages []ServiceMessage) g.Node {
 		return chartRow(name, "plot bins "+color, histogramBars(counts, label), lines)
 	}
 	rows := g.Group{chartRow("round", "marks", marks), bars("inputs", "ok", "")}
-	for _, a := range s.Anomalies {
+	for _, a := range sumByClass(s.Anomalies) {
 		color := "fail"
 		if a.Permitted {
 			color = "weak"

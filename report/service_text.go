@@ -5,7 +5,6 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -31,14 +30,18 @@ func (s *Service) Text(w io.Writer, term Terminal) error {
 		p.line("  %s", sanitize(line))
 	}
 	list("Inconclusive", s.Unknown)
-	for _, a := range s.failures() {
-		p.printServiceAnomaly(&a)
+	for _, f := range s.findings() {
+		p.printServiceAnomaly(f.ServiceAnomaly)
+		p.paragraph(2, f.repeatsText())
+		p.line("  The log around it: assay show %s --incident %d", text.ShellWord(s.Run), f.number)
 	}
+	list("Not tested", s.untestedLines())
+	list("The harness failed", s.errorLines())
 	list("Notes", s.Notes)
 	p.blankLine()
 	p.line("Report: %s", filepath.Join(s.Run, histories.ReportFile))
 	p.line("Logs:   %s", filepath.Join(s.Run, histories.NodesDir))
-	if s.Exit == judge.ExitInvalid {
+	if len(s.failures()) > 0 {
 		p.line("Repeat the failing round:\n%s", s.Reproduce)
 	}
 	p.blankLine()
@@ -67,5 +70,14 @@ func (s *Service) MessageText(w io.Writer, m *ServiceMessage, term Terminal) err
 	}
 	p.section(sanitize(title))
 	p.indentedTable(s.timeline(m), 2)
+	return p.flush(w)
+}
+
+// WriteText writes the anomaly's explanation and its window, for a terminal.
+func (in *ServiceIncident) WriteText(w io.Writer, term Terminal) error {
+	p := newPrinter(term)
+	p.printServiceAnomaly(in.Incident)
+	p.blankLine()
+	p.printWindow(&in.Window)
 	return p.flush(w)
 }

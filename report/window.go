@@ -68,6 +68,7 @@ type WindowEntry struct {
 	Op *int64 `json:"op,omitempty"`
 
 	order int64 // its position in its source, which breaks ties in time
+	rank  int64 // if positive, a limit keeps the lowest ranks of its class instead of the earliest entries
 }
 
 // Window lists what happened in a period of a run, in time order.
@@ -158,9 +159,8 @@ func (r *Recording) Window(ctx context.Context, q WindowQuery) (*Window, error) 
 		}
 	}
 	if len(q.Nodes) > 0 {
-		nodes := r.nodes()
-		if i := slices.IndexFunc(q.Nodes, func(n string) bool { return !slices.Contains(nodes, n) }); i >= 0 {
-			return nil, fmt.Errorf("unknown node %q (this run has %s)", q.Nodes[i], cmp.Or(sanitize(strings.Join(nodes, ", ")), "none"))
+		if err := checkNodes(q.Nodes, r.nodes()); err != nil {
+			return nil, err
 		}
 	}
 	windows, err := r.Windows(ctx, q)
@@ -168,6 +168,13 @@ func (r *Recording) Window(ctx context.Context, q WindowQuery) (*Window, error) 
 		return nil, err
 	}
 	return windows[0], nil
+}
+
+func checkNodes(wanted, known []string) error {
+	if i := slices.IndexFunc(wanted, func(n string) bool { return !slices.Contains(known, n) }); i >= 0 {
+		return fmt.Errorf("unknown node %q (this run has %s)", wanted[i], cmp.Or(sanitize(strings.Join(known, ", ")), "none"))
+	}
+	return nil
 }
 
 // nodes returns the sorted names of all nodes that the recording mentions.

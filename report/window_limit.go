@@ -3,6 +3,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -17,12 +18,15 @@ type entryClass int
 const (
 	classFault entryClass = iota
 	classLeader
+	classExample    // an event of the example of a service's anomaly
+	classExampleLog // a log entry that names that example
 	classLogWarning
 	classLogTruncation
 	classStateEvent // a node event that is not part of the steady flow of messages
 	classLog
 	classUnsuccessfulOp
 	classOp
+	classInput // an event of any input of a service
 	classRoutineEvent
 	classEarlyOp    // like classOp, but before the incident
 	classEarlyEvent // like classRoutineEvent, but before the incident
@@ -38,12 +42,15 @@ var entryClasses = [classCount]struct {
 }{
 	classFault:          {0, kindFault, "fault or note", "faults and notes"},
 	classLeader:         {0, kindLeader, "leader or ISR change", "leader and ISR changes"},
+	classExample:        {1, kindOp, "event of the example", "events of the example"},
+	classExampleLog:     {1, kindLog, "log entry about the example", "log entries about the example"},
 	classLogWarning:     {1, kindLog, "logged warning", "logged warnings"},
 	classLogTruncation:  {1, kindLog, "logged truncation", "logged truncations"},
 	classStateEvent:     {1, kindEvent, "notable node event", "notable node events"},
 	classLog:            {2, kindLog, "routine log entry", "routine log entries"},
 	classUnsuccessfulOp: {2, kindOp, "unsuccessful operation", "unsuccessful operations"},
 	classOp:             {2, kindOp, "successful operation", "successful operations"},
+	classInput:          {2, kindOp, "input event", "input events"},
 	classRoutineEvent:   {2, kindEvent, "routine node event", "routine node events"},
 	classEarlyOp:        {3, kindOp, "earlier successful operation", "earlier successful operations"},
 	classEarlyEvent:     {3, kindEvent, "earlier routine node event", "earlier routine node events"},
@@ -55,7 +62,7 @@ type windowBuilder struct {
 	classes [classCount]earliestEntries
 }
 
-// earliestEntries keeps the earliest entries of a class, and counts the others.
+// earliestEntries keeps the earliest entries of a class, or those of the lowest rank, and counts the others.
 type earliestEntries struct {
 	kept           []WindowEntry
 	omitted        int64
@@ -74,7 +81,7 @@ func newWindowBuilder(q WindowQuery) *windowBuilder {
 }
 
 func (c *earliestEntries) add(e WindowEntry, limit int) {
-	if e.AtMS > c.firstOmittedMS {
+	if e.rank == 0 && e.AtMS > c.firstOmittedMS {
 		c.omitted++
 		return
 	}
@@ -85,10 +92,10 @@ func (c *earliestEntries) add(e WindowEntry, limit int) {
 }
 
 func (c *earliestEntries) truncate(n int) {
-	slices.SortStableFunc(c.kept, compareEntries)
+	slices.SortStableFunc(c.kept, func(a, b WindowEntry) int { return cmp.Or(cmp.Compare(a.rank, b.rank), compareEntries(a, b)) })
 	if len(c.kept) > n {
 		c.omitted += int64(len(c.kept) - n)
-		c.firstOmittedMS = min(c.firstOmittedMS, c.kept[n].AtMS)
+		c.firstOmittedMS = min(c.firstOmittedMS, slices.MinFunc(c.kept[n:], compareEntries).AtMS)
 		c.kept = c.kept[:n]
 	}
 }

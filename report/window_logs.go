@@ -137,16 +137,20 @@ func (l *serverLogs) readNode(ctx context.Context, node string, visit func(strin
 // colorPattern matches the escape sequences with which servers color their logs.
 var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
-func (l *serverLogs) entry(node string, logged *serverlog.Entry) WindowEntry {
+func logEntry(node string, logged *serverlog.Entry) WindowEntry {
 	lines := strings.Split(colorPattern.ReplaceAllString(logged.Full(), ""), "\n")
 	for i, line := range lines {
 		lines[i] = strings.TrimRight(sanitize(strings.ReplaceAll(line, "\t", "    ")), " ")
 	}
 	node = sanitize(node)
-	e := WindowEntry{
+	return WindowEntry{
 		AtMS: nsToMS(int64(logged.At)), Kind: kindLog, Nodes: []string{node},
 		Text: node + ": " + strings.Join(lines, "\n"), Warning: logged.IsWarning(),
 	}
+}
+
+func (l *serverLogs) entry(node string, logged *serverlog.Entry) WindowEntry {
+	e := logEntry(node, logged)
 	for name := range logged.Names {
 		e.Parts = append(e.Parts, l.partitions[name]...)
 	}

@@ -2,6 +2,7 @@ package service
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,9 +16,15 @@ import (
 
 // A saved run has these files, the HTML report, and the service's logs.
 const (
-	ResultFile   = "service.json"   // a report.Service
+	ResultFile   = "service.json"   // a report.Service, and the times of the logs
 	messagesFile = "messages.jsonl" // a report.ServiceMessage for each input
 )
+
+// savedResult is the content of ResultFile.
+type savedResult struct {
+	report.Service
+	LogMarks json.RawMessage `json:"log_marks,omitempty"`
+}
 
 func (d *driver) save(r *report.Service) error {
 	var messages []report.ServiceMessage
@@ -29,11 +36,16 @@ func (d *driver) save(r *report.Service) error {
 		}
 		messages = append(messages, m)
 	}
-	if err := r.HTML(&page, messages); err != nil {
+	marks, err := json.Marshal(d.procs.logMarks())
+	if err != nil {
+		return err
+	}
+	recording := report.ServiceRecording{Result: r, Messages: messages, Files: os.DirFS(d.dir.Dir()), LogMarks: marks}
+	if err := recording.HTML(context.WithoutCancel(d.ctx), &page); err != nil {
 		return err
 	}
 	return errors.Join(d.dir.WriteFile(messagesFile, lines.Bytes()), d.dir.WriteFile(histories.ReportFile, page.Bytes()),
-		d.dir.WriteJSON(ResultFile, r))
+		d.dir.WriteJSON(ResultFile, savedResult{*r, marks}))
 }
 
 // IsRun reports whether a directory is a saved service test.
@@ -44,12 +56,20 @@ func IsRun(dir string) bool {
 
 // ReadResult reads the result of a saved run.
 func ReadResult(dir string) (*report.Service, error) {
+	saved, err := readSavedResult(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &saved.Service, nil
+}
+
+func readSavedResult(dir string) (*savedResult, error) {
 	path := filepath.Join(dir, ResultFile)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	var r report.Service
+	var r savedResult
 	if err := json.Unmarshal(content, &r); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -62,20 +82,46 @@ func ReadResult(dir string) (*report.Service, error) {
 
 // ReadMessage reads one input of a saved run, by its ID or by "m-" and its sequence number.
 func ReadMessage(dir, id string) (*report.ServiceMessage, error) {
+	messages, err := readMessages(dir)
+	for i := range messages {
+		if id == messages[i].ID || id == fmt.Sprint("m-", i+1) {
+			return &messages[i], nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("the run has no message %s (want an ID, or 1 to %d)", id, len(messages))
+}
+
+// ReadRecording reads a saved run. Its logs are read on demand.
+func ReadRecording(dir string) (*report.ServiceRecording, error) {
+	saved, err := readSavedResult(dir)
+	if err != nil {
+		return nil, err
+	}
+	messages, err := readMessages(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &report.ServiceRecording{Result: &saved.Service, Messages: messages, Files: os.DirFS(dir), LogMarks: saved.LogMarks}, nil
+}
+
+// readMessages returns the inputs of a saved run, up to any error.
+func readMessages(dir string) (messages []report.ServiceMessage, err error) {
 	file, err := os.Open(filepath.Join(dir, messagesFile))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	for lines, sequence := json.NewDecoder(file), 1; ; sequence++ {
+	for lines := json.NewDecoder(file); ; {
 		var m report.ServiceMessage
 		switch err := lines.Decode(&m); {
 		case errors.Is(err, io.EOF):
-			return nil, fmt.Errorf("the run has no message %s (want an ID, or 1 to %d)", id, sequence-1)
+			return messages, nil
 		case err != nil:
-			return nil, fmt.Errorf("%s: %w", file.Name(), err)
-		case id == m.ID || id == fmt.Sprint("m-", sequence):
-			return &m, nil
+			return messages, fmt.Errorf("%s: %w", file.Name(), err)
 		}
+		messages = append(messages, m)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/proctree"
+	"github.com/assay-project/assay/internal/serverlog"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -47,6 +48,7 @@ type supervisor struct {
 // instance is one copy of the service, across its restarts.
 type instance struct {
 	number    int
+	log       *logWatcher
 	process   *process // nil while it is down
 	stopped   bool     // it must not be restarted
 	restartAt time.Time
@@ -58,6 +60,7 @@ type instance struct {
 type process struct {
 	*proctree.Tree
 	instance   int
+	log        *logWatcher
 	terminated bool
 	lastScan   time.Time
 	killed     atomic.Bool
@@ -77,12 +80,14 @@ func (s *supervisor) environment() []string {
 	return env
 }
 
-func (s *supervisor) logPath(number int) string { return s.dir.NodeLog(fmt.Sprint("service-", number)) }
+func (s *supervisor) logPath(number int) string { return s.dir.NodeLog(logName(number)) }
+
+func logName(number int) string { return fmt.Sprint("service-", number) }
 
 // startInstance starts the first or the second instance, and keeps it running.
 func (s *supervisor) startInstance(number int) *instance {
 	if number == len(s.instances) {
-		s.instances = append(s.instances, &instance{number: number})
+		s.instances = append(s.instances, &instance{number: number, log: watchLog(s.logPath(number), s.cluster.Started())})
 	}
 	inst := s.instances[number]
 	inst.stopped, inst.restartAt = false, time.Time{}
@@ -103,7 +108,7 @@ func (s *supervisor) spawn(inst *instance) error {
 	if err != nil {
 		return fmt.Errorf("cannot run the service: %w", err)
 	}
-	inst.process = &process{Tree: tree, instance: inst.number}
+	inst.process = &process{Tree: tree, instance: inst.number, log: inst.log}
 	s.recordEvent(otherEvent, "instance %d started", inst.number)
 	return nil
 }
@@ -145,6 +150,7 @@ func (s *supervisor) reap(inst *instance) {
 		inst.lastExit = err.Error()
 	}
 	if !p.terminated && !p.killed.Load() {
+		p.log.poll()
 		s.recordEvent(exitEvent, "instance %d exited by itself (%s)", inst.number, inst.lastExit)
 		inst.restartAt = time.Now().Add(min(time.Duration(inst.exits)*250*time.Millisecond, 2*time.Second))
 		inst.exits++
@@ -189,6 +195,7 @@ func (s *supervisor) kill(p *process, when string) {
 func (s *supervisor) sendKill(p *process, when string) {
 	if !p.reaped.Load() && !p.killed.Swap(true) {
 		p.Kill()
+		p.log.poll()
 		s.recordEvent(killEvent, "instance %d was killed %s", p.instance, when)
 	}
 }
@@ -200,6 +207,7 @@ func (s *supervisor) terminate(p *process) {
 	if p.instance > 0 {
 		kind = faultEvent // a later commit may be that of the first instance
 	}
+	p.log.poll()
 	s.recordEvent(kind, "instance %d got SIGTERM", p.instance)
 	p.terminated = true
 	p.Terminate()
@@ -226,8 +234,18 @@ func (s *supervisor) killAll() (err error) {
 		if inst.process != nil {
 			err = errors.Join(err, inst.process.Close())
 		}
+		inst.log.stop()
 	}
 	return err
+}
+
+// logMarks returns when each log grew, by its name.
+func (s *supervisor) logMarks() map[string]serverlog.Marks {
+	marks := map[string]serverlog.Marks{}
+	for _, inst := range s.instances {
+		marks[logName(inst.number)] = inst.log.marksSoFar()
+	}
+	return marks
 }
 
 // logTail returns the end of an instance's log, or nothing if that cannot be read.

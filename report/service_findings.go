@@ -1,0 +1,69 @@
+// This file groups the anomalies of a service test, which has one for each class and round.
+
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/internal/text"
+)
+
+// serviceFinding is the first forbidden anomaly of a class and cause, with the later ones.
+type serviceFinding struct {
+	*ServiceAnomaly
+	number  int // its position in Service.Anomalies, from 1
+	repeats []ServiceAnomaly
+}
+
+func (s *Service) findings() (all []serviceFinding) {
+	for i, a := range s.Anomalies {
+		if a.Permitted {
+			continue
+		}
+		if first := slices.IndexFunc(all, func(f serviceFinding) bool { return f.Class == a.Class && f.Cause == a.Cause }); first >= 0 {
+			all[first].repeats = append(all[first].repeats, a)
+		} else {
+			all = append(all, serviceFinding{ServiceAnomaly: &a, number: i + 1})
+		}
+	}
+	return all
+}
+
+// repeatsText names the other rounds with this finding, or returns "".
+func (f *serviceFinding) repeatsText() string {
+	var rounds []string
+	for _, a := range f.repeats {
+		rounds = append(rounds, fmt.Sprintf("%s (%s)", a.Round, a.countText()))
+	}
+	switch len(rounds) {
+	case 0:
+		return ""
+	case 1:
+		return "Also in round " + rounds[0] + "."
+	}
+	return "Also in rounds " + text.And(rounds) + "."
+}
+
+// sumByClass returns a total for each class. It is permitted only if all its anomalies are.
+func sumByClass(anomalies []ServiceAnomaly) (totals []ServiceAnomaly) {
+	for _, a := range anomalies {
+		if i := slices.IndexFunc(totals, func(total ServiceAnomaly) bool { return total.Class == a.Class }); i >= 0 {
+			totals[i].Count += a.Count
+			totals[i].Permitted = totals[i].Permitted && a.Permitted
+		} else {
+			totals = append(totals, ServiceAnomaly{Class: a.Class, Count: a.Count, Permitted: a.Permitted})
+		}
+	}
+	return totals
+}
+
+// serviceCounts returns a text such as "3 lost, 1 reordered".
+func serviceCounts(anomalies []ServiceAnomaly) string {
+	var counts []string
+	for _, total := range sumByClass(anomalies) {
+		counts = append(counts, total.countText())
+	}
+	return strings.Join(counts, ", ")
+}

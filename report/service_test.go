@@ -1,0 +1,128 @@
+package report
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/serverlog"
+)
+
+// lossRecording returns a run that loses m-7. Its log grows by one chunk every 10 ms, from 10 ms on.
+func lossRecording(t *testing.T, chunks ...string) *ServiceRecording {
+	var log []byte
+	var marks serverlog.Marks
+	for i, chunk := range chunks {
+		log = append(log, chunk...)
+		marks = marks.With(serverlog.Mark{AtMS: int64(10 * (i + 1)), Size: int64(len(log))})
+	}
+	encoded, err := json.Marshal(map[string]serverlog.Marks{"service-0": marks})
+	require.NoError(t, err)
+	return &ServiceRecording{
+		Result: &Service{
+			Verdict: "invalid", Exit: judge.ExitInvalid, Inputs: 20, WallMS: 9000, Events: []ServiceEvent{{30, "killed"}},
+			Rounds: []ServiceRound{{Name: "crash", Inputs: 10, DurationMS: 8000}, {Name: "outage", Inputs: 10, StartMS: 8500}},
+			Anomalies: []ServiceAnomaly{
+				{Class: ServiceLost, Count: 2, Round: "crash", Cause: "early", Example: "m-7", Story: "first story"},
+				{Class: ServiceLost, Count: 3, Round: "outage", Cause: "early", Story: "second story"},
+				{Class: ServiceReordered, Count: 1, Round: "outage", Cause: "pool", Story: "third story"},
+			},
+			Untested: []ServiceGap{{"a database", "--break"}},
+		},
+		Messages: []ServiceMessage{{ID: "m-7", Events: []ServiceEvent{{15, "fetched"}, {5000, "committed"}}}},
+		Files:    fstest.MapFS{"nodes/service-0.log": {Data: log}}, LogMarks: encoded,
+	}
+}
+
+func renderService(t *testing.T, r *ServiceRecording) (plain, page, junit string) {
+	var out [3]strings.Builder
+	require.NoError(t, r.Result.Text(&out[0], Terminal{}))
+	require.NoError(t, r.HTML(t.Context(), &out[1]))
+	require.NoError(t, r.Result.JUnit(&out[2]))
+	return out[0].String(), out[1].String(), out[2].String()
+}
+
+func TestServiceWindowIsInTimeOrder(t *testing.T) {
+	r := lossRecording(t, "one\nsp", "lit\nERROR <script>\xff\a\n\tat frame\n", "last words")
+	texts := func(fromMS, toMS int64) (all []string) {
+		w, err := r.Window(t.Context(), WindowQuery{FromMS: fromMS, ToMS: toMS})
+		require.NoError(t, err)
+		require.Len(t, w.Notes, 1)
+		for _, e := range w.Entries {
+			all = append(all, strings.TrimPrefix(e.Text, "service-0: "))
+		}
+		return all
+	}
+	require.Equal(t, []string{"one", "split", "m-7: fetched"}, texts(10, 19))
+	require.Equal(t, []string{"ERROR <script>\uFFFD\n    at frame", "last words", "killed"}, texts(20, 30))
+	require.Empty(t, texts(40, 50))
+	_, page, _ := renderService(t, r)
+	require.Contains(t, page, "ERROR &lt;script&gt;")
+}
+
+func TestServiceIncidentKeepsTheRelevantLinesOfAHugeLog(t *testing.T) {
+	chunks := make([]string, 800)
+	for i := range chunks {
+		chunks[i] = fmt.Sprintf("at %d ms, m-70%s\n", 10*(i+1), strings.Repeat("\x00", 8<<10))
+	}
+	chunks[300] = "skipping m-7\n"
+	r := lossRecording(t, chunks...)
+	in, err := r.Incident(t.Context(), &r.Result.Anomalies[0], WindowQuery{ToMS: 8000, Limit: 8})
+	require.NoError(t, err)
+	require.Len(t, in.Entries, 8)
+	for _, want := range []string{"skipping m-7", "at 4990 ms", "at 5010 ms", "m-7: committed", "only 4 MiB"} {
+		require.Contains(t, fmt.Sprint(in.Window), want)
+	}
+}
+
+func TestServiceWindowExplainsAnAbsentLog(t *testing.T) {
+	for marks, want := range map[string]string{
+		``: "did not record", `{"service-0":"1:-1"}`: "bad log mark", `{"../x":"1:1"}`: "is missing", `{"service-0":"1:99"}`: "to its end",
+	} {
+		r := lossRecording(t, "line\n")
+		r.LogMarks = []byte(marks)
+		_, page, _ := renderService(t, r)
+		require.Contains(t, page, want)
+		require.Contains(t, page, "m-7: committed")
+	}
+}
+
+func TestServiceFoldsFindings(t *testing.T) {
+	plain, page, junit := renderService(t, lossRecording(t))
+	for _, out := range []string{plain, page} {
+		for _, want := range []string{"20 inputs: 5 lost, 1 reordered", "3 lost, 1 reordered", "Also in round outage (3 lost).", "third story"} {
+			require.Contains(t, out, want)
+		}
+		require.NotContains(t, out, "second story")
+		require.NotContains(t, out, "Not tested")
+	}
+	require.Equal(t, 2, strings.Count(page, "plot bins fail"))
+	require.Regexp(t, "second story.*third story", junit)
+}
+
+func TestServiceShowsErrorsAndGapsInEveryFormat(t *testing.T) {
+	for want, change := range map[string]func(*Service){
+		"a database: --break":                  func(s *Service) { s.Exit, s.Anomalies = judge.ExitValid, nil },
+		"disk full":                            func(s *Service) { s.Error = "disk full" },
+		"No heal. The test also found: 5 lost": func(s *Service) { s.Exit, s.HealError = judge.ExitError, "No heal." },
+	} {
+		r := lossRecording(t)
+		change(r.Result)
+		plain, page, junit := renderService(t, r)
+		for _, out := range []string{plain, page, junit} {
+			require.Contains(t, out, want)
+		}
+	}
+}
+
+func TestServiceIncidentKeepsTheOrderWithinAnInstant(t *testing.T) {
+	r := lossRecording(t)
+	r.Messages[0].Events = []ServiceEvent{{15, "sent"}, {15, "fetched"}, {15, "committed"}}
+	_, page, _ := renderService(t, r)
+	require.Regexp(t, "m-7: sent.*m-7: fetched.*m-7: committed", page)
+}

@@ -1,0 +1,230 @@
+// This file makes windows from the recording of a service test.
+
+package report
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/serverlog"
+)
+
+// maxIncidentLogBytes is how much of each log is read for the window around an anomaly.
+const maxIncidentLogBytes = 4 << 20
+
+// ServiceRecording is everything that a service test recorded.
+type ServiceRecording struct {
+	Result   *Service
+	Messages []ServiceMessage
+	Files    fs.FS // the run's directory, or nil
+	// LogMarks is the field "log_marks" of the saved result, which says when each log grew. Older runs lack it.
+	LogMarks json.RawMessage
+}
+
+// ServiceIncident is an anomaly of a service, with the window around its example.
+type ServiceIncident struct {
+	Incident *ServiceAnomaly `json:"incident"`
+	Window
+}
+
+// example returns the example of an anomaly. It has no events if it was not recorded.
+func (r *ServiceRecording) example(a *ServiceAnomaly) *ServiceMessage {
+	if i := slices.IndexFunc(r.Messages, func(m ServiceMessage) bool { return m.ID == a.Example }); i >= 0 {
+		return &r.Messages[i]
+	}
+	return &ServiceMessage{ID: a.Example}
+}
+
+// IncidentWindow returns the query for the period around an anomaly's example. It extends to the end
+// of the round, because the fault that loses an input may come long after its commit.
+func (r *ServiceRecording) IncidentWindow(a *ServiceAnomaly) WindowQuery {
+	events := r.example(a).Events
+	if len(events) == 0 {
+		return WindowQuery{ToMS: -1}
+	}
+	q := IncidentWindow(&judge.Incident{FromMS: events[0].AtMS, ToMS: events[len(events)-1].AtMS})
+	for _, round := range r.Result.Rounds {
+		if round.Name == a.Round {
+			q.ToMS = max(q.ToMS, round.StartMS+round.DurationMS)
+		}
+	}
+	return q
+}
+
+// Incident is like Window, but its only input is the anomaly's example. If there are too many log
+// entries, it keeps those that name the example, and those nearest to its events.
+func (r *ServiceRecording) Incident(ctx context.Context, a *ServiceAnomaly, q WindowQuery) (*ServiceIncident, error) {
+	b, m := newWindowBuilder(q), r.example(a)
+	for i, event := range m.Events {
+		e := inputEntry(m, event)
+		e.order = int64(i)
+		e.rank = 1 + min(int64(i), int64(len(m.Events)-1-i)) // its first and last events matter more than its retries
+		windowBuilders{b}.add(e, classExample)
+	}
+	w, err := r.complete(ctx, b, newLogFocus(m))
+	if err != nil {
+		return nil, err
+	}
+	return &ServiceIncident{Incident: a, Window: *w}, nil
+}
+
+// Window lists the faults, the events of all inputs, and the service's log. Its nodes are the
+// instances, such as service-0. It rejects an unknown node, and a filter by partition.
+func (r *ServiceRecording) Window(ctx context.Context, q WindowQuery) (*Window, error) {
+	b := newWindowBuilder(q)
+	for i := range r.Messages {
+		for _, event := range r.Messages[i].Events {
+			windowBuilders{b}.add(inputEntry(&r.Messages[i], event), classInput)
+		}
+	}
+	return r.complete(ctx, b, nil)
+}
+
+func inputEntry(m *ServiceMessage, e ServiceEvent) WindowEntry {
+	return WindowEntry{AtMS: float64(e.AtMS), Kind: kindOp, Text: sanitize(m.ID + ": " + e.Text)}
+}
+
+// complete adds the faults and the logs to a window. focus may be nil.
+func (r *ServiceRecording) complete(ctx context.Context, b *windowBuilder, focus *logFocus) (*Window, error) {
+	var paths map[string]string
+	if r.Files != nil {
+		paths = serverlog.Files(r.Files, histories.NodesDir)
+	}
+	if len(b.query.Parts) > 0 {
+		return nil, errors.New("the entries of a service test have no partitions: filter by node or by text")
+	}
+	if err := checkNodes(b.query.Nodes, slices.Sorted(maps.Keys(paths))); err != nil {
+		return nil, err
+	}
+	addFault := func(atMS int64, what string) {
+		windowBuilders{b}.add(WindowEntry{AtMS: float64(atMS), Kind: kindFault, Text: sanitize(what)}, classFault)
+	}
+	for _, round := range r.Result.Rounds {
+		if round.Inputs > 0 {
+			addFault(round.StartMS, "round "+round.Name+" began")
+		}
+	}
+	for _, e := range r.Result.Events {
+		addFault(e.AtMS, e.Text)
+	}
+	notes := r.addLogs(ctx, b, paths, focus)
+	w := b.finish()
+	w.Notes = append(w.Notes, notes...)
+	if w.FromMS > r.Result.WallMS {
+		w.Notes = append(w.Notes, "The run ends at "+formatPreciseTime(r.Result.WallMS)+".")
+	}
+	if w.ToMS < 0 {
+		w.ToMS = max(w.FromMS, r.Result.WallMS)
+	}
+	return w, ctx.Err()
+}
+
+func (r *ServiceRecording) addLogs(ctx context.Context, b *windowBuilder, paths map[string]string, focus *logFocus) (notes []string) {
+	if len(r.LogMarks) == 0 {
+		return []string{"The service's log is omitted, because this run did not record the times of its lines."}
+	}
+	var marks map[string]serverlog.Marks
+	if err := json.Unmarshal(r.LogMarks, &marks); err != nil {
+		return []string{sanitize(fmt.Sprintf("The service's log is omitted, because its times cannot be read: %v.", err))}
+	}
+	for _, node := range slices.Sorted(maps.Keys(marks)) {
+		log := serviceLog{files: r.Files, node: node, path: paths[node], marks: marks[node]}
+		if problem := log.addTo(ctx, b, focus); problem != "" {
+			notes = append(notes, sanitize(fmt.Sprintf("The log of %s %s.", node, problem)))
+		}
+	}
+	return append(notes, "A log line has the time at which assay saw it, which is late if the service buffers its output.")
+}
+
+// serviceLog is the log of one instance.
+type serviceLog struct {
+	files      fs.FS
+	node, path string
+	marks      serverlog.Marks
+}
+
+func (l *serviceLog) addTo(ctx context.Context, b *windowBuilder, focus *logFocus) (problem string) {
+	if !strings.HasSuffix(l.path, ".log") {
+		return "is missing or compressed"
+	}
+	file, err := l.files.Open(l.path)
+	if err != nil {
+		return "cannot be opened: " + err.Error()
+	}
+	defer file.Close()
+	reader := serverlog.MarkedReader{Log: file, Marks: l.marks, From: l.marks.SizeAt(b.query.FromMS - 1), To: l.marks.SizeAt(math.MaxInt64)}
+	if b.query.ToMS >= 0 {
+		reader.To = l.marks.SizeAt(b.query.ToMS)
+	}
+	if focus != nil && reader.To-reader.From > maxIncidentLogBytes {
+		centered := l.marks.SizeAt(slices.Max(focus.timesMS)) - maxIncidentLogBytes/2
+		reader.From = min(max(reader.From, centered), reader.To-maxIncidentLogBytes)
+		reader.To = reader.From + maxIncidentLogBytes
+		problem = fmt.Sprintf("is large, so only %d MiB were read, from %s to %s", maxIncidentLogBytes>>20,
+			formatPreciseTime(l.marks.TimeOf(reader.From)), formatPreciseTime(l.marks.TimeOf(reader.To-1)))
+	}
+	order := int64(0)
+	for logged := range serverlog.Entries(reader.Lines) {
+		if ctx.Err() != nil {
+			break
+		}
+		order++
+		logged.At = max(0, logged.At-time.Microsecond) // it was written before it was seen, and so before events of that instant
+		e := logEntry(l.node, &logged)
+		e.order, e.rank = order, focus.rank(&e)
+		windowBuilders{b}.add(e, focus.classOf(&e))
+	}
+	if reader.Err != nil {
+		return "cannot be read to its end: " + reader.Err.Error()
+	}
+	return problem
+}
+
+// logFocus rates log entries by their relevance to one input. A nil focus prefers none.
+type logFocus struct {
+	id      *regexp.Regexp
+	timesMS []int64 // of its events, in order; not empty
+}
+
+func newLogFocus(m *ServiceMessage) *logFocus {
+	if len(m.Events) == 0 {
+		return nil
+	}
+	f := &logFocus{id: regexp.MustCompile(regexp.QuoteMeta(sanitize(m.ID)) + `(\D|$)`)}
+	for _, e := range m.Events {
+		f.timesMS = append(f.timesMS, e.AtMS)
+	}
+	return f
+}
+
+// rank grows with the time between an entry and the nearest event of the input.
+func (f *logFocus) rank(e *WindowEntry) int64 {
+	if f == nil {
+		return 0
+	}
+	atMS := int64(math.Round(e.AtMS))
+	next, _ := slices.BinarySearch(f.timesMS, atMS)
+	distance := func(i int) int64 { return max(f.timesMS[i]-atMS, atMS-f.timesMS[i]) }
+	return 1 + min(distance(max(next-1, 0)), distance(min(next, len(f.timesMS)-1)))
+}
+
+func (f *logFocus) classOf(e *WindowEntry) entryClass {
+	switch {
+	case f != nil && f.id.MatchString(e.Text):
+		return classExampleLog
+	case e.Warning:
+		return classLogWarning
+	}
+	return classLog
+}
