@@ -21,7 +21,7 @@ build test: export GOGC ?= 400
 
 # The passes of `make integration`. Real systems run in real time, so they come last, when the machine is quiet.
 PASSES = integration-race integration-harness integration-broker integration-clients integration-packaging \
-	integration-browser integration-real
+	integration-browser integration-real integration-service
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
@@ -89,7 +89,7 @@ integration-broker:
 
 # Real Kafka clients against the reference broker.
 integration-clients:
-	cd ci/e2e && $(TEST) ./...
+	cd ci/e2e && $(TEST) -skip '^TestServiceWithPostgreSQL' ./...
 
 # Releases, other modules that import assay, the GitHub action and the Kubernetes manifests.
 integration-packaging:
@@ -102,6 +102,10 @@ integration-browser:
 # The shorter tests of real Kafka and RocketMQ. `make systems` runs the others too.
 integration-real:
 	$(TEST) -p 2 -run '^TestReal' -skip '^TestReal(Canary|Group|Upgrade|Compaction)' ./harness/target/kafka ./harness/target/rocketmq
+
+# `assay service` on a Spring Kafka listener, with a real PostgreSQL.
+integration-service:
+	cd ci/e2e && GOWORK="$$PWD/test.work" $(TEST) -count=1 -run '^TestServiceWithPostgreSQL' .
 
 # Every real system, once with a setting that loses messages, consumer groups, upgrades and compaction.
 # Redis and RabbitMQ have to be installed. With ASSAY_ALL_SYSTEMS=1, a missing system is an error.

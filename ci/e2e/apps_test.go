@@ -83,16 +83,19 @@ type appCluster struct {
 	client                          *kgo.Client
 }
 
-func startAppCluster(t *testing.T) *appCluster {
+// buildApps compiles the sample applications, and returns their class path.
+func buildApps(t *testing.T) string {
 	trials.Integration(t, "needs Java and Maven")
 	if !checkDependency(t, "Kafka Streams and Spring Kafka (Java 17 with Maven)", "mvn", "--version") {
 		t.Skip("needs Java and Maven")
 	}
-	jars, classes := buildJava(t, "apps")
-	c := &appCluster{
-		t: t, bin: programtest.Assay(t), socket: filepath.Join(t.TempDir(), "s"),
-		classPath: classes + ":" + filepath.Join(jars, "*"),
-	}
+	jars, classes := buildJava(t, "apps", "-Xlint:all", "-Werror")
+	return classes + ":" + filepath.Join(jars, "*")
+}
+
+func startAppCluster(t *testing.T) *appCluster {
+	classPath := buildApps(t)
+	c := &appCluster{t: t, bin: programtest.Assay(t), socket: filepath.Join(t.TempDir(), "s"), classPath: classPath}
 	p := startPiped(t, c.bin, "cluster", "--json", "--socket", c.socket)
 	var status struct {
 		Brokers string `json:"brokers"`

@@ -89,11 +89,11 @@ func installJava(t *testing.T) (jars, classes string) {
 	if !checkDependency(t, "Apache's Java client, Kafka's tools and Kafka itself (Java 17 with Maven)", "mvn", "--version") {
 		return "", ""
 	}
-	return buildJava(t, "java")
+	return buildJava(t, "java", "-nowarn")
 }
 
 // buildJava fetches the dependencies of a Maven project in clientsDir, and compiles its classes.
-func buildJava(t *testing.T, project string) (jars, classes string) {
+func buildJava(t *testing.T, project string, javacFlags ...string) (jars, classes string) {
 	t.Helper()
 	pom := project + "/pom.xml"
 	jars = installCached(t, "kafka", []string{pom}, func(dir string) {
@@ -107,7 +107,7 @@ func buildJava(t *testing.T, project string) (jars, classes string) {
 		files = append(files, project+"/"+filepath.Base(file))
 	}
 	return jars, installCached(t, project, files, func(dir string) {
-		mustRun(t, "javac", append([]string{"-nowarn", "-cp", filepath.Join(jars, "*"), "-d", dir}, code...)...)
+		mustRun(t, "javac", slices.Concat(javacFlags, []string{"-cp", filepath.Join(jars, "*"), "-d", dir}, code)...)
 	})
 }
 
