@@ -21,7 +21,11 @@ const guardScript = `trap : HUP INT TERM
 while read -r line; do breaker=$line; done
 left=$2
 while [ -n "$breaker" ] && kill -0 "$breaker" 2>/dev/null; do
-	[ "$left" -gt 0 ] || { kill -s KILL -- "-$breaker"; break; }
+	[ "$left" -gt 0 ] || {
+		kill -s KILL -- "-$breaker"
+		(echo "assay: ERROR: --break was killed, but may still take effect after --heal. Check your dependency" >&3)
+		break
+	}
 	left=$((left - 1))
 	sleep 1
 done
@@ -45,10 +49,11 @@ type faultCommands struct {
 // commandFault is an active fault. Its heal command runs exactly once: in heal, or when assay ends.
 type commandFault struct {
 	faultCommands
-	guard      *exec.Cmd
-	toGuard    io.WriteCloser
-	breakEnded chan struct{} // closed when breakErr is set
-	breakErr   error
+	guard         *exec.Cmd
+	toGuard       io.WriteCloser
+	breakEnded    chan struct{} // closed when breakErr is set
+	breakErr      error
+	isBreakKilled bool
 }
 
 // start starts the break command. After an error, nothing has been broken.
@@ -94,7 +99,7 @@ func (f *commandFault) runBreak(cmd *exec.Cmd) error {
 	fmt.Fprintln(release)
 	timer := time.AfterFunc(f.timeout, func() { proctree.KillDetached(cmd) })
 	err = cmd.Wait()
-	if !timer.Stop() {
+	if f.isBreakKilled = !timer.Stop(); f.isBreakKilled {
 		return fmt.Errorf("--break did not exit within %v, and was killed: it must return once the fault is in place", f.timeout)
 	}
 	return f.describeFailure("--break", err)
@@ -118,6 +123,9 @@ func (f *commandFault) heal() error {
 	go func() { exited <- f.guard.Wait() }()
 	select {
 	case err := <-exited:
+		if err == nil && f.isBreakKilled { // it may have started something elsewhere, as ssh does
+			return fmt.Errorf("%w. It may still take effect after --heal", f.breakErr)
+		}
 		return f.describeFailure("--heal", err)
 	case <-time.After(f.timeout):
 		return fmt.Errorf("--heal is still running after %v (its log is %s)", f.timeout, f.logPath)

@@ -36,7 +36,7 @@ func TestHangingBreakIsKilledAndHealed(t *testing.T) {
 	<-f.breakEnded
 	require.ErrorContains(t, f.breakErr, "did not exit within")
 	f.timeout = time.Minute
-	require.NoError(t, f.heal())
+	require.ErrorContains(t, f.heal(), "may still take effect")
 	requireContent(t, c.logPath, "healed\n")
 }
 

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/cluster/testcluster"
@@ -130,15 +131,15 @@ func (x *explainer) explainMissingOutput(e *evidence) (cause, string) {
 	if end := x.firstEvent(committed, x.confirmedAt, killEvent, terminateEvent, exitEvent); end != nil {
 		return commitBeforeOutput, explanation + x.describeEvent(end)
 	}
+	if x.dropCause != droppedInput { // an error handler may fetch the message again for each attempt
+		return x.dropCause, strings.TrimSpace(fmt.Sprintf("%s %s was fetched at %s, and committed at %s without an output. The service kept running.",
+			x.describeEvent(x.lastFault(committed)), e.id, formatSeconds(e.history.Fetched[0]), formatSeconds(committed)))
+	}
 	if first := e.history.Fetched[0]; first < fetched {
-		c := x.dropCause // an error handler may fetch the message again for each attempt
-		if c == droppedInput {
-			c = redeliveryIgnored
-		}
-		return c, fmt.Sprintf("%s was fetched at %s.%s It was fetched again at %s, and committed at %s without an output.",
+		return redeliveryIgnored, fmt.Sprintf("%s was fetched at %s.%s It was fetched again at %s, and committed at %s without an output.",
 			e.id, formatSeconds(first), x.describeEvent(x.lastFault(fetched)), formatSeconds(fetched), formatSeconds(committed))
 	}
-	return x.dropCause, explanation + x.describeEvent(x.lastFault(committed)) + " The service kept running."
+	return droppedInput, explanation + x.describeEvent(x.lastFault(committed)) + " The service kept running."
 }
 
 // explainFailedSend explains a loss by the last attempt to send the output. The explanation is ""

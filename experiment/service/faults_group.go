@@ -75,7 +75,11 @@ func (d *driver) stopSecondInstance(second *instance, first *process, fenced boo
 }
 
 // rebalance adds an instance while the service is busy, and removes it again.
-func (d *driver) rebalance(p *process) (report.RoundStatus, string) {
+func (d *driver) rebalance(*process) (report.RoundStatus, string) {
+	p := d.measureCost()
+	if p == nil {
+		return report.RoundUnfinished, ""
+	}
 	// The input must continue while the group stands still, so that the service's buffers are not empty.
 	d.feeder.minBacklog, d.feeder.rate = min(d.backlogFor(3*time.Second), maxRebalanceBacklog), steadyRate
 	defer func() { d.feeder.minBacklog = 0 }()

@@ -16,49 +16,56 @@ const (
 	maxBacklogBytes        = 32 << 20
 )
 
-// measureCost returns how long the service needs per input. It sends ever larger batches until their
-// size determines their duration. The difference between two batches excludes fixed delays, such as
-// a flush interval.
-func (d *driver) measureCost() time.Duration {
+// measureCost learns how long the service needs per input, and returns its process, or nil if the test
+// has ended. It sends ever larger batches until their size determines their duration. The difference
+// between two batches excludes fixed delays, such as a flush interval.
+func (d *driver) measureCost() *process {
 	const smallest, largest, growth, longEnough = 2, 128, 4, 2 * time.Second // inputs per partition
-	if d.profile.cost > 0 {
-		return d.profile.cost
-	}
 	d.feeder.rate = 0
-	var previous time.Duration
-	for size := smallest; size <= largest; size *= growth {
+	previous, isKnown := time.Duration(0), d.profile.cost > 0
+	for size := smallest; size <= largest && !isKnown; size *= growth {
 		began := time.Now()
-		d.sendProbes(size)
-		isFinished := d.awaitProgress(d.stallTimeout(), func() bool { return d.tally().pending == 0 })
-		d.awaitProgress(d.gracePeriod(), func() bool { return d.tally().missing() == 0 })
-		took, added := time.Since(began), (size-size/growth)*d.feeder.partitions
-		d.profile.cost = max((took-previous)/time.Duration(added), time.Microsecond)
-		isBoundByWork := size > smallest && took > max(longEnough, 2*previous)
-		if !isFinished || isBoundByWork {
+		if !d.catchUpWith(size) || !d.awaitProgress(d.gracePeriod(), func() bool { return d.tally().missing() == 0 }) {
+			d.recordOverload()
 			break
 		}
-		previous = took
+		took, added := time.Since(began), (size-size/growth)*d.feeder.partitions
+		d.profile.cost = max((took-previous)/time.Duration(added), time.Microsecond)
+		previous, isKnown = took, size > smallest && took > max(longEnough, 2*previous)
 	}
-	return d.profile.cost
+	if !d.canContinue() {
+		return nil
+	}
+	return d.awaitRunning()
+}
+
+// recordOverload records the damage of a batch, before a fault can hide it or be blamed for it.
+func (d *driver) recordOverload() {
+	fault := d.fault
+	d.fault.dropCause = droppedUnderLoad
+	d.settleAndRecover()
+	d.fault = fault
 }
 
 // backlogFor returns how many inputs the service processes in about the given time.
 func (d *driver) backlogFor(duration time.Duration) int {
-	return max(minBacklog, min(int(duration/d.measureCost()), maxBacklog, maxBacklogBytes/d.template.size()))
+	if d.profile.cost == 0 { // even the smallest batch failed
+		return minBacklog
+	}
+	return max(minBacklog, min(int(duration/d.profile.cost), maxBacklog, maxBacklogBytes/d.template.size()))
 }
 
 // startBehindBacklog sends many inputs while the service is down.
 func (d *driver) startBehindBacklog(*process) (report.RoundStatus, string) {
 	d.fault.dropCause = droppedUnderLoad
-	perPartition := d.backlogFor(backlogTime) / d.feeder.partitions
-	d.feeder.rate = 0
-	p := d.awaitRunning()
+	p := d.measureCost()
 	if p == nil {
 		return report.RoundUnfinished, ""
 	}
+	perPartition := max(d.backlogFor(backlogTime)/d.feeder.partitions, 1)
 	d.procs.kill(p, "while it was idle") // nothing restarts it until the next wait
-	d.sendToAll(d.feeder.plain, max(perPartition, 1), false)
-	d.backlog = max(perPartition, 1) * d.feeder.partitions
+	d.sendToAll(d.feeder.plain, perPartition, false)
+	d.backlog = perPartition * d.feeder.partitions
 	description := "a backlog of " + text.Count(d.backlog, "input")
 	d.recordEvent(faultEvent, "%s had built up", description)
 	return report.RoundFired, "with " + description

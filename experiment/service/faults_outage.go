@@ -64,7 +64,8 @@ func (d *driver) breakDependency(p *process) (report.RoundStatus, string) {
 	hasEffect := d.watchForEffect()
 	d.await(2*commands.timeout, func() bool { hasEffect(); return fault.hasBreakEnded() })
 	if fault.hasBreakEnded() && d.abortOnError(fault.breakErr) {
-		d.await(d.Outage, func() bool { hasEffect(); return false })
+		// The service may use its dependency only at its next flush.
+		d.await(d.profile.latency+d.Outage, func() bool { hasEffect(); return false })
 	}
 	if !hasEffect() {
 		return report.RoundNotFired, "the output continued as usual after --break"
@@ -76,7 +77,7 @@ func (d *driver) breakDependency(p *process) (report.RoundStatus, string) {
 // exited since. It must be called regularly.
 func (d *driver) watchForEffect() func() bool {
 	main, first := d.outputs.destinations[0], d.procs.instances[0]
-	longestUsualPause := min(time.Second+2*d.profile.latency, d.Outage/2)
+	longestUsualPause := d.profile.latency + min(time.Second+d.profile.latency, d.Outage/2)
 	size, grewAt, hasPaused := len(main.counts), time.Now(), false
 	return func() bool {
 		hasPaused = hasPaused || time.Since(grewAt) > longestUsualPause
@@ -88,6 +89,10 @@ func (d *driver) watchForEffect() func() bool {
 }
 
 func (d *driver) healDependency(fault *commandFault) {
+	if !fault.hasBreakEnded() {
+		d.Log("waiting for --break to exit")
+		<-fault.breakEnded
+	}
 	d.Log("running --heal")
 	if err := fault.heal(); err != nil {
 		d.healErr = fmt.Errorf("%w. Your dependency may still be broken: repair it yourself", err)

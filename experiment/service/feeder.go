@@ -96,7 +96,9 @@ func (d *driver) feed() {
 	}
 	backlog, processed := len(d.inputs)-len(d.deliveries), 0
 	for i, delivery := range d.deliveries {
-		if delivery.State == testcluster.Pending && !d.inputs[i].isGivenUp {
+		mayWaitInOutbox := delivery.State == testcluster.Unhandled && d.fault.backoff > 0
+		isWaiting := delivery.State == testcluster.Pending || mayWaitInOutbox
+		if isWaiting && !d.inputs[i].isGivenUp {
 			backlog++
 		} else if time.Since(d.inputs[i].firstSeen) < time.Second {
 			processed++

@@ -17,7 +17,7 @@ import (
 const (
 	pollInterval = 70 * time.Millisecond
 	// maxCommandOutput limits what one execution of --out-command may print.
-	maxCommandOutput = 64 << 20
+	maxCommandOutput = 256 << 20
 )
 
 // contents has the outputs of one destination, by the input's sequence number.
@@ -200,7 +200,7 @@ func (d *driver) runOutCommand(timeout time.Duration) (*contents, error) {
 	case <-tree.Exited():
 	}
 	if stdout.full {
-		return nil, fmt.Errorf("--out-command printed more than %d MiB", maxCommandOutput>>20)
+		return nil, fmt.Errorf("--out-command printed more than %d MiB: print only the IDs", maxCommandOutput>>20)
 	}
 	if err := tree.Wait(); err != nil {
 		return nil, fmt.Errorf("--out-command failed (%w): %.300s",

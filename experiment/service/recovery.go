@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -19,9 +20,14 @@ const maxRecoveries = 3
 // Whatever the restart exposes belongs to the same round.
 func (d *driver) settleAndRecover() {
 	defer d.recordWrongOutputs()
-	hasStalled := false
+	if !d.canContinue() {
+		return
+	}
+	var stalledAt time.Duration
 	for range maxRecoveries {
-		switch result := d.settle(); {
+		result := d.settle()
+		d.confirmedAt = cmp.Or(stalledAt, d.confirmedAt) // the restart after a stall is no fault
+		switch {
 		case result == completed, result == undecided:
 			return
 		case result == lost:
@@ -30,11 +36,12 @@ func (d *driver) settleAndRecover() {
 				"If it retries later from its own storage, raise --grace.", d.Grace))
 		case d.hasSkippedWithoutCommits():
 			d.confirmSkipped()
-		case hasStalled:
+		case stalledAt > 0:
+			d.recordLosses()
 			d.endEarly()
 			return
 		default:
-			hasStalled, d.stallLog = true, d.procs.logTail(0)
+			stalledAt, d.stallLog = d.confirmedAt, d.procs.logTail(0)
 			d.record(report.ServiceStalled, d.awaitedIn(testcluster.Pending), d.newExplainer().explainStall)
 		}
 		if d.FailFast {

@@ -94,6 +94,9 @@ func (r *relay) run() {
 		for r.variant == "file-by-count" && len(orders) < 30 {
 			orders = append(orders, r.PollFetches(ctx).Records()...)
 		}
+		if r.variant == "small-queue" && len(orders) > 100 { // only a later commit passes the rest
+			orders = orders[:100]
+		}
 		if r.variant == "file-commit-first" {
 			must(r.CommitRecords(ctx, orders...))
 		}

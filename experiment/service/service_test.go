@@ -87,6 +87,7 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 		{"file", "kill-before-commit", "redelivery", report.ServiceDuplicated},
 		{"read-uncommitted", "aborted-input", "read-uncommitted", report.ServiceAbortedProcessed},
 		{"full-queue", "backlog", "dropped-under-load", report.ServiceLost},
+		{"small-queue", "backlog", "dropped-under-load", report.ServiceLost},
 		{"gives-up", "output-outage", "ignored-send-error", report.ServiceLost},
 		{"drop-batch", "dependency", "skipped-after-error", report.ServiceLost},
 		{"drop-batch", "malformed-input", "dropped-with-malformed", report.ServiceLost},

@@ -124,7 +124,10 @@ func (d *driver) settle() outcome {
 //
 // An idle service gets further probes, because it may commit only after a number of messages, or
 // may have started at the end of the log.
-func (d *driver) catchUp() bool {
+func (d *driver) catchUp() bool { return d.catchUpWith(1) }
+
+// catchUpWith is catchUp with a given number of first probes per partition.
+func (d *driver) catchUpWith(probes int) bool {
 	const reprobes = 3
 	d.awaitRunning()
 	firstProbe, connected := len(d.inputs), time.Now()
@@ -138,7 +141,8 @@ func (d *driver) catchUp() bool {
 		if i == reprobes {
 			timeout = d.stallTimeout()
 		}
-		d.sendProbes(1 + i)
+		d.sendProbes(probes)
+		probes = i + 2
 		if d.awaitProgress(timeout, caughtUp) {
 			return true
 		}
