@@ -67,6 +67,12 @@ type ServiceAnomaly struct {
 	Cause     string       `json:"cause"`
 	Story     string       `json:"story"`
 	Remedy    string       `json:"remedy"`
+	// RoundStartMS tells apart the rounds of one name. Older runs lack it.
+	RoundStartMS int64 `json:"round_start_ms,omitempty"`
+}
+
+func (a *ServiceAnomaly) isIn(round string, startMS int64) bool {
+	return a.Round == round && (a.RoundStartMS == 0 || a.RoundStartMS == startMS)
 }
 
 // RoundStatus says whether a round's fault fired, that is, whether it was actually injected.
@@ -187,7 +193,7 @@ func (s *Service) outcomeText() string {
 
 // isListed reports whether a round has a number in the table and in the chart.
 func (s *Service) isListed(r *ServiceRound) bool {
-	return r.Inputs > 0 || len(s.failuresIn(r.Name)) > 0
+	return r.Inputs > 0 || len(s.failuresIn(r.Name, r.StartMS)) > 0
 }
 
 // roundRows returns a table of the rounds.
@@ -204,7 +210,7 @@ func (s *Service) roundRows() [][]string {
 		case RoundBaseline:
 			result = r.Detail
 		}
-		result = cmp.Or(serviceCounts(s.failuresIn(r.Name)), result)
+		result = cmp.Or(serviceCounts(s.failuresIn(r.Name, r.StartMS)), result)
 		rows = append(rows,
 			[]string{fmt.Sprintf("%2d %s", len(rows), r.Name),
 				text.Thousands(r.Inputs), text.Thousands(r.Duplicated), result})
@@ -212,8 +218,8 @@ func (s *Service) roundRows() [][]string {
 	return rows
 }
 
-func (s *Service) failuresIn(round string) []ServiceAnomaly {
-	return slices.DeleteFunc(s.failures(), func(a ServiceAnomaly) bool { return a.Round != round })
+func (s *Service) failuresIn(round string, startMS int64) []ServiceAnomaly {
+	return slices.DeleteFunc(s.failures(), func(a ServiceAnomaly) bool { return !a.isIn(round, startMS) })
 }
 
 // unfiredFaultLines lists the faults that never fired, with one line for each reason.
@@ -284,7 +290,7 @@ func (s *Service) JUnit(w io.Writer) error {
 		verdict, JUnitReason{Message: s.headline(), Details: details})
 	for _, r := range s.Rounds {
 		status, reason := RowUnsupported, JUnitReason{Message: cmp.Or(r.Detail, hyphensToSpaces(r.Status))}
-		if failures := s.failuresIn(r.Name); len(failures) > 0 {
+		if failures := s.failuresIn(r.Name, r.StartMS); len(failures) > 0 {
 			status, reason = RowFail, s.junitReason(failures)
 		} else if slices.Contains([]RoundStatus{RoundBaseline, RoundFired, RoundAvoided}, r.Status) {
 			status = RowPass

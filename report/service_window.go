@@ -55,7 +55,7 @@ func (r *ServiceRecording) IncidentWindow(a *ServiceAnomaly) WindowQuery {
 	}
 	q := IncidentWindow(&judge.Incident{FromMS: events[0].AtMS, ToMS: events[len(events)-1].AtMS})
 	for _, round := range r.Result.Rounds {
-		if round.Name == a.Round {
+		if a.isIn(round.Name, round.StartMS) {
 			q.ToMS = max(q.ToMS, round.StartMS+round.DurationMS)
 		}
 	}

@@ -88,9 +88,9 @@ func (d *driver) newExplainer() *explainer {
 func (d *driver) record(class report.ServiceClass, inputs []evidence, explain func(*evidence) (cause, string)) {
 	permitted := class == report.ServiceDuplicated && d.Guarantee == AtLeastOnce
 	for i := range inputs {
-		e, round := &inputs[i], d.activeRound().Name
+		e, round := &inputs[i], d.activeRound()
 		if e.aborted { // no round waits for its output
-			round = d.rounds[e.round].Name
+			round = &d.rounds[e.round]
 		}
 		e.classes = append(e.classes, class)
 		f := d.findingFor(class, round, permitted)
@@ -103,15 +103,15 @@ func (d *driver) record(class report.ServiceClass, inputs []evidence, explain fu
 		d.mu.Unlock()
 		if f.Count == 1 || c < f.cause {
 			f.cause, f.Cause, f.Remedy = c, advice[c].name, advice[c].remedy
-			f.Example, f.Story, f.Round = e.id, story, round
+			f.Example, f.Story, f.Round, f.RoundStartMS = e.id, story, round.Name, round.StartMS
 		}
 	}
 	d.logNewFindings()
 }
 
-func (d *driver) findingFor(class report.ServiceClass, round string, permitted bool) *finding {
+func (d *driver) findingFor(class report.ServiceClass, round *report.ServiceRound, permitted bool) *finding {
 	for _, f := range d.findings {
-		if f.Class == class && (permitted || f.Round == round) {
+		if f.Class == class && (permitted || f.RoundStartMS == round.StartMS) {
 			return f
 		}
 	}

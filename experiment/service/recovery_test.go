@@ -80,3 +80,13 @@ func TestDependencyIsAlwaysHealed(t *testing.T) {
 	o.Heal = "echo denied; false"
 	require.Regexp(t, "denied.*may still be broken", requireVerdict(t.Context(), t, o, "error").HealError)
 }
+
+func TestRepeatedRoundHasItsOwnResult(t *testing.T) {
+	trials.Integration(t, "runs a service in real time")
+	t.Parallel()
+	r := requireVerdict(t.Context(), t, relayOptions(t, "ignore-errors", "rejected-output", "rejected-output"), "invalid")
+	require.Len(t, violations(r), 2)
+	var printed strings.Builder
+	require.NoError(t, r.Text(&printed, report.Terminal{}))
+	require.Regexp(t, fmt.Sprintf(`3 rejected-output .* %d lost\n`, r.Anomalies[1].Count), printed.String())
+}
