@@ -324,7 +324,7 @@ func RejectedPromotionKeepsLeader(quorum Quorum) Rule {
 		if former == nil {
 			return holds()
 		}
-		firstPromise := g.firstPromise(former.Epoch)
+		firstPromise := g.firstPromise(g.fencedBy)
 		began := firstPromise - s.PromotionTimeout
 		for k := range s.faults.All(timeline.Since(p.Time), timeline.Harming(leaderChange)) {
 			if k.From <= firstPromise {
@@ -345,7 +345,7 @@ func RejectedPromotionKeepsLeader(quorum Quorum) Rule {
 		}
 		return violated("a rejected promotion left group %d without a leader; "+
 			"%s was fenced by epoch %d at %s and could lead again: %s",
-			g.id, former.Node, former.Epoch, histories.Seconds(g.fencedAt), p.Err)
+			g.id, former.Node, g.fencedBy, histories.Seconds(g.fencedAt), p.Err)
 	}
 	return r
 }

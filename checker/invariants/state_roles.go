@@ -115,7 +115,7 @@ func (s *state) trackRecordedRole(n *node, e *event) {
 		established := n.leads() && e.Time-n.roleSince > s.LeaderDiscoveryDelay
 		n.termsInRole, n.roleSince = 0, e.Time
 		if established && n.group.currentLeader() == nil {
-			n.group.fenced, n.group.fencedAt = n, e.Time
+			n.group.fenced, n.group.fencedAt, n.group.fencedBy = n, e.Time, n.Epoch
 		}
 	}
 }
