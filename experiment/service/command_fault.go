@@ -14,12 +14,12 @@ import (
 // This file runs the user's --break and --heal commands. Whatever they start keeps running, because
 // it may be the user's database.
 
-// guardScript runs the heal command ($1) when its input ends, which also happens if assay is killed.
-// Its last line of input is the PID of a break command that still runs. That gets $2 seconds to
+// guardScript runs the heal command when its input ends, which also happens if assay is killed.
+// Its last line of input is the PID of a break command that still runs. That gets some time to
 // finish, or it could take effect after the heal. File descriptor 3 is assay's standard error.
 const guardScript = `trap : HUP INT TERM
 while read -r line; do breaker=$line; done
-left=$2
+left=$HEAL_GUARD_WAIT
 while [ -n "$breaker" ] && kill -0 "$breaker" 2>/dev/null; do
 	[ "$left" -gt 0 ] || {
 		kill -s KILL -- "-$breaker"
@@ -29,10 +29,10 @@ while [ -n "$breaker" ] && kill -0 "$breaker" 2>/dev/null; do
 	left=$((left - 1))
 	sleep 1
 done
-/bin/sh -c "$1" </dev/null 3>&- && exit
+/bin/sh -c "$HEAL_GUARD_COMMAND" </dev/null 3>&- && exit
 status=$?
 [ "$line" = awaited ] && kill -0 "$PPID" 2>/dev/null ||
-	echo "assay: ERROR: --heal failed (exit status $status). Your dependency may still be broken: see $3" >&3
+	echo "assay: ERROR: --heal failed (exit status $status). Your dependency may still be broken: see $HEAL_GUARD_LOG" >&3
 exit "$status"`
 
 // breakScript runs the break command ($1) after a line of input, when the guard knows its PID.
@@ -69,7 +69,10 @@ func (c faultCommands) start() (f *commandFault, err error) {
 		return cmd
 	}
 	f = &commandFault{faultCommands: c, breakEnded: make(chan struct{})}
-	f.guard = shell(guardScript, "heal-guard", c.healCommand, fmt.Sprint(int(c.timeout.Seconds())), c.logPath)
+	// Its command line names neither assay nor the dependency, or `pkill -f` would kill it with them.
+	f.guard = shell(`eval "$HEAL_GUARD"`)
+	f.guard.Env = append(f.guard.Environ(), "HEAL_GUARD="+guardScript, "HEAL_GUARD_COMMAND="+c.healCommand,
+		fmt.Sprint("HEAL_GUARD_WAIT=", int(c.timeout.Seconds())), "HEAL_GUARD_LOG="+c.logPath)
 	f.guard.ExtraFiles = []*os.File{os.Stderr}
 	if f.toGuard, err = f.guard.StdinPipe(); err == nil {
 		err = f.guard.Start()

@@ -56,3 +56,10 @@ func TestHealRunsAfterTheBreakIfAssayIsKilled(t *testing.T) {
 	require.Contains(t, string(stderr), "--heal failed")
 	requireContent(t, filepath.Join(dir, "log"), "broken\nhealing\n")
 }
+
+func TestGuardCannotBeMatchedByName(t *testing.T) {
+	f, err := commandsIn(t.TempDir(), "true", "echo start postgres").start()
+	require.NoError(t, err)
+	require.NoError(t, f.heal())
+	require.NotRegexp(t, "(?i)assay|postgres", f.guard.String())
+}
