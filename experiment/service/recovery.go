@@ -27,13 +27,16 @@ func (d *driver) settleAndRecover() {
 	for range maxRecoveries {
 		result := d.settle()
 		d.confirmedAt = cmp.Or(stalledAt, d.confirmedAt) // the restart after a stall is no fault
+		if result == stalled {
+			d.stallLog = d.procs.logTail(0)
+		}
 		switch {
 		case result == completed, result == undecided:
 			return
 		case result == lost:
 			d.recordLosses()
-			d.addNote(fmt.Sprintf("assay waited at least %v for the missing output, and then stopped the service. "+
-				"If it retries later from its own storage, raise --grace.", d.Grace))
+			d.addNote(fmt.Sprintf("assay waited %v for the missing output, and then stopped the service. "+
+				"If it retries later from its own storage, raise --grace.", d.gracePeriod().Round(time.Second/10)))
 		case d.hasSkippedWithoutCommits():
 			d.confirmSkipped()
 		case stalledAt > 0:
@@ -41,7 +44,7 @@ func (d *driver) settleAndRecover() {
 			d.endEarly()
 			return
 		default:
-			stalledAt, d.stallLog = d.confirmedAt, d.procs.logTail(0)
+			stalledAt = d.confirmedAt
 			d.record(report.ServiceStalled, d.awaitedIn(testcluster.Pending), d.newExplainer().explainStall)
 		}
 		if d.FailFast {
