@@ -46,3 +46,15 @@ func TestOnlyAnEndlessOutageBelongsToAFailedRecovery(t *testing.T) {
 	sends[1].Part = 0
 	require.Nil(t, failedRecoveryAfter(sends, all[:1], all))
 }
+
+// A cycle of origins would keep grouping from ending.
+func TestConsequenceIsNeverTheOriginOfItsCause(t *testing.T) {
+	res := new(experiment.Result)
+	addIncident(res, violation("commit-quorum"))
+	addIncident(res, violation("maximal-isr"))
+	all := allFailures(res)
+	first, second := chain{&all[0]}, chain{&all[1]}
+	gr, chains := &grouping{hasEventLog: true, placed: first}, []chain{first, second}
+	require.Same(t, first[0], gr.originOf(res, second, chains, origins{}))
+	require.Nil(t, gr.originOf(res, second, chains, origins{first[0]: second[0]}))
+}

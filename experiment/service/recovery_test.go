@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -42,9 +43,30 @@ func TestEachRoundIsChargedWithItsOwnDamage(t *testing.T) {
 func TestOvertakenInputIsLostWithoutCommits(t *testing.T) {
 	trials.Integration(t, "runs a service in real time")
 	t.Parallel()
-	o := relayOptions(t, "no-commits", "rejected-output")
-	o.Cluster.Patience = shortPatience
-	require.Equal(t, []string{"lost rejected-output ignored-send-error"}, violations(requireVerdict(t.Context(), t, o, "invalid")))
+	for variant, story := range map[string]string{"no-commits": "read the whole topic again", "no-commits-seen": "still missing after a restart"} {
+		o := relayOptions(t, variant, "rejected-output")
+		o.Cluster.Patience = shortPatience
+		r := requireVerdict(t.Context(), t, o, "invalid")
+		require.Equal(t, []string{"lost rejected-output ignored-send-error"}, violations(r))
+		require.Contains(t, r.Anomalies[0].Story, story)
+		require.NotEmpty(t, r.LastLines)
+	}
+}
+
+func TestDependencyFaultNeedsAnEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		main := &destination{contents: newContents()}
+		d := &driver{Options: Default(), procs: &supervisor{instances: []*instance{{}}}, outputs: outputs{destinations: []*destination{main}}}
+		d.profile.latency = 30 * time.Second // a flush interval above the outage
+		hasEffect := d.watchForEffect()
+		for sequence := range 3 {
+			time.Sleep(d.profile.latency)
+			main.add(0, []int{sequence})
+			require.False(t, hasEffect())
+		}
+		time.Sleep(d.profile.latency + d.Outage)
+		require.True(t, hasEffect())
+	})
 }
 
 func TestServiceThatFlushesByCountIsValid(t *testing.T) {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log"
@@ -105,7 +106,7 @@ func (r *relay) run() {
 			os.Exit(0)
 		}
 		r.process(r.admit(orders))
-		if r.variant != "no-commits" {
+		if !strings.HasPrefix(r.variant, "no-commits") {
 			must(r.CommitRecords(ctx, orders...))
 		}
 	}
@@ -120,6 +121,12 @@ func (r *relay) admit(fetched []*kgo.Record) []*kgo.Record {
 		return nil
 	case isBroken:
 		log.Fatal("the dependency is broken")
+	case r.variant == "no-commits-seen": // it skips the orders that it has fetched before
+		seen, _ := os.ReadFile(r.file)
+		orders = slices.DeleteFunc(orders, func(order *kgo.Record) bool { return bytes.Contains(seen, order.Value) })
+		for _, order := range orders {
+			r.appendLine(order.Value)
+		}
 	case r.variant == "full-queue":
 		return orders[:min(len(orders), 500)]
 	case r.variant == "file-reversed":
@@ -160,7 +167,7 @@ func (r *relay) process(orders []*kgo.Record) {
 
 func (r *relay) handleFailure(failed kgo.ProduceResult) {
 	switch r.variant {
-	case "ignore-errors", "two-bugs", "gives-up", "no-commits", "fan-out", "two-parts", "two-parts-delayed":
+	case "ignore-errors", "two-bugs", "gives-up", "no-commits", "no-commits-seen", "fan-out", "two-parts", "two-parts-delayed":
 	case "dead-letters":
 		must(r.ProduceSync(context.Background(), &kgo.Record{Topic: "dead", Value: failed.Record.Value}).FirstErr())
 	case "unchecked-dead-letters":
