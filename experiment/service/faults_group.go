@@ -80,7 +80,7 @@ func (d *driver) rebalance(*process) (report.RoundStatus, string) {
 	if p == nil {
 		return report.RoundUnfinished, ""
 	}
-	// The input must continue while the group stands still, so that the service's buffers are not empty.
+	// The input must continue during the rebalance, so that the service's buffers are not empty.
 	d.feeder.minBacklog, d.feeder.rate = min(d.backlogFor(3*time.Second), maxRebalanceBacklog), steadyRate
 	defer func() { d.feeder.minBacklog = 0 }()
 	second, failure := d.startSecondInstance(d.cluster.Members())

@@ -65,7 +65,7 @@ func defaultRounds() []round {
 		{"input-failover", needsThreeBrokers, 1, (*driver).failOverInput},
 		{"coordinator-failover", needsGroup | needsThreeBrokers, 1, (*driver).failOverCoordinator},
 		{dependencyRound, 0, 1, (*driver).breakDependency},
-		{malformedRound, 0, 2, (*driver).sendMalformed}, // last, because it can block the service for good
+		{malformedRound, 0, 2, (*driver).sendMalformed}, // last, because it can block the service permanently
 	}
 }
 
