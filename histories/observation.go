@@ -94,6 +94,9 @@ type DroppedFile struct {
 	// any partition, unless it is Unrelated.
 	Parts     []int32 `json:"parts,omitempty"`
 	Unrelated bool    `json:"unrelated,omitempty"` // no message depends on the file
+	// Synced is the part of Bytes that had been synced. It was lost because the file's directory entry
+	// had not been.
+	Synced int64 `json:"synced,omitempty"`
 }
 
 // Of returns the changed files of a node that may matter to a partition, and whether the node's disk

@@ -114,20 +114,28 @@ func faultEvents(fault *histories.Strike, o *onset) []sighting {
 		if len(files) == 0 {
 			continue
 		}
-		// Prefer a file of this partition to a file that may belong to any partition.
+		// Prefer a file of this partition to a file that may belong to any partition, and then one
+		// that lost synced data.
 		f := slices.MaxFunc(files, func(a, b histories.DroppedFile) int {
-			return cmp.Or(min(len(a.Parts), 1)-min(len(b.Parts), 1), cmp.Compare(a.Bytes, b.Bytes))
+			return cmp.Or(min(len(a.Parts), 1)-min(len(b.Parts), 1), cmp.Compare(a.Synced, b.Synced), cmp.Compare(a.Bytes, b.Bytes))
 		})
-		dropped := sightingf(fault.From, node, "%s lost %s of %s", node, text.Count(f.Bytes, "unsynced byte"), f.Path)
-		if f.Bytes == 0 {
-			dropped.text = node + " lost an unsynced change to " + f.Path
-		}
+		dropped := sightingf(fault.From, node, "%s lost %s", node, describeDropped(&f))
 		if len(files) > 1 {
 			dropped.text += ", and changes to " + text.Count(len(files)-1, "other file")
 		}
 		all = append(all, dropped)
 	}
 	return all
+}
+
+func describeDropped(f *histories.DroppedFile) string {
+	switch {
+	case f.Synced > 0:
+		return text.Count(f.Synced, "synced byte") + " of " + f.Path + ", whose directory entry was not synced"
+	case f.Bytes > 0:
+		return text.Count(f.Bytes, "unsynced byte") + " of " + f.Path
+	}
+	return "an unsynced change to " + f.Path
 }
 
 // sampledChanges returns the changes between consecutive samples, the harness's periodic snapshots

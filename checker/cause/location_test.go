@@ -85,6 +85,13 @@ func TestLocations(t *testing.T) {
 		"a deposed leader reuses an offset": {func(s *scenario) {
 			s.At(3*second).Send(1, 0, 8).On("n2").OK(0)
 		}, []int64{7}, "[n2] 3-3 [0]", "although at 1.0 s n1 acknowledged message 7 at offset 0"},
+		"a power loss removes a synced file": {func(s *scenario) {
+			s.injectFault(3*second, "power", histories.HarmUnsynced, "n1")
+			s.History()[s.Len()-1].Event.Dropped = &histories.Dropped{Files: []histories.DroppedFile{
+				{Node: "n1", Path: "index", Bytes: 900}, {Node: "n1", Path: "log", Bytes: 80, Synced: 50},
+			}}
+			s.At(5*second).Poll(2, 0, 0).On("n1").OK(2, histtest.Msgs(0, 7, 7)...)
+		}, []int64{7, 7}, "[n1] 0-5 [0 1]", "n1 lost 50 synced bytes of log, whose directory entry was not synced"},
 		"a duplicate": {func(s *scenario) {
 			s.At(4*second).Poll(2, 0, 0).On("n2").OK(2, histtest.Msgs(0, 7, 7)...)
 		}, []int64{7, 7}, "[n2] 0-4 [0]", "at offset 1 as well"},

@@ -167,7 +167,7 @@ func TestPowerLossOutcomesVaryWithSeed(t *testing.T) {
 			loss, err := d.ApplyPowerLoss(seed)
 			require.NoError(t, err)
 			got := contents(t, d)["f"]
-			want := Loss{Files: 1, UnsyncedBytes: int64(len(text) - synced), Dropped: map[string]int64{}}
+			want := Loss{Files: 1, UnsyncedBytes: int64(len(text) - synced), Dropped: map[string]int64{}, Synced: map[string]int64{}}
 			if want.LostBytes = int64(len(text) - strings.Count(got, "x")); want.LostBytes > 0 {
 				want.Dropped["f"] = want.LostBytes
 			}
@@ -373,4 +373,21 @@ func TestPowerLossReportsDroppedBytesPerFile(t *testing.T) {
 	loss, err := d.ApplyPowerLoss(loseAllSeed)
 	require.NoError(t, err)
 	assert.Equal(t, map[string]int64{"log/appended": 2, "unlinked": 6, "replaced": 4, "deleted": 0}, loss.Dropped)
+}
+
+func TestPowerLossReportsSyncedBytesOfUnlinkedFiles(t *testing.T) {
+	for posix, want := range map[bool]map[string]int64{true: {"recreated": 6}, false: {}} {
+		d := openWithoutTicker(t, t.TempDir(), Options{POSIX: posix})
+		require.NoError(t, d.Put("recreated", []byte("old")))
+		require.NoError(t, d.remove(d.root, "recreated"))
+		recreated := newFile(t, d, "recreated", "synced")
+		require.NoError(t, d.sync(recreated))
+		require.NoError(t, d.write(recreated, []byte("tail"), 6))
+		newFile(t, d, "never synced", "text")
+
+		loss, err := d.ApplyPowerLoss(loseAllSeed)
+		require.NoError(t, err)
+		assert.Equal(t, want, loss.Synced)
+		assert.Equal(t, map[string]int64{"recreated": 4 + want["recreated"], "never synced": 4}, loss.Dropped)
+	}
 }

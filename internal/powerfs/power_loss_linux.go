@@ -40,7 +40,7 @@ func (d *Disk) ApplyPowerLoss(seed uint64) (Loss, error) {
 		probabilities := []float64{0.5, 0.97, pl.rng.Float64()}
 		pl.pageSurvival, pl.entrySurvival = probabilities[pl.rng.IntN(3)], probabilities[pl.rng.IntN(3)]
 	}
-	pl.loss.Dropped = map[string]int64{}
+	pl.loss.Dropped, pl.loss.Synced = map[string]int64{}, map[string]int64{}
 	pl.replayJournal()
 	err := pl.restoreAll()
 	d.lastDirRename, d.powerLossPending, d.poweredOff = nil, false, make(chan struct{})
@@ -125,7 +125,7 @@ func (pl *powerLoss) restoreAll() error {
 // restoreAndCount restores a file and records its loss. paths lists its names before the power
 // loss, and survivors maps the remaining paths to their files.
 func (pl *powerLoss) restoreAndCount(n *inode, paths []string, survivors map[string]*inode) error {
-	size, written := n.size, min(n.size, n.writtenEnd)
+	size, durableSize, written := n.size, n.durableSize, min(n.size, n.writtenEnd)
 	unsynced, lost, err := pl.restoreFile(n)
 	if n.links == 0 {
 		lost = unsynced
@@ -138,6 +138,9 @@ func (pl *powerLoss) restoreAndCount(n *inode, paths []string, survivors map[str
 	for _, path := range paths {
 		if survivors[path] != n {
 			pl.loss.Dropped[path] = written
+			if synced := min(durableSize, written-unsynced); synced > 0 {
+				pl.loss.Synced[path] = synced
+			}
 		} else if lost > 0 || n.size != size {
 			pl.loss.Dropped[path] = lost
 		}

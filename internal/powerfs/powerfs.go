@@ -79,6 +79,8 @@ type Loss struct {
 	// longer at that path counts in full, even if its data was synced. The value is 0 if only a name or
 	// a size was rolled back. Unchanged files are omitted.
 	Dropped map[string]int64 `json:",omitempty"`
+	// Synced has the part of Dropped that was synced, and was lost with an unsynced directory entry.
+	Synced map[string]int64 `json:",omitempty"`
 }
 
 // File describes a regular file, as a process sees it.

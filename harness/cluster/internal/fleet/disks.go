@@ -223,7 +223,7 @@ func (d *Disks) PowerLossEffect(n harness.NodeID, r machine.Reply, sys *target.S
 func droppedFiles(n harness.NodeID, loss powerfs.Loss, sys *target.System) *histories.Dropped {
 	dropped := &histories.Dropped{Nodes: []string{string(n)}}
 	for _, path := range slices.Sorted(maps.Keys(loss.Dropped)) {
-		file := histories.DroppedFile{Node: string(n), Path: path, Bytes: loss.Dropped[path]}
+		file := histories.DroppedFile{Node: string(n), Path: path, Bytes: loss.Dropped[path], Synced: loss.Synced[path]}
 		if sys.FileParts != nil {
 			file.Parts, file.Unrelated = sys.FileParts(path)
 		}
