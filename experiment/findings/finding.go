@@ -231,6 +231,9 @@ func (f *Finding) validate() error {
 		if _, err := path.Match(f.Signatures[i].Dropped, ""); err != nil {
 			return fmt.Errorf("signatures: dropped %q: %w", f.Signatures[i].Dropped, err)
 		}
+		if _, err := path.Match(f.Signatures[i].Unlinked, ""); err != nil {
+			return fmt.Errorf("signatures: unlinked %q: %w", f.Signatures[i].Unlinked, err)
+		}
 	}
 	if f.Tried == "" && f.Bad.String() == f.Fixed.String() {
 		return fmt.Errorf("both sides are called %s: give each a label", &f.Bad)

@@ -16,4 +16,8 @@ type Signature struct {
 	Log      string            // text in a server's log
 	Dropped  string            // path.Match pattern for a file that lost data in an earlier power loss
 	Before   string            // the first version with the fix, if Finding.Fixed names a later one
+
+	// Unlinked is a path.Match pattern for a file of the failure's partition. One of the faults that
+	// preceded the failure must have removed the file with synced data, by undoing its directory entry.
+	Unlinked string
 }

@@ -191,13 +191,34 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 		}
 	}
 	fieldMatches := func(want, got string) bool { return want == "" || want == got }
-	return s.Class == f.Class && fieldMatches(s.Cause, f.Cause) && fieldMatches(s.Mode, f.Mode) &&
-		fieldMatches(s.Workload, res.Summary.Workload) &&
-		(len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })) &&
-		(len(s.After) == 0 || slices.Contains(s.After, f.faultType)) &&
-		(s.Before == "" || semver.Before(res.Summary.Version, s.Before)) &&
-		(s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)) &&
-		(s.Log == "" || serverLogContains(res.Summary.Run, s.Log))
+	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
+	hasSymptom := s.Class == f.Class && hasDetail && fieldMatches(s.Cause, f.Cause)
+	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
+	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
+	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
+}
+
+// hasEvidence reports whether the run has the faults, lost files and log line of a signature.
+func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) bool {
+	hasFaultType := len(s.After) == 0 || slices.Contains(s.After, f.faultType)
+	hasDropped := s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)
+	hasUnlinked := s.Unlinked == "" || f.followsSyncedFileLoss(res, s.Unlinked)
+	return hasFaultType && hasDropped && hasUnlinked && (s.Log == "" || serverLogContains(res.Summary.Run, s.Log))
+}
+
+// followsSyncedFileLoss reports whether a fault that may have caused f removed a matching file of
+// f's partition, although the file's data was synced.
+func (f *failure) followsSyncedFileLoss(res *experiment.Result, pattern string) bool {
+	// Without sends, as in the register workload, Part is a key.
+	hasPartition := f.anomaly.Part >= 0 && len(res.Recorded().Sends) > 0
+	matches := func(file histories.DroppedFile) bool {
+		hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
+		isOfOtherPartition := hasPartition && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
+		return hasPath && file.Synced > 0 && !file.Unrelated && !isOfOtherPartition
+	}
+	return slices.ContainsFunc(precedingFaults(res, f), func(s histories.Strike) bool {
+		return s.Dropped != nil && slices.ContainsFunc(s.Dropped.Files, matches)
+	})
 }
 
 // followsFileDataLoss reports whether a power loss destroyed data of a matching file before f

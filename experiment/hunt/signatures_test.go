@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/report"
@@ -68,4 +69,59 @@ func TestRunIsKnownOnlyIfEveryFailureIs(t *testing.T) {
 
 	addIncident(res, newFinding(checker.Duplicate, 10, 0))
 	require.Empty(t, known.recognizeAll(res))
+}
+
+// runWithDroppedFile returns a run in which a power loss at 2 s changes a file. A wipe at 10 s is a
+// second episode.
+func runWithDroppedFile(file histories.DroppedFile) *experiment.Result {
+	b := histtest.New()
+	b.Send(0, 0, 7).OK(0)
+	b.At(2 * time.Second).Did(histories.NewInject("power", histories.Event{Strike: 1, Episode: 1, Harm: histories.HarmUnsynced}, "n1"))
+	heal := histories.NewHeal("power", 1, "n1")
+	heal.Event.Dropped = &histories.Dropped{Files: []histories.DroppedFile{file}}
+	b.Did(heal)
+	b.At(10 * time.Second).Did(histories.NewInject("wipe", histories.Event{Strike: 2, Episode: 2, Harm: histories.HarmDisk}, "n2"))
+	b.Did(histories.NewHeal("wipe", 2, "n2"))
+	return &experiment.Result{History: b.History()}
+}
+
+func TestSignatureRequiresEarlierFileDataLoss(t *testing.T) {
+	matches := func(file string, visible time.Duration) bool {
+		f := natsLoss(detailLaterOffsets, posixPowerLoss)
+		f.anomaly.At = int64(visible)
+		return f.matches(&findings.Signature{Class: f.Class, Dropped: "*.blk"}, runWithDroppedFile(histories.DroppedFile{Path: file, Bytes: 9}))
+	}
+	require.True(t, matches("2.blk", time.Minute))
+	require.False(t, matches("2.blk", time.Second))
+	require.False(t, matches("tav.idx", time.Minute))
+}
+
+func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
+	const stream, raft = "data/jetstream/$G/streams/assay-0/msgs/", "data/jetstream/$SYS/_js_/S-R3F-a/msgs/"
+	known, err := newKnownFailures([]string{"nats-unsynced-directory"})
+	require.NoError(t, err)
+	for name, c := range map[string]struct {
+		path     string
+		synced   int64
+		part     int32
+		location *judge.Location
+		want     bool
+	}{
+		"a block of the stream":   {stream + "1.blk", 5, 0, located(1000, 12_000), true},
+		"a block of the Raft log": {raft + "1.blk", 5, 0, located(1000, 12_000), true},
+		"only unsynced data":      {stream + "1.blk", 0, 0, located(1000, 12_000), false},
+		"another file":            {stream + "index.db", 5, 0, located(1000, 12_000), false},
+		"another partition":       {stream + "1.blk", 5, 1, located(1000, 12_000), false},
+		"damage before the fault": {stream + "1.blk", 5, 0, located(500, 1000), false},
+		"intact after the fault":  {stream + "1.blk", 5, 0, located(8000, 12_000), false},
+	} {
+		res := runWithDroppedFile(histories.DroppedFile{Path: c.path, Bytes: 9, Synced: c.synced, Parts: []int32{c.part}})
+		for _, class := range []checker.Class{checker.LostWrite, checker.PollSkip, checker.ReplicaDivergence} {
+			for _, after := range []string{posixPowerLoss, diskFault} {
+				f := natsLoss(detailLaterOffsets, after)
+				f.Class, f.cause = class, &judge.Cause{Location: c.location}
+				require.Equal(t, c.want, known.groupOf(res, &f).Accepted, "%s: %s after %s", name, class, after)
+			}
+		}
+	}
 }

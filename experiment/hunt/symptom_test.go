@@ -307,26 +307,6 @@ func TestStallAfterDivergenceKeepsItsFormerIDs(t *testing.T) {
 	require.False(t, isAccepted(t, res, divergence))
 }
 
-func TestSignatureRequiresEarlierFileDataLoss(t *testing.T) {
-	known, err := newKnownFailures([]string{"nats-unsynced-directory"})
-	require.NoError(t, err)
-	accepted := func(file string, visible time.Duration) bool {
-		b := histtest.New()
-		b.At(2*time.Second).Inject("power", "n1")
-		b.Heal("power", "n1")
-		res := &experiment.Result{History: b.History()}
-		res.History[b.Len()-1].Event = &histories.Event{Dropped: &histories.Dropped{
-			Files: []histories.DroppedFile{{Node: "n1", Path: "data/jetstream/$SYS/_js_/S-R3F-a/" + file, Bytes: 9}},
-		}}
-		f := natsLoss(detailLaterOffsets, posixPowerLoss)
-		f.anomaly.At = int64(visible)
-		return known.newGroup(res, &f).Accepted
-	}
-	require.True(t, accepted("msgs/2.blk", time.Minute))
-	require.False(t, accepted("msgs/2.blk", time.Second))
-	require.False(t, accepted("tav.idx", time.Minute))
-}
-
 func TestPrintedIDAcceptsOnlyRunsThatMatchItsFinding(t *testing.T) {
 	f := natsLoss(detailLogStart, "restart")
 	id := f.id() + "-nats-6888"

@@ -7,15 +7,17 @@ shows: [lost-write]
 symptom: messages lost
 signatures:
   - {class: lost-write, detail: [log-start], after: [posix-power-loss]}
-  # These also need a lost block of a stream's (S) or consumer's (C) Raft log.
-  - {class: lost-write, detail: [later-offsets], after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
-  - {class: lost-write, workload: queue, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
-  - {class: lost-write, workload: register, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
-  - {class: stall, detail: [no-recovery], after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
-  - {class: duplicate, workload: queue, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/C-*/msgs/*.blk"}
-  # A replica that loses the stream's own block continues after a gap.
-  - {class: poll-skip, after: [posix-power-loss], dropped: "data/jetstream/$G/streams/*/msgs/*.blk"}
-  - {class: replica-divergence, after: [posix-power-loss], dropped: "data/jetstream/$G/streams/*/msgs/*.blk"}
+  # A replica that loses a block of its Raft log forgets entries that it has acknowledged.
+  - {class: lost-write, unlinked: &raft "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
+  - {class: poll-skip, unlinked: *raft}
+  - {class: replica-divergence, unlinked: *raft}
+  - {class: stall, detail: [no-recovery], unlinked: *raft}
+  - {class: duplicate, workload: queue, unlinked: "data/jetstream/$SYS/_js_/C-*/msgs/*.blk"}
+  # One that loses a block of the stream continues after a gap, or waits for a leader to fill it.
+  - {class: lost-write, unlinked: &stream "data/jetstream/$G/streams/*/msgs/*.blk"}
+  - {class: poll-skip, unlinked: *stream}
+  - {class: replica-divergence, unlinked: *stream}
+  - {class: stall, detail: [no-recovery], unlinked: *stream}
   # Without the block of the metadata group, the servers delete the streams.
   - {class: stall, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/_meta_/msgs/*.blk", log: Detected orphaned stream}
 bad: {target: nats@2.15.3, label: disk=posix, run: --set disk=posix, seen: 9/10}
