@@ -17,6 +17,9 @@ import (
 // fullBudget is enough time for all stages on two CPU cores.
 const fullBudget = 6 * time.Hour
 
+// minBudgetForEveryStage is enough time for every stage to finish a test.
+const minBudgetForEveryStage = time.Hour
+
 // plan describes the work of a nightly run. It is fixed when the run starts. The work may be
 // divided between shards, which run independently. A hunt is a search for bugs with `assay hunt`,
 // and a swarm seed is one of its runs on the reference broker, with random settings and faults.
@@ -192,6 +195,26 @@ func matrixItems(env string) func(*plan, results) iter.Seq[workItem] {
 			}
 		}
 	}
+}
+
+// emptyMatrixStages returns the titles of the matrix stages that ran, but skipped every row although
+// they had enough time. That happens if the Docker daemon hangs, for example.
+func (p *plan) emptyMatrixStages(done results) (titles []string) {
+	if p.Budget < minBudgetForEveryStage {
+		return nil
+	}
+	hasRow := make(map[string]bool)
+	for _, r := range done {
+		if slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind != series.Skipped }) {
+			hasRow[r.Item.Stage] = true
+		}
+	}
+	for _, env := range []string{stageSim, stageDocker, stageLinux} {
+		if done.count(env) > 0 && !hasRow[env] {
+			titles = append(titles, stageByName(env).title)
+		}
+	}
+	return titles
 }
 
 // rowsToRepeat returns an item for each row that missed an availability bound, perhaps by chance.

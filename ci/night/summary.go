@@ -32,6 +32,7 @@ type summary struct {
 	caughtMutants, foundAnomalies int
 	needsMutants                  bool     // the mutant stage ran, with enough time for its builds
 	lacksSystem                   bool     // a requested real system has no result
+	emptyStages                   []string // matrix stages that had enough time, but finished no row
 	errors                        []string // of the nightly run itself
 }
 
@@ -78,7 +79,8 @@ func summarize(p *plan, done results) *summary {
 		Elapsed:      done.elapsed(""),
 		Skipped:      slices.Concat(p.ShardProblems, p.skippedWork(done)),
 		Inconclusive: done.countInconclusive(),
-		needsMutants: done.count(stageMutants) > 0 && p.Budget >= time.Hour,
+		needsMutants: done.count(stageMutants) > 0 && p.Budget >= minBudgetForEveryStage,
+		emptyStages:  p.emptyMatrixStages(done),
 		lacksSystem:  p.hasMissingSystem(done),
 		skipIndex:    make(map[string]int),
 		counts:       make(map[string]int),

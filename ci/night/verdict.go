@@ -100,6 +100,9 @@ func (s *summary) missingEvidence() []string {
 	if s.lacksSystem {
 		reasons = append(reasons, "a real system was not tested")
 	}
+	for _, title := range s.emptyStages {
+		reasons = append(reasons, "the "+title+" finished no row")
+	}
 	if s.passed() == 0 {
 		reasons = append(reasons, "no test passed")
 	}

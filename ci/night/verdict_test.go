@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -197,5 +198,25 @@ func TestRealSystemNeedsAVerdict(t *testing.T) {
 		out := commandOutput(fakeHuntResult(it.Args, 2).with("runs", jsonObject{"total": 3, "unknown": unknown}))
 		done := results{"isr": swarmResult("isr", series.Pass), it.ID: *it.newResult(out)}
 		require.Equal(t, exit, summarize(planForDay(0, memory.History{}), done).Exit())
+	}
+}
+
+func TestMatrixStageNeedsVerdicts(t *testing.T) {
+	for name, c := range map[string]struct {
+		budget time.Duration
+		rows   []outcome
+		exit   int
+	}{
+		"the deadline skips a row":     {time.Hour, []outcome{{Kind: series.Pass}, {Kind: series.Skipped}}, 0},
+		"a row has no verdict":         {time.Hour, []outcome{{Kind: series.Pass}, {Kind: series.Inconclusive}}, 2},
+		"no row finishes":              {time.Hour, []outcome{{Kind: series.Skipped}}, 2},
+		"no row fits in a short night": {5 * time.Minute, []outcome{{Kind: series.Skipped}}, 0},
+	} {
+		for _, env := range []string{stageSim, stageDocker, stageLinux} {
+			p := planForDay(0, memory.History{})
+			p.Budget = c.budget
+			done := results{"isr": swarmResult("isr", series.Pass), env: {Item: workItem{ID: env, Stage: env}, Outcomes: c.rows}}
+			require.Equal(t, c.exit, summarize(p, done).Exit(), "%s in %s", name, env)
+		}
 	}
 }
