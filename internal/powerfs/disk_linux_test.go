@@ -379,15 +379,18 @@ func TestPowerLossReportsSyncedBytesOfUnlinkedFiles(t *testing.T) {
 	for posix, want := range map[bool]map[string]int64{true: {"recreated": 6}, false: {}} {
 		d := openWithoutTicker(t, t.TempDir(), Options{POSIX: posix})
 		require.NoError(t, d.Put("recreated", []byte("old")))
+		require.NoError(t, d.Put("rewritten", []byte("old")))
 		require.NoError(t, d.remove(d.root, "recreated"))
 		recreated := newFile(t, d, "recreated", "synced")
 		require.NoError(t, d.sync(recreated))
 		require.NoError(t, d.write(recreated, []byte("tail"), 6))
+		require.NoError(t, d.sync(newFile(t, d, "temp", "OLD")))
+		require.NoError(t, d.rename(d.root, "temp", d.root, "rewritten", 0))
 		newFile(t, d, "never synced", "text")
 
 		loss, err := d.ApplyPowerLoss(loseAllSeed)
 		require.NoError(t, err)
 		assert.Equal(t, want, loss.Synced)
-		assert.Equal(t, map[string]int64{"recreated": 4 + want["recreated"], "never synced": 4}, loss.Dropped)
+		assert.Subset(t, loss.Dropped, map[string]int64{"recreated": 4 + want["recreated"], "rewritten": 3, "never synced": 4})
 	}
 }

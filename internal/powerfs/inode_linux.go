@@ -25,9 +25,16 @@ type inode struct {
 	links               int           // current number of hard links
 	lookups             uint64        // references held by the kernel
 	lastLinkChange      *journalEntry // the latest journal entry that links or unlinks it
+	replaced            replacement
 
 	directory
 	fileData
+}
+
+// replacement records that a file was renamed over another.
+type replacement struct {
+	id   uint64 // of the old file
+	size int64  // of the new file, at that time
 }
 
 // directory is the part of an inode that only directories use.
@@ -166,6 +173,7 @@ func (d *Disk) rename(from *inode, name string, to *inode, newName string, flags
 	}
 	if flags&unix.RENAME_EXCHANGE == 0 {
 		if other != nil && n.hasType(syscall.S_IFREG) {
+			n.replaced = replacement{other.id, n.size}
 			if err := d.orderDataOnReplace(n); err != nil {
 				return err
 			}

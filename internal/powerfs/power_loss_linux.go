@@ -138,7 +138,7 @@ func (pl *powerLoss) restoreAndCount(n *inode, paths []string, survivors map[str
 	for _, path := range paths {
 		if survivors[path] != n {
 			pl.loss.Dropped[path] = written
-			if synced := min(durableSize, written-unsynced); synced > 0 {
+			if synced := min(durableSize, written-unsynced) - n.bytesReplacing(survivors[path]); synced > 0 {
 				pl.loss.Synced[path] = synced
 			}
 		} else if lost > 0 || n.size != size {
@@ -146,6 +146,15 @@ func (pl *powerLoss) restoreAndCount(n *inode, paths []string, survivors map[str
 		}
 	}
 	return err
+}
+
+// bytesReplacing returns the size that n had when it was renamed over old, or 0 if it was not. Undoing
+// such a rewrite restores the previous version, which may have the same records.
+func (n *inode) bytesReplacing(old *inode) int64 {
+	if old == nil || old.id != n.replaced.id {
+		return 0
+	}
+	return n.replaced.size
 }
 
 func (pl *powerLoss) restoreDirectory(dir *inode) error {

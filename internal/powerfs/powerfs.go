@@ -80,6 +80,7 @@ type Loss struct {
 	// a size was rolled back. Unchanged files are omitted.
 	Dropped map[string]int64 `json:",omitempty"`
 	// Synced has the part of Dropped that was synced, and was lost with an unsynced directory entry.
+	// A file that was renamed over another does not count if the other returns, except for later appends.
 	Synced map[string]int64 `json:",omitempty"`
 }
 
