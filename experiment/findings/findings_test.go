@@ -162,6 +162,18 @@ func TestOtherKnownFindingsAreListed(t *testing.T) {
 	}
 }
 
+func TestClassOfABuiltInSignatureExcusesNoRun(t *testing.T) {
+	o := fakeOptions(t)
+	o.Seeds, o.Recognize = 2, func(string) []string { return nil }
+	for name, want := range map[string]int{"mine": 0, "nats-6888": 1} {
+		f, err := parse(name, []byte(customFinding))
+		require.NoError(t, err)
+		f.Bad.Target, f.Fixed.Target = "sys@mixed", "sys@never"
+		f.Signatures = []Signature{{Class: "phantom", Workload: "another"}}
+		require.Len(t, f.Measure(t.Context(), o).Violations, want, name)
+	}
+}
+
 func TestExtraRunsEndAtTheFirstReproduction(t *testing.T) {
 	o := fakeOptions(t)
 	o.Seeds, o.Jobs = 2, 1

@@ -155,7 +155,7 @@ func (f *Finding) measureSide(ctx context.Context, side string, attempts int, o 
 		}
 	}
 	runs, first, err := exp.Measure(ctx, o.Seed, o.Seeds, attempts)
-	for _, v := range f.violations(side, &exp.Failure, invalid) {
+	for _, v := range violations(side, f.expectedClasses(side, o, &exp.Failure, invalid), invalid) {
 		if o.Recognize != nil {
 			v.Resembles = o.Recognize(v.Run)
 		}

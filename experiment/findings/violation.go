@@ -34,13 +34,8 @@ func (r *Result) addViolation(v Violation) {
 	}
 }
 
-// violations returns the invalid runs of a side that the finding does not explain. Only the bad
-// side of a bug is expected to violate a guarantee.
-func (f *Finding) violations(side string, failure *fixed.Failure, invalid []*judge.Summary) (found []Violation) {
-	var expected []checker.Class
-	if side == SideBad && f.Kind == KindBug {
-		expected = f.symptoms(failure, invalid)
-	}
+// violations returns the runs that have a forbidden anomaly of an unexpected class.
+func violations(side string, expected []checker.Class, invalid []*judge.Summary) (found []Violation) {
 	for _, run := range invalid {
 		for i := range run.Anomalies {
 			if a := &run.Anomalies[i]; !a.Permitted && !slices.Contains(expected, a.Class) {
@@ -52,11 +47,17 @@ func (f *Finding) violations(side string, failure *fixed.Failure, invalid []*jud
 	return found
 }
 
-// symptoms returns the anomaly classes of a bug: those of its signatures, and those of the runs
-// that reproduce it. A lost write, for example, often makes consumers skip offsets too.
-func (f *Finding) symptoms(failure *fixed.Failure, runs []*judge.Summary) (classes []checker.Class) {
-	for i := range f.Signatures {
-		classes = append(classes, f.Signatures[i].Class)
+// expectedClasses returns the anomaly classes with which a side may violate a guarantee. Only the bad
+// side of a bug has any: those of the runs that reproduce it. A lost write, for example, often makes
+// consumers skip offsets too. If the signatures cannot be matched in full, their classes count as well.
+func (f *Finding) expectedClasses(side string, o *Options, failure *fixed.Failure, runs []*judge.Summary) (classes []checker.Class) {
+	if side != SideBad || f.Kind != KindBug {
+		return nil
+	}
+	if canMatchSignatures := o.Recognize != nil && f.isBuiltIn(); !canMatchSignatures {
+		for i := range f.Signatures {
+			classes = append(classes, f.Signatures[i].Class)
+		}
 	}
 	for _, run := range runs {
 		if slices.ContainsFunc(run.Anomalies, failure.Counts) {
@@ -66,4 +67,9 @@ func (f *Finding) symptoms(failure *fixed.Failure, runs []*judge.Summary) (class
 		}
 	}
 	return classes
+}
+
+func (f *Finding) isBuiltIn() bool {
+	all, _ := All() // a test parses these files
+	return slices.ContainsFunc(all, func(known Finding) bool { return known.Name == f.Name })
 }

@@ -117,10 +117,12 @@ func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
 	} {
 		res := runWithDroppedFile(histories.DroppedFile{Path: c.path, Bytes: 9, Synced: c.synced, Parts: []int32{c.part}})
 		for _, class := range []checker.Class{checker.LostWrite, checker.PollSkip, checker.ReplicaDivergence} {
-			for _, after := range []string{posixPowerLoss, diskFault} {
-				f := natsLoss(detailLaterOffsets, after)
-				f.Class, f.cause = class, &judge.Cause{Location: c.location}
-				require.Equal(t, c.want, known.groupOf(res, &f).Accepted, "%s: %s after %s", name, class, after)
+			for _, disk := range []string{"posix", "ext4"} {
+				res.Settings = []report.Setting{{Name: "disk", Value: disk}}
+				for _, f := range []failure{natsLoss(detailLogStart, posixPowerLoss), natsLoss(detailLaterOffsets, diskFault)} {
+					f.Class, f.cause = class, &judge.Cause{Location: c.location}
+					require.Equal(t, c.want && disk == "posix", known.groupOf(res, &f).Accepted, "%s on %s: %v", name, disk, f.Symptom)
+				}
 			}
 		}
 	}

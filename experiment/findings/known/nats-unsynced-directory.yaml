@@ -6,19 +6,19 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, detail: [log-start], after: [posix-power-loss]}
   # A replica that loses a block of its Raft log forgets entries that it has acknowledged.
-  - {class: lost-write, unlinked: &raft "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
-  - {class: poll-skip, unlinked: *raft}
-  - {class: replica-divergence, unlinked: *raft}
-  - {class: stall, detail: [no-recovery], unlinked: *raft}
-  - {class: duplicate, workload: queue, unlinked: "data/jetstream/$SYS/_js_/C-*/msgs/*.blk"}
+  - {class: lost-write, set: {disk: posix}, unlinked: &raft "data/jetstream/$SYS/_js_/S-*/msgs/*.blk"}
+  - {class: poll-skip, set: {disk: posix}, unlinked: *raft}
+  - {class: replica-divergence, set: {disk: posix}, unlinked: *raft}
+  - {class: stall, detail: [no-recovery], set: {disk: posix}, unlinked: *raft}
+  - {class: duplicate, workload: queue, set: {disk: posix}, unlinked: "data/jetstream/$SYS/_js_/C-*/msgs/*.blk"}
   # One that loses a block of the stream continues after a gap, or waits for a leader to fill it.
-  - {class: lost-write, unlinked: &stream "data/jetstream/$G/streams/*/msgs/*.blk"}
-  - {class: poll-skip, unlinked: *stream}
-  - {class: replica-divergence, unlinked: *stream}
-  - {class: stall, detail: [no-recovery], unlinked: *stream}
+  - {class: lost-write, set: {disk: posix}, unlinked: &stream "data/jetstream/$G/streams/*/msgs/*.blk"}
+  - {class: poll-skip, set: {disk: posix}, unlinked: *stream}
+  - {class: replica-divergence, set: {disk: posix}, unlinked: *stream}
+  - {class: stall, detail: [no-recovery], set: {disk: posix}, unlinked: *stream}
   # Without the block of the metadata group, the servers delete the streams.
+  - {class: lost-write, detail: [log-start], after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/_meta_/msgs/*.blk"}
   - {class: stall, after: [posix-power-loss], dropped: "data/jetstream/$SYS/_js_/_meta_/msgs/*.blk", log: Detected orphaned stream}
 bad: {target: nats@2.15.3, label: disk=posix, run: --set disk=posix, seen: 9/10}
 fixed: {target: nats@2.15.3, label: disk=ext4, run: --set disk=ext4, seen: 0/10}

@@ -9,7 +9,7 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, set: {flushDiskType: SYNC_FLUSH}, unlinked: "store-*/commitlog/*"}
+  - {class: lost-write, set: {disk: posix, flushDiskType: SYNC_FLUSH}, unlinked: "store-*/commitlog/*"}
   # A lost consume queue is rebuilt without its first entries.
   - class: replica-divergence
     after: [posix-power-loss]
