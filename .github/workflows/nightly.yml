@@ -14,6 +14,8 @@ permissions:
   contents: read
 concurrency:
   group: nightly # runs are serialized, because each starts with the previous run's failures
+env:
+  VIOLATIONS: violations # where ci/violations.sh keeps runs for the `night` job
 jobs:
   shard: # three of the shards also hunt on a real system; the runner has Java and Maven
     runs-on: ubuntu-latest
@@ -73,6 +75,12 @@ jobs:
       - name: No guarantee was violated
         if: always()
         run: ci/violations.sh bin/matrix/matrix-*.json
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: violations-${{ github.job }}-${{ strategy.job-index }}
+          path: ${{ env.VIOLATIONS }}
+          if-no-files-found: ignore
 
   systems: # the tests of every real system; the runner has Java and Maven
     runs-on: ubuntu-latest
@@ -137,6 +145,12 @@ jobs:
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
+          name: violations-${{ github.job }}-${{ strategy.job-index }}
+          path: ${{ env.VIOLATIONS }}
+          if-no-files-found: ignore
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
           name: findings-${{ matrix.system }}
           path: bin/findings
 
@@ -155,6 +169,12 @@ jobs:
       - name: No guarantee was violated
         if: always()
         run: ci/violations.sh bin/table/table-*.json
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: violations-${{ github.job }}-${{ strategy.job-index }}
+          path: ${{ env.VIOLATIONS }}
+          if-no-files-found: ignore
       - name: Publish the table if it changed
         if: always()
         run: git diff --quiet docs/table.md || cat docs/table.md >> "$GITHUB_STEP_SUMMARY"
@@ -189,6 +209,12 @@ jobs:
         if: always()
         run: ci/violations.sh bin/contract/contract-*.json
       - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: violations-${{ github.job }}-${{ strategy.job-index }}
+          path: ${{ env.VIOLATIONS }}
+          if-no-files-found: ignore
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: contract-${{ matrix.system }}
@@ -213,6 +239,13 @@ jobs:
         with:
           pattern: shard-*
           path: shards
+      - name: Download the violating runs of the other jobs
+        if: always()
+        uses: actions/download-artifact@v7
+        with:
+          pattern: violations-*
+          merge-multiple: true
+          path: night/jobs
       - name: Restore the latest failure history
         if: always()
         uses: actions/cache/restore@v5

@@ -48,8 +48,10 @@ func (r results) countInconclusive() (all []*inconclusiveCount) {
 		switch it := &res.Item; it.Stage {
 		case stageSwarm:
 			name = "swarm, " + it.mode()
-		case stageSim, stageDocker, stageLinux: // a row replaces its inconclusive seeds, so it always has a verdict
-			name, rate = stageByName(it.Stage).title, 0
+		case stageSim:
+			name = stageByName(it.Stage).title
+		case stageDocker, stageLinux:
+			name, rate = stageByName(it.Stage).title, realTimeInconclusiveRate
 		case stageSystems:
 			name, rate = "hunt on "+it.ID, realTimeInconclusiveRate
 		case stageMutants: // each part tests its own survivors, but has too few to notice a small rise

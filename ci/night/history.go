@@ -35,7 +35,7 @@ func (o *options) remember(ctx context.Context, s *summary, done results) (err e
 	p := s.Plan
 	night := s.tonight()
 	night.Dir, night.URL = o.out, workflowRunURL()
-	observations := done.observations(p.Commit)
+	observations := append(done.observations(p.Commit), s.jobRuns.observations...)
 	store(o.out).unlinkPrunedReports(observations)
 	history, warning := p.History.Clone(), ""
 	if isWholeRun := p.Shard == 0 || p.Shards == 1; isWholeRun {
@@ -44,7 +44,7 @@ func (o *options) remember(ctx context.Context, s *summary, done results) (err e
 		history.Add(night, observations...)
 	}
 	s.Nights = history.Nights[max(0, len(history.Nights)-listedNights):]
-	s.Past = history.Report(p.StartTime, p.HistoryWarning, warning)
+	s.Past = history.Report(p.StartTime, append([]string{p.HistoryWarning, warning}, s.jobRuns.warnings...)...)
 	s.Past.AddBisection(ctx, memory.Source{
 		Repository: o.runner.sourceDir, Build: "CGO_ENABLED=0 go build -o bin/assay ./cmd/assay", Assay: "bin/assay",
 	}, observations...)

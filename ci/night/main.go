@@ -101,6 +101,7 @@ func (o *options) report(ctx context.Context, p *plan, done results, runErr erro
 	if o.jobsFile != "" {
 		s.Jobs, err = readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
 		s.addError(err)
+		s.jobRuns = st.readJobRuns(ctx, s.Jobs, p.Commit)
 	}
 	s.addError(o.remember(ctx, s, done))
 	markdown, err := s.write(st)
@@ -221,7 +222,7 @@ func (o *options) newPlan(ctx context.Context) *plan {
 	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
 	history, warning := memory.Load(o.historyFile)
 	p.History, p.HistoryWarning = *history, warning
-	if err := exec.CommandContext(ctx, "docker", "info").Run(); err != nil {
+	if !isDockerAvailable(ctx) {
 		p.Unavailable[stageDocker] = "Docker is unavailable"
 	}
 	if reason := o.runner.unsupportedReason(ctx, stageLinux); reason != "" {
@@ -237,6 +238,12 @@ func (o *options) newPlan(ctx context.Context) *plan {
 		}
 	}
 	return &p
+}
+
+func isDockerAvailable(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // the daemon may hang
+	defer cancel()
+	return exec.CommandContext(ctx, "docker", "info").Run() == nil
 }
 
 // checkResumable returns an error if the commit or an explicit flag differs from the stored plan.

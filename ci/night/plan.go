@@ -197,20 +197,20 @@ func matrixItems(env string) func(*plan, results) iter.Seq[workItem] {
 	}
 }
 
-// emptyMatrixStages returns the titles of the matrix stages that ran, but skipped every row although
+// emptyMatrixStages returns the titles of the matrix stages that ran, but reached no verdict although
 // they had enough time. That happens if the Docker daemon hangs, for example.
 func (p *plan) emptyMatrixStages(done results) (titles []string) {
 	if p.Budget < minBudgetForEveryStage {
 		return nil
 	}
-	hasRow := make(map[string]bool)
+	hasVerdict := make(map[string]bool)
 	for _, r := range done {
-		if slices.ContainsFunc(r.Outcomes, func(o outcome) bool { return o.Kind != series.Skipped }) {
-			hasRow[r.Item.Stage] = true
+		if r.has(series.Pass, series.Fail) {
+			hasVerdict[r.Item.Stage] = true
 		}
 	}
 	for _, env := range []string{stageSim, stageDocker, stageLinux} {
-		if done.count(env) > 0 && !hasRow[env] {
+		if done.count(env) > 0 && !hasVerdict[env] {
 			titles = append(titles, stageByName(env).title)
 		}
 	}

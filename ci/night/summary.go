@@ -28,11 +28,12 @@ type summary struct {
 	Exemptions   []judge.ExemptionUse // summed over all modes
 	Inconclusive []*inconclusiveCount
 
+	jobRuns                       jobRuns
 	counts                        map[string]int // of outcomes, by kind
 	caughtMutants, foundAnomalies int
 	needsMutants                  bool     // the mutant stage ran, with enough time for its builds
 	lacksSystem                   bool     // a requested real system has no result
-	emptyStages                   []string // matrix stages that had enough time, but finished no row
+	emptyStages                   []string // matrix stages that had enough time, but no row with a verdict
 	errors                        []string // of the nightly run itself
 }
 

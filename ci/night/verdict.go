@@ -53,8 +53,12 @@ func (s *summary) Exit() int {
 
 func (s *summary) violationAnswer() answer {
 	const question = "Did a system violate its guarantee?"
-	if reasons := s.describe(series.Fail, "found a violation"); len(reasons) > 0 {
-		return answer{question, series.Fail, "Yes", reasons}
+	violations := s.describe(series.Fail, "found a violation")
+	if n := s.jobRuns.count; n > 0 { // even if the list of jobs is missing
+		violations = append(violations, "other jobs kept "+text.Count(n, "violating run"))
+	}
+	if len(violations) > 0 {
+		return answer{question, series.Fail, "Yes", violations}
 	}
 	if reasons := s.missingEvidence(); len(reasons) > 0 {
 		return answer{question, series.Inconclusive, "Unknown", reasons}
@@ -101,7 +105,7 @@ func (s *summary) missingEvidence() []string {
 		reasons = append(reasons, "a real system was not tested")
 	}
 	for _, title := range s.emptyStages {
-		reasons = append(reasons, "the "+title+" finished no row")
+		reasons = append(reasons, "no row of the "+title+" had a verdict")
 	}
 	if s.passed() == 0 {
 		reasons = append(reasons, "no test passed")

@@ -63,6 +63,11 @@ func TestNothingHidesAViolation(t *testing.T) {
 			"jobs.json", findingsJob(`"failure","steps":[{"name":"` + violationStep + `","conclusion":"failure"}]`),
 			3, "the job findings (nats) found a violation",
 		},
+		"a violation without its run": {
+			"jobs.json", findingsJob(`"failure","steps":[{"name":"` + violationStep + `","conclusion":"failure"}]`),
+			3, "The lists omit the violation of the job findings",
+		},
+		"a damaged run of a job": {"out/jobs/run/verdict.json", "{", 3, "The lists omit the violation in jobs/run"},
 		"a skipped job":          {"jobs.json", findingsJob(`"skipped"`), 2, "| findings (nats) | skipped |"},
 		"a missing job":          {"jobs.json", `{"jobs":[]}`, 2, "| findings | missing |"},
 		"an empty job list":      {"jobs.json", "", 1, "reading the workflow's jobs"},
@@ -208,7 +213,8 @@ func TestMatrixStageNeedsVerdicts(t *testing.T) {
 		exit   int
 	}{
 		"the deadline skips a row":     {time.Hour, []outcome{{Kind: series.Pass}, {Kind: series.Skipped}}, 0},
-		"a row has no verdict":         {time.Hour, []outcome{{Kind: series.Pass}, {Kind: series.Inconclusive}}, 2},
+		"the only row has no verdict":  {time.Hour, []outcome{{Kind: series.Inconclusive}}, 2},
+		"most rows have no verdict":    {time.Hour, append(slices.Repeat([]outcome{{Kind: series.Inconclusive}}, 9), outcome{Kind: series.Pass}), 2},
 		"no row finishes":              {time.Hour, []outcome{{Kind: series.Skipped}}, 2},
 		"no row fits in a short night": {5 * time.Minute, []outcome{{Kind: series.Skipped}}, 0},
 	} {
