@@ -141,6 +141,9 @@ func (f *configureFault) applySetting(ctx context.Context, c harness.Cluster, s 
 		err := configurer.Configure(ctx, s)
 		if err != nil && !errors.Is(err, harness.ErrNotApplied) {
 			f.Nodes.markSettingIndeterminate(s.Name, s.Value)
+			if s.Quorum {
+				f.Nodes.mayUndoHeal.Store(true)
+			}
 		}
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // Bounds of the delay that a slow disk adds to each fsync. Each injection chooses its maximum delay
@@ -82,18 +83,40 @@ func newUnreadable(s Spec, n *Nodes) harness.Fault {
 
 func (f *diskErrorFault) inject(ctx context.Context, s harness.Stage, nodes []harness.NodeID, failDisk failDiskFunc) (harness.Undo, error) {
 	undo, err := InjectEach(ctx, nodes, failDisk)
+	injectCtx := ctx
 	return func(ctx context.Context) (harness.Effect, error) {
 		effect, err := undo(ctx)
-		restarted, rerr := f.restartAfterHeal(ctx, s, nodes, effect.Count > 0)
-		return appendEffectText(effect, restarted), errors.Join(err, rerr)
+		hadErrors := effect.Count > 0
+		started, text, restartErr := f.restartAfterHeal(ctx, s, nodes, hadErrors)
+		mayFailLate := hadErrors && f.Spec.Name != "full" // a node survives a full disk
+		if others := without(nodes, started...); mayFailLate && len(others) > 0 && restartErr == nil {
+			effect = appendEffectText(effect, text)
+			f.awaitFailureReports(injectCtx)
+			_, text, restartErr = f.restartAfterHeal(ctx, s, others, hadErrors)
+		}
+		return appendEffectText(effect, text), errors.Join(err, restartErr)
 	}, err
+}
+
+// failureReportDelay is how long a node may take to report a disk error, because it may first clean up
+// and sync. It exceeds the longest stall of a simulated disk.
+const failureReportDelay = 2500 * time.Millisecond
+
+// awaitFailureReports gives nodes time to report the errors that came just before the heal.
+func (f *diskErrorFault) awaitFailureReports(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, adminRetryTimeout)
+	defer cancel()
+	delaysDisk := func(k *Kind) bool { return k.Traits.Has(histories.DelaysDisk) }
+	for slices.ContainsFunc(f.Nodes.activeFaults(), delaysDisk) && harness.Sleep(ctx, pollInterval) {
+	}
+	harness.Sleep(ctx, failureReportDelay)
 }
 
 // restartAfterHeal restarts the nodes whose disk has failed. It first waits for paused nodes to
 // resume, because they cannot report a failure. It also waits for nodes that another fault keeps
 // down, and leaves their start to that fault: a node that was started before its disk was healed
 // may have exited again, even while rejoining its group.
-func (f *diskErrorFault) restartAfterHeal(ctx context.Context, s harness.Stage, nodes []harness.NodeID, hadErrors bool) (string, error) {
+func (f *diskErrorFault) restartAfterHeal(ctx context.Context, s harness.Stage, nodes []harness.NodeID, hadErrors bool) (started []harness.NodeID, text string, err error) {
 	// Use a fresh timeout, because healing the disk may have waited long for a node that was
 	// stopping.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTimeout+harness.StartTimeOf(s.Cluster))
@@ -101,12 +124,10 @@ func (f *diskErrorFault) restartAfterHeal(ctx context.Context, s harness.Stage, 
 	busy := func(n harness.NodeID) bool { return f.Nodes.Frozen(n) || f.Nodes.Down(n) }
 	for start := time.Now(); slices.ContainsFunc(nodes, busy) && time.Since(start) < adminRetryTimeout+preconditionTimeout; {
 		if !harness.Sleep(ctx, pollInterval) {
-			return "", ctx.Err()
+			return nil, "", ctx.Err()
 		}
 	}
-	text := ""
-	var started []harness.NodeID
-	err := f.Nodes.whileMarkedDown(ctx, nodes, func(restartable []harness.NodeID) (err error) {
+	err = f.Nodes.whileMarkedDown(ctx, nodes, func(restartable []harness.NodeID) (err error) {
 		hung, err := Each(restartable, func(n harness.NodeID) (harness.Effect, error) {
 			return f.restartIfHung(ctx, s.Cluster, n)
 		})
@@ -118,10 +139,10 @@ func (f *diskErrorFault) restartAfterHeal(ctx context.Context, s harness.Stage, 
 		return err
 	})
 	if err != nil {
-		return text, err
+		return started, text, err
 	}
 	summary, err := f.rejoinPending(ctx, s, started)
-	return joinText(text, summary), err
+	return started, joinText(text, summary), err
 }
 
 // hungTimeout is how long a server may be unresponsive after a disk fault before it is restarted.
@@ -129,7 +150,7 @@ const hungTimeout = 10 * time.Second
 
 // restartIfHung waits until a node responds or has failed, and restarts it if it does neither. A real
 // server may still be exiting at the heal, or may have stopped its service without exiting. A
-// simulated node reports a failure at once.
+// simulated node always responds.
 func (f *diskErrorFault) restartIfHung(ctx context.Context, c harness.Cluster, n harness.NodeID) (harness.Effect, error) {
 	k, ok := harness.Can[harness.Killer](c)
 	if !ok || hasCapability[harness.Simulator](c) {

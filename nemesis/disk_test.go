@@ -177,3 +177,24 @@ func TestNodeWithAnUnknownDiskStateIsRestartedAfterErrors(t *testing.T) {
 		})
 	}
 }
+
+// A node may sync before it reports an error, which takes longer on a slow disk.
+func TestNodeThatReportsItsFailureAfterTheHealIsRestarted(t *testing.T) {
+	const s = time.Second
+	fsync := faultAt("fsync", s, 2*s)
+	for reportedAt, faults := range map[time.Duration][]harness.Strike{5 * s: {fsync}, 10 * s: {fsync, faultAt("slowdisk", 2*s, 7*s)}} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			c := startCluster(t, fakecluster.Options{Unwell: func(state harness.NodeState) harness.NodeState {
+				if time.Since(start) > reportedAt {
+					state.Role = harness.RoleFailed
+				}
+				return state
+			}}, 1)
+			h, err := runFaults(t.Context(), t, failedSyncsCluster{c, 1}, faults...)
+			require.NoError(t, err)
+			require.Equal(t, 1, countStarts(c), "%v", c.Calls())
+			require.Contains(t, injectionsOf(h)[0].Effect, "restarted n1")
+		})
+	}
+}

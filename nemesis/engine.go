@@ -185,20 +185,29 @@ type finalHealer interface {
 	finalHeal(ctx context.Context, s harness.Stage) error
 }
 
-// runFinalHeals calls finalHeal on the faults that implement it. A rejected heal is only logged,
-// because its consequences show up during recovery.
+// lateRequestTimeout is how long a request may still arrive after the network has healed. It is twice
+// the longest retransmission timeout of the simulation, because a broker may forward the request.
+const lateRequestTimeout = 10 * time.Second
+
+// runFinalHeals calls finalHeal on the faults that implement it, and again after any request with an
+// unknown outcome has had time to arrive. A rejected heal is only logged, because its consequences
+// show up during recovery.
 func (r *runner) runFinalHeals(ctx context.Context, faults []string) (err error) {
 	defer harness.Guard("retrying a heal", &err)
 	ctx, end := waits.Begin(ctx, "the remaining faults to be healed")
 	defer end()
-	for _, text := range faults {
-		if f, ok := r.nemesis.faults[text].Fault.(finalHealer); ok && ctx.Err() == nil {
-			if err := f.finalHeal(ctx, r.stage); err != nil {
-				r.stage.Logger.Warn("a fault could not be healed", "fault", text, "err", err)
+	for {
+		for _, text := range faults {
+			if f, ok := r.nemesis.faults[text].Fault.(finalHealer); ok && ctx.Err() == nil {
+				if err := f.finalHeal(ctx, r.stage); err != nil {
+					r.stage.Logger.Warn("a fault could not be healed", "fault", text, "err", err)
+				}
 			}
 		}
+		if !r.nemesis.nodes.mayUndoHeal.Swap(false) || !harness.Sleep(ctx, lateRequestTimeout) {
+			return nil
+		}
 	}
-	return nil
 }
 
 // signal is a one-shot event that wakes all its waiters.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -26,6 +27,9 @@ type Nodes struct {
 	activeKinds           []*Kind            // one entry per active injection
 	impactSeq             int                // incremented when a fault that may lose data starts or ends
 	indeterminateSettings map[[2]string]bool // name-value pairs whose requests may still take effect
+
+	// mayUndoHeal is set when a request of a finalHealer's injection has an unknown outcome.
+	mayUndoHeal atomic.Bool
 }
 
 // nodeStatus records how faults have affected one node.

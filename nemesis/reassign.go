@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -105,7 +106,14 @@ func (f *reassignFault) undo(s harness.Stage, effect harness.Effect) harness.Und
 func (f *reassignFault) drainNode(ctx context.Context, c harness.Cluster, n harness.NodeID, onAccepted func()) harness.Effect {
 	r, _ := harness.Can[harness.Reassigner](c) // Supports has checked both
 	p, _ := harness.Can[harness.Partitioned](c)
-	if err := retry(ctx, func() error { return r.Reassign(ctx, without(dataNodes(c), n)) }); err != nil {
+	err := retry(ctx, func() error {
+		err := r.Reassign(ctx, without(dataNodes(c), n))
+		if err != nil && !errors.Is(err, harness.ErrNotApplied) {
+			f.Nodes.mayUndoHeal.Store(true)
+		}
+		return err
+	})
+	if err != nil {
 		return harness.Effect{Text: fmt.Sprintf("no reassignment away from %s was accepted: %v", n, err)}
 	}
 	onAccepted()

@@ -24,6 +24,7 @@ type topicAdminCluster struct {
 	staleNode harness.NodeID // never applies a setting
 	stuck     bool           // reassignments are accepted but never finish
 	rejects   func() bool    // whether requests fail now; nil: never
+	lateBy    time.Duration  // if set, a failed request takes effect after this long
 
 	mu       sync.Mutex // guards the fields below
 	replicas []harness.NodeID
@@ -33,6 +34,9 @@ type topicAdminCluster struct {
 
 func (c *topicAdminCluster) accept(req any, apply func()) error {
 	if c.rejects != nil && c.rejects() {
+		if c.lateBy > 0 {
+			time.AfterFunc(c.lateBy, func() { _ = c.accept(req, apply) })
+		}
 		return errors.New("no controller")
 	}
 	c.mu.Lock()
@@ -63,7 +67,7 @@ func (c *topicAdminCluster) Balance(context.Context) (int, int, error) {
 }
 
 func (c *topicAdminCluster) Settings() []harness.Setting {
-	return []harness.Setting{{Name: "size", Value: "7"}, {Name: "partitions", Value: "2", Grows: true}}
+	return []harness.Setting{{Name: "size", Value: "7"}, {Name: "partitions", Value: "2", Grows: true}, {Name: "quorum", Value: "3", Quorum: true}}
 }
 
 func (c *topicAdminCluster) Configure(_ context.Context, s harness.Setting) error {
@@ -114,7 +118,7 @@ func TestReassign(t *testing.T) {
 			effect: "1 partitions moved off n1",
 		},
 		"a move that never finishes has no effect": {injections: []harness.Strike{drainLeader}, stuck: true, accepted: []string{"[n2 n3]", all, all}},
-		"a rejected move has no effect":            {injections: []harness.Strike{drainLeader}, rejectWindow: [2]time.Duration{0, 4 * s}, accepted: []string{all, all}},
+		"a rejected move has no effect":            {injections: []harness.Strike{drainLeader}, rejectWindow: [2]time.Duration{0, 4 * s}, accepted: []string{all, all, all}},
 		"a failed heal is retried at the end": {
 			injections: []harness.Strike{drainLeader}, rejectWindow: [2]time.Duration{2 * s, 40 * s}, accepted: []string{"[n2 n3]", all},
 			effect: "1 partitions moved off n1; the reassignment could not be reverted: no controller",
@@ -171,12 +175,12 @@ func TestAddedPartitionsAreVerifiedAndKept(t *testing.T) {
 }
 
 func TestTopicFaultsNeedCapabilities(t *testing.T) {
-	faults, err := builtinSet(t).Faults("reassign", "configure", "configure/quorum")
+	faults, err := builtinSet(t).Faults("reassign", "configure", "configure/flush")
 	require.NoError(t, err)
 	plain := fakecluster.New(fakecluster.Options{}, 3)
 	require.ErrorContains(t, faults[0].Supports(plain), "cannot reassign partitions")
 	require.ErrorIs(t, faults[1].Supports(plain), harness.ErrUnsupported)
-	require.ErrorContains(t, faults[2].Supports(&topicAdminCluster{Cluster: plain}), "cannot change a topic's quorum settings")
+	require.ErrorContains(t, faults[2].Supports(&topicAdminCluster{Cluster: plain}), "cannot change a topic's flush settings")
 	require.ErrorContains(t, faults[0].Supports(&topicAdminCluster{Cluster: fakecluster.New(fakecluster.Options{}, 2)}), "needs 2 replicas")
 }
 
@@ -186,4 +190,14 @@ func TestRejectedPreferredElectionCountsAsEffect(t *testing.T) {
 	all := injectionsOf(c.run(t, [2]time.Duration{0, 2 * time.Second}, faultAt("elect", time.Second, time.Second), faultAt("elect", 3*time.Second, time.Second)))
 	require.Empty(t, all[0].Effect)
 	require.Equal(t, "0 elected, 1 rejected", all[1].Effect)
+}
+
+func TestLateRequestDoesNotOutlastTheHeal(t *testing.T) {
+	for fault, request := range map[string]string{"reassign:leader": "[n2 n3]", "configure/quorum": "quorum=3"} {
+		c := &topicAdminCluster{lateBy: 7 * time.Second}
+		c.run(t, [2]time.Duration{0, 1100 * time.Millisecond}, faultAt(fault, time.Second, 2*time.Second))
+		require.Equal(t, request, c.accepted[len(c.accepted)-2], "%v", c.accepted)
+		require.Len(t, c.replicas, 3)
+		require.Empty(t, c.value)
+	}
 }
