@@ -20,4 +20,6 @@ type Signature struct {
 	// Unlinked is a path.Match pattern for a file of the failure's partition. One of the faults that
 	// preceded the failure must have removed the file with synced data, by undoing its directory entry.
 	Unlinked string
+	// RecentLog is text that an affected server logged in the last 10 s of the final wait for recovery.
+	RecentLog string `yaml:"recent_log"`
 }

@@ -5,22 +5,16 @@
 package hunt
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/semver"
 )
 
@@ -182,80 +176,4 @@ func isFixedIn(f *findings.Finding, version string) bool {
 		return !semver.Before(version, fixed)
 	}
 	return semver.Before(fixed, bad) && !semver.Before(fixed, version)
-}
-
-func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
-	for name, value := range s.Set {
-		if settingValue(res, name) != value {
-			return false
-		}
-	}
-	fieldMatches := func(want, got string) bool { return want == "" || want == got }
-	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
-	hasSymptom := s.Class == f.Class && hasDetail && fieldMatches(s.Cause, f.Cause)
-	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
-	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
-	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
-}
-
-// hasEvidence reports whether the run has the faults, lost files and log line of a signature.
-func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) bool {
-	hasFaultType := len(s.After) == 0 || slices.Contains(s.After, f.faultType)
-	hasDropped := s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)
-	hasUnlinked := s.Unlinked == "" || f.followsSyncedFileLoss(res, s.Unlinked)
-	return hasFaultType && hasDropped && hasUnlinked && (s.Log == "" || serverLogContains(res.Summary.Run, s.Log))
-}
-
-// followsSyncedFileLoss reports whether a fault that may have caused f removed a matching file of
-// f's partition, although the file's data was synced.
-func (f *failure) followsSyncedFileLoss(res *experiment.Result, pattern string) bool {
-	// Without sends, as in the register workload, Part is a key.
-	hasPartition := f.anomaly.Part >= 0 && len(res.Recorded().Sends) > 0
-	matches := func(file histories.DroppedFile) bool {
-		hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-		isOfOtherPartition := hasPartition && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
-		return hasPath && file.Synced > 0 && !file.Unrelated && !isOfOtherPartition
-	}
-	return slices.ContainsFunc(precedingFaults(res, f), func(s histories.Strike) bool {
-		return s.Dropped != nil && slices.ContainsFunc(s.Dropped.Files, matches)
-	})
-}
-
-// followsFileDataLoss reports whether a power loss destroyed data of a matching file before f
-// became visible.
-func (f *failure) followsFileDataLoss(res *experiment.Result, pattern string) bool {
-	matches := func(file histories.DroppedFile) bool {
-		ok, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-		return ok && file.Bytes > 0
-	}
-	visible := visibleAt(res, f)
-	return slices.ContainsFunc(res.Recorded().Strikes, func(s histories.Strike) bool {
-		return s.Dropped != nil && time.Duration(s.From).Truncate(time.Millisecond) <= visible &&
-			slices.ContainsFunc(s.Dropped.Files, matches)
-	})
-}
-
-// serverLogContains reports whether a server of a run logged a text. An unreadable log matches
-// nothing.
-func serverLogContains(dir, text string) bool {
-	run, err := histories.OpenRun(dir)
-	if err != nil {
-		return false
-	}
-	entries, _ := os.ReadDir(run.NodesDir())
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		f, err := os.Open(filepath.Join(run.NodesDir(), e.Name()))
-		if err != nil {
-			return false
-		}
-		defer f.Close()
-		lines := bufio.NewScanner(f)
-		lines.Buffer(nil, 1<<20)
-		for lines.Scan() {
-			if bytes.Contains(lines.Bytes(), []byte(text)) {
-				return true
-			}
-		}
-		return false
-	})
 }

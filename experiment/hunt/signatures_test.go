@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -126,4 +127,26 @@ func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
+	known, err := newKnownFailures([]string{"nats-slow-truncation"})
+	require.NoError(t, err)
+	accepted := func(node, loggedAt string) bool {
+		b := histtest.New()
+		b.At(time.Minute).Recovered("n2 lags")
+		res := &experiment.Result{History: b.History()}
+		res.Summary.Run = t.TempDir()
+		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
+			"manifest.json":          {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
+			"history.jsonl":          {},
+			"nodes/" + node + ".log": {Data: []byte("[9] 2027/01/01 " + loggedAt + ".000000 [WRN] Expected first catchup entry to be a snapshot\n")},
+		}))
+		f := natsLoss(detailNoRecovery, "restart")
+		f.Class, f.anomaly.Node = checker.Stall, "n2"
+		return known.groupOf(res, &f).Accepted
+	}
+	require.True(t, accepted("n2", "12:00:57"))
+	require.False(t, accepted("n2", "12:00:20"), "the truncation ended, so the stall has another cause")
+	require.False(t, accepted("n1", "12:00:57"), "another node lags")
 }
