@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 )
 
 // Bounds of the delay that a slow disk adds to each fsync. Each injection chooses its maximum delay
@@ -88,28 +87,38 @@ func (f *diskErrorFault) inject(ctx context.Context, s harness.Stage, nodes []ha
 		effect, err := undo(ctx)
 		hadErrors := effect.Count > 0
 		started, text, restartErr := f.restartAfterHeal(ctx, s, nodes, hadErrors)
-		mayFailLate := hadErrors && f.Spec.Name != "full" // a node survives a full disk
-		if others := without(nodes, started...); mayFailLate && len(others) > 0 && restartErr == nil {
-			effect = appendEffectText(effect, text)
-			f.awaitFailureReports(injectCtx)
-			_, text, restartErr = f.restartAfterHeal(ctx, s, others, hadErrors)
+		effect = appendEffectText(effect, text)
+		if hadReadErrors := hadErrors && f.Spec.Name == "unreadable"; hadReadErrors && restartErr == nil {
+			if late := f.awaitLateFailures(injectCtx, s.Cluster, without(nodes, started...)); len(late) > 0 {
+				_, text, restartErr = f.restartAfterHeal(ctx, s, late, hadErrors)
+				effect = appendEffectText(effect, text)
+			}
 		}
-		return appendEffectText(effect, text), errors.Join(err, restartErr)
+		return effect, errors.Join(err, restartErr)
 	}, err
 }
 
-// failureReportDelay is how long a node may take to report a disk error, because it may first clean up
-// and sync. It exceeds the longest stall of a simulated disk.
-const failureReportDelay = 2500 * time.Millisecond
+// failureReportTimeout is how long a node may take to report a read error, because it may first remove
+// its checkpoint and sync. It exceeds the longest stall of a simulated disk.
+const failureReportTimeout = 2500 * time.Millisecond
 
-// awaitFailureReports gives nodes time to report the errors that came just before the heal.
-func (f *diskErrorFault) awaitFailureReports(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, adminRetryTimeout)
+// awaitLateFailures returns the nodes that report a failed disk soon after the heal. It leaves a node
+// to any other fault that stops it, pauses it or fails its disk.
+func (f *diskErrorFault) awaitLateFailures(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (failed []harness.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, failureReportTimeout)
 	defer cancel()
-	delaysDisk := func(k *Kind) bool { return k.Traits.Has(histories.DelaysDisk) }
-	for slices.ContainsFunc(f.Nodes.activeFaults(), delaysDisk) && harness.Sleep(ctx, pollInterval) {
+	hasOtherFault := func(n harness.NodeID) bool {
+		return f.Nodes.Down(n) || f.Nodes.Frozen(n) || f.Nodes.status(n).diskErrors > 1
 	}
-	harness.Sleep(ctx, failureReportDelay)
+	for len(nodes) > 0 && harness.Sleep(ctx, pollInterval) {
+		nodes = slices.DeleteFunc(nodes, hasOtherFault)
+		states, _ := failedStates(ctx, c, nodes, false) // a node that does not respond is asked again
+		for _, s := range states {
+			failed = append(failed, s.Node)
+		}
+		nodes = without(nodes, failed...)
+	}
+	return failed
 }
 
 // restartAfterHeal restarts the nodes whose disk has failed. It first waits for paused nodes to

@@ -178,23 +178,39 @@ func TestNodeWithAnUnknownDiskStateIsRestartedAfterErrors(t *testing.T) {
 	}
 }
 
-// A node may sync before it reports an error, which takes longer on a slow disk.
-func TestNodeThatReportsItsFailureAfterTheHealIsRestarted(t *testing.T) {
-	const s = time.Second
-	fsync := faultAt("fsync", s, 2*s)
-	for reportedAt, faults := range map[time.Duration][]harness.Strike{5 * s: {fsync}, 10 * s: {fsync, faultAt("slowdisk", 2*s, 7*s)}} {
+// failedReadCluster reports one failed read.
+type failedReadCluster struct{ *fakecluster.Cluster }
+
+func (failedReadCluster) FailReads(context.Context, harness.NodeID, float64) (harness.Undo, error) {
+	return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: 1}, nil }, nil
+}
+
+func TestReadErrorThatIsReportedAfterTheHeal(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		failsAt, healedAt time.Duration
+		others            []harness.Strike
+		isRestarted       bool
+	}{
+		"before the heal":        {2000 * ms, 3000 * ms, nil, true},
+		"after a disk stall":     {4900 * ms, 5000 * ms, nil, true},
+		"the node survives":      {time.Hour, 5500 * ms, nil, false},
+		"a later fault fails it": {3600 * ms, 3600 * ms, []harness.Strike{faultAt("fsync", 3500*ms, 9000*ms)}, false},
+		"a later fault kills it": {time.Hour, 3600 * ms, []harness.Strike{faultAt("kill", 3500*ms, 9000*ms)}, false},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			c := startCluster(t, fakecluster.Options{Unwell: func(state harness.NodeState) harness.NodeState {
-				if time.Since(start) > reportedAt {
-					state.Role = harness.RoleFailed
+			c := startCluster(t, fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+				if time.Since(start) >= tc.failsAt {
+					s.Role = harness.RoleFailed
 				}
-				return state
+				return s
 			}}, 1)
-			h, err := runFaults(t.Context(), t, failedSyncsCluster{c, 1}, faults...)
+			h, err := runFaults(t.Context(), t, failedReadCluster{c}, append([]harness.Strike{faultAt("unreadable", 1000*ms, 2000*ms)}, tc.others...)...)
 			require.NoError(t, err)
-			require.Equal(t, 1, countStarts(c), "%v", c.Calls())
-			require.Contains(t, injectionsOf(h)[0].Effect, "restarted n1")
+			unreadable := injectionsOf(h)[0]
+			require.Equal(t, tc.isRestarted, strings.Contains(unreadable.Effect, "restarted n1"), name)
+			require.Equal(t, tc.healedAt, time.Duration(unreadable.To).Round(ms), name)
 		})
 	}
 }

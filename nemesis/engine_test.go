@@ -47,15 +47,11 @@ func TestEveryFaultIsInjectedAndHealed(t *testing.T) {
 				injections := injectionsOf(h)
 				require.NotEmpty(t, injections[0].Effect)
 				require.Equal(t, 3*time.Second, time.Duration(injections[0].From))
-				healed := 5 * time.Second
-				if fault == "fsync:leader" { // the node gets time to report a failure
-					healed += 2500 * time.Millisecond
-				}
-				require.Equal(t, healed, time.Duration(injections[len(injections)-1].To).Round(time.Millisecond))
+				require.Equal(t, 5*time.Second, time.Duration(injections[len(injections)-1].To).Round(time.Millisecond))
 				if fault != "corrupt:leader" { // its repair is a second injection
 					require.Len(t, injections, 1)
 				}
-				require.InDelta(t, healed+500*time.Millisecond, time.Since(start), float64(501*time.Millisecond), "the run lasts until the node has caught up")
+				require.InDelta(t, 5500*time.Millisecond, time.Since(start), float64(501*time.Millisecond), "the run lasts until the node has caught up")
 			})
 		})
 	}

@@ -38,6 +38,7 @@ type nodeStatus struct {
 	pausedBy      []int // numbers of the active injections that pause it
 	pendingPauses int   // how many of those have not taken effect yet
 	partitioned   int   // active network partitions that isolate it
+	diskErrors    int   // active injections that fail its disk operations
 	activeDamage  int   // active injections that may destroy its data
 	damageCount   int   // all injections so far that may have destroyed its data
 	wipedAt       int   // damageCount just after the last wipe
@@ -249,6 +250,8 @@ func (ns *Nodes) markInjected(k *Kind, number int, nodes []harness.NodeID) {
 			st.corrupted = true
 		case histories.HarmMembers:
 			st.removed++
+		case histories.HarmWrites:
+			st.diskErrors++
 		}
 	})
 }
@@ -265,8 +268,11 @@ func (ns *Nodes) markHealed(k *Kind, number int, nodes []harness.NodeID) {
 		if k.requiresCatchUp() {
 			st.activeDamage--
 		}
-		if k.Harm == histories.HarmMembers {
+		switch k.Harm {
+		case histories.HarmMembers:
 			st.removed--
+		case histories.HarmWrites:
+			st.diskErrors--
 		}
 	})
 }
