@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/hunt"
@@ -43,10 +44,9 @@ func (s store) readJobRuns(ctx context.Context, jobs []job, commit string) (runs
 			runs.observations = append(runs.observations, seen)
 		}
 	}
-	for _, j := range jobs {
-		if j.Kind() == series.Fail && runs.count == 0 {
-			runs.warnings = append(runs.warnings, fmt.Sprintf("The lists omit the violation of the job %s, whose run is missing.", j.Name))
-		}
+	violatingJobs := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.Kind() != series.Fail })
+	if runs.count < len(violatingJobs) {
+		runs.warnings = append(runs.warnings, "The lists omit the violation of a job whose run is missing.")
 	}
 	return runs
 }

@@ -65,7 +65,7 @@ func TestNothingHidesAViolation(t *testing.T) {
 		},
 		"a violation without its run": {
 			"jobs.json", findingsJob(`"failure","steps":[{"name":"` + violationStep + `","conclusion":"failure"}]`),
-			3, "The lists omit the violation of the job findings",
+			3, "The lists omit the violation of a job",
 		},
 		"a damaged run of a job": {"out/jobs/run/verdict.json", "{", 3, "The lists omit the violation in jobs/run"},
 		"a skipped job":          {"jobs.json", findingsJob(`"skipped"`), 2, "| findings (nats) | skipped |"},
