@@ -19,7 +19,8 @@ type Signature struct {
 
 	// Unlinked is a path.Match pattern for a file of the failure's partition. One of the faults that
 	// preceded the failure must have removed the file with synced data, by undoing its directory entry.
+	// A failed recovery or a register has no partition, so the file may belong to any.
 	Unlinked string
-	// RecentLog is text that an affected server logged in the last 10 s of the final wait for recovery.
+	// RecentLog is text that every unhealthy server logged in the last 10 s of the final wait for recovery.
 	RecentLog string `yaml:"recent_log"`
 }

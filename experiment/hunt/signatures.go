@@ -102,7 +102,7 @@ func serverLogContains(dir, text string) bool {
 // recentLogWindow is the period of findings.Signature.RecentLog.
 const recentLogWindow = 10 * time.Second
 
-// hasRecentLog reports whether one of f's nodes logged a text just before the final wait for recovery
+// hasRecentLog reports whether every unhealthy node logged a text just before the final wait for recovery
 // ended.
 func (f *failure) hasRecentLog(res *experiment.Result, text string) bool {
 	recovery := res.Recorded().Events.Recovery()
@@ -115,7 +115,7 @@ func (f *failure) hasRecentLog(res *experiment.Result, text string) bool {
 		return false
 	}
 	end := time.Duration(recovery.Time)
-	return slices.ContainsFunc(f.nodes(), func(node string) bool {
+	hasText := func(node string) bool {
 		log, err := os.Open(run.NodeLog(node))
 		if err != nil {
 			return false
@@ -127,5 +127,10 @@ func (f *failure) hasRecentLog(res *experiment.Result, text string) bool {
 			}
 		}
 		return false
-	})
+	}
+	nodes := slices.Clone(f.nodes()) // the notes name no leader
+	for _, note := range res.Recorded().Events.Unwell() {
+		nodes = append(nodes, note.Nodes...)
+	}
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(node string) bool { return !hasText(node) })
 }

@@ -132,8 +132,12 @@ func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
 func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 	known, err := newKnownFailures([]string{"nats-slow-truncation"})
 	require.NoError(t, err)
-	accepted := func(node, loggedAt string) bool {
+	accepted := func(node, loggedAt string, down ...string) bool {
 		b := histtest.New()
+		b.Did(histories.NewNote(histories.NoteLags, "n2"))
+		for _, n := range down {
+			b.Did(histories.NewNote(histories.NoteAway, n))
+		}
 		b.At(time.Minute).Recovered("n2 lags")
 		res := &experiment.Result{History: b.History()}
 		res.Summary.Run = t.TempDir()
@@ -143,10 +147,11 @@ func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 			"nodes/" + node + ".log": {Data: []byte("[9] 2027/01/01 " + loggedAt + ".000000 [WRN] Expected first catchup entry to be a snapshot\n")},
 		}))
 		f := natsLoss(detailNoRecovery, "restart")
-		f.Class, f.anomaly.Node = checker.Stall, "n2"
+		f.Class = checker.Stall
 		return known.groupOf(res, &f).Accepted
 	}
 	require.True(t, accepted("n2", "12:00:57"))
 	require.False(t, accepted("n2", "12:00:20"), "the truncation ended, so the stall has another cause")
 	require.False(t, accepted("n1", "12:00:57"), "another node lags")
+	require.False(t, accepted("n2", "12:00:57", "n3"), "another node is down too")
 }

@@ -8,7 +8,7 @@ plan:
   load: [{at: 0s, for: 18s}]
   strikes:
     - {fault: "partition:leader/alone", at: 1s, for: 19s}
-    - {fault: "kill:leader", at: 4s, for: 16500ms}
+    - {fault: "kill:leader", at: 4s, for: 16s}
 shows: [stall]
 symptom: replica stays behind
 signatures:
@@ -21,7 +21,7 @@ fixed:
   seen: 0/4
   plan:
     load: [{at: 0s, for: 18s}]
-    strikes: [{fault: "kill:leader", at: 4s, for: 16500ms}]
+    strikes: [{fault: "kill:leader", at: 4s, for: 16s}]
 affects:
   min_nodes: 3
   needs: a replicated stream whose leader accepts writes while it is isolated
