@@ -154,7 +154,7 @@ func Pick(selectors []string) (picked []Finding, err error) {
 }
 
 func resolveSelector(all []Finding, selector string) (found []Finding, err error) {
-	if ext := filepath.Ext(selector); ext == ".yaml" || ext == ".yml" {
+	if ext := strings.ToLower(filepath.Ext(selector)); ext == ".yaml" || ext == ".yml" {
 		f, err := readFile(selector)
 		return []Finding{f}, err
 	}

@@ -223,7 +223,7 @@ func TestMeasure(t *testing.T) {
 func TestPickRejectsDifferentFindingsWithSameName(t *testing.T) {
 	var files []string
 	for _, title := range []string{"one", "two"} {
-		files = append(files, filepath.Join(t.TempDir(), "mine.yaml"))
+		files = append(files, filepath.Join(t.TempDir(), "mine.YAML"))
 		require.NoError(t, os.WriteFile(files[len(files)-1], []byte("{title: "+title+", kind: bug, bad: {target: nats}, tried: all}"), 0o644))
 	}
 	picked, err := Pick([]string{files[0], files[0]})
