@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
@@ -27,10 +29,19 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 	}
 	fieldMatches := func(want, got string) bool { return want == "" || want == got }
 	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
-	hasSymptom := s.Class == f.Class && hasDetail && fieldMatches(s.Cause, f.Cause)
+	provesLoss := s.Class == checker.LostWrite && (s.Unlinked != "" || s.Cause != "")
+	hasClass := s.Class == f.Class || provesLoss && f.mayFollowUnreportedLoss(&res.Summary)
+	hasSymptom := hasClass && hasDetail && fieldMatches(s.Cause, f.Cause)
 	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
 	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
 	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
+}
+
+// mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a run that may lack the
+// final reads to report that loss.
+func (f *failure) mayFollowUnreportedLoss(s *judge.Summary) bool {
+	isIncomplete := s.Interrupted || len(s.Incomplete) > 0
+	return isIncomplete && isConsequence(s, f.Class, checker.LostWrite)
 }
 
 // hasEvidence reports whether the run has the faults, lost files and log line of a signature.

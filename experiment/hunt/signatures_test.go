@@ -155,3 +155,26 @@ func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 	require.False(t, accepted("n1", "12:00:57"), "another node lags")
 	require.False(t, accepted("n2", "12:00:57", "n3"), "another node is down too")
 }
+
+func TestConsequenceStandsForTheLossOfAnIncompleteRun(t *testing.T) {
+	measured, loose := findings.Signature{Class: checker.LostWrite, Unlinked: "*.blk"}, findings.Signature{Class: checker.LostWrite}
+	for name, c := range map[string]struct {
+		signature         findings.Signature
+		class             checker.Class
+		synced            int64
+		interrupted, want bool
+	}{
+		"a reused offset":              {measured, checker.InconsistentOffsets, 5, true, true},
+		"a complete run":               {measured, checker.InconsistentOffsets, 5, false, false},
+		"no synced data was lost":      {measured, checker.InconsistentOffsets, 0, true, false},
+		"no consequence of a loss":     {measured, checker.Phantom, 5, true, false},
+		"a signature without evidence": {loose, checker.InconsistentOffsets, 5, true, false},
+	} {
+		res := runWithDroppedFile(histories.DroppedFile{Path: "1.blk", Bytes: 9, Synced: c.synced})
+		res.Summary.Interrupted = c.interrupted
+		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.InconsistentOffsets, FollowsLoss: true}, {Class: checker.Phantom}}
+		f := natsLoss("", posixPowerLoss)
+		f.Class = c.class
+		require.Equal(t, c.want, f.matches(&c.signature, res), name)
+	}
+}
