@@ -89,6 +89,35 @@ func TestASkipOfARecordThatWasSeenToCommitIsForbidden(t *testing.T) {
 	}
 }
 
+// A leader loses message 10, an aborted record takes its offset, and a later leader still has 10.
+func TestASkipOfARestoredRecordNeedsBothLosses(t *testing.T) {
+	loss := func(stored, at time.Duration) checker.Loss {
+		from := int64(stored * time.Second)
+		return checker.Loss{From: from, Until: from + int64(time.Second), At: int64(at * time.Second), Full: true, Why: "allowed"}
+	}
+	for name, c := range map[string]struct {
+		losses []checker.Loss
+		want   string
+	}{
+		"the read is between them":     {[]checker.Loss{loss(1, 5), loss(10, 110)}, "allowed"},
+		"only the record":              {[]checker.Loss{loss(1, 5)}, "forbidden"},
+		"only a replacement":           {[]checker.Loss{loss(10, 110)}, "forbidden"},
+		"restored before the read":     {[]checker.Loss{loss(1, 5), loss(10, 20)}, "forbidden"},
+		"replaced only after the read": {[]checker.Loss{loss(1, 5), loss(105, 110)}, "forbidden"},
+	} {
+		s := txnScenario{histtest.New()}
+		s.At(time.Second).Send(2, 0, 10).OK(0)
+		x := s.begin(1)
+		x.Send(0, 11).OK(0)
+		x.Abort().Done()
+		s.Send(2, 0, 12).OK(2)
+		s.At(100*time.Second).Poll(1, 0, 0).Stable(3).OK(3, histtest.Msgs(2, 12)...)
+		s.At(120*time.Second).Whole(0, 10)
+		j := judgeWith(judge.Input{History: s.History(), NoScans: true}, order.New(), stubChecker{Verdict: checker.Valid, Losses: c.losses})
+		assert.Equal(t, c.want, rulingOn(t, j, checker.PollSkip), name)
+	}
+}
+
 func TestALostMarkerDoesNotExplainALaterSendByAZombie(t *testing.T) {
 	s := newEpochScenario(func(s *epochScenario) { s.second.Epoch++ })
 	zombie := s.start(1, s.first)

@@ -46,15 +46,33 @@ func (a anomaly) ruleOnSkippedRecord(read *recorded.Read, s *recorded.Send, offs
 		return r
 	}
 	// The read may have seen an older log, with a marker or an aborted record at that offset.
-	older := len(a.run.Txns) > 0 && read.F == histories.Poll &&
-		(s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
+	maySkipOffsets := len(a.run.Txns) > 0 && read.F == histories.Poll
+	older := maySkipOffsets && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
 	r = losses.MostLenient(r, a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
 		return l.Holes || older && (read.Call <= l.Latest || !a.showsFinalLog(read, l.First))
 	}))
+	if maySkipOffsets {
+		r = losses.MostLenient(r, a.ruleOnRestoredRecord(read, s, offset))
+	}
 	if read.ReadCommitted || a.guarantee.Compacts { // compaction removes a record while it counts as aborted
 		r = losses.MostLenient(r, a.ruleOnSkippedAsAborted(s, read))
 	}
 	return r
+}
+
+// ruleOnRestoredRecord covers a record that a leader lost, and that a later leader still had. In between,
+// a marker or an aborted record may have had its offset. The event logs must show both losses: that
+// of the record before the read, and that of its replacement after it.
+func (a anomaly) ruleOnRestoredRecord(read *recorded.Read, s *recorded.Send, offset int64) ruling {
+	ofRecord := a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
+		hasRecord := s.Call <= l.StoredUntil && l.StoredFrom <= s.Return
+		return l.Evidence == losses.Logged && hasRecord
+	})
+	ofReplacement := a.losses.ExplainAt(a.Part, intervals.At(offset), func(l *losses.Loss) bool {
+		existedAtRead := l.StoredFrom <= read.Return && read.Call <= l.Latest
+		return l.Evidence == losses.Logged && l.StoredFrom > s.Return && existedAtRead
+	})
+	return losses.Strictest(ofRecord, ofReplacement)
 }
 
 // showsFinalLog reports whether a read returned a record of the final log, at or above an offset.
