@@ -31,8 +31,9 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 	s.Nodes, s.Time, s.Rate, s.Clients, s.Seed = p.Nodes, p.Time, p.Rate, p.Clients, p.Seed
 	s.Pinned = slices.Concat(s.Pinned, []string{"nodes", "time", "rate", "clients"})
 	s.Options = maps.Collect(maps.All(h.Spec.Options))
+	drawn := h.swarmValues(c, p)
 	for _, name := range slices.Sorted(maps.Keys(p.Options)) {
-		if !h.maySet(c, name, p.Options[name]) {
+		if !h.maySet(c, name, p.Options[name]) && !slices.Contains(drawn[name], p.Options[name]) {
 			return s, fmt.Errorf("its plan has %s=%s, which this hunt does not use", name, shorten(p.Options[name], 100))
 		}
 		s.Options[name] = p.Options[name]
@@ -50,6 +51,30 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 		return s, fmt.Errorf("its plan is not valid: %w", err)
 	}
 	return s, nil
+}
+
+// swarmValues returns the values from which the target draws its sizes and intervals, given the
+// plan's other options. It omits the options that the user has set.
+func (h *hunter) swarmValues(c *Configuration, p *memory.Plan) map[string][]string {
+	own, err := h.catalog.For(h.Spec.Target)
+	if err != nil || own.Targets[0].SwarmOptions == nil {
+		return nil
+	}
+	config := target.Config{Mode: p.Mode, Nodes: p.Nodes, Options: make(map[string]string)}
+	for _, o := range own.Options() {
+		config.Options[o.Name] = o.Default
+	}
+	maps.Copy(config.Options, h.Spec.Options)
+	for name, value := range p.Options {
+		if h.maySet(c, name, value) {
+			config.Options[name] = value
+		}
+	}
+	values := own.Targets[0].SwarmOptions(config, p.Workload)
+	for name := range h.Spec.Options {
+		delete(values, name)
+	}
+	return values
 }
 
 // maySet reports whether a saved plan may give an option a value. An option can end up in a server's
