@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/memory"
 )
 
@@ -146,6 +147,11 @@ func TestSavedPlanCannotChooseCommandsOrClusters(t *testing.T) {
 	require.NoError(t, check("fake", "flush", "async"))
 	require.ErrorContains(t, check("fake", "wrapper", "true"), "does not use")
 	require.ErrorContains(t, check("fake", "version", "1.0.0"), "does not use")
+	own.SwarmOptions = func(target.Config, string) map[string][]string {
+		return map[string][]string{"flush.interval.ms": {"77"}}
+	}
+	require.NoError(t, check("fake", "flush.interval.ms", "77"))
+	require.ErrorContains(t, check("fake", "flush.interval.ms", "78"), "does not use")
 	require.ErrorContains(t, check("external", "flush", "async"), "needs --env external")
 }
 
