@@ -60,6 +60,13 @@ type Strike struct {
 	Late []LateRequest // the requests that it delivered late
 }
 
+// ObservedFaultBase is below the numbers of all observed faults, and above those of injected faults.
+const ObservedFaultBase = 1 << 30
+
+// IsObserved reports whether the fault was inferred from the state of an existing cluster, and not
+// injected.
+func (s *Strike) IsObserved() bool { return s.Number > ObservedFaultBase }
+
 // Healed reports whether a heal was recorded.
 func (s *Strike) Healed() bool { return s.Heal != Unset }
 

@@ -258,14 +258,16 @@ func (ev *evidence) checkScans(groups int) []string {
 }
 
 // checkLoadDuringFaults returns a reason if faults were injected, but no operation was attempted
-// during any of them.
+// during any fault. An observed fault needs no load: it may be an instant, or precede the sends of a
+// canary's window.
 func (ev *evidence) checkLoadDuringFaults() []string {
 	injected := false
 	for i := range ev.faults {
 		if ev.faults[i].Tried > 0 {
 			return nil
 		}
-		injected = injected || !ev.run.Events.Strikes[i].Missed
+		fault := &ev.run.Events.Strikes[i]
+		injected = injected || !fault.Missed && !fault.IsObserved()
 	}
 	if !injected {
 		return nil

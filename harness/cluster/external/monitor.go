@@ -75,7 +75,7 @@ func newMonitor(nodes []harness.NodeID, printLine func(string)) *monitor {
 		printLine:   printLine,
 		updated:     make(chan struct{}),
 		nodeStates:  make(map[harness.NodeID]*nodeState),
-		lastFaultID: observedFaultIDBase,
+		lastFaultID: histories.ObservedFaultBase,
 	}
 	m.outOfSync = make(map[int32][]harness.NodeID)
 	m.missing = make(absenceTracker)

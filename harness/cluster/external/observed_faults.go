@@ -22,10 +22,6 @@ const (
 	observedLeaderChange = "handover" // a leader changed while all nodes were healthy
 )
 
-// observedFaultIDBase is the base for the IDs of observed faults. The IDs of planned faults are far
-// lower.
-const observedFaultIDBase = 1 << 30
-
 // detectUncleanElections records a note if a new leader was outside the ISR when the partition last
 // had a leader. An operator may have forced an unclean election, which the settings would not show.
 // The replica may also have caught up between two polls, which is certain if the previous leader is

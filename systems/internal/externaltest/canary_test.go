@@ -141,3 +141,21 @@ func TestCanaryRejectsUnsupportedSettings(t *testing.T) {
 		require.ErrorContains(t, f.catalog().Validate(s), want)
 	}
 }
+
+// Windows keep a fault for longer than the sends that overlapped it.
+func TestCanaryIsValidAfterTheSendsOfAnOutageAreRetired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster(t, 3)
+		s := f.spec()
+		s.Remote.Canary, s.Time, s.Rate = true, 0, 5
+		res := f.runWithAction(s, func() {
+			f.setMarkerAndAwait("down.n3", true, "n3 does not respond")
+			f.awaitAcks(10)
+			f.setMarkerAndAwait("down.n3", false, "n3 is in sync")
+			time.Sleep(6 * time.Minute)
+		})
+		require.Equal(t, []string{"outage n3"}, faultSummaries(res))
+		require.Zero(t, res.Summary.Faults[0].Tried)
+		require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
+	})
+}

@@ -388,3 +388,16 @@ func TestReplayDoesNotCallHook(t *testing.T) {
 		require.Equal(t, calls, f.hookCalls())
 	})
 }
+
+// No operation can overlap a leader change, which is recorded as an instant.
+func TestLeaderChangeAloneLeavesRunValid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster(t, 3)
+		res := f.runWithAction(f.spec(), func() {
+			f.setMarkerAndAwait("moved", true, "leadership moves from n1 to n3")
+			f.awaitAcks(10)
+		})
+		require.Equal(t, []string{"handover"}, faultSummaries(res))
+		require.Equal(t, judge.ExitValid, res.Summary.Exit, res.Why())
+	})
+}
