@@ -66,13 +66,29 @@ func (a anomaly) ruleOnSkippedRecord(read *recorded.Read, s *recorded.Send, offs
 func (a anomaly) ruleOnRestoredRecord(read *recorded.Read, s *recorded.Send, offset int64) ruling {
 	ofRecord := a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
 		hasRecord := s.Call <= l.StoredUntil && l.StoredFrom <= s.Return
-		return l.Evidence == losses.Logged && hasRecord
+		coversAck := l.FullyAcked || !s.Full()
+		return l.Evidence == losses.Logged && hasRecord && coversAck && l.Earliest <= read.Return
 	})
 	ofReplacement := a.losses.ExplainAt(a.Part, intervals.At(offset), func(l *losses.Loss) bool {
 		existedAtRead := l.StoredFrom <= read.Return && read.Call <= l.Latest
-		return l.Evidence == losses.Logged && l.StoredFrom > s.Return && existedAtRead
+		isReplacement := l.Evidence == losses.Logged && l.StoredFrom > s.Return
+		return isReplacement && existedAtRead && !a.showsRestoredLog(read, offset, l)
 	})
 	return losses.Strictest(ofRecord, ofReplacement)
+}
+
+// showsRestoredLog reports whether a read returned a record of the final log, above an offset, that the
+// lost branch cannot have had: it was acknowledged before that branch began, or sent after it ended.
+func (f *runFacts) showsRestoredLog(read *recorded.Read, offset int64, branch *losses.Loss) bool {
+	return slices.ContainsFunc(read.Msgs, func(m histories.Message) bool {
+		i := f.run.SendOf(m.Value)
+		if m.Offset <= offset || i < 0 || !f.inFinalLog(read.Part, m.Offset, m.Value) {
+			return false
+		}
+		s := &f.run.Whole().Sends[i]
+		isOlder := s.Type == histories.OK && s.Return < branch.StoredFrom
+		return isOlder || s.Call > max(branch.Earliest, branch.StoredUntil)
+	})
 }
 
 // showsFinalLog reports whether a read returned a record of the final log, at or above an offset.
