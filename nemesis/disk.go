@@ -102,16 +102,20 @@ func (f *diskErrorFault) inject(ctx context.Context, s harness.Stage, nodes []ha
 // its checkpoint and sync. It exceeds the longest stall of a simulated disk.
 const failureReportTimeout = 2500 * time.Millisecond
 
-// awaitLateFailures returns the nodes that report a failed disk soon after the heal. It leaves a node
-// to any other fault that stops it, pauses it or fails its disk.
+// awaitLateFailures returns the nodes that report a failed disk soon after the heal, or after a pause
+// in that period. It leaves a node to any other fault that stops it or fails its disk.
 func (f *diskErrorFault) awaitLateFailures(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (failed []harness.NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, failureReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, otherFaultTimeout)
 	defer cancel()
 	hasOtherFault := func(n harness.NodeID) bool {
-		return f.Nodes.Down(n) || f.Nodes.Frozen(n) || f.Nodes.status(n).diskErrors > 1
+		return f.Nodes.Down(n) || f.Nodes.status(n).diskErrors > 1 // this injection still counts
 	}
-	for len(nodes) > 0 && harness.Sleep(ctx, pollInterval) {
+	for start := time.Now(); len(nodes) > 0 && time.Since(start) < failureReportTimeout && harness.Sleep(ctx, pollInterval); {
 		nodes = slices.DeleteFunc(nodes, hasOtherFault)
+		if slices.ContainsFunc(nodes, f.Nodes.Frozen) {
+			start = time.Now()
+			continue
+		}
 		states, _ := failedStates(ctx, c, nodes, false) // a node that does not respond is asked again
 		for _, s := range states {
 			failed = append(failed, s.Node)
@@ -120,6 +124,9 @@ func (f *diskErrorFault) awaitLateFailures(ctx context.Context, c harness.Cluste
 	}
 	return failed
 }
+
+// otherFaultTimeout limits how long a heal waits for a node that another fault has paused or stopped.
+const otherFaultTimeout = adminRetryTimeout + preconditionTimeout
 
 // restartAfterHeal restarts the nodes whose disk has failed. It first waits for paused nodes to
 // resume, because they cannot report a failure. It also waits for nodes that another fault keeps
@@ -131,7 +138,7 @@ func (f *diskErrorFault) restartAfterHeal(ctx context.Context, s harness.Stage, 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTimeout+harness.StartTimeOf(s.Cluster))
 	defer cancel()
 	busy := func(n harness.NodeID) bool { return f.Nodes.Frozen(n) || f.Nodes.Down(n) }
-	for start := time.Now(); slices.ContainsFunc(nodes, busy) && time.Since(start) < adminRetryTimeout+preconditionTimeout; {
+	for start := time.Now(); slices.ContainsFunc(nodes, busy) && time.Since(start) < otherFaultTimeout; {
 		if !harness.Sleep(ctx, pollInterval) {
 			return nil, "", ctx.Err()
 		}

@@ -194,8 +194,9 @@ func TestReadErrorThatIsReportedAfterTheHeal(t *testing.T) {
 	}{
 		"before the heal":        {2000 * ms, 3000 * ms, nil, true},
 		"after a disk stall":     {4900 * ms, 5000 * ms, nil, true},
-		"the node survives":      {time.Hour, 5500 * ms, nil, false},
+		"the node survives":      {time.Hour, 5600 * ms, nil, false},
 		"a later fault fails it": {3600 * ms, 3600 * ms, []harness.Strike{faultAt("fsync", 3500*ms, 9000*ms)}, false},
+		"after a pause":          {7900 * ms, 8000 * ms, []harness.Strike{faultAt("pause", 3100*ms, 4000*ms)}, true},
 		"a later fault kills it": {time.Hour, 3600 * ms, []harness.Strike{faultAt("kill", 3500*ms, 9000*ms)}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
