@@ -222,7 +222,7 @@ func (o *options) newPlan(ctx context.Context) *plan {
 	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
 	history, warning := memory.Load(o.historyFile)
 	p.History, p.HistoryWarning = *history, warning
-	if !isDockerAvailable(ctx) {
+	if isDockerMissing(ctx, time.Minute) {
 		p.Unavailable[stageDocker] = "Docker is unavailable"
 	}
 	if reason := o.runner.unsupportedReason(ctx, stageLinux); reason != "" {
@@ -240,10 +240,12 @@ func (o *options) newPlan(ctx context.Context) *plan {
 	return &p
 }
 
-func isDockerAvailable(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute) // the daemon may hang
+// isDockerMissing reports whether this machine has no Docker daemon. One that hangs is not missing,
+// so its stage runs and reports the failure.
+func isDockerMissing(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return exec.CommandContext(ctx, "docker", "info").Run() == nil
+	return exec.CommandContext(ctx, "docker", "info").Run() != nil && ctx.Err() == nil
 }
 
 // checkResumable returns an error if the commit or an explicit flag differs from the stored plan.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -238,4 +239,16 @@ func fakeMatrixResult(statuses ...string) jsonObject {
 		}
 	}
 	return o.with("rows", rows)
+}
+
+func TestHungDockerDoesNotSkipItsStage(t *testing.T) {
+	isMissing := func(script string, timeout time.Duration) bool {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "docker"), []byte("#!/bin/sh\n"+script), 0o700))
+		t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+		return isDockerMissing(t.Context(), timeout)
+	}
+	require.False(t, isMissing("exit 0", time.Hour))
+	require.True(t, isMissing("exit 1", time.Hour))
+	require.False(t, isMissing("exec sleep 3600", 50*time.Millisecond))
 }
