@@ -155,7 +155,9 @@ func diagnoseGroup(states []NodeState, mayDiverge bool) (problems []healthProble
 		}
 	}
 	if ok && !leader.Serving && !rejected {
-		problems = append(problems, groupProblem("the leader %s %s", leader.Node, withDetail("is unavailable", leader.Detail)))
+		problem := groupProblem("the leader %s %s", leader.Node, withDetail("is unavailable", leader.Detail))
+		problem.node = leader.Node
+		problems = append(problems, problem)
 	}
 	if ok && leader.Without != "" && !rejected && len(problems) == 0 {
 		problems = append(problems, groupProblem("every member has caught up, and the leader %s %s", leader.Node, leader.Without))

@@ -52,6 +52,9 @@ func TestFailedRecoveryIsRecorded(t *testing.T) {
 			require.NoError(t, r.err)
 			require.False(t, r.ex.Recovered)
 			require.Contains(t, r.ex.Unwell, wantProblem)
+			if wantProblem == "the leader n1 is unavailable" {
+				require.Equal(t, "n1", histories.EventsOf(r.h).Unwell()[0].Node())
+			}
 			note := findNotes(r.h, histories.NoteRecovery)
 			require.Len(t, note, 1)
 			require.Contains(t, note[0].Err, wantProblem)

@@ -41,7 +41,8 @@ const (
 	NoteAway = "away"
 	// NoteLags is like NoteAway, for a node that responds but has not caught up.
 	NoteLags = "lags"
-	// NoteUnwell records in Op.Err any other reason why group Op.Part is unhealthy.
+	// NoteUnwell records in Op.Err any other reason why group Op.Part is unhealthy. If the leader is
+	// unavailable, Op.Node names it.
 	NoteUnwell = "unwell"
 	// NoteSeen records in Op.Effect the state of an existing cluster: reachable nodes, leaders and
 	// in-sync replicas. No checker reads it.

@@ -127,7 +127,8 @@ func (an *analyzer) harnessNoteOnset(a *checker.Anomaly) *onset {
 		return o
 	}
 	o.firstBad.text = "the cluster had not recovered"
-	if unhealthy := an.run.Events.Unwell(); len(unhealthy) > 0 {
+	// A leader may be unavailable through no fault of its own.
+	if unhealthy := an.run.Events.Unwell(); len(unhealthy) > 0 && unhealthy[0].Note != histories.NoteUnwell {
 		o.firstBad.node = unhealthy[0].Node()
 	}
 	for _, n := range an.run.Events.Notes {

@@ -232,3 +232,10 @@ func TestPickRejectsDifferentFindingsWithSameName(t *testing.T) {
 	_, err = Pick(files)
 	require.ErrorContains(t, err, "two different findings are called mine")
 }
+
+func TestSignatureWithABadPatternIsRejected(t *testing.T) {
+	for _, key := range []string{"dropped", "unlinked"} {
+		_, err := parse("mine", []byte(customFinding+"\nsignatures: [{class: stall, "+key+": '['}]\n"))
+		require.ErrorContains(t, err, key+` "[": syntax error in pattern`)
+	}
+}

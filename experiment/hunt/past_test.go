@@ -148,10 +148,11 @@ func TestSavedPlanCannotChooseCommandsOrClusters(t *testing.T) {
 	require.ErrorContains(t, check("fake", "wrapper", "true"), "does not use")
 	require.ErrorContains(t, check("fake", "version", "1.0.0"), "does not use")
 	own.SwarmOptions = func(target.Config, string) map[string][]string {
-		return map[string][]string{"flush.interval.ms": {"77"}}
+		return map[string][]string{"flush.interval.ms": {"", "77"}}
 	}
 	require.NoError(t, check("fake", "flush.interval.ms", "77"))
 	require.ErrorContains(t, check("fake", "flush.interval.ms", "78"), "does not use")
+	require.ErrorContains(t, check("fake", "flush.interval.ms", ""), "does not use")
 	require.ErrorContains(t, check("external", "flush", "async"), "needs --env external")
 }
 

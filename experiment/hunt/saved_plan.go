@@ -33,7 +33,8 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 	s.Options = maps.Collect(maps.All(h.Spec.Options))
 	drawn := h.swarmValues(c, p)
 	for _, name := range slices.Sorted(maps.Keys(p.Options)) {
-		if !h.maySet(c, name, p.Options[name]) && !slices.Contains(drawn[name], p.Options[name]) {
+		isDrawn := p.Options[name] != "" && slices.Contains(drawn[name], p.Options[name]) // drawing "" leaves an option unset
+		if !isDrawn && !h.maySet(c, name, p.Options[name]) {
 			return s, fmt.Errorf("its plan has %s=%s, which this hunt does not use", name, shorten(p.Options[name], 100))
 		}
 		s.Options[name] = p.Options[name]

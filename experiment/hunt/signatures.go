@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
@@ -29,19 +28,28 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 	}
 	fieldMatches := func(want, got string) bool { return want == "" || want == got }
 	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
-	provesLoss := s.Class == checker.LostWrite && (s.Unlinked != "" || s.Cause != "")
-	hasClass := s.Class == f.Class || provesLoss && f.mayFollowUnreportedLoss(&res.Summary)
+	requiresLossEvidence := s.Class == checker.LostWrite && (s.Unlinked != "" || s.Cause != "")
+	hasClass := s.Class == f.Class || requiresLossEvidence && f.mayFollowUnreportedLoss(res)
 	hasSymptom := hasClass && hasDetail && fieldMatches(s.Cause, f.Cause)
 	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
 	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
 	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
 }
 
-// mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a run that may lack the
-// final reads to report that loss.
-func (f *failure) mayFollowUnreportedLoss(s *judge.Summary) bool {
-	isIncomplete := s.Interrupted || len(s.Incomplete) > 0
-	return isIncomplete && isConsequence(s, f.Class, checker.LostWrite)
+// mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a partition that lacks
+// the final read to report that loss.
+func (f *failure) mayFollowUnreportedLoss(res *experiment.Result) bool {
+	if f.anomaly.Kind == checker.WithinResponse || !isConsequence(&res.Summary, f.Class, checker.LostWrite) {
+		return false
+	}
+	part := res.Recorded().Part(f.anomaly.Part)
+	return f.hasPartition(res) && part != nil && !part.Truth.Known
+}
+
+// hasPartition reports whether f concerns one partition. Without sends, as in the register workload, an
+// anomaly's Part is a key.
+func (f *failure) hasPartition(res *experiment.Result) bool {
+	return f.anomaly.Part >= 0 && len(res.Recorded().Sends) > 0
 }
 
 // hasEvidence reports whether the run has the faults, lost files and log line of a signature.
@@ -53,17 +61,15 @@ func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) boo
 		return false
 	}
 	hasLog := s.Log == "" || serverLogContains(res.Summary.Run, s.Log)
-	return hasLog && (s.RecentLog == "" || f.hasRecentLog(res, s.RecentLog))
+	return hasLog && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
 }
 
 // followsSyncedFileLoss reports whether a fault that may have caused f removed a matching file of
 // f's partition, although the file's data was synced.
 func (f *failure) followsSyncedFileLoss(res *experiment.Result, pattern string) bool {
-	// Without sends, as in the register workload, Part is a key.
-	hasPartition := f.anomaly.Part >= 0 && len(res.Recorded().Sends) > 0
 	matches := func(file histories.DroppedFile) bool {
 		hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-		isOfOtherPartition := hasPartition && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
+		isOfOtherPartition := f.hasPartition(res) && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
 		return hasPath && file.Synced > 0 && !file.Unrelated && !isOfOtherPartition
 	}
 	return slices.ContainsFunc(precedingFaults(res, f), func(s histories.Strike) bool {
@@ -114,8 +120,8 @@ func serverLogContains(dir, text string) bool {
 const recentLogWindow = 10 * time.Second
 
 // hasRecentLog reports whether every unhealthy node logged a text just before the final wait for recovery
-// ended.
-func (f *failure) hasRecentLog(res *experiment.Result, text string) bool {
+// ended. It is false if a problem concerns no single node.
+func hasRecentLog(res *experiment.Result, text string) bool {
 	recovery := res.Recorded().Events.Recovery()
 	run, err := histories.OpenRun(res.Summary.Run)
 	if recovery == nil || err != nil {
@@ -139,9 +145,7 @@ func (f *failure) hasRecentLog(res *experiment.Result, text string) bool {
 		}
 		return false
 	}
-	nodes := slices.Clone(f.nodes()) // the notes name no leader
-	for _, note := range res.Recorded().Events.Unwell() {
-		nodes = append(nodes, note.Nodes...)
-	}
-	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(node string) bool { return !hasText(node) })
+	isUnexplained := func(note histories.Noted) bool { return note.Node() == "" || !hasText(note.Node()) }
+	problems := res.Recorded().Events.Unwell()
+	return len(problems) > 0 && !slices.ContainsFunc(problems, isUnexplained)
 }

@@ -75,6 +75,10 @@ func TestRunIsKnownOnlyIfEveryFailureIs(t *testing.T) {
 // runWithDroppedFile returns a run in which a power loss at 2 s changes a file. A wipe at 10 s is a
 // second episode.
 func runWithDroppedFile(file histories.DroppedFile) *experiment.Result {
+	return &experiment.Result{History: historyWithDroppedFile(file).History()}
+}
+
+func historyWithDroppedFile(file histories.DroppedFile) *histtest.Builder {
 	b := histtest.New()
 	b.Send(0, 0, 7).OK(0)
 	b.At(2 * time.Second).Did(histories.NewInject("power", histories.Event{Strike: 1, Episode: 1, Harm: histories.HarmUnsynced}, "n1"))
@@ -83,7 +87,7 @@ func runWithDroppedFile(file histories.DroppedFile) *experiment.Result {
 	b.Did(heal)
 	b.At(10 * time.Second).Did(histories.NewInject("wipe", histories.Event{Strike: 2, Episode: 2, Harm: histories.HarmDisk}, "n2"))
 	b.Did(histories.NewHeal("wipe", 2, "n2"))
-	return &experiment.Result{History: b.History()}
+	return b
 }
 
 func TestSignatureRequiresEarlierFileDataLoss(t *testing.T) {
@@ -132,11 +136,11 @@ func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
 func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 	known, err := newKnownFailures([]string{"nats-slow-truncation"})
 	require.NoError(t, err)
-	accepted := func(node, loggedAt string, down ...string) bool {
+	accepted := func(node, loggedAt string, others ...histories.Op) bool {
 		b := histtest.New()
 		b.Did(histories.NewNote(histories.NoteLags, "n2"))
-		for _, n := range down {
-			b.Did(histories.NewNote(histories.NoteAway, n))
+		for _, note := range others {
+			b.Did(note)
 		}
 		b.At(time.Minute).Recovered("n2 lags")
 		res := &experiment.Result{History: b.History()}
@@ -153,28 +157,40 @@ func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 	require.True(t, accepted("n2", "12:00:57"))
 	require.False(t, accepted("n2", "12:00:20"), "the truncation ended, so the stall has another cause")
 	require.False(t, accepted("n1", "12:00:57"), "another node lags")
-	require.False(t, accepted("n2", "12:00:57", "n3"), "another node is down too")
+	require.False(t, accepted("n2", "12:00:57", histories.NewNote(histories.NoteAway, "n3")), "another node is down too")
+	require.False(t, accepted("n2", "12:00:57", histories.NewNote(histories.NoteUnwell, "n3")), "the leader is unavailable too")
+	require.False(t, accepted("n2", "12:00:57", histories.NewNote(histories.NoteUnwell)), "there is no leader")
 }
 
-func TestConsequenceStandsForTheLossOfAnIncompleteRun(t *testing.T) {
-	measured, loose := findings.Signature{Class: checker.LostWrite, Unlinked: "*.blk"}, findings.Signature{Class: checker.LostWrite}
-	for name, c := range map[string]struct {
-		signature         findings.Signature
-		class             checker.Class
-		synced            int64
-		interrupted, want bool
-	}{
-		"a reused offset":              {measured, checker.InconsistentOffsets, 5, true, true},
-		"a complete run":               {measured, checker.InconsistentOffsets, 5, false, false},
-		"no synced data was lost":      {measured, checker.InconsistentOffsets, 0, true, false},
-		"no consequence of a loss":     {measured, checker.Phantom, 5, true, false},
-		"a signature without evidence": {loose, checker.InconsistentOffsets, 5, true, false},
+func TestConsequenceStandsForALossOnlyWithoutAFinalRead(t *testing.T) {
+	type input struct {
+		signature    findings.Signature
+		failure      failure
+		synced       int64
+		hasFinalRead bool
+	}
+	matches := func(change func(*input)) bool {
+		in := input{signature: findings.Signature{Class: checker.LostWrite, Unlinked: "*.blk"}, failure: natsLoss("", posixPowerLoss), synced: 5}
+		in.failure.Class = checker.NonmonotonicPoll
+		change(&in)
+		b := historyWithDroppedFile(histories.DroppedFile{Path: "1.blk", Bytes: 9, Synced: in.synced})
+		if in.hasFinalRead {
+			b.Whole(0, 7)
+		}
+		res := &experiment.Result{History: b.History()}
+		res.Summary.Incomplete = []string{"1 leader fault caused no failover"}
+		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.NonmonotonicPoll, FollowsLoss: true}, {Class: checker.Phantom}}
+		return in.failure.matches(&in.signature, res)
+	}
+	require.True(t, matches(func(*input) {}))
+	for name, change := range map[string]func(*input){
+		"a final read shows no loss":    func(in *input) { in.hasFinalRead = true },
+		"no synced data was lost":       func(in *input) { in.synced = 0 },
+		"no consequence of a loss":      func(in *input) { in.failure.Class = checker.Phantom },
+		"a response contradicts itself": func(in *input) { in.failure.anomaly.Kind = checker.WithinResponse },
+		"no partition":                  func(in *input) { in.failure.anomaly.Part = -1 },
+		"a signature without evidence":  func(in *input) { in.signature.Unlinked = "" },
 	} {
-		res := runWithDroppedFile(histories.DroppedFile{Path: "1.blk", Bytes: 9, Synced: c.synced})
-		res.Summary.Interrupted = c.interrupted
-		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.InconsistentOffsets, FollowsLoss: true}, {Class: checker.Phantom}}
-		f := natsLoss("", posixPowerLoss)
-		f.Class = c.class
-		require.Equal(t, c.want, f.matches(&c.signature, res), name)
+		require.False(t, matches(change), name)
 	}
 }
