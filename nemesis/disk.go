@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -89,9 +90,9 @@ func (f *diskErrorFault) inject(ctx context.Context, s harness.Stage, nodes []ha
 		started, text, restartErr := f.restartAfterHeal(ctx, s, nodes, hadErrors)
 		effect = appendEffectText(effect, text)
 		if hadReadErrors := hadErrors && f.Spec.Name == "unreadable"; hadReadErrors && restartErr == nil {
-			if late := f.awaitLateFailures(injectCtx, s.Cluster, without(nodes, started...)); len(late) > 0 {
-				_, text, restartErr = f.restartAfterHeal(ctx, s, late, hadErrors)
-				effect = appendEffectText(effect, text)
+			for late := range f.lateFailures(injectCtx, s.Cluster, without(nodes, started...)) {
+				_, text, lateErr := f.restartAfterHeal(ctx, s, late, hadErrors)
+				effect, restartErr = appendEffectText(effect, text), errors.Join(restartErr, lateErr)
 			}
 		}
 		return effect, errors.Join(err, restartErr)
@@ -102,25 +103,37 @@ func (f *diskErrorFault) inject(ctx context.Context, s harness.Stage, nodes []ha
 // its checkpoint and sync. It exceeds the longest stall of a simulated disk.
 const failureReportTimeout = 2500 * time.Millisecond
 
-// awaitLateFailures returns the nodes that report a failed disk soon after the heal, or after a pause
-// in that period. It leaves a node to any other fault that stops it or fails its disk.
-func (f *diskErrorFault) awaitLateFailures(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (failed []harness.NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, otherFaultTimeout)
-	defer cancel()
+// lateFailures yields the nodes that report a failed disk soon after the heal, or after a pause in
+// that period. It leaves a node to any other fault that stops it or fails its disk.
+func (f *diskErrorFault) lateFailures(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) iter.Seq[[]harness.NodeID] {
 	hasOtherFault := func(n harness.NodeID) bool {
 		return f.Nodes.Down(n) || f.Nodes.status(n).diskErrors > 1 // this injection still counts
 	}
-	for start := time.Now(); len(nodes) > 0 && time.Since(start) < failureReportTimeout && harness.Sleep(ctx, pollInterval); {
-		nodes = slices.DeleteFunc(nodes, hasOtherFault)
-		if slices.ContainsFunc(nodes, f.Nodes.Frozen) {
-			start = time.Now()
-			continue
+	return func(yield func([]harness.NodeID) bool) {
+		ctx, cancel := context.WithTimeout(ctx, otherFaultTimeout)
+		defer cancel()
+		for start := time.Now(); len(nodes) > 0 && time.Since(start) < failureReportTimeout && harness.Sleep(ctx, pollInterval); {
+			nodes = slices.DeleteFunc(nodes, hasOtherFault)
+			running := slices.DeleteFunc(slices.Clone(nodes), f.Nodes.Frozen)
+			failed := pollFailedNodes(ctx, c, running)
+			if len(failed) > 0 && !yield(failed) {
+				return
+			}
+			if missedSome := len(running) < len(nodes) || len(failed) > 0; missedSome { // paused, or during the restart
+				start = time.Now()
+			}
+			nodes = without(nodes, failed...)
 		}
-		states, _ := failedStates(ctx, c, nodes, false) // a node that does not respond is asked again
-		for _, s := range states {
-			failed = append(failed, s.Node)
-		}
-		nodes = without(nodes, failed...)
+	}
+}
+
+// pollFailedNodes returns the nodes that report a failed disk now. It omits those that do not respond.
+func pollFailedNodes(ctx context.Context, c harness.Cluster, nodes []harness.NodeID) (failed []harness.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, failureReportTimeout)
+	defer cancel()
+	states, _ := failedStates(ctx, c, nodes, false)
+	for _, s := range states {
+		failed = append(failed, s.Node)
 	}
 	return failed
 }

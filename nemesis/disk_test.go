@@ -215,3 +215,20 @@ func TestReadErrorThatIsReportedAfterTheHeal(t *testing.T) {
 		})
 	}
 }
+
+func TestPauseDoesNotHideAnotherNodesLateReadError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		c := startCluster(t, fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+			if s.Node == "n2" && time.Since(start) >= 4*time.Second {
+				s.Role = harness.RoleFailed
+			}
+			return s
+		}}, 3)
+		h, err := runFaults(t.Context(), t, failedReadCluster{c},
+			faultAt("unreadable:all", time.Second, 2*time.Second), faultAt("pause:leader", 3100*time.Millisecond, time.Minute))
+		require.NoError(t, err)
+		require.Equal(t, []string{"n1"}, injectionsOf(h)[1].Nodes)
+		require.Contains(t, injectionsOf(h)[0].Effect, "restarted n2")
+	})
+}
