@@ -222,8 +222,8 @@ func (o *options) newPlan(ctx context.Context) *plan {
 	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
 	history, warning := memory.Load(o.historyFile)
 	p.History, p.HistoryWarning = *history, warning
-	if isDockerMissing(ctx, time.Minute) {
-		p.Unavailable[stageDocker] = "Docker is unavailable"
+	if reason := dockerProblem(ctx, time.Minute); reason != "" {
+		p.Unavailable[stageDocker] = reason
 	}
 	if reason := o.runner.unsupportedReason(ctx, stageLinux); reason != "" {
 		p.Unavailable[stageLinux] = reason
@@ -240,12 +240,23 @@ func (o *options) newPlan(ctx context.Context) *plan {
 	return &p
 }
 
-// isDockerMissing reports whether this machine has no Docker daemon. One that hangs is not missing,
-// so its stage runs and reports the failure.
-func isDockerMissing(ctx context.Context, timeout time.Duration) bool {
+// A machine may lack Docker, but a daemon that hangs makes the run incomplete.
+const (
+	dockerMissing = "Docker is unavailable"
+	dockerHangs   = "the Docker daemon does not respond"
+)
+
+// dockerProblem returns why Docker cannot be used, or "" if it can.
+func dockerProblem(ctx context.Context, timeout time.Duration) string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return exec.CommandContext(ctx, "docker", "info").Run() != nil && ctx.Err() == nil
+	switch err := exec.CommandContext(ctx, "docker", "info").Run(); {
+	case err == nil:
+		return ""
+	case ctx.Err() != nil:
+		return dockerHangs
+	}
+	return dockerMissing
 }
 
 // checkResumable returns an error if the commit or an explicit flag differs from the stored plan.

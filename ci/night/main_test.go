@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/internal/memory"
 )
@@ -241,14 +242,18 @@ func fakeMatrixResult(statuses ...string) jsonObject {
 	return o.with("rows", rows)
 }
 
-func TestHungDockerDoesNotSkipItsStage(t *testing.T) {
-	isMissing := func(script string, timeout time.Duration) bool {
+func TestHungDockerMakesTheRunIncomplete(t *testing.T) {
+	problem := func(script string, timeout time.Duration) string {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "docker"), []byte("#!/bin/sh\n"+script), 0o700))
 		t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-		return isDockerMissing(t.Context(), timeout)
+		return dockerProblem(t.Context(), timeout)
 	}
-	require.False(t, isMissing("exit 0", time.Hour))
-	require.True(t, isMissing("exit 1", time.Hour))
-	require.False(t, isMissing("exec sleep 3600", 50*time.Millisecond))
+	require.Empty(t, problem("exit 0", time.Hour))
+	for exit, reason := range map[int]string{0: problem("exit 1", time.Hour), 2: problem("exec sleep 3600", 50*time.Millisecond)} {
+		require.NotEmpty(t, reason)
+		p := planForDay(0, memory.History{})
+		p.Unavailable = map[string]string{stageDocker: reason}
+		require.Equal(t, exit, summarize(p, results{"isr": swarmResult("isr", series.Pass)}).Exit(), reason)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -113,7 +112,11 @@ func (p *plan) addShard(shard *plan) {
 	if !shard.Finished {
 		p.addShardProblem(shard.Shard, "was interrupted (continue it with --resume)")
 	}
-	maps.Copy(p.Unavailable, shard.Unavailable)
+	for stage, reason := range shard.Unavailable {
+		if p.Unavailable[stage] != dockerHangs {
+			p.Unavailable[stage] = reason
+		}
+	}
 }
 
 func (p *plan) addShardProblem(shard int, what string) {

@@ -104,6 +104,9 @@ func (s *summary) missingEvidence() []string {
 	if s.lacksSystem {
 		reasons = append(reasons, "a real system was not tested")
 	}
+	if s.Plan.Unavailable[stageDocker] == dockerHangs {
+		reasons = append(reasons, dockerHangs)
+	}
 	for _, title := range s.emptyStages {
 		reasons = append(reasons, "no row of the "+title+" had a verdict")
 	}
