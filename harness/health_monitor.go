@@ -35,7 +35,7 @@ type healthProblem struct {
 	// noteKind is histories.NoteAway (unresponsive) or NoteLags (not caught up) if the problem
 	// concerns a single node. cause and detail then come from that node's state.
 	noteKind  string
-	node      NodeID
+	node      NodeID // that node, or an unavailable leader
 	cause     histories.Cause
 	detail    string
 	permanent bool // waiting will not fix the problem

@@ -29,6 +29,9 @@ func (an *analyzer) stallOnset(a *checker.Anomaly) *onset {
 	for _, part := range slices.Sorted(maps.Keys(an.run.Events.Observations)) {
 		first = earlierOnset(first, an.leaderlessOnset(part))
 		for _, n := range an.run.Events.Unwell() {
+			if n.Note == histories.NoteUnwell { // it concerns the group, even if it names the leader
+				continue
+			}
 			first = earlierOnset(earlierOnset(first, an.laggingOnset(part, n.Node())), an.unresponsiveOnset(part, n.Node()))
 		}
 	}
