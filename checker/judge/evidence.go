@@ -258,16 +258,19 @@ func (ev *evidence) checkScans(groups int) []string {
 }
 
 // checkLoadDuringFaults returns a reason if faults were injected, but no operation was attempted
-// during any fault. An observed fault needs no load: it may be an instant, or precede the sends of a
+// during any of them. An observed fault needs no load: it may be an instant, or precede the sends of a
 // canary's window.
 func (ev *evidence) checkLoadDuringFaults() []string {
 	injected := false
 	for i := range ev.faults {
+		fault := &ev.run.Events.Strikes[i]
+		if fault.IsObserved() {
+			continue
+		}
 		if ev.faults[i].Tried > 0 {
 			return nil
 		}
-		fault := &ev.run.Events.Strikes[i]
-		injected = injected || !fault.Missed && !fault.IsObserved()
+		injected = injected || !fault.Missed
 	}
 	if !injected {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/replicas"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // planned describes the run that completeHistory records.
@@ -281,4 +282,14 @@ func TestWorkloadMayFinishEarly(t *testing.T) {
 	got := judge.Judge(t.Context(), judge.Input{History: h, Rules: sendAndPollRules, Promise: contract.Promise{Groups: 1}, Expected: &many})
 	require.Equal(t, judge.ExitValid, got.Exit, "%v", got.Unknown)
 	require.Equal(t, []string{"there were fewer sends than partitions: 19 of 21 partitions got none"}, got.Incomplete)
+}
+
+func TestLoadDuringAnObservedFaultDoesNotTestAnInjectedOne(t *testing.T) {
+	b := histtest.New()
+	b.Did(histories.NewInject("kill", histories.Event{Strike: 1}, "n1"))
+	b.Did(histories.NewHeal("kill", 1, "n1"))
+	b.Did(histories.NewInject("lag", histories.Event{Strike: histories.ObservedFaultBase + 1}, "n2"))
+	b.Send(0, 0, 10).OK(0)
+	j := judge.Judge(t.Context(), judge.Input{History: b.History(), Rules: sendAndPollRules})
+	require.Contains(t, j.Unknown, "no operation was attempted while a fault was active")
 }

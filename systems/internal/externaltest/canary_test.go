@@ -152,7 +152,7 @@ func TestCanaryIsValidAfterTheSendsOfAnOutageAreRetired(t *testing.T) {
 			f.setMarkerAndAwait("down.n3", true, "n3 does not respond")
 			f.awaitAcks(10)
 			f.setMarkerAndAwait("down.n3", false, "n3 is in sync")
-			time.Sleep(6 * time.Minute)
+			time.Sleep(6 * time.Minute) // sends are kept for 5 minutes, and faults for one more window
 		})
 		require.Equal(t, []string{"outage n3"}, faultSummaries(res))
 		require.Zero(t, res.Summary.Faults[0].Tried)
