@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// pastShare is the fraction of the budget that saved plans may use before the search.
+// pastShare is the fraction of the budget in which saved plans are started before the search.
 const pastShare = 0.25
 
 // planRunner executes a retest, one run at a time.
@@ -122,7 +122,8 @@ func (h *hunter) rerunSavedPlan(ctx context.Context, a *timeAccount, r *planRunn
 	if time.Until(end) <= r.duration {
 		return false
 	}
-	runCtx, cancel := context.WithDeadline(ctx, end)
+	// A stopped run proves little and can show another symptom, so it may overrun by another share.
+	runCtx, cancel := context.WithDeadline(ctx, end.Add(time.Duration(pastShare*float64(h.Budget))))
 	defer cancel()
 	r.spec.Seed = seed
 	run := h.runExperiment(runCtx, kindRerun, r.spec, h.Hooks)

@@ -181,3 +181,13 @@ func TestRetestFollowsTheRuleOfFixed(t *testing.T) {
 		require.Len(t, p.Trial.Good, rule.Failures+rule.CleanRuns(len(p.Trial.Bad)))
 	}
 }
+
+func TestSavedPlanMayFinishAfterItsShareOfTheBudget(t *testing.T) {
+	for startDelay, passed := range map[time.Duration]int{15 * time.Second: 1, 45 * time.Second: 0} {
+		o := optionsWithPast(t, time.Minute)
+		huntOnDay(t, 0, true, o)
+		o.Seeds, o.Budget = 1, 2*time.Minute
+		r := (&fakeSystem{startDelay: startDelay}).runHunt(t, o, time.Hour)
+		require.Equal(t, passed, r.Observation.Reruns[0].Passed, startDelay)
+	}
+}
