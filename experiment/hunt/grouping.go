@@ -50,8 +50,14 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 	var unaccepted, accepted []*failure
 	for i := range failures {
 		f := &failures[i]
-		if gr.bySymptom[f.Symptom] == nil {
+		// A signature's evidence may cover only some of the incidents with a symptom.
+		switch first := gr.bySymptom[f.Symptom]; {
+		case first == nil:
 			gr.bySymptom[f.Symptom] = k.newGroup(res, f)
+		case first.Accepted:
+			if g := k.newGroup(res, f); !g.Accepted {
+				gr.bySymptom[f.Symptom] = g
+			}
 		}
 		if gr.bySymptom[f.Symptom].Accepted {
 			accepted = append(accepted, f)
@@ -59,6 +65,7 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 			unaccepted = append(unaccepted, f)
 		}
 	}
+	accepted = slices.DeleteFunc(accepted, func(f *failure) bool { return !gr.bySymptom[f.Symptom].Accepted })
 	gr.assignUnaccepted(res, unaccepted)
 	for _, incident := range splitByIncident(accepted) {
 		gr.assign(incident, gr.withSameID(incident[0]))

@@ -27,13 +27,49 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 		}
 	}
 	fieldMatches := func(want, got string) bool { return want == "" || want == got }
-	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
-	requiresLossEvidence := s.Class == checker.LostWrite && (s.Unlinked != "" || s.Cause != "")
-	hasClass := s.Class == f.Class || requiresLossEvidence && f.mayFollowUnreportedLoss(res)
-	hasSymptom := hasClass && hasDetail && fieldMatches(s.Cause, f.Cause)
+	hasSymptom := f.hasSymptom(s, res) && fieldMatches(s.Cause, f.Cause)
 	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
 	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
 	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
+}
+
+// hasSymptom compares the class and detail. A loss and a failed recovery are reported only at the end of
+// a run, so a signature with specific evidence also matches their earlier signs.
+func (f *failure) hasSymptom(s *findings.Signature, res *experiment.Result) bool {
+	hasClass := s.Class == f.Class
+	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
+	switch isSpecific := s.Unlinked != "" || s.Cause != ""; {
+	case hasClass && hasDetail:
+		return true
+	case !isSpecific:
+		return false
+	case s.Class == checker.LostWrite:
+		return hasDetail && f.mayFollowUnreportedLoss(res)
+	}
+	return hasClass && slices.Contains(s.Detail, detailNoRecovery) && f.isUnendedOutage(res)
+}
+
+// isUnendedOutage reports whether f is an outage that lasted until the run was stopped or failed to recover.
+func (f *failure) isUnendedOutage(res *experiment.Result) bool {
+	run := res.Recorded()
+	recovery := run.Events.Recovery()
+	hasRecovered := recovery != nil && recovery.Err == ""
+	if f.Detail != detailUnavailable || hasRecovered || len(f.anomaly.Witnesses) == 0 {
+		return false
+	}
+	first := run.Op(slices.Min(f.anomaly.Witnesses))
+	if first == nil {
+		return false
+	}
+	function, index := first.F, first.Index
+	for inv, done := range run.Walk() {
+		isAffected := inv.F == function && (!f.hasPartition(res) || inv.Part == f.anomaly.Part)
+		hasSucceeded := done != nil && (done.Type == histories.OK || done.Type == histories.Weak)
+		if isAffected && hasSucceeded && inv.Index > index {
+			return false
+		}
+	}
+	return true
 }
 
 // mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a partition that lacks

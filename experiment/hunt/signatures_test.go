@@ -194,3 +194,50 @@ func TestConsequenceStandsForALossOnlyWithoutAFinalRead(t *testing.T) {
 		require.False(t, matches(change), name)
 	}
 }
+
+func TestOutageStandsForAFailedRecoveryOnlyIfItNeverEnded(t *testing.T) {
+	for name, c := range map[string]struct {
+		unlinked string
+		then     func(*histtest.Builder)
+		want     bool
+	}{
+		"the run is stopped":           {"*.blk", func(*histtest.Builder) {}, true},
+		"the recovery fails":           {"*.blk", func(b *histtest.Builder) { b.Recovered("no leader") }, true},
+		"another partition works":      {"*.blk", func(b *histtest.Builder) { b.Send(0, 1, 9).OK(0) }, true},
+		"a later send succeeds":        {"*.blk", func(b *histtest.Builder) { b.Send(0, 0, 9).OK(1) }, false},
+		"the cluster recovers":         {"*.blk", func(b *histtest.Builder) { b.Recovered("") }, false},
+		"another file was lost":        {"*.idx", func(*histtest.Builder) {}, false},
+		"a signature without evidence": {"", func(*histtest.Builder) {}, false},
+	} {
+		b := historyWithDroppedFile(histories.DroppedFile{Path: "1.blk", Bytes: 9, Synced: 9})
+		f := natsLoss(detailUnavailable, posixPowerLoss)
+		f.Class, f.anomaly.Witnesses = checker.Stall, []int64{int64(b.Len())}
+		b.Send(0, 0, 8).Fail()
+		c.then(b)
+		s := findings.Signature{Class: checker.Stall, Detail: []string{detailNoRecovery}, Unlinked: c.unlinked}
+		require.Equal(t, c.want, f.matches(&s, &experiment.Result{History: b.History()}), name)
+	}
+}
+
+func TestKnownLossDoesNotAcceptTheSameSymptomWithoutEvidence(t *testing.T) {
+	known, err := newKnownFailures([]string{"nats-unsynced-directory"})
+	require.NoError(t, err)
+	res := runWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9, Parts: []int32{0}})
+	res.Settings = []report.Setting{{Name: "disk", Value: "posix"}}
+	isAccepted := func(parts ...int32) bool {
+		var failures []failure
+		for _, part := range parts {
+			f := natsLoss(detailLaterOffsets, posixPowerLoss)
+			f.anomaly.Part = part
+			failures = append(failures, f)
+		}
+		first := known.groupRun(res, failures, nil, kindSearch).assignments[0]
+		if !first.group.Accepted {
+			require.EqualValues(t, 1, first.failures[0].anomaly.Part, "the report shows the unexplained loss")
+		}
+		return first.group.Accepted
+	}
+	require.True(t, isAccepted(0, 0))
+	require.False(t, isAccepted(0, 1))
+	require.False(t, isAccepted(1, 0))
+}
