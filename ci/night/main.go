@@ -248,7 +248,7 @@ const (
 
 // dockerProblem returns why Docker cannot be used, or "" if it can.
 func dockerProblem(ctx context.Context, timeout time.Duration) string {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // --resume reuses the answer
 	defer cancel()
 	switch err := exec.CommandContext(ctx, "docker", "info").Run(); {
 	case err == nil:

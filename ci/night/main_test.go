@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -247,7 +248,9 @@ func TestHungDockerMakesTheRunIncomplete(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "docker"), []byte("#!/bin/sh\n"+script), 0o700))
 		t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-		return dockerProblem(t.Context(), timeout)
+		interrupted, cancel := context.WithCancel(t.Context())
+		cancel()
+		return dockerProblem(interrupted, timeout)
 	}
 	require.Empty(t, problem("exit 0", time.Hour))
 	for exit, reason := range map[int]string{0: problem("exit 1", time.Hour), 2: problem("exec sleep 3600", 50*time.Millisecond)} {
