@@ -25,6 +25,7 @@ type failure struct {
 	anomaly   report.Finding
 	cause     *judge.Cause // of the incident's anomalies of this class; nil if there is none
 	isUncited bool         // see addUncitedCauses
+	repeats   []failure    // the same symptom in the incident's other partitions
 }
 
 // newFailure returns the failure of an anomaly. explainedBy completes its symptom.
@@ -107,8 +108,12 @@ func independentFailures(res *experiment.Result) (all []failure) {
 			return isRelated && isConsequence(&res.Summary, f.Class, earlier.Class) && !f.predates(res, &earlier)
 		}
 		same := func(other failure) bool { return other.incident == f.incident && other.Symptom == f.Symptom }
-		if !slices.ContainsFunc(all, same) && !slices.ContainsFunc(failures[:i], explains) {
+		switch first := slices.IndexFunc(all, same); {
+		case slices.ContainsFunc(failures[:i], explains):
+		case first < 0:
 			all = append(all, *f)
+		case all[first].anomaly.Part != f.anomaly.Part:
+			all[first].repeats = append(all[first].repeats, *f)
 		}
 	}
 	// A stall that followed a safety violation does not name the run.

@@ -105,12 +105,23 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 	}
 	isNew := func(former failure) bool { return !k.groupOf(res, &former).Accepted }
 	for _, symptoms := range f.formerly(res) {
-		if !slices.ContainsFunc(symptoms, isNew) {
-			return k.groupOf(res, &symptoms[0])
+		first := &symptoms[0]
+		first.repeats = f.repeats
+		if slices.ContainsFunc(symptoms, isNew) {
+			continue
+		}
+		// A signature that matches elsewhere in the run is no evidence for f.
+		isSamePlace := first.incident == f.incident && first.anomaly.Part == f.anomaly.Part
+		isRenamed := isSamePlace && first.Symptom != f.Symptom
+		if former := k.groupOf(res, first); isRenamed || !former.isAcceptedBySignature() {
+			return former
 		}
 	}
 	return g
 }
+
+// isAcceptedBySignature reports whether a group is accepted only for failures that match a finding.
+func (g *Group) isAcceptedBySignature() bool { return g.Accepted && g.ID != g.Symptom.id() }
 
 func (k *knownFailures) groupOf(res *experiment.Result, f *failure) *Group {
 	g := &Group{
@@ -154,9 +165,11 @@ func (k *knownFailures) acceptedTwin(g *Group) string {
 func (k *knownFailures) resemblances(res *experiment.Result, f *failure) (all []Resemblance) {
 	for i := range k.findings {
 		known := &k.findings[i]
-		matches := func(s findings.Signature) bool { return f.matches(&s, res) }
-		if filepath.Base(known.System()) == f.Target && !isFixedIn(known, res.Summary.Version) &&
-			slices.ContainsFunc(known.Signatures, matches) {
+		isUnmatched := func(part failure) bool {
+			return !slices.ContainsFunc(known.Signatures, func(s findings.Signature) bool { return part.matches(&s, res) })
+		}
+		isAffected := filepath.Base(known.System()) == f.Target && !isFixedIn(known, res.Summary.Version)
+		if isAffected && !isUnmatched(*f) && !slices.ContainsFunc(f.repeats, isUnmatched) {
 			all = append(all, Resemblance{Name: known.Name, Title: known.Title, Source: known.Source})
 		}
 	}

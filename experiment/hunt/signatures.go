@@ -50,6 +50,7 @@ func (f *failure) hasSymptom(s *findings.Signature, res *experiment.Result) bool
 }
 
 // isUnendedOutage reports whether f is an outage that lasted until the run was stopped or failed to recover.
+// Failed reads are not enough while sends succeed.
 func (f *failure) isUnendedOutage(res *experiment.Result) bool {
 	run := res.Recorded()
 	recovery := run.Events.Recovery()
@@ -63,7 +64,8 @@ func (f *failure) isUnendedOutage(res *experiment.Result) bool {
 	}
 	function, index := first.F, first.Index
 	for inv, done := range run.Walk() {
-		isAffected := inv.F == function && (!f.hasPartition(res) || inv.Part == f.anomaly.Part)
+		isSamePartition := !f.hasPartition(res) || inv.Part == f.anomaly.Part
+		isAffected := isSamePartition && (inv.F == function || inv.F == histories.Send)
 		hasSucceeded := done != nil && (done.Type == histories.OK || done.Type == histories.Weak)
 		if isAffected && hasSucceeded && inv.Index > index {
 			return false

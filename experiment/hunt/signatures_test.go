@@ -220,24 +220,22 @@ func TestOutageStandsForAFailedRecoveryOnlyIfItNeverEnded(t *testing.T) {
 }
 
 func TestKnownLossDoesNotAcceptTheSameSymptomWithoutEvidence(t *testing.T) {
-	known, err := newKnownFailures([]string{"nats-unsynced-directory"})
-	require.NoError(t, err)
-	res := runWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9, Parts: []int32{0}})
-	res.Settings = []report.Setting{{Name: "disk", Value: "posix"}}
-	isAccepted := func(parts ...int32) bool {
-		var failures []failure
-		for _, part := range parts {
-			f := natsLoss(detailLaterOffsets, posixPowerLoss)
-			f.anomaly.Part = part
-			failures = append(failures, f)
+	isAccepted := func(incidents ...[]int32) bool {
+		res := runWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9, Parts: []int32{0}})
+		res.Summary.Target, res.Settings = "nats", []report.Setting{{Name: "disk", Value: "posix"}}
+		for _, parts := range incidents {
+			var losses []report.Finding
+			for _, part := range parts {
+				losses = append(losses, report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite, Part: part}})
+			}
+			addIncident(res, losses...).Cause.Location = located(1000, 3000)
 		}
-		first := known.groupRun(res, failures, nil, kindSearch).assignments[0]
-		if !first.group.Accepted {
-			require.EqualValues(t, 1, first.failures[0].anomaly.Part, "the report shows the unexplained loss")
-		}
-		return first.group.Accepted
+		groups := openedBy(t, res, nil, kindSearch, "nats-unsynced-directory")
+		require.Len(t, groups, 1, "the losses have one symptom")
+		return groups[0].Accepted
 	}
-	require.True(t, isAccepted(0, 0))
-	require.False(t, isAccepted(0, 1))
-	require.False(t, isAccepted(1, 0))
+	require.True(t, isAccepted([]int32{0}, []int32{0}))
+	require.False(t, isAccepted([]int32{0}, []int32{1}))
+	require.False(t, isAccepted([]int32{1}, []int32{0}))
+	require.False(t, isAccepted([]int32{0, 1}), "one incident in two partitions")
 }
