@@ -52,6 +52,11 @@ func (s store) identifyGroups(r *result) {
 		// The swarm accepts a group only to avoid shrinking it twice.
 		sighting.Accepted = sighting.Accepted && r.Item.Stage == stageSystems
 	}
+	for i := range r.Observation.Reruns {
+		if rerun := &r.Observation.Reruns[i]; rerun.Report != "" {
+			rerun.Report = path.Join(r.Item.dir(), rerun.Report)
+		}
+	}
 	for i := range r.Outcomes {
 		r.Outcomes[i].Identified = r.Outcomes[i].Kind == series.Fail && len(r.Observation.Sightings) > 0
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path"
 	"slices"
 	"time"
 
@@ -131,7 +132,10 @@ func (h *hunter) rerunSavedPlan(ctx context.Context, a *timeAccount, r *planRunn
 	outcome := outcomeOf(run.Result, r.Plan.Symptom)
 	counts := outcome == series.Fail || !wasCanceled(runCtx, &run.Summary)
 	h.update(func() error {
-		_, err := h.addFailures(ctx, run)
+		groups, err := h.addFailures(ctx, run)
+		if outcome == series.Fail && len(groups) > 0 {
+			r.Report = path.Join(groups[0], reportFile)
+		}
 		if counts {
 			r.add(outcome)
 			h.result.Observation.Reruns[r.index] = r.Rerun

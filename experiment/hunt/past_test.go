@@ -68,6 +68,7 @@ func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
 	r = huntOnDay(t, 2, true, o)
 	onlyEntry(r, judge.ExitInvalid, memory.StatusOngoing)
 	require.Contains(t, r.Text(), "0 new failures and 1 ongoing failure")
+	require.FileExists(t, filepath.Join(r.Out, r.Observation.Reruns[0].Report))
 
 	weaker := o
 	weaker.Spec.Options = map[string]string{"flush": "async"}

@@ -43,7 +43,7 @@ func (h *History) Add(night Night, observations ...Observation) {
 	for _, o := range observations {
 		for i := range o.Reruns {
 			if p := h.withID(o.Reruns[i].Problem); p != nil {
-				p.addRerun(&o.Reruns[i], markOf(&o))
+				p.addRerun(&o.Reruns[i], markOf(&o), night.Dir)
 			}
 		}
 	}
@@ -173,9 +173,10 @@ func union[T comparable](list []T, more ...T) []T {
 	return list
 }
 
-func (p *Problem) addRerun(r *Rerun, at Mark) {
+func (p *Problem) addRerun(r *Rerun, at Mark, dir string) {
 	if r.Failed > 0 && p.seenOn(at.Night) == nil { // it recurred as the consequence of another failure
-		p.addSighting(&Sighting{Symptom: p.Symptom, Related: p.Related, Count: r.Failed, Accepted: p.Last().Accepted}, at, "")
+		s := Sighting{Symptom: p.Symptom, Related: p.Related, Count: r.Failed, Accepted: p.Last().Accepted, Report: r.Report}
+		p.addSighting(&s, at, dir)
 	}
 	hasRuns := r.Passed+r.Failed+r.Inconclusive > 0
 	if !hasRuns && p.LastRerun.Before(at.Night) {

@@ -164,3 +164,12 @@ func TestStoredTextStaysText(t *testing.T) {
 	require.NotRegexp(t, `[^\\]<img|\n# |\[a\]|\(javascript`, r.Markdown())
 	require.NotRegexp(t, `<img|"javascript`, string(r.HTML()))
 }
+
+func TestProblemThatRecursAsAConsequenceHasAReport(t *testing.T) {
+	h, first := new(History), violation("a")
+	h.Add(day(1), observed("1", first))
+	tonight := observed("1", violation("b"))
+	tonight.Reruns = []Rerun{{Problem: first.ID, Failed: 1, Report: "b/report.md"}}
+	h.Add(day(2), tonight)
+	require.Equal(t, "b/report.md", h.Report(day(2).StartTime).Ongoing[0].Report)
+}

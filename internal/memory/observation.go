@@ -110,6 +110,7 @@ type Rerun struct {
 	Failed       int    `json:"failed"`
 	Inconclusive int    `json:"inconclusive"`
 	Skipped      string `json:"skipped,omitempty"` // why it could not run
+	Report       string `json:"report,omitempty"`  // of the first group of a failing run, like Sighting.Report
 
 	Plan  *Plan `json:"plan,omitempty"`
 	Trial Trial `json:"trial,omitzero"`  // including the runs of earlier nights
