@@ -51,7 +51,9 @@ func TestIncidentBeyondTheListedFindingsGetsOne(t *testing.T) {
 	res := checkTwoWipes(t)
 	requireLinkedFindings(t, &res.Document)
 	require.Len(t, res.Summary.Incidents, 2)
-	require.Equal(t, len(res.Findings), res.Summary.Incidents[1].Finding)
+	require.Equal(t, len(res.Findings)-1, res.Summary.Incidents[1].Finding)
+	last := res.Findings[len(res.Findings)-1]
+	require.Equal(t, []any{2, checker.Nonlinearizable}, []any{last.Incident, last.Class}, "its other class has an example too")
 	require.Equal(t, []int64{maxFindings}, res.Findings[maxFindings-1].Values)
 	require.NotEqual(t, checker.LostWrite, res.Findings[maxFindings].Class, "the next class keeps its numbers")
 	for message, want := range map[int64]int{1: 1, 1200: 1, 1203: 2} {
@@ -62,11 +64,37 @@ func TestIncidentBeyondTheListedFindingsGetsOne(t *testing.T) {
 	require.Nil(t, inc)
 }
 
+// A hunt accepts a known loss only if each partition has its evidence.
+func TestPartitionBeyondTheListedFindingsGetsOne(t *testing.T) {
+	b, value := histtest.New(), int64(0)
+	b.Did(histories.NewGroupNote(0, "n1"))
+	for part, n := range []int64{maxFindings + 1, 3} {
+		for offset := range n {
+			value++
+			b.Send(0, int32(part), value).On("n1").OK(offset)
+		}
+	}
+	b.At(10 * time.Second).Did(histories.NewInject("wipe", histories.Event{Strike: 1, Harm: histories.HarmDisk, Traits: histories.Crashes}, "n1"))
+	b.Did(histories.NewHeal("wipe", 1, "n1"))
+	b.Whole(0)
+	b.Whole(1)
+	res, err := Standard().checkRecords(t.Context(), checkInput{records: records{run: recorded.Of(b.History())}})
+	require.NoError(t, err)
+	require.Len(t, res.Summary.Incidents, 1)
+	listed := make(map[int32]int)
+	for i := range res.Findings {
+		if f := &res.Findings[i]; f.Class == checker.LostWrite {
+			listed[f.Part]++
+		}
+	}
+	require.Equal(t, map[int32]int{0: maxFindings, 1: 1}, listed)
+}
+
 // storedByOlderVersion returns the verdict without what this version added.
 func storedByOlderVersion(t *testing.T) *report.Document {
 	t.Helper()
 	d := &checkTwoWipes(t).Document
-	d.Summary.Incidents, d.Findings = nil, d.Findings[:len(d.Findings)-1]
+	d.Summary.Incidents, d.Findings = nil, d.Findings[:d.Summary.Incidents[1].Finding-1]
 	for i := range d.Findings {
 		d.Findings[i].Incident = 0
 	}
@@ -76,7 +104,7 @@ func storedByOlderVersion(t *testing.T) *report.Document {
 func TestStoredVerdictAdoptsIncidents(t *testing.T) {
 	stored, current := storedByOlderVersion(t), checkTwoWipes(t)
 	require.True(t, adoptIncidents(stored, &current.Document))
-	require.Equal(t, current.Findings, stored.Findings)
+	require.Equal(t, current.Findings[:current.Summary.Incidents[1].Finding], stored.Findings)
 	requireLinkedFindings(t, stored)
 }
 

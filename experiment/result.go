@@ -118,8 +118,8 @@ const maxFindings = 1000
 
 // collectFindings returns the anomalies, each with its incident and the exemption that allows it, if
 // any. They are in the order of their classes in the summary. The anomalies after which incidents are
-// named are listed even beyond maxFindings, at the end. So is an incident's first forbidden loss with
-// each cause. It sets Incident.Finding.
+// named are listed even beyond maxFindings, at the end. So is an incident's first forbidden anomaly of
+// each class in each partition, and its first loss there with each cause. It sets Incident.Finding.
 func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Finding {
 	type kind struct {
 		class               checker.Class
@@ -129,8 +129,14 @@ func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Find
 		report.Finding
 		namesIncident bool
 	}
+	type violation struct {
+		incident  int
+		class     checker.Class
+		part      int32
+		lossCause string
+	}
 	listed, position := make(map[kind]int), 0
-	lossCauses := make(map[int][]string) // by incident
+	hasExample := make(map[violation]bool)
 	var first, beyondLimit []entry
 	for a := range j.Report.All() {
 		e := entry{Finding: report.Finding{Anomaly: *a}}
@@ -139,14 +145,15 @@ func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Find
 		position++
 		e.Exemption, e.Permitted, e.Doubtful = j.Exemption(a)
 		k := kind{a.Class, e.Permitted, e.Doubtful}
-		isNewCause := false
-		if !e.Permitted && a.Class == checker.LostWrite {
-			isNewCause = !slices.Contains(lossCauses[e.Incident], e.CauseName)
+		v := violation{incident: e.Incident, class: a.Class, part: a.Part}
+		if a.Class == checker.LostWrite {
+			v.lossCause = e.CauseName
 		}
-		if isNewCause {
-			lossCauses[e.Incident] = append(lossCauses[e.Incident], e.CauseName)
+		isFirstExample := !e.Permitted && !hasExample[v]
+		if isFirstExample {
+			hasExample[v] = true
 		}
-		if listed[k]++; listed[k] > maxFindings && !e.namesIncident && !isNewCause {
+		if listed[k]++; listed[k] > maxFindings && !e.namesIncident && !isFirstExample {
 			continue
 		}
 		e.Why, e.Transactions = e.Exemption.String(), j.TxnsOf(a)
