@@ -14,7 +14,7 @@ type Signature struct {
 	Workload string
 	Set      map[string]string // options that the run must have
 	Log      string            // text in a server's log
-	Dropped  string            // path.Match pattern for a file that lost data in an earlier power loss
+	Dropped  string            // path.Match pattern for a file of the partition that lost data in an earlier power loss
 	Before   string            // the first version with the fix, if Finding.Fixed names a later one
 
 	// Unlinked is a path.Match pattern for a file of the failure's partition. One of the faults that

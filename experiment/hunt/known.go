@@ -99,22 +99,15 @@ func idSuffix(finding string) string { return "-" + invalidIDChars.ReplaceAllStr
 // newGroup returns the group of a failure. If only the ID that earlier releases gave to the failure is
 // accepted, the group has that ID.
 func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
-	g := k.groupOf(res, f)
+	g := k.groupOf(f.Symptom, k.resemblances(res, f))
 	if g.Accepted || len(k.accepted) == 0 {
 		return g
 	}
-	isNew := func(former failure) bool { return !k.groupOf(res, &former).Accepted }
+	// A former symptom may have the time or partition of another incident, so only f's evidence counts.
+	isNew := func(former failure) bool { return !k.groupOf(former.Symptom, g.Resembles).Accepted }
 	for _, symptoms := range f.formerly(res) {
-		first := &symptoms[0]
-		first.repeats = f.repeats
-		if slices.ContainsFunc(symptoms, isNew) {
-			continue
-		}
-		// A signature that matches elsewhere in the run is no evidence for f.
-		isSamePlace := first.incident == f.incident && first.anomaly.Part == f.anomaly.Part
-		isRenamed := isSamePlace && first.Symptom != f.Symptom
-		if former := k.groupOf(res, first); isRenamed || !former.isAcceptedBySignature() {
-			return former
+		if !slices.ContainsFunc(symptoms, isNew) {
+			return k.groupOf(symptoms[0].Symptom, g.Resembles)
 		}
 	}
 	return g
@@ -123,12 +116,12 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 // isAcceptedBySignature reports whether a group is accepted only for failures that match a finding.
 func (g *Group) isAcceptedBySignature() bool { return g.Accepted && g.ID != g.Symptom.id() }
 
-func (k *knownFailures) groupOf(res *experiment.Result, f *failure) *Group {
+func (k *knownFailures) groupOf(s Symptom, resembles []Resemblance) *Group {
 	g := &Group{
-		ID:            f.id(),
-		Title:         f.title(),
-		Symptom:       f.Symptom,
-		Resembles:     k.resemblances(res, f),
+		ID:            s.id(),
+		Title:         s.title(),
+		Symptom:       s,
+		Resembles:     resembles,
 		Also:          make(map[string]string),
 		AlsoResembles: make(map[string][]Resemblance),
 		Seeds:         []uint64{},

@@ -106,27 +106,31 @@ func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) boo
 // f's partition, although the file's data was synced.
 func (f *failure) followsSyncedFileLoss(res *experiment.Result, pattern string) bool {
 	matches := func(file histories.DroppedFile) bool {
-		hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-		isOfOtherPartition := f.hasPartition(res) && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
-		return hasPath && file.Synced > 0 && !file.Unrelated && !isOfOtherPartition
+		return file.Synced > 0 && f.dependsOnFile(res, &file, pattern)
 	}
 	return slices.ContainsFunc(precedingFaults(res, f), func(s histories.Strike) bool {
 		return s.Dropped != nil && slices.ContainsFunc(s.Dropped.Files, matches)
 	})
 }
 
-// followsFileDataLoss reports whether a power loss destroyed data of a matching file before f
-// became visible.
+// followsFileDataLoss reports whether a power loss destroyed data of a matching file of f's partition
+// before f became visible.
 func (f *failure) followsFileDataLoss(res *experiment.Result, pattern string) bool {
 	matches := func(file histories.DroppedFile) bool {
-		ok, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-		return ok && file.Bytes > 0
+		return file.Bytes > 0 && f.dependsOnFile(res, &file, pattern)
 	}
 	visible := visibleAt(res, f)
 	return slices.ContainsFunc(res.Recorded().Strikes, func(s histories.Strike) bool {
 		return s.Dropped != nil && time.Duration(s.From).Truncate(time.Millisecond) <= visible &&
 			slices.ContainsFunc(s.Dropped.Files, matches)
 	})
+}
+
+// dependsOnFile reports whether a file matches a pattern, and may matter to f's partition.
+func (f *failure) dependsOnFile(res *experiment.Result, file *histories.DroppedFile, pattern string) bool {
+	hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
+	isOfOtherPartition := f.hasPartition(res) && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
+	return hasPath && !file.Unrelated && !isOfOtherPartition
 }
 
 // serverLogContains reports whether a server of a run logged a text. An unreadable log matches

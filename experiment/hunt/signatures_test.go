@@ -126,7 +126,7 @@ func TestUnsyncedDirectoryNeedsALostSyncedBlock(t *testing.T) {
 				res.Settings = []report.Setting{{Name: "disk", Value: disk}}
 				for _, f := range []failure{natsLoss(detailLogStart, posixPowerLoss), natsLoss(detailLaterOffsets, diskFault)} {
 					f.Class, f.cause = class, &judge.Cause{Location: c.location}
-					require.Equal(t, c.want && disk == "posix", known.groupOf(res, &f).Accepted, "%s on %s: %v", name, disk, f.Symptom)
+					require.Equal(t, c.want && disk == "posix", known.newGroup(res, &f).Accepted, "%s on %s: %v", name, disk, f.Symptom)
 				}
 			}
 		}
@@ -152,7 +152,7 @@ func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 		}))
 		f := natsLoss(detailNoRecovery, "restart")
 		f.Class = checker.Stall
-		return known.groupOf(res, &f).Accepted
+		return known.newGroup(res, &f).Accepted
 	}
 	require.True(t, accepted("n2", "12:00:57"))
 	require.False(t, accepted("n2", "12:00:20"), "the truncation ended, so the stall has another cause")
@@ -238,4 +238,33 @@ func TestKnownLossDoesNotAcceptTheSameSymptomWithoutEvidence(t *testing.T) {
 	require.False(t, isAccepted([]int32{0}, []int32{1}))
 	require.False(t, isAccepted([]int32{1}, []int32{0}))
 	require.False(t, isAccepted([]int32{0, 1}), "one incident in two partitions")
+}
+
+// The summary has no cause for the stall, so earlier releases counted every fault of the run for it.
+func TestFormerIDDoesNotBorrowTheEvidenceOfAnEarlierEpisode(t *testing.T) {
+	b := historyWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9})
+	b.At(20 * time.Second).Did(histories.NewInject("kill", histories.Event{Strike: 3, Episode: 3, Traits: histories.Crashes}, "n3"))
+	b.Did(histories.NewHeal("kill", 3, "n3"))
+	b.At(time.Minute).Recovered("no leader")
+	isAccepted := func(intactMS int64) bool {
+		res := &experiment.Result{History: b.History()}
+		res.Summary.Target, res.Settings = "nats", []report.Setting{{Name: "disk", Value: "posix"}}
+		stall := checker.Anomaly{Class: checker.Stall, Part: -1, Witnesses: []int64{res.Recorded().Events.Recovery().Index}}
+		addIncident(res, report.Finding{Anomaly: stall}).Cause.Location = located(intactMS, 21_000)
+		return openedBy(t, res, nil, kindSearch, "nats-unsynced-directory")[0].Accepted
+	}
+	require.True(t, isAccepted(1000))
+	require.False(t, isAccepted(19_000))
+}
+
+func TestDroppedFileMustMatterToThePartition(t *testing.T) {
+	matches := func(file histories.DroppedFile) bool {
+		f := natsLoss(detailLogStart, posixPowerLoss)
+		file.Path, file.Bytes = "1.blk", 9
+		return f.matches(&findings.Signature{Class: f.Class, Dropped: "*.blk"}, runWithDroppedFile(file))
+	}
+	require.True(t, matches(histories.DroppedFile{}), "a file that all partitions share")
+	require.True(t, matches(histories.DroppedFile{Parts: []int32{0}}))
+	require.False(t, matches(histories.DroppedFile{Parts: []int32{1}}))
+	require.False(t, matches(histories.DroppedFile{Unrelated: true}))
 }
