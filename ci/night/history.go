@@ -52,13 +52,26 @@ func (o *options) remember(ctx context.Context, s *summary, done results) (err e
 }
 
 func (s store) unlinkPrunedReports(observations []memory.Observation) {
-	for _, o := range observations {
-		for i := range o.Sightings {
-			if _, err := os.Stat(s.path(o.Sightings[i].Report)); err != nil {
-				o.Sightings[i].Report = ""
+	for i := range observations {
+		for _, report := range reportLinks(&observations[i]) {
+			if _, err := os.Stat(s.path(*report)); err != nil {
+				*report = ""
 			}
 		}
 	}
+}
+
+// reportLinks returns the fields of an observation that name a report.
+func reportLinks(o *memory.Observation) (links []*string) {
+	for i := range o.Sightings {
+		links = append(links, &o.Sightings[i].Report)
+	}
+	for i := range o.Reruns {
+		if o.Reruns[i].Report != "" {
+			links = append(links, &o.Reruns[i].Report)
+		}
+	}
+	return links
 }
 
 // mergeHistory adds the earlier failures that only another shard knew. It reports whether both knew

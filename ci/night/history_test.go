@@ -124,6 +124,19 @@ func TestMutantIsOneProblemOverThreeNights(t *testing.T) {
 	}
 }
 
+func TestRerunLinksOnlyToAReportThatWasKept(t *testing.T) {
+	st, r := store(t.TempDir()), result{Item: workItem{ID: "hunt", Stage: stageSwarm}}
+	kept := r.Item.dir() + "/kept/report.md"
+	require.NoError(t, os.MkdirAll(filepath.Dir(st.path(kept)), 0o755))
+	require.NoError(t, os.WriteFile(st.path(kept), nil, 0o644))
+	reruns := []memory.Rerun{{Report: "kept/report.md"}, {Report: "pruned/report.md"}, {}}
+	require.NoError(t, series.WriteJSON(st.path(r.Item.dir(), "hunt.json"), jsonObject{"observation": memory.Observation{Reruns: reruns}}))
+
+	st.identifyGroups(&r)
+	st.unlinkPrunedReports([]memory.Observation{r.Observation})
+	require.Equal(t, []memory.Rerun{{Report: kept}, {}, {}}, r.Observation.Reruns)
+}
+
 // A known failure that cannot run is reported as skipped, and counts as neither a pass nor a
 // failure.
 func TestKnownFailuresThatCannotRun(t *testing.T) {

@@ -46,16 +46,13 @@ func (s store) identify(ctx context.Context, r *result) {
 
 func (s store) identifyGroups(r *result) {
 	r.Observation = s.storedHunt(&r.Item).Observation
+	for _, report := range reportLinks(&r.Observation) {
+		*report = path.Join(r.Item.dir(), *report)
+	}
 	for i := range r.Observation.Sightings {
 		sighting := &r.Observation.Sightings[i]
-		sighting.Report = path.Join(r.Item.dir(), sighting.Report)
 		// The swarm accepts a group only to avoid shrinking it twice.
 		sighting.Accepted = sighting.Accepted && r.Item.Stage == stageSystems
-	}
-	for i := range r.Observation.Reruns {
-		if rerun := &r.Observation.Reruns[i]; rerun.Report != "" {
-			rerun.Report = path.Join(r.Item.dir(), rerun.Report)
-		}
 	}
 	for i := range r.Outcomes {
 		r.Outcomes[i].Identified = r.Outcomes[i].Kind == series.Fail && len(r.Observation.Sightings) > 0
