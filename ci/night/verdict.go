@@ -86,9 +86,14 @@ func (s *summary) detectionAnswer() answer {
 	case s.caughtMutants+s.foundAnomalies == 0:
 		return answer{question, series.Skipped, "Not tested", []string{"no mutant or matrix row with an expected anomaly had a result"}}
 	}
-	evidence := fmt.Sprintf("it caught %s, and found the expected anomaly in %s",
-		text.Count(s.caughtMutants, "mutant"), text.Count(s.foundAnomalies, "matrix row"))
-	return answer{question, series.Pass, "Yes", []string{evidence}}
+	var evidence []string // a short run may have time for only one of these
+	if s.caughtMutants > 0 {
+		evidence = append(evidence, "caught "+text.Count(s.caughtMutants, "mutant"))
+	}
+	if s.foundAnomalies > 0 {
+		evidence = append(evidence, "found the expected anomaly in "+text.Count(s.foundAnomalies, "matrix row"))
+	}
+	return answer{question, series.Pass, "Yes", []string{"it " + strings.Join(evidence, ", and ")}}
 }
 
 func (s *summary) passed() int {

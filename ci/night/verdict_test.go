@@ -226,3 +226,13 @@ func TestMatrixStageNeedsVerdicts(t *testing.T) {
 		}
 	}
 }
+
+func TestDetectionAnswerNamesOnlyWhatWasTested(t *testing.T) {
+	for want, s := range map[string]*summary{
+		"it caught 2 mutants":                                                 {caughtMutants: 2},
+		"it found the expected anomaly in 1 matrix row":                       {foundAnomalies: 1},
+		"it caught 2 mutants, and found the expected anomaly in 1 matrix row": {caughtMutants: 2, foundAnomalies: 1},
+	} {
+		require.Equal(t, []string{want}, s.detectionAnswer().Reasons)
+	}
+}
