@@ -26,7 +26,7 @@ func (r *Result) explain(ctx context.Context, j *judge.Judgement, system cause.S
 	defer cancel()
 	r.analysis = cause.Analyze(ctx, r.run, j, system)
 	r.Summary.Incidents, r.Summary.Causes = r.analysis.Incidents, r.analysis.Causes
-	r.Findings = collectFindings(j, &r.analysis)
+	r.Findings = collectFindings(r.run, j, &r.analysis)
 }
 
 // IncidentOf returns the incident that concerns a message, or nil if no anomaly names the message. It

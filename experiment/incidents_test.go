@@ -90,6 +90,25 @@ func TestPartitionBeyondTheListedFindingsGetsOne(t *testing.T) {
 	require.Equal(t, map[int32]int{0: maxFindings, 1: 1}, listed)
 }
 
+// Accepting a loss at the start of the log must not accept one at later offsets.
+func TestFormBeyondTheListedFindingsGetsOne(t *testing.T) {
+	const survivor = maxFindings + 2
+	b := histtest.New()
+	for offset := range int64(survivor + 2) {
+		b.Send(0, 0, offset+1).OK(offset)
+	}
+	b.Whole(0, survivor)
+	res, err := Standard().checkRecords(t.Context(), checkInput{records: records{run: recorded.Of(b.History())}})
+	require.NoError(t, err)
+	listed := make(map[string]int)
+	for i := range res.Findings {
+		if f := &res.Findings[i]; f.Class == checker.LostWrite {
+			listed[judge.FormOf(res.Recorded(), &f.Anomaly)]++
+		}
+	}
+	require.Equal(t, map[string]int{"log-start": maxFindings, "later-offsets": 1}, listed)
+}
+
 // storedByOlderVersion returns the verdict without what this version added.
 func storedByOlderVersion(t *testing.T) *report.Document {
 	t.Helper()

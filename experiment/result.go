@@ -119,8 +119,8 @@ const maxFindings = 1000
 // collectFindings returns the anomalies, each with its incident and the exemption that allows it, if
 // any. They are in the order of their classes in the summary. The anomalies after which incidents are
 // named are listed even beyond maxFindings, at the end. So is an incident's first forbidden anomaly of
-// each class in each partition, and its first loss there with each cause. It sets Incident.Finding.
-func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Finding {
+// each class and form in each partition, and its first loss there with each cause. It sets Incident.Finding.
+func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.Analysis) []report.Finding {
 	type kind struct {
 		class               checker.Class
 		permitted, doubtful bool
@@ -133,6 +133,7 @@ func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Find
 		incident  int
 		class     checker.Class
 		part      int32
+		form      string
 		lossCause string
 	}
 	listed, position := make(map[kind]int), 0
@@ -145,7 +146,7 @@ func collectFindings(j *judge.Judgement, analysis *cause.Analysis) []report.Find
 		position++
 		e.Exemption, e.Permitted, e.Doubtful = j.Exemption(a)
 		k := kind{a.Class, e.Permitted, e.Doubtful}
-		v := violation{incident: e.Incident, class: a.Class, part: a.Part}
+		v := violation{incident: e.Incident, class: a.Class, part: a.Part, form: judge.FormOf(run, a)}
 		if a.Class == checker.LostWrite {
 			v.lossCause = e.CauseName
 		}

@@ -19,8 +19,8 @@ import (
 // verdict.json.
 type Document struct {
 	Summary judge.Summary `json:"summary"`
-	// Findings lists the anomalies (at most 1,000 per class) and whether each is allowed. `assay
-	// show --anomaly N` takes a 1-based index into it.
+	// Findings lists the anomalies and whether each is allowed: the first 1,000 per class, and examples
+	// of the others. `assay show --anomaly N` takes a 1-based index into it.
 	Findings []Finding `json:"findings"`
 	// Checkers holds the result of each checker, without its anomalies.
 	Checkers []CheckerNote `json:"checkers"`
