@@ -103,8 +103,7 @@ func independentFailures(res *experiment.Result) (all []failure) {
 			if f.anomaly.Kind == checker.WithinResponse && earlier.incident != f.incident {
 				return false // no other event makes a response contradict itself
 			}
-			isRelated := earlier.incident == f.incident || earlier.anomaly.Part == f.anomaly.Part ||
-				slices.Contains(earlier.incident.Parts, f.anomaly.Part) // its findings there may be unlisted
+			isRelated := earlier.incident == f.incident || earlier.anomaly.Part == f.anomaly.Part
 			return isRelated && isConsequence(&res.Summary, f.Class, earlier.Class) && !f.predates(res, &earlier)
 		}
 		same := func(other failure) bool { return other.incident == f.incident && other.Symptom == f.Symptom }
@@ -204,8 +203,8 @@ func minorityCauses(res *experiment.Result) (all []failure) {
 	return all
 }
 
-// addUncitedCauses adds the causes of each incident that are still missing, because the run's summary has
-// only a few causes, with one example each. They take the location of their incident.
+// addUncitedCauses adds the causes of each incident and partition that are still missing, because the run's
+// summary has only a few causes, with one example each. They take the location of their incident.
 func addUncitedCauses(res *experiment.Result, all []failure) []failure {
 	for i := range res.Findings {
 		a := &res.Findings[i]
@@ -215,7 +214,8 @@ func addUncitedCauses(res *experiment.Result, all []failure) []failure {
 		inc := &res.Summary.Incidents[a.Incident-1]
 		isDiagnosed := a.Class == checker.LostWrite || a.Class == inc.Cause.Class
 		hasCause := func(f failure) bool {
-			return f.incident == inc && f.Class == a.Class && cmp.Or(f.Cause, cause.NotKnown) == a.CauseName
+			isSamePlace := f.incident == inc && f.anomaly.Part == a.Part
+			return isSamePlace && f.Class == a.Class && cmp.Or(f.Cause, cause.NotKnown) == a.CauseName
 		}
 		if !isDiagnosed || slices.ContainsFunc(all, hasCause) {
 			continue

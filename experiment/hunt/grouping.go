@@ -54,7 +54,7 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 		switch first := gr.bySymptom[f.Symptom]; {
 		case first == nil:
 			gr.bySymptom[f.Symptom] = k.newGroup(res, f)
-		case first.isAcceptedBySignature():
+		case first.needsSignature:
 			if g := k.newGroup(res, f); !g.Accepted {
 				gr.bySymptom[f.Symptom] = g
 			}

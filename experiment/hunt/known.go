@@ -104,17 +104,18 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 		return g
 	}
 	// A former symptom may have the time or partition of another incident, so only f's evidence counts.
-	isNew := func(former failure) bool { return !k.groupOf(former.Symptom, g.Resembles).Accepted }
 	for _, symptoms := range f.formerly(res) {
-		if !slices.ContainsFunc(symptoms, isNew) {
-			return k.groupOf(symptoms[0].Symptom, g.Resembles)
+		var groups []*Group
+		for i := range symptoms {
+			groups = append(groups, k.groupOf(symptoms[i].Symptom, g.Resembles))
+		}
+		if !slices.ContainsFunc(groups, func(former *Group) bool { return !former.Accepted }) {
+			groups[0].needsSignature = slices.ContainsFunc(groups, func(former *Group) bool { return former.needsSignature })
+			return groups[0]
 		}
 	}
 	return g
 }
-
-// isAcceptedBySignature reports whether a group is accepted only for failures that match a finding.
-func (g *Group) isAcceptedBySignature() bool { return g.Accepted && g.ID != g.Symptom.id() }
 
 func (k *knownFailures) groupOf(s Symptom, resembles []Resemblance) *Group {
 	g := &Group{
@@ -130,7 +131,7 @@ func (k *knownFailures) groupOf(s Symptom, resembles []Resemblance) *Group {
 	g.Accepted = k.accepted[g.ID]
 	for _, r := range g.Resembles {
 		if id := g.ID + idSuffix(r.Name); !g.Accepted && (k.accepted[r.Name] || k.accepted[id]) {
-			g.ID, g.Accepted = id, true
+			g.ID, g.Accepted, g.needsSignature = id, true, true
 		}
 	}
 	if !g.Accepted {

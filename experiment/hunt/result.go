@@ -145,6 +145,8 @@ type Group struct {
 	// needsFullRuns means that the first run was stopped early. Only a complete run can show that the
 	// stop did not cause the failure. It never changes, so it may be read without the lock.
 	needsFullRuns bool
+	// needsSignature means that the group is accepted only for failures that match a finding.
+	needsSignature bool
 }
 
 // rank orders groups for the reader. Those that recurred on known nodes come first, because they

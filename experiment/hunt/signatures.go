@@ -129,8 +129,8 @@ func (f *failure) followsFileDataLoss(res *experiment.Result, pattern string) bo
 // dependsOnFile reports whether a file matches a pattern, and may matter to f's partition.
 func (f *failure) dependsOnFile(res *experiment.Result, file *histories.DroppedFile, pattern string) bool {
 	hasPath, _ := path.Match(pattern, file.Path) // package findings rejects bad patterns
-	isOfOtherPartition := f.hasPartition(res) && len(file.Parts) > 0 && !slices.Contains(file.Parts, f.anomaly.Part)
-	return hasPath && !file.Unrelated && !isOfOtherPartition
+	isShared := len(file.Parts) == 0 && !file.Unrelated
+	return hasPath && (!f.hasPartition(res) || isShared || slices.Contains(file.Parts, f.anomaly.Part))
 }
 
 // serverLogContains reports whether a server of a run logged a text. An unreadable log matches

@@ -3,6 +3,7 @@ package hunt
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
@@ -221,8 +223,7 @@ func TestOutageStandsForAFailedRecoveryOnlyIfItNeverEnded(t *testing.T) {
 
 func TestKnownLossDoesNotAcceptTheSameSymptomWithoutEvidence(t *testing.T) {
 	isAccepted := func(incidents ...[]int32) bool {
-		res := runWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9, Parts: []int32{0}})
-		res.Summary.Target, res.Settings = "nats", []report.Setting{{Name: "disk", Value: "posix"}}
+		res := natsRunWithLostBlock()
 		for _, parts := range incidents {
 			var losses []report.Finding
 			for _, part := range parts {
@@ -267,4 +268,67 @@ func TestDroppedFileMustMatterToThePartition(t *testing.T) {
 	require.True(t, matches(histories.DroppedFile{Parts: []int32{0}}))
 	require.False(t, matches(histories.DroppedFile{Parts: []int32{1}}))
 	require.False(t, matches(histories.DroppedFile{Unrelated: true}))
+
+	stall := natsLoss(detailNoRecovery, posixPowerLoss)
+	stall.Class, stall.anomaly.Part = checker.Stall, -1
+	res := runWithDroppedFile(histories.DroppedFile{Path: "a.so", Bytes: 9, Unrelated: true})
+	require.True(t, stall.matches(&findings.Signature{Class: checker.Stall, Dropped: "*.so"}, res), "a server may need any file to start")
+}
+
+// natsRunWithLostBlock returns a run with the evidence of nats-unsynced-directory in partition 0.
+func natsRunWithLostBlock() *experiment.Result {
+	res := runWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9, Parts: []int32{0}})
+	res.Summary.Target, res.Settings = "nats", []report.Setting{{Name: "disk", Value: "posix"}}
+	return res
+}
+
+func hasUnacceptedGroup(t *testing.T, res *experiment.Result, accept ...string) bool {
+	return slices.ContainsFunc(openedBy(t, res, nil, kindSearch, accept...), func(g *Group) bool { return !g.Accepted })
+}
+
+func TestMinorityCauseNeedsTheEvidenceInEveryPartition(t *testing.T) {
+	loss := func(part int32, causeName string) report.Finding {
+		return report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite, Part: part}, CauseName: causeName}
+	}
+	for part, want := range []bool{false, true} {
+		res := natsRunWithLostBlock()
+		inc := addIncident(res, loss(0, "cut-off"), loss(0, cause.NotKnown), loss(int32(part), cause.NotKnown))
+		inc.Cause.Name, inc.Cause.Location = "cut-off", located(1000, 3000)
+		require.Equal(t, want, hasUnacceptedGroup(t, res, independentFailures(res)[0].id(), "nats-unsynced-directory"), part)
+	}
+}
+
+func TestKnownLossHidesNoLaterSkipInAnotherPartition(t *testing.T) {
+	for part, want := range []bool{false, true} {
+		res := natsRunWithLostBlock()
+		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.PollSkip, FollowsLoss: true}}
+		inc := addIncident(res, report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite}})
+		inc.Parts, inc.Cause.Location = []int32{0, 1}, located(1000, 3000) // partition 1 had only an allowed loss
+		addIncident(res, report.Finding{Anomaly: checker.Anomaly{Class: checker.PollSkip, Part: int32(part)}})
+		require.Equal(t, want, hasUnacceptedGroup(t, res, "nats-unsynced-directory"), part)
+	}
+}
+
+// Earlier releases gave the cause the ID of its example, and the second detail an ID without the cause.
+func TestSplitFormerIDNeedsTheEvidenceInEveryIncident(t *testing.T) {
+	loss := func(kind checker.Kind, part int32, value int64) report.Finding {
+		return report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite, Kind: kind, Part: part, Values: []int64{value}}}
+	}
+	for part, want := range []bool{false, true} {
+		res := natsRunWithLostBlock()
+		res.History[0].Part, res.History[1].Part = 2, 2 // the losses then have their kind as their detail
+		add := func(name string, losses ...report.Finding) judge.Cause {
+			c := judge.Cause{Name: name, Class: checker.LostWrite, Values: losses[0].Values, Location: located(1000, 3000)}
+			addIncident(res, losses...).Cause = c
+			return c
+		}
+		res.Summary.Causes = []judge.Cause{
+			add("never-copied", loss(detailLaterOffsets, 0, 10)),
+			add("cut-off", loss(detailLogStart, 0, 11), loss(detailLaterOffsets, 0, 12)),
+		}
+		released := independentFailures(res)
+		add("cut-off", loss(detailLaterOffsets, 0, 13))
+		add("cut-off", loss(detailLaterOffsets, int32(part), 14))
+		require.Equal(t, want, hasUnacceptedGroup(t, res, released[0].id(), released[1].id()+"-nats-unsynced-directory"), part)
+	}
 }
