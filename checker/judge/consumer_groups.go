@@ -86,7 +86,8 @@ func (a anomaly) rulingFromLostGroupState() ruling {
 	r := a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, ever, func(l *losses.Loss) bool {
 		// A group without members and offsets is removed, and its generations start again.
 		removed := a.Class == checker.TwoOwners && l.FullyAcked && l.First == 0 && !a.committedBetween(l.Earliest, a.startTime)
-		return l.Earliest <= a.endTime && (a.startTime <= l.StoredUntil || removed)
+		wasStoredDuring := a.startTime <= l.StoredUntil
+		return l.Earliest <= a.endTime && (wasStoredDuring || removed || a.citesLostGeneration(l))
 	})
 	if a.Class != checker.OffsetRegress || !slices.Contains(a.Offsets, 0) {
 		return r
@@ -95,6 +96,48 @@ func (a anomaly) rulingFromLostGroupState() ruling {
 	return losses.MostLenient(r, a.losses.ExplainAt(a.Part, intervals.UpTo(0), func(l *losses.Loss) bool {
 		return l.Evidence == losses.Logged && l.Parts != nil && l.First == 0 && l.Earliest <= a.endTime
 	}))
+}
+
+// citesLostGeneration reports whether a witness is a member's late join of a generation that a loss
+// destroyed. A deposed coordinator responds to it from memory, after its last append.
+func (a anomaly) citesLostGeneration(l *losses.Loss) bool {
+	if a.Class != checker.TwoOwners && a.Class != checker.StaleCommit {
+		return false
+	}
+	isLateWitness := func(j join) bool { return slices.Contains(a.Witnesses, j.index) && j.call <= l.Latest }
+	overlapsLostEntries := func(j join) bool { return j.call <= l.StoredUntil && l.StoredFrom <= j.ret }
+	return slices.ContainsFunc(a.Witnesses, func(index int64) bool {
+		op := a.run.Op(index)
+		if op == nil || op.Member == nil {
+			return false
+		}
+		joins := a.classicJoins()[nodeGeneration{op.Node, op.Member.Generation}]
+		return slices.ContainsFunc(joins, isLateWitness) && slices.ContainsFunc(joins, overlapsLostEntries)
+	})
+}
+
+// nodeGeneration is a generation of the classic protocol, as one coordinator counted it.
+type nodeGeneration struct {
+	node       string
+	generation int64
+}
+
+// join is a successful join of a consumer group.
+type join struct {
+	index     int64 // of its completion
+	call, ret int64 // ns
+}
+
+func findClassicJoins(run *recorded.Run) map[nodeGeneration][]join {
+	joins := make(map[nodeGeneration][]join)
+	for inv, done := range run.Walk() {
+		isJoined := done != nil && done.F == histories.Join && done.Type == histories.OK && done.Member != nil
+		if isJoined && done.Member.Protocol != histories.ProtocolConsumer && done.Member.Generation > 0 {
+			key := nodeGeneration{done.Node, done.Member.Generation}
+			joins[key] = append(joins[key], join{done.Index, inv.Time, done.Time})
+		}
+	}
+	return joins
 }
 
 func (f *runFacts) committedBetween(from, to int64) bool {
