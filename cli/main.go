@@ -27,6 +27,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/program"
 	"github.com/assay-project/assay/report"
 )
 
@@ -37,6 +38,7 @@ var version = ""
 // Main runs the command line with the components of the given catalog, then exits the process. Call
 // it first in main.
 func Main(catalog experiment.Catalog) {
+	program.EnterCommandLine()
 	sim.ChildMain(catalog.SimHandlers()) // a simulation runs in a child process of this program
 	a := &app{
 		catalog: catalog,

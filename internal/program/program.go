@@ -1,6 +1,6 @@
-// Package program finds the assay executable that nodes run. This is normally the running program.
-// If that is a test binary, or the node needs another platform, the package builds an executable
-// from the module's source.
+// Package program finds the assay executable that nodes run. This is the running program if it
+// entered through assay's command line. Otherwise, or if the node needs another platform, the
+// package builds an executable from the module's source.
 package program
 
 import (
@@ -18,6 +18,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/assay-project/assay/internal/waits"
@@ -26,25 +28,33 @@ import (
 // Assay is the import path of assay's main package.
 const Assay = "github.com/assay-project/assay/cmd/assay"
 
-// Source returns the import path of the running program's main package, or Assay in a test.
+// enteredCommandLine is a fact about the whole process, so it cannot be a parameter.
+var enteredCommandLine atomic.Bool
+
+// EnterCommandLine records that the main function passes its arguments to assay's command line.
+func EnterCommandLine() { enteredCommandLine.Store(true) }
+
+// CanServeAsNode reports whether the running program has the node and agent commands. Any other
+// program would run its own main function again, and so start further nodes without limit. A test
+// binary never qualifies, because it may enter the command line in only some of its processes.
+func CanServeAsNode() bool { return enteredCommandLine.Load() && !testing.Testing() }
+
+// Source returns the import path of the package from which nodes are built: the running program's
+// main package if it can serve as a node, because it may have extensions, and otherwise Assay.
 func Source() string {
+	if !CanServeAsNode() {
+		return Assay
+	}
 	info, _ := debug.ReadBuildInfo()
 	return mainPackagePath(info)
 }
 
-// mainPackagePath returns the package to build. This is the running program's main package, which
-// may register extensions, or Assay in a test.
+// mainPackagePath returns the import path of a program's main package, or Assay if it has none.
 func mainPackagePath(info *debug.BuildInfo) string {
-	if info == nil || info.Path == "" || info.Path == "command-line-arguments" || IsTest(info.Path) {
+	if info == nil || info.Path == "" || info.Path == "command-line-arguments" {
 		return Assay
 	}
 	return info.Path
-}
-
-// IsTest reports whether path names a test binary built by `go test`, whose main function runs
-// tests instead of assay.
-func IsTest(path string) bool {
-	return strings.HasSuffix(path, ".test") || strings.HasSuffix(path, ".test.exe")
 }
 
 // BuildID returns the build id that the linker wrote into the running program. It is empty if there
@@ -72,19 +82,19 @@ var BuildID = sync.OnceValue(func() string {
 	return ""
 })
 
-// Executable returns the path of an assay executable for this machine: the running program, or
-// under `go test` the result of Build.
+// Executable returns the path of an assay executable for this machine: the running program if it
+// can serve as a node, and otherwise the result of Build.
 func Executable(ctx context.Context) (string, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return "", fmt.Errorf("find the running executable: %w", err)
 	}
-	if !IsTest(exe) {
+	if CanServeAsNode() {
 		return exe, nil
 	}
 	built, err := Build(ctx, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
-		return "", fmt.Errorf("%s is a test binary, and building an executable for the nodes failed: %w", exe, err)
+		return "", fmt.Errorf("%s is a test or did not call cli.Main, and building an executable for the nodes failed: %w", exe, err)
 	}
 	return built, nil
 }
@@ -101,8 +111,8 @@ func Build(ctx context.Context, goos, goarch string) (string, error) {
 	})
 }
 
-// BuildAssay builds cmd/assay for this machine, into the same cache as Build. Unlike Build, it does
-// so in the test of a main package too, where Source is that package.
+// BuildAssay builds cmd/assay for this machine, into the same cache as Build. Unlike Build, it
+// announces nothing, and checks on each call that the executable is up to date.
 func BuildAssay(ctx context.Context) (string, error) {
 	return build(ctx, Assay, runtime.GOOS, runtime.GOARCH)
 }

@@ -99,10 +99,25 @@ func TestConcurrentBuilds(t *testing.T) {
 	}
 }
 
-func TestIsTestAndMissingPackage(t *testing.T) {
-	require.True(t, IsTest("/tmp/x.test"))
-	require.True(t, IsTest(`C:\x.test.exe`))
-	require.False(t, IsTest("/usr/bin/assay"))
+func TestOnlyTheCommandLineServesAsNode(t *testing.T) {
+	const pkg = "github.com/assay-project/assay/internal/program/testdata/entry"
+	useTempUserCache(t)
+	path, err := build(t.Context(), pkg, runtime.GOOS, runtime.GOARCH)
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), path)
+	cmd.Env = []string{"PATH="} // without the go command, a build fails at once
+	out, err := cmd.Output()
+	require.NoError(t, err)
+	require.Equal(t, "itself=false source="+Assay+"\nitself=true source="+pkg+"\n", string(out))
+}
+
+func TestTestBinaryNeverServesAsNode(t *testing.T) {
+	EnterCommandLine()
+	require.False(t, CanServeAsNode())
+	require.Equal(t, Assay, Source())
+}
+
+func TestMissingPackage(t *testing.T) {
 	_, err := build(t.Context(), helloPackage+"/nothing", runtime.GOOS, runtime.GOARCH)
 	require.ErrorContains(t, err, "find the source of")
 }
@@ -110,7 +125,7 @@ func TestIsTestAndMissingPackage(t *testing.T) {
 // A program with extensions is built from its own source, so that its nodes include them.
 func TestSource(t *testing.T) {
 	require.Equal(t, "example.com/ours/cmd/ours", mainPackagePath(&debug.BuildInfo{Path: "example.com/ours/cmd/ours"}))
-	for _, path := range []string{"", "command-line-arguments", "example.com/ours.test"} {
+	for _, path := range []string{"", "command-line-arguments"} {
 		require.Equal(t, Assay, mainPackagePath(&debug.BuildInfo{Path: path}))
 	}
 	require.Equal(t, Assay, mainPackagePath(nil))

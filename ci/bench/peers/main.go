@@ -31,12 +31,14 @@ import (
 
 	"github.com/assay-project/assay/cli"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/program"
 	"github.com/assay-project/assay/systems"
 )
 
 func main() {
 	// The environment re-executes this program as its supervisor, and as the reference broker and
 	// baseline nodes.
+	program.EnterCommandLine()
 	if len(os.Args) > 1 && slices.Contains([]string{"agent", "node", "bench"}, os.Args[1]) {
 		cli.Main(systems.Catalog())
 		return

@@ -56,7 +56,7 @@ func buildAgentImage(ctx context.Context, e *engine) (string, error) {
 type imagePath struct{ host, image string }
 
 // dynamicFiles returns the running program with its loader and libraries, or nothing if it is not
-// a dynamically linked Linux program.
+// a dynamically linked Linux program that can serve as a node.
 func dynamicFiles() []imagePath {
 	executable, _ := os.Executable()
 	file, err := elf.Open(executable)
@@ -65,7 +65,7 @@ func dynamicFiles() []imagePath {
 	}
 	defer file.Close()
 	section := file.Section(".interp")
-	if section == nil || program.IsTest(executable) {
+	if section == nil || !program.CanServeAsNode() {
 		return nil
 	}
 	name, _ := section.Data()

@@ -22,15 +22,21 @@ func findProgram(ctx context.Context, path, arch string) (string, error) {
 		}
 		return path, nil
 	}
+	if !program.CanServeAsNode() {
+		built, err := program.Build(ctx, "linux", arch)
+		if err != nil {
+			return "", fmt.Errorf("this program is a test or did not call cli.Main, "+
+				"and building a static Linux executable of assay for the containers failed: %w", err)
+		}
+		return built, nil
+	}
 	executable, err := os.Executable()
 	if err != nil {
 		return "", fmt.Errorf("find the running executable: %w", err)
 	}
-	unusableErr := errors.New("it is a test binary")
-	if !program.IsTest(executable) {
-		if unusableErr = checkStatic(executable, arch); unusableErr == nil {
-			return executable, nil
-		}
+	unusableErr := checkStatic(executable, arch)
+	if unusableErr == nil {
+		return executable, nil
 	}
 	siblingPath := realPath(executable) + "-linux"
 	if checkStatic(siblingPath, arch) == nil {
