@@ -238,3 +238,22 @@ func TestDirectoryPerContainerIsEphemeral(t *testing.T) {
 		require.Equal(t, want, settingOf(r, "ephemeral storage"), file)
 	}
 }
+
+func TestContractOffersNoSettingAgainstRocketMQAcksAlone(t *testing.T) {
+	const finding, controller = "rocketmq-acks-alone", "target=rocketmq@5.5.0 mode=controller"
+	r, err := evaluateContract(t, controller+" minInSyncReplicas=2 flushDiskType=SYNC_FLUSH")
+	require.NoError(t, err)
+	require.True(t, namesFinding(r, finding))
+
+	r, err = evaluateContract(t, controller)
+	require.NoError(t, err)
+	alone := slices.IndexFunc(r.Risks, func(risk experiment.Risk) bool { return risk.Accident == contract.LeaderAlone })
+	advice := ""
+	for _, change := range r.Risks[alone].Remedy.Changes {
+		for _, step := range change.Steps {
+			advice += step.Text
+		}
+	}
+	require.Contains(t, advice, "minInSyncReplicas=2")
+	require.Contains(t, advice, finding)
+}

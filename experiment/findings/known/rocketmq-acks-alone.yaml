@@ -18,7 +18,9 @@ affects:
   set: {mode: controller}
   min_nodes: 2
   scenarios: [leader-alone]
-  needs: an unreachable controller
+  needs: >-
+    only a brief network partition of the master, or an unreachable controller; minInSyncReplicas=2
+    and SYNC_FLUSH do not prevent the loss
 why: >-
   When a slave's connection closes, the master removes it from the SyncStateSet before the
   controller agrees, and acknowledges messages without replication. The controller still has the old

@@ -17,6 +17,11 @@ const (
 	// An empty slave starts at the master's last file: see WriteSocketService in DefaultHAConnection.
 	newSlaveHazard = "Without controllers, a new slave copies only the master's last commit log file (1 GiB by default), " +
 		"and not the older ones. It then looks caught up, but promoting it loses the older messages."
+
+	// See CommitLog.asyncPutMessage and GroupTransferService.doWaitTransfer.
+	minInSyncHazard = "The minimum is checked only before the append, so the master alone acknowledges the sends that " +
+		"are waiting when its slaves leave the SyncStateSet. Since 5.4.0, one network partition can lose those " +
+		"messages (rocketmq-acks-alone)."
 )
 
 // changeTable lists the configuration changes that reduce the risk of data loss.
@@ -68,7 +73,8 @@ func changeTable(c target.Config) remedy.Table {
 		clean.Target = optUncleanElection + "=false on every controller."
 		allAck := set(optAllAck, "true", remedy.Ack,
 			"Sends then wait for the slowest in-sync slave. "+keyDuplication+" disables the wait.", controllerGuide)
-		t.Rows = []*remedy.Change{clean, allAck, addSlave, twoReplicas(optMinInSync, remedy.MinISR, needsSlave, controllerGuide), flush}
+		minInSync := twoReplicas(optMinInSync, remedy.MinISR, needsSlave+" "+minInSyncHazard, controllerGuide)
+		t.Rows = []*remedy.Change{clean, allAck, addSlave, minInSync, flush}
 		return t
 	}
 	syncRole := set(optRole, syncMaster, remedy.Ack, needsSlave+" "+keyDuplication+" disables the wait. A slave that was added "+
