@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,10 +67,20 @@ func TestReleasedFailuresStillRun(t *testing.T) {
 		require.NoError(t, os.Symlink(binary, filepath.Join(dir, "assay")))
 		r := runner{sourceDir: dir, binDir: dir, jobs: 1, grace: time.Minute}
 		for it := range knownFailureItems(planForDay(0, history), nil) {
-			out := r.execute(t.Context(), &it, t.TempDir(), 5*time.Minute)
+			store := filepath.Join(t.TempDir(), "out")
+			own, err := json.Marshal(history.Filter(func(p *memory.Problem) bool { return p.ID == it.Problem }))
+			require.NoError(t, err)
+			require.NoError(t, os.MkdirAll(filepath.Dir(historyCopy(store)), 0o755))
+			require.NoError(t, os.WriteFile(historyCopy(store), own, 0o644))
+			out := r.execute(t.Context(), &it, store, 5*time.Minute)
 			outcomes := it.parseOutcomes(&out)
-			require.Len(t, outcomes, 1)
-			require.Contains(t, []series.Outcome{series.Pass, series.Permitted}, outcomes[0].Kind, "%q: %+v", it.Args, outcomes[0])
+			require.NotEmpty(t, outcomes)
+			for _, o := range outcomes {
+				require.Contains(t, []series.Outcome{series.Pass, series.Permitted}, o.Kind, "%q: %+v", it.Args, o)
+			}
+			if it.rerunsPlans() { // all saved plans have one format, and each takes a whole budget
+				break
+			}
 		}
 	})
 }

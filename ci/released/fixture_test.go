@@ -102,7 +102,7 @@ func TestDataFromEveryReleaseOpens(t *testing.T) {
 	binary := programtest.Assay(t)
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, len(fixtures), 16)
+	require.GreaterOrEqual(t, len(fixtures), 19)
 	for _, file := range fixtures {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()

@@ -48,6 +48,8 @@ func checkIncidents(t *testing.T, run storedRun, checked []byte) {
 		require.Positive(t, opened.Findings[i].Incident)
 		require.Equal(t, stored.Findings[i].Anomaly, opened.Findings[i].Anomaly)
 	}
-	opened.Summary.Incidents = nil
+	if stored.Summary.Incidents == nil { // the release had none
+		opened.Summary.Incidents = nil
+	}
 	require.Equal(t, stored.Summary, opened.Summary)
 }

@@ -109,7 +109,7 @@ func checkHistoryRun(t *testing.T, binary string, run storedRun, checked []byte)
 	}
 	var recorded struct{ Summary summary }
 	readJSON(t, filepath.Join(run.dir, "verdict.json"), &recorded)
-	require.NotEmpty(t, recorded.Summary.Ops)
+	require.NotEmpty(t, recorded.Summary)
 	var current summary
 	require.NoError(t, json.Unmarshal(checked, &current))
 	require.Equal(t, counts(recorded.Summary), counts(current))

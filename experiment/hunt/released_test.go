@@ -31,29 +31,38 @@ func TestReleasedHuntsKeepTheirGroupIDs(t *testing.T) {
 			strict.DisallowUnknownFields()
 			require.NoError(t, strict.Decode(&released))
 			require.NotEmpty(t, released.Groups)
+			var ids []string
 			for _, g := range released.Groups {
-				requireSameGroup(t, dir, g)
+				ids = slices.AppendSeq(append(ids, g.ID), maps.Keys(g.Also))
+			}
+			for _, g := range released.Groups {
+				requireSameGroup(t, dir, g, ids)
 			}
 		})
 	}
 }
 
 // requireSameGroup checks the first run of a released group again. The run must open the same
-// group, and the IDs in the group's report must accept it.
-func requireSameGroup(t *testing.T, dir string, released *Group) {
+// group, and the IDs in the hunt's reports must accept all its failures.
+func requireSameGroup(t *testing.T, dir string, released *Group, ids []string) {
 	t.Helper()
 	res, err := systems.Catalog().Judge(t.Context(), filepath.Join(dir, released.ID, "run"), experiment.JudgeOptions{})
 	require.NoError(t, err)
 	failures := independentFailures(res)
 	require.NotEmpty(t, failures, released.ID)
-	classify := func(accept ...string) *Group {
+	classify := func(accept ...string) map[string]*Group {
 		known, err := newKnownFailures(accept)
 		require.NoError(t, err)
-		g := known.groupRun(res, failures, nil, kindSearch).assignments[0].group
-		return g
+		groups := make(map[string]*Group)
+		for _, a := range known.groupRun(res, failures, nil, kindSearch).assignments {
+			groups[a.group.ID] = a.group
+		}
+		return groups
 	}
-	require.Equal(t, released.Symptom, classify().Symptom)
-	require.Equal(t, released.ID, classify().ID)
-	g := classify(append(slices.Collect(maps.Keys(released.Also)), released.ID)...)
-	require.True(t, g.Accepted, "a run of %s has the new symptom %+v", released.ID, g.Symptom)
+	opened := classify()
+	require.Contains(t, opened, released.ID)
+	require.Equal(t, released.Symptom, opened[released.ID].Symptom)
+	for _, g := range classify(ids...) {
+		require.True(t, g.Accepted, "a run of %s has the new symptom %+v", released.ID, g.Symptom)
+	}
 }

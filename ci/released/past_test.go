@@ -1,0 +1,48 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+func TestFailureHistoriesOpenWhole(t *testing.T) {
+	for _, file := range []string{"testdata/pasts/4f99b478.json", "testdata/nights/4f99b478.json"} {
+		history, warning := memory.Load(file)
+		require.Empty(t, warning)
+		stored, err := os.ReadFile(file)
+		require.NoError(t, err)
+		rewritten, err := json.Marshal(history)
+		require.NoError(t, err)
+		require.Empty(t, compareValues("", parseJSON(t, stored), parseJSON(t, rewritten)), file)
+	}
+}
+
+func TestHuntRerunsReleasedFailures(t *testing.T) {
+	trials.Integration(t, "runs a simulation for each saved plan")
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", "pasts"))))
+	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		before, _ := memory.Load(file)
+		require.NotEmpty(t, before.Problems)
+		out, exit, err := runAssay(t.Context(), programtest.Assay(t), t.TempDir(),
+			"hunt", "--mode", "dledger", "--seed", "1", "--past", file, "--reruns-only")
+		require.NoError(t, err)
+		require.Zero(t, exit, "%s", out)
+		after, _ := memory.Load(file)
+		require.Len(t, after.Problems, len(before.Problems))
+		for _, p := range after.Problems {
+			require.Positive(t, p.CleanReruns, "%s: %s", p.ID, p.Skipped)
+		}
+	}
+}
