@@ -130,6 +130,10 @@ const WithOffsets Kind = "with-offsets"
 // a direct read of one replica's log. That scan is the last op in Anomaly.Witnesses.
 const Interim Kind = "interim"
 
+// Unlisted is the Kind of an anomaly that Run adds for a checker that failed without listing one. It
+// has no evidence, so no exemption can allow it.
+const Unlisted Kind = "unlisted"
+
 // Anomaly describes one violation, both as structured data and as a sentence.
 type Anomaly struct {
 	Class Class `json:"class"`
@@ -167,7 +171,8 @@ type Anomaly struct {
 
 // Result is the outcome of one Checker. A result with anomalies is always Invalid. Package judge
 // may still allow an anomaly under an exemption: a documented condition, such as a power loss
-// before a flush, under which a guarantee does not apply.
+// before a flush, under which a guarantee does not apply. An Invalid result without anomalies is
+// never allowed.
 type Result struct {
 	Verdict   Verdict   `json:"verdict"`
 	Anomalies []Anomaly `json:"anomalies,omitempty"`

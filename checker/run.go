@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -42,7 +43,7 @@ func Run(ctx context.Context, h histories.Reader, checkers ...Checker) Report {
 }
 
 // checkSafely calls one checker, recovers from a panic, and normalizes the result: a result with
-// anomalies is Invalid, and an Unknown result has a reason.
+// anomalies is Invalid, an Invalid result has anomalies, and an Unknown result has a reason.
 func checkSafely(ctx context.Context, h histories.Reader, c Checker) (res Result) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -53,6 +54,7 @@ func checkSafely(ctx context.Context, h histories.Reader, c Checker) (res Result
 		return Result{Reason: "timed out before the check started"}
 	}
 	res = c.Check(ctx, h)
+	res.Anomalies = append(slices.Clip(res.Anomalies), unlistedAnomalies(c.Name(), &res)...)
 	if len(res.Anomalies) > 0 {
 		res.Verdict = Invalid
 	}
@@ -60,6 +62,25 @@ func checkSafely(ctx context.Context, h histories.Reader, c Checker) (res Result
 		res.Reason = "inconclusive"
 	}
 	return res
+}
+
+// unlistedAnomalies returns one anomaly for each class that a result counts without listing any. If
+// an Invalid result neither counts nor lists anomalies, it returns one of the class Invariant.
+func unlistedAnomalies(name string, res *Result) (all []Anomaly) {
+	add := func(class Class, explanation string) {
+		all = append(all, Anomaly{Class: class, Kind: Unlisted, Part: -1, Witnesses: []int64{}, Explanation: explanation})
+	}
+	for _, class := range reportOrder {
+		count := int(res.Figures[string(class)])
+		isByDesign := slices.ContainsFunc(res.ByDesign, func(e Examples) bool { return e.First.Class == class })
+		if count > 0 && !isByDesign && !slices.ContainsFunc(res.Anomalies, func(a Anomaly) bool { return a.Class == class }) {
+			add(class, fmt.Sprintf("the %s checker counted %d %s, but listed none", name, count, class))
+		}
+	}
+	if res.Verdict == Invalid && len(res.Anomalies)+len(all) == 0 {
+		add(Invariant, fmt.Sprintf("the %s checker found the history invalid, but listed no anomaly", name))
+	}
+	return all
 }
 
 // Anomalies returns all anomalies, in the order of the checkers.

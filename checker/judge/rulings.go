@@ -61,6 +61,9 @@ type anomaly struct {
 
 // decide returns the ruling on an anomaly.
 func (f *runFacts) decide(found *checker.Anomaly) ruling {
+	if found.Kind == checker.Unlisted {
+		return ruling{}
+	}
 	if reason := f.causedByWorkload(found); reason != "" {
 		r := ruling{Status: losses.Allowed, Exemption: causedByWorkload.Exemption("")}
 		r.Exemption.Reason = reason
