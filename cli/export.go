@@ -137,12 +137,12 @@ func escapeFormula(s string) string {
 	return s
 }
 
-// wasDeleted reports whether a message was deleted deliberately: it is below the partition's log
-// start offset, or its topic was deleted.
+// wasDeleted reports whether a message was deleted deliberately: it kept its offset until the log
+// start offset passed it, or its topic was deleted.
 func wasDeleted(run *recorded.Run, partition int32, m histories.Message) bool {
 	p, s := run.Part(partition), run.SendOf(m.Value)
-	return p.Over.Is() || m.Offset != histories.Unset && m.Offset < p.Start ||
-		s >= 0 && (run.Sends[s].Removed || run.Late(s, partition))
+	hasExpired := m.Offset != histories.Unset && m.Offset < p.Start && run.Replacement(p, m).Op == 0
+	return p.Over.Is() || hasExpired || s >= 0 && (run.Sends[s].Removed || run.Late(s, partition))
 }
 
 // finalReadGroups returns the consumer group name to export for each response of a final read,

@@ -27,13 +27,13 @@ func TestKafkaLossAfterAReassignmentHasOneCause(t *testing.T) {
 	require.Regexp(t, `Leader log-2 .* from offset 0 .* adding replicas \[2\]`, got.LogLine)
 }
 
-// The same bug lost 321 puts and tombstones in this run of the compacted workload.
+// The same bug lost 404 puts and tombstones in this run of the compacted workload.
 func TestKafkaLossOfCompactedWritesAfterAReassignment(t *testing.T) {
 	res, err := systems.Catalog().Judge(t.Context(), "testdata/kafka-empty-eligible-replica-compacted", experiment.JudgeOptions{})
 	require.NoError(t, err)
 	require.NotEmpty(t, res.Summary.Causes)
 	got := res.Summary.Causes[0]
 	require.Equal(t, cause.RemovedReplicaElected, got.Name)
-	require.EqualValues(t, 321, got.Count)
+	require.EqualValues(t, 404, got.Count)
 	require.Contains(t, got.Text, "n3 lost its log")
 }

@@ -103,6 +103,10 @@ func (cs *checkState) reportLostWrites(lost []int32) {
 func (cs *checkState) reportLostWrite(p *recorded.Part, s, last int32) {
 	send := &cs.run.Sends[s]
 	witnesses := append(make([]int64, 0, 5+min(len(cs.run.Strikes), maxFaults)), p.Truth.Done)
+	replacement := cs.run.Replacement(p, histories.Message{Offset: send.Offset, Value: send.Value})
+	if replacement.Op != 0 {
+		witnesses = append(witnesses, replacement.Op)
+	}
 	a := finding.AnomalyForSend(checker.LostWrite, send, witnesses...)
 	var b strings.Builder
 	b.WriteString(describeAck(send))
@@ -116,7 +120,7 @@ func (cs *checkState) reportLostWrite(p *recorded.Part, s, last int32) {
 	} else {
 		b.WriteByte(',')
 	}
-	b.WriteString(" but is missing from " + p.Truth.Source)
+	b.WriteString(" but " + finding.DescribeLoss(p, replacement))
 	if held := cs.holders[s]; len(held) > 0 {
 		fmt.Fprintf(&b, ", although it is still in the log of %s", strings.Join(held, " and "))
 	}

@@ -155,6 +155,9 @@ func (cs *checkState) wasAckOffsetRead(send *recorded.Send) bool {
 		return r.From <= send.Offset && send.Offset < r.Next() && (!r.ReadCommitted || send.Txn == 0)
 	}
 	p := cs.run.Part(send.Part)
+	if send.Removed { // reads need not return it, unless they show that it lost the offset
+		return cs.run.Moved(cs.run.SendOf(send.Value))
+	}
 	return p.Truth.Known || slices.ContainsFunc(p.Reads, coversOffset) ||
 		slices.ContainsFunc(p.Scans, func(c recorded.Chain) bool {
 			return (c.Node == p.Leader || c.Node == cs.run.StandIn(p)) && slices.ContainsFunc(c.Reads, coversOffset)

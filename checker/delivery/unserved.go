@@ -36,7 +36,7 @@ func (cs *checkState) checkUnserved() {
 		}
 		for _, s := range p.Sends {
 			send := &cs.run.Sends[s]
-			if send.Type == histories.OK && send.Done < p.Asked.First && !returned[s] && !cs.run.Lost(s) {
+			if send.Type == histories.OK && send.Done < p.Asked.First && !returned[s] && !send.Removed && !cs.run.Lost(s) {
 				cs.reportUnserved(p, send, last)
 			}
 		}

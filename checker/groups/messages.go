@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
@@ -66,34 +67,37 @@ func (cs *checkState) reportReprocessed(r *reprocessed, f *operation, missed *co
 	})
 }
 
-// checkUnprocessed checks the messages that are in the log at the end of the run, but that no
-// member processed. The group must not skip any of them, whatever the outcome of the send, because
-// with acks=0 no send is acknowledged.
+// checkUnprocessed checks the messages that stayed in the log, but that no member processed. The
+// group must not skip any of them, whatever the outcome of the send, because with acks=0 no send is
+// acknowledged.
 func (cs *checkState) checkUnprocessed(p *partition, processCount map[int64]int, firstValueAt map[int64]int64) {
 	part := cs.run.Part(p.id)
 	if part == nil {
 		return
 	}
-	// Retention continues after the final read. Package retention checks whether it removed too
-	// much.
-	start, advances := part.Start, p.offsetAdvances()
-	for _, i := range part.Reads {
-		start = max(start, cs.run.Reads[i].Start)
-	}
+	// Package retention checks whether the log start offsets were too high.
+	starts, advances := evidence.LogStartsOf(cs.run, part), p.offsetAdvances()
+	lastStart := max(part.Start, starts.Before(histories.Never)) // retention continues after the final read
 	var backlog []*recorded.Send
+	check := func(m histories.Message, _ *recorded.Read) {
+		i := cs.run.SendOf(m.Value)
+		if i < 0 || processCount[m.Value] > 0 {
+			return
+		}
+		n := sort.Search(len(advances), func(i int) bool { return advances[i].done.Offset > m.Offset })
+		switch isPassed := n < len(advances); {
+		case isPassed && m.Offset >= starts.Before(advances[n].done.Index):
+			cs.reportSkipped(&cs.run.Sends[i], m.Offset, advances[n], firstValueAt)
+		case m.Offset < lastStart:
+			return
+		case cs.run.Sends[i].Type == histories.OK:
+			backlog = append(backlog, &cs.run.Sends[i])
+		}
+		processCount[m.Value] = 1 // check each message only once
+	}
+	cs.run.EachRemoved(part, check)
 	for _, chain := range part.Truth.Chains {
-		cs.run.Each(chain, func(m histories.Message, _ *recorded.Read) {
-			i := cs.run.SendOf(m.Value)
-			if i < 0 || processCount[m.Value] > 0 || m.Offset < start {
-				return
-			}
-			processCount[m.Value] = 1 // check each message only once
-			if n := sort.Search(len(advances), func(i int) bool { return advances[i].done.Offset > m.Offset }); n < len(advances) {
-				cs.reportSkipped(&cs.run.Sends[i], m.Offset, advances[n], firstValueAt)
-			} else if cs.run.Sends[i].Type == histories.OK {
-				backlog = append(backlog, &cs.run.Sends[i])
-			}
-		})
+		cs.run.Each(chain, check)
 	}
 	if len(backlog) > 0 && !cs.run.Unwell() && !cs.run.Events.Interrupted() { // otherwise the backlog is expected
 		cs.reportLag(part, backlog)

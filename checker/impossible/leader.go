@@ -1,6 +1,7 @@
 // A leader may have good reasons to reject a retry or to report a low end offset: it has been
 // deposed, or the log has lost messages. So the rules in this file use only messages that are at
-// their acknowledged offset in the final log, and report only a node that provably had them.
+// their acknowledged offset in the final log or until their removal, and report only a node that
+// provably had them.
 
 package impossible
 
@@ -10,6 +11,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -31,10 +33,24 @@ type exposedMessage struct {
 	knownAt   int64
 }
 
-// survived reports whether the i-th Send was acknowledged, and is at that offset in the final log.
+// survived reports whether the i-th Send was acknowledged, and kept that offset.
 func (cs *checkState) survived(i int32) bool {
-	return i >= 0 && cs.run.Sends[i].Type == histories.OK && cs.run.Sends[i].Offset != histories.Unset &&
-		cs.run.InTruth(i) && !cs.run.Moved(i)
+	return i >= 0 && cs.run.Sends[i].Type == histories.OK && cs.run.Sends[i].Offset != histories.Unset && cs.run.Survived(i)
+}
+
+// survivedFullAck is like survived, and also requires the configuration's full acknowledgement.
+func (cs *checkState) survivedFullAck(i int32) bool {
+	return cs.survived(i) && cs.run.Whole().Sends[i].Full()
+}
+
+// mayBeLostUnnoticed reports whether a node may have lost a message by some time, although no
+// response shows it. That takes a fault, and the removal of the offset before the node served it again.
+func (cs *checkState) mayBeLostUnnoticed(node string, s *recorded.Send, at int64) bool {
+	if !s.Removed || !cs.run.Timeline.Any(timeline.Between(s.Call-checker.Fenced, at)) {
+		return false
+	}
+	poll := evidence.Of(cs.run, s.Part).LastPollOf(node, s.Value)
+	return poll == nil || poll.Call < at
 }
 
 // provablyHad reports whether a node certainly had a message at a time, and knew that it was
@@ -42,6 +58,9 @@ func (cs *checkState) survived(i int32) bool {
 // since. It also holds if the node acknowledged the next message of the final log, and cannot have
 // been a deposed leader until then.
 func (cs *checkState) provablyHad(node string, m exposedMessage, at int64) bool {
+	if cs.mayBeLostUnnoticed(node, m.Send, at) {
+		return false
+	}
 	diskFault := cs.run.Timeline.Any(timeline.Between(m.Call, at), func(s *histories.Strike) bool {
 		// After a disk error, a node reopens its log with an older high watermark.
 		forgets := s.Harm.DestroysData() || s.RemovesReplica() || s.Harm == histories.HarmWrites
@@ -51,7 +70,7 @@ func (cs *checkState) provablyHad(node string, m exposedMessage, at int64) bool 
 		return node != ""
 	}
 	for _, i := range cs.run.Part(m.Part).Sends {
-		if s := &cs.run.Sends[i]; s.Offset > m.Offset && s.Return >= at && s.Full() && cs.survived(i) {
+		if s := &cs.run.Sends[i]; s.Offset > m.Offset && s.Return >= at && cs.survivedFullAck(i) {
 			return s.Node == node && (s.Return <= at+minReelectionTime || cs.knewItWasFollower(node, m))
 		}
 	}
@@ -72,7 +91,7 @@ func (cs *checkState) knewItWasFollower(node string, m exposedMessage) bool {
 // OUT_OF_ORDER_SEQUENCE_NUMBER. If the log has the batch, the leader had to recognize the retry,
 // unless it lacked the producer's previous batch, or the batch had left the deduplication window.
 func (cs *checkState) checkRejectedRetry(i int32) {
-	if i < 0 || !cs.run.InTruth(i) {
+	if i < 0 || !cs.run.Whole().InTruth(i) { // its neighbors must be known
 		return
 	}
 	s := &cs.run.Sends[i]
@@ -182,7 +201,7 @@ func (cs *checkState) checkLatestOffsets(p *recorded.Part, acksShown bool) {
 func (cs *checkState) exposedMessages(p *recorded.Part, includeAcks bool) []exposedMessage {
 	all := make([]exposedMessage, 0, len(p.Sends)+len(p.Reads))
 	for _, i := range p.Sends {
-		if s := &cs.run.Sends[i]; includeAcks && s.Full() && cs.survived(i) {
+		if s := &cs.run.Sends[i]; includeAcks && cs.survivedFullAck(i) {
 			all = append(all, exposedMessage{s, s.Node, s.Done})
 		}
 	}

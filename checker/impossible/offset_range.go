@@ -43,7 +43,7 @@ func (cs *checkState) checkOffsetOutOfRange(inv, done *histories.Op) {
 		if s.Done >= inv.Index {
 			return
 		}
-		if s.Offset < inv.From-1 || s.Call < quietSince || !s.Full() || !cs.survived(i) {
+		if s.Offset < inv.From-1 || s.Call < quietSince || !cs.survivedFullAck(i) {
 			continue
 		}
 		cs.report(violation{offsetInRange, p.ID, done.Node, done.Time}, []int64{s.Invoke, s.Done, inv.Index, done.Index},

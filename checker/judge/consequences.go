@@ -53,10 +53,10 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.NonmonotonicSend},
-		"The partition has no final read, and an offset between the two messages was lost.",
+		"No final read covers both messages, and an offset between them was lost.",
 		func(a anomaly) ruling {
 			part := a.run.Part(a.Part)
-			return onlyIf(part == nil || !part.Truth.Known, a.rulingFromLostOffsets())
+			return onlyIf(part == nil || !part.Truth.Known || slices.ContainsFunc(a.Values, a.isRemoved), a.rulingFromLostOffsets())
 		},
 	},
 	{

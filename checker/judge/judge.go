@@ -172,6 +172,7 @@ func (j *Judgement) Fill(s *Summary) {
 //     the run was interrupted;
 //   - 4: there are anomalies, all of them permitted;
 //   - 2: the run is inconclusive: it was idle, nothing was acknowledged, or a fault had no effect;
+//   - 2: the history or a checker contradicts a valid verdict;
 //   - 0: otherwise.
 func Judge(ctx context.Context, in Input) Judgement {
 	start := time.Now()
@@ -202,15 +203,12 @@ func Judge(ctx context.Context, in Input) Judgement {
 	if limit := in.Promise.StepsDown; limit > 0 && len(rules.Checkers) > 0 {
 		rules.Checkers = append(slices.Clip(rules.Checkers), stepdown.New(limit))
 	}
-	if r := in.Promise.Retention; r.Removes {
-		hasEventLogs := run.NodeLog().Len() > 0 // the replication invariants then find overwrites
-		permits := k.List()
-		forbidsLoss := func(part int32) bool { return !hasEventLogs && !mayLoseMessages(permits, part) }
-		rules.Checkers = append(slices.Clip(rules.Checkers), retention.NewWithOverwrites(run, r, in.Promise.Groups, forbidsLoss))
-		run = run.Retained()
-	}
 	if in.Promise.Compacts {
 		run = run.Compacted()
+	}
+	if r := in.Promise.Retention; r.Removes {
+		run = run.Retained()
+		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
 	}
 	if run.NodeLog() != nil && (in.NodeEvents != nil || run.Nodes == nil) && in.Promise.Invariants != nil {
 		rules.Checkers = append(slices.Clip(rules.Checkers), in.Promise.Invariants(in.NodeEvents))
@@ -242,6 +240,10 @@ func Judge(ctx context.Context, in Input) Judgement {
 		j.Exit = ExitPermitted
 	case len(untested) > 0:
 		j.Exit = ExitUnknown
+	default:
+		if reasons = ev.withCode(ReasonUndecided, j.contradictionsOfValid()...); len(reasons) > 0 {
+			j.Exit = ExitUnknown
+		}
 	}
 	if j.Exit == ExitUnknown {
 		j.Unknown, j.Reasons = reasons, ev.reasons

@@ -7,11 +7,19 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/histories"
 )
 
-// nonlinearizableClasses are the anomaly classes that no linearizable history has, whatever its
-// model.
-var nonlinearizableClasses = [...]checker.Class{checker.LostWrite, checker.StaleRead, checker.Nonlinearizable}
+// rulesOutLinearizability reports whether no linearizable history has an anomaly, whatever its model.
+func (f *runFacts) rulesOutLinearizability(a *checker.Anomaly) bool {
+	if a.Class == checker.WrongListOffset { // a lookup of the latest offset reads the length of the log
+		return slices.ContainsFunc(a.Witnesses, func(w int64) bool {
+			op := f.run.Op(w)
+			return op != nil && op.F == histories.List && op.Stamp == histories.Latest
+		})
+	}
+	return a.Class == checker.LostWrite || a.Class == checker.StaleRead || a.Class == checker.Nonlinearizable
+}
 
 // stateLinearizability combines the checkers' results for the whole history with their anomalies,
 // and decides whether linearizability was guaranteed.
@@ -32,9 +40,7 @@ func (j *Judgement) stateLinearizability() (l checker.Linearizability) {
 	case l.Result == "":
 		l.Result, l.Reason = checker.Unchecked, "this workload has no linearizability checker"
 	default:
-		coversAll := l.Operations > 0 && l.Exempt == 0 && !j.mayAllowNonlinearizable()
-		isTolerated := l.Result == checker.NotLinearizable && j.Exit != ExitInvalid
-		l.Guaranteed = coversAll && !isTolerated
+		l.Guaranteed = l.Operations > 0 && l.Exempt == 0 && !j.mayAllowNonlinearizable()
 	}
 	return l
 }
@@ -46,18 +52,21 @@ func uncheckedAfterError() checker.Linearizability {
 // firstNonlinearizableAnomaly returns the first anomaly that rules out linearizability, or the
 // first forbidden one if there is any. count is the number of such anomalies.
 func (j *Judgement) firstNonlinearizableAnomaly() (first *checker.Anomaly, isForbidden bool, count int64) {
-	for i := range j.Anomalies {
-		if a := &j.Anomalies[i]; slices.Contains(nonlinearizableClasses[:], a.Class) {
-			count += a.Count
-			isForbidden = isForbidden || !a.Permitted
-		}
-	}
 	for a := range j.Report.All() {
-		if slices.Contains(nonlinearizableClasses[:], a.Class) && (!isForbidden || j.facts.decide(a).Status == losses.Forbidden) {
-			return a, isForbidden, count
+		if !j.facts.rulesOutLinearizability(a) {
+			continue
+		}
+		count++
+		first = cmp.Or(first, a)
+		if !isForbidden && j.hasForbidden(a.Class) && j.facts.decide(a).Status == losses.Forbidden {
+			first, isForbidden = a, true
 		}
 	}
-	return nil, false, 0
+	return first, isForbidden, count
+}
+
+func (j *Judgement) hasForbidden(class checker.Class) bool {
+	return slices.ContainsFunc(j.Anomalies, func(s AnomalySummary) bool { return s.Class == class && !s.Permitted })
 }
 
 // mayAllowNonlinearizable reports whether an exemption would have covered a stale read or a loss in
@@ -68,6 +77,6 @@ func (j *Judgement) mayAllowNonlinearizable() bool {
 		return beginsInTime && (p.Class == checker.StaleRead || p.Class == checker.Nonlinearizable)
 	})
 	s := j.Strength
-	allowsLoss := s.Protected+s.Removed+s.Unread < s.Acknowledged
+	allowsLoss := s.Protected+s.Removed+s.Unread < s.Acknowledged || j.facts.mayLoseRemovedWrite()
 	return allowsStaleRead || allowsLoss
 }

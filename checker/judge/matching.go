@@ -101,7 +101,7 @@ func (a anomaly) rulingFromLossAt(offset, value int64) ruling {
 	if loss != nil && a.mayHaveFollowedLoss(loss) {
 		return loss.ConsequenceRuling(loss.Ruling)
 	}
-	if s == nil || loss == nil && a.run.Part(s.Part).Truth.Known && offset >= a.run.Part(s.Part).Start {
+	if s == nil || loss == nil && a.run.Part(s.Part).Truth.Known && offset >= a.run.Part(s.Part).Start && !a.isRemoved(value) {
 		return ruling{}
 	}
 	// An earlier loss may have removed the record from one replica. Any record that no final read

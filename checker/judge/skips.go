@@ -27,7 +27,7 @@ func (a anomaly) ruleOnSkippedRecords() ruling {
 		}
 		r := a.ruleOnSkippedRecord(read, s, offset)
 		// The anomaly names the first record at an offset. The read also skipped any that replaced it.
-		if i := a.losses.FinalSend(a.Part, offset); i >= 0 && !a.run.Sends[i].Removed &&
+		if i := a.losses.FinalSend(a.Part, offset); i >= 0 && !a.run.Compactable(i) &&
 			(!read.ReadCommitted || !a.run.MayHide(i)) {
 			if final := &a.run.Whole().Sends[i]; final != s && final.Invoke < read.Done {
 				r = losses.Strictest(r, a.ruleOnSkippedRecord(read, final, offset))

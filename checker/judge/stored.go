@@ -84,9 +84,20 @@ func (a anomaly) divergedBefore(part *recorded.Part, offset, faultTime int64, da
 	return settled || continued == len(atOffset)
 }
 
-// storedTwice reports whether the final log has more than one copy of a duplicate.
+// storedTwice reports whether more than one copy of a duplicate stayed in the log.
 func (a anomaly) storedTwice() bool {
-	return len(a.Values) > 0 && len(a.finalOffsets(a.Part, a.Values[0])) > 1
+	if len(a.Values) == 0 {
+		return false
+	}
+	send := a.run.SendOf(a.Values[0])
+	kept := slices.DeleteFunc(slices.Clone(a.Offsets), func(offset int64) bool { return a.losses.FinalSend(a.Part, offset) != send })
+	return send >= 0 && len(slices.Compact(kept)) > 1 || len(a.finalOffsets(a.Part, a.Values[0])) > 1
+}
+
+// isRemoved reports whether retention or compaction may have removed a message before the final read.
+func (f *runFacts) isRemoved(value int64) bool {
+	i := f.run.SendOf(value)
+	return i >= 0 && f.run.Sends[i].Removed
 }
 
 // readTwice reports whether one response has more than one copy of a duplicate.

@@ -58,11 +58,27 @@ func (f *runFacts) countSends(s *Strength, report *checker.Report) {
 				continue
 			}
 			a.Part, a.Values[0], a.Offsets[0] = m.Part, m.Value, m.Offset
-			c := contract.Case{Group: f.losses.Group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks)}
-			c.Seen = max(part.Asked.To, part.Truth.At)
-			f.countWrite(s, part.Truth.Known && m.Done < part.Truth.Began, &a, c)
+			f.countWrite(s, part.Truth.Known && m.Done < part.Truth.Began, &a, f.lossCase(m))
 		}
 	}
+}
+
+// lossCase describes the loss of a message that the final read would reveal.
+func (f *runFacts) lossCase(m *recorded.Send) contract.Case {
+	part := f.run.Part(m.Part)
+	return contract.Case{
+		Group: f.losses.Group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks), Seen: max(part.Asked.To, part.Truth.At),
+	}
+}
+
+// mayLoseRemovedWrite reports whether an exemption would have covered the loss of a removed message.
+func (f *runFacts) mayLoseRemovedWrite() bool {
+	for i := range f.run.Sends {
+		if m := &f.run.Sends[i]; m.Type == histories.OK && m.Removed && !f.losses.Protected(int32(i), f.lossCase(m)) {
+			return true
+		}
+	}
+	return false
 }
 
 // countWrites counts the writes to queues and registers. A write counts as read back if an

@@ -115,19 +115,21 @@ func (cs *checkState) firstAttempt(m *message) *recorded.Send { return &cs.run.S
 // defined order.
 func (cs *checkState) precedes(a, b *message) bool { return a.acked.Done < cs.firstAttempt(b).Invoke }
 
-// findPositions finds each keyed send in the final log.
+// findPositions finds each keyed send in the final log, or in a read from before its removal.
 func (cs *checkState) findPositions() {
 	for _, p := range cs.run.Parts {
+		locate := func(m histories.Message, r *recorded.Read) {
+			i := cs.run.SendOf(m.Value)
+			if r == nil || i < 0 || cs.messageOf[i] < 0 || cs.run.Sends[i].Part != p.ID {
+				return
+			}
+			if at := &cs.positions[i]; at.read == nil || m.Offset < at.offset {
+				*at = position{m.Offset, r}
+			}
+		}
+		cs.run.EachRemoved(p, locate)
 		for _, c := range p.Truth.Chains {
-			cs.run.Each(c, func(m histories.Message, r *recorded.Read) {
-				i := cs.run.SendOf(m.Value)
-				if i < 0 || cs.messageOf[i] < 0 || cs.run.Sends[i].Part != p.ID {
-					return
-				}
-				if at := &cs.positions[i]; at.read == nil || m.Offset < at.offset {
-					*at = position{m.Offset, r}
-				}
-			})
+			cs.run.Each(c, locate)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 		m = c.buildAndSweep(run, p, guaranteedOperations, m.entries)
 		reads += m.reads
 		decided := cs.checkPartition(ctx, m)
-		if hasRemovedPrefix(p) || m.countExempt() > 0 {
+		if m.countExempt() > 0 {
 			partial = append(partial, p)
 		} else {
 			cs.addWholeResult(m, decided)
@@ -213,7 +213,7 @@ func (c *Checker) Visualize(ctx context.Context, h histories.Reader, part int32,
 	if len(m.violations) > 0 {
 		return m.contextWindow(&m.violations[0]).draw(w)
 	}
-	whole := c.buildAndSweep(restoreRemoved(run), p, allOperations, nil)
+	whole := c.buildAndSweep(run, p, allOperations, nil)
 	switch proven := whole.provenViolations(); {
 	case len(proven) > 0:
 		return whole.contextWindow(earliest(proven)).draw(w)

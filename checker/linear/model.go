@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -203,8 +205,27 @@ func (m *model) reportLost(p placement, i int32) {
 	if send.Offset != histories.Unset {
 		viol.offsets = []int64{send.Offset}
 	}
+	m.citeReplacement(&viol, p)
 	m.addIllegal(entry{send: p.send, read: -1, call: send.Invoke, ret: m.effectDeadline(send)})
 	m.violations = append(m.violations, viol)
+}
+
+// citeReplacement completes the proof of a loss at an offset that was removed before the final read.
+func (m *model) citeReplacement(viol *violation, p placement) {
+	value := m.run.Sends[p.send].Value
+	replacement := m.run.Replacement(m.part, histories.Message{Offset: p.offset, Value: value})
+	if replacement.Op == 0 {
+		return
+	}
+	viol.ops = append(viol.ops, replacement.Op)
+	viol.text = fmt.Sprintf("message %d was at offset %d of partition %d, but %s",
+		value, p.offset, m.part.ID, finding.DescribeLoss(m.part, replacement))
+	if s := m.run.SendOf(replacement.Value); s >= 0 {
+		viol.placements = append(viol.placements, placement{s, p.offset})
+		return
+	}
+	skipping := sort.Search(len(m.run.Reads), func(i int) bool { return m.run.Reads[i].Done >= replacement.Op })
+	viol.reads = append(viol.reads, int32(skipping))
 }
 
 // describe returns the text of a violation. That of a lost message is written only when it is needed:

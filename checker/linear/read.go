@@ -89,13 +89,29 @@ func (m *model) checkContents(r *recorded.Read) (*violation, bool) {
 				m.part.ID, r.From, msg.Offset, nextOffset)), false
 		}
 		if msg.Offset > nextOffset && m.enabled(ruleContent) && !r.ReadCommitted { // package order checks those gaps
-			if skipped, found := m.firstSkipped(nextOffset, msg.Offset); found {
+			if skipped, found := m.firstSkipped(r, nextOffset, msg.Offset); found {
 				return m.skipViolation(skipped, msg.Offset), false
 			}
 		}
 		nextOffset = max(nextOffset, msg.Offset+1)
 	}
 	return nil, true
+}
+
+// firstSkipped returns the lowest offset in [from, to) with a message that r must return.
+func (m *model) firstSkipped(r *recorded.Read, from, to int64) (offset int64, found bool) {
+	for _, offset := range m.offsets[m.rank(from):m.rank(to)] {
+		if !m.mayOmit(r, offset) {
+			return offset, true
+		}
+	}
+	return 0, false
+}
+
+// mayOmit reports whether removal explains that r lacks the message at an offset.
+func (m *model) mayOmit(r *recorded.Read, offset int64) bool {
+	s := m.sendAt.Get(offset) - 1
+	return s >= 0 && m.run.MayOmit(r, histories.Message{Offset: offset, Value: m.run.Sends[s].Value})
 }
 
 func (m *model) newViolation(msg histories.Message, text string) *violation {

@@ -19,7 +19,8 @@ func TestPollsOfRemovedMessagesAreChecked(t *testing.T) {
 		want string
 	}{
 		"fresh":                {func(p *histtest.Pending) { p.OK(3, msgs(0, 10, 11, 12)...) }, yes},
-		"log begins later":     {func(p *histtest.Pending) { p.OK(3, msgs(2, 12)...) }, yes},
+		"log begins later":     {func(p *histtest.Pending) { p.From(2).OK(3, msgs(2, 12)...) }, yes},
+		"unexplained start":    {func(p *histtest.Pending) { p.OK(3, msgs(2, 12)...) }, no},
 		"duplicate that stays": {func(p *histtest.Pending) { p.OK(5, append(msgs(0, 10, 11, 12), msgs(4, 12)...)...) }, yes},
 		"stale":                {func(p *histtest.Pending) { p.OK(2, msgs(0, 10, 11)...) }, no},
 		"wrong order":          {func(p *histtest.Pending) { p.OK(3, msgs(0, 11, 10, 12)...) }, no},
@@ -37,7 +38,9 @@ func TestPollsOfRemovedMessagesAreChecked(t *testing.T) {
 			require.EqualValues(t, 3, run.Part(0).Start)
 			for _, guaranteed := range []bool{false, true} {
 				res := linear.New(linear.Config{ReadsUnderLoad: guaranteed}).Check(t.Context(), run)
-				require.Equal(t, checker.Valid, res.Verdict)
+				if guaranteed || c.want == yes {
+					require.Equal(t, c.want == yes, res.Verdict == checker.Valid)
+				}
 				require.Equal(t, c.want, res.Linearizability.Result, res.Linearizability.Witness)
 				require.GreaterOrEqual(t, res.Linearizability.Operations, int64(6), "four sends and two reads")
 			}

@@ -21,13 +21,12 @@ const maxWitnessOps = 4
 // checkAllOperations checks some partitions again, with all their operations. It runs after the
 // verdict is complete, so that it cannot use up the verdict's time. It reuses the memory of buf.
 func (cs *checkState) checkAllOperations(ctx context.Context, parts []*recorded.Part, buf []entry) {
-	run := restoreRemoved(cs.run)
 	for _, p := range parts {
 		if ctx.Err() != nil {
 			cs.whole.Add(unchecked("the check timed out"))
 			return
 		}
-		m := cs.checker.buildAndSweep(run, p, allOperations, buf)
+		m := cs.checker.buildAndSweep(cs.run, p, allOperations, buf)
 		buf = m.entries
 		if decided, agrees := cs.crossCheck(ctx, m); agrees {
 			cs.addWholeResult(m, decided)

@@ -241,7 +241,7 @@ func (w *window) computeConstraints(op *windowOp) {
 		switch {
 		case ok:
 			op.constraints = append(op.constraints, slotConstraint{slot, wantValue, value})
-		case op.mayBeStale:
+		case op.mayBeStale, o < coveredTo && w.m.mayOmit(last, o):
 		case o >= emptyFrom, o >= first.From && o < coveredTo, o == histories.Unset &&
 			slices.Equal(op.reads, w.m.lastFinalRead()):
 			op.constraints = append(op.constraints, slotConstraint{slot, wantEmpty, 0})

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
@@ -103,11 +104,15 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 	all := cs.storedMessages(p)
 	later, watermarks := cs.minOffsetsBySendOrder(all), newWatermarkIndex(cs, p)
 	timestamps := newTimeIndex(cs.run, all)
+	permanent := timestamps // the messages that no replica can have removed
+	if slices.ContainsFunc(all, cs.isRemovable) {
+		permanent = newTimeIndex(cs.run, slices.DeleteFunc(slices.Clone(all), cs.isRemovable))
+	}
 	lookups := slices.Clone(p.Lists)
 	slices.SortFunc(lookups, func(a, b int32) int { return cmp.Compare(cs.run.Lists[a].Invoke, cs.run.Lists[b].Invoke) })
 	first, end := storedMessage{send: -1}, storedMessage{send: -1} // first is the lowest message in the final log
 	for _, s := range all {
-		if cs.run.InTruth(s.send) && (first.send < 0 || s.offset < first.offset) {
+		if cs.run.InTruth(s.send) && !cs.isRemovable(s) && (first.send < 0 || s.offset < first.offset) {
 			first = s
 		}
 	}
@@ -119,6 +124,7 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 				continue
 			}
 			timestamps.add(all[next])
+			permanent.add(all[next])
 			if end.send < 0 || all[next].offset > end.offset {
 				end = all[next]
 			}
@@ -144,7 +150,7 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 			}
 			cs.checkNotInFuture(l, later, l.Offset)
 		default:
-			cs.checkTimestampLookup(l, timestamps, fresh)
+			cs.checkTimestampLookup(l, timestamps, permanent, fresh)
 			cs.checkNotInFuture(l, later, l.Offset+1)
 			if fresh {
 				cs.checkCommitted(l, watermarks)
@@ -182,6 +188,21 @@ func (cs *checkState) hadRemovedNothing(l *recorded.List) bool {
 func (cs *checkState) mayHaveLostLogStart(l *recorded.List) bool {
 	destroys := func(s *histories.Strike) bool { return s.Harm.DestroysData() }
 	return cs.cfg.Removes && cs.run.Timeline.Any(timeline.Since(l.Call), timeline.On(l.Node), destroys)
+}
+
+// isRemovable reports whether retention or compaction may have removed a message at some time.
+func (cs *checkState) isRemovable(s storedMessage) bool {
+	return cs.run.Compactable(s.send) || cs.run.Part(cs.run.Sends[s.send].Part).MayExpire(s.offset)
+}
+
+// mayHaveRemoved reports whether a node may have removed a message before a lookup. It had not if
+// it served the message later, unless a fault restored an older log start offset in between.
+func (cs *checkState) mayHaveRemoved(l *recorded.List, s storedMessage) bool {
+	if !cs.isRemovable(s) {
+		return false
+	}
+	poll := evidence.Of(cs.run, l.Part).LastPollOf(l.Node, cs.run.Sends[s.send].Value)
+	return poll == nil || poll.Invoke < l.Done || cs.run.Timeline.Any(timeline.Between(l.Call, poll.Return))
 }
 
 // storedMessages returns the acknowledged messages of p that are not lost, in the order of their
@@ -238,7 +259,7 @@ func (cs *checkState) checkNotInFuture(l *recorded.List, later []suffixMin, end 
 
 // checkTimestampLookup checks that a lookup returned the first message whose timestamp is at or
 // after the requested one.
-func (cs *checkState) checkTimestampLookup(l *recorded.List, timestamps *timeIndex, fresh bool) {
+func (cs *checkState) checkTimestampLookup(l *recorded.List, timestamps, permanent *timeIndex, fresh bool) {
 	if at, ok := timestamps.messageAt(l.Offset); ok && cs.run.Sends[at.send].Stamp < l.Stamp {
 		cs.reportContradiction(l, at, fmt.Sprintf("returned offset %%d of partition %%d for timestamp %d at %%s, although message %%d at offset %%d, acknowledged by %%s, has timestamp %d",
 			l.Stamp, cs.run.Sends[at.send].Stamp))
@@ -250,6 +271,9 @@ func (cs *checkState) checkTimestampLookup(l *recorded.List, timestamps *timeInd
 		return
 	}
 	first, ok := timestamps.firstAtOrAfter(l.Stamp)
+	if ok && first.offset != l.Offset && cs.mayHaveRemoved(l, first) {
+		first, ok = permanent.firstAtOrAfter(l.Stamp)
+	}
 	if ok && (l.Offset != histories.Unset && first.offset < l.Offset && !cs.mayHaveLostLogStart(l) ||
 		l.Offset == histories.Unset && fresh) {
 		cs.reportContradiction(l, first, fmt.Sprintf("returned offset %%d of partition %%d for timestamp %d at %%s, although message %%d at offset %%d, acknowledged by %%s, has timestamp %d",

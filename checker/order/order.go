@@ -241,11 +241,14 @@ func (cs *checkState) checkGap(r *recorded.Read, known *knownOffsets, from, to i
 	required := known.requiredFor(cs.run, r)
 	first, _ := slices.BinarySearch(required, from)
 	end, _ := slices.BinarySearch(required, to)
-	if first == end {
+	skipped := slices.DeleteFunc(slices.Clone(required[first:end]), func(offset int64) bool {
+		return cs.run.MayOmit(r, histories.Message{Offset: offset, Value: known.claims.Get(offset).Value})
+	})
+	if len(skipped) == 0 {
 		return
 	}
 	a := checker.Anomaly{Class: checker.PollSkip, Part: r.Part, Witnesses: []int64{r.Invoke, r.Done}}
-	for _, k := range required[first:end] {
+	for _, k := range skipped {
 		claim := known.claims.Get(k)
 		a.Values, a.Offsets = append(a.Values, claim.Value), append(a.Offsets, k)
 		if len(a.Witnesses) < 8 {
@@ -259,7 +262,7 @@ func (cs *checkState) checkGap(r *recorded.Read, known *knownOffsets, from, to i
 	a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d at %s and %s message %d at offset %d (known from op %d)",
 		r.Proc, r.Part, r.From, histories.Seconds(r.Return), reached,
 		a.Values[0], a.Offsets[0], known.claims.Get(a.Offsets[0]).Op)
-	if n := end - first - 1; n > 0 {
+	if n := len(skipped) - 1; n > 0 {
 		a.Explanation += fmt.Sprintf(", nor %d more", n)
 	}
 	cs.findings.Add(a)

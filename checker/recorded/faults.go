@@ -92,7 +92,11 @@ func (v *Run) Elsewhere(p *Part) bool {
 	return !slices.ContainsFunc(p.Sends, func(s int32) bool {
 		return v.Sends[s].Type == histories.OK && !v.Sends[s].Removed && !held[v.Sends[s].Value]
 	}) && !slices.ContainsFunc(p.Reads, func(i int32) bool {
-		return slices.ContainsFunc(v.Reads[i].Msgs, func(m histories.Message) bool { return !held[m.Value] })
+		return slices.ContainsFunc(v.Reads[i].Msgs, func(m histories.Message) bool {
+			s := v.SendOf(m.Value)
+			isRemoved := m.Offset < p.Start || s >= 0 && v.Sends[s].Removed
+			return !held[m.Value] && !isRemoved
+		})
 	})
 }
 

@@ -162,7 +162,7 @@ func TestOverlappingDeletes(t *testing.T) {
 
 // A forced promotion may bring deleted records back. A lookup before that was right to ignore them.
 func TestLookupAfterLostDeleteRecords(t *testing.T) {
-	for outcome, wantLookups := range map[histories.Type]int{histories.OK: 0, histories.Info: 0, histories.Fail: 1} {
+	for outcome, want := range map[histories.Type]bool{histories.OK: true, histories.Info: true, histories.Fail: false} {
 		b := histtest.New()
 		b.Send(1, 0, 10).Stamped(100).OK(0)
 		b.Send(1, 0, 11).Stamped(101).OK(1)
@@ -173,6 +173,6 @@ func TestLookupAfterLostDeleteRecords(t *testing.T) {
 		b.Did(trim)
 		b.List(1, 0, 50).OK(1)
 		b.Whole(0, 10, 11)
-		require.Len(t, Of(b.History()).Retained().Part(0).Lists, wantLookups, outcome)
+		require.Equal(t, want, Of(b.History()).Retained().Part(0).MayExpire(0), outcome)
 	}
 }

@@ -1,5 +1,8 @@
 package recorded
 
+// This file defines the views of a run whose logs may remove records. Removal excuses that a
+// record is missing from a later read, and nothing else, so a view keeps every response.
+
 import (
 	"cmp"
 	"slices"
@@ -8,43 +11,86 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Retained returns a view of the run without the messages that retention removed. Each partition
-// begins at the highest log start offset that was reported after the faults (see StartOf). Sends
-// below it are marked Removed, and their messages are filtered from reads. Package retention checks
-// whether the removal was allowed. The ops stay as they were recorded.
+// Retained returns a view of the run for logs with retention or DeleteRecords. A message below the
+// final log start offset is marked Removed and is not Lost, unless responses show that it had
+// already lost its offset (see Replacement). Each read begins at the log start offset that it
+// reported. Package retention checks whether the removal was allowed.
 func (v *Run) Retained() *Run {
-	view := *v
-	view.original = v.Whole()
-	view.derived = new(sync.Map)
-	view.Sends, view.Reads, view.Lists, view.presence = slices.Clone(v.Sends), slices.Clone(v.Reads), slices.Clone(v.Lists), slices.Clone(v.presence)
-	view.Parts, view.parts = nil, make(map[int32]*Part)
-	for _, original := range v.Parts {
-		p := view.ensurePart(original.ID)
-		*p = *original
-		p.Start = v.StartOf(p)
-		for _, i := range p.Sends {
-			if s := &view.Sends[i]; s.Offset != histories.Unset && s.Offset < p.Start {
-				s.Removed, s.Offset, view.presence[i] = true, histories.Unset, atAckedOffset
-			}
+	view := v.newView()
+	view.hasRetention = true
+	if slices.ContainsFunc(v.Reads, func(r Read) bool { return r.Start > r.From }) {
+		view.Reads = slices.Clone(v.Reads)
+		for i := range view.Reads {
+			view.Reads[i].skipRemovedPrefix()
 		}
-		view.trimLookups(p)
 	}
-	for i := range view.Reads {
-		view.trimRead(&view.Reads[i])
+	for _, p := range view.Parts {
+		p.Start = v.StartOf(p)
+		p.maxStart = v.highestStart(p)
+	}
+	view.markRemoved()
+	return view
+}
+
+// newView returns a copy of the run with its own partitions.
+func (v *Run) newView() *Run {
+	view := *v
+	view.original, view.derived = v.Whole(), new(sync.Map)
+	view.Parts, view.parts = nil, make(map[int32]*Part)
+	for _, p := range v.Parts {
+		*view.ensurePart(p.ID) = *p
 	}
 	return &view
 }
 
-// Whole returns the original run of a Retained or Compacted view, or else the run itself.
+// skipRemovedPrefix advances the fetch offset to the log start offset. A read of several fetches
+// may have returned messages before the log start offset passed them.
+func (r *Read) skipRemovedPrefix() {
+	first := r.Start
+	if len(r.Msgs) > 0 {
+		first = min(first, r.Msgs[0].Offset)
+	}
+	r.From = max(r.From, first)
+}
+
+// Whole returns the original run of a Retained or Compacted view, or else the run itself. It has
+// the same responses, but counts removed messages as missing from the final log.
 func (v *Run) Whole() *Run { return cmp.Or(v.original, v) }
 
 // StartOf returns a partition's final log start offset: the highest that was reported after the
 // faults, to a client's final read or to a direct scan of a replica.
-func (v *Run) StartOf(p *Part) (start int64) {
-	for _, i := range p.fullReads {
+func (v *Run) StartOf(p *Part) int64 { return v.startOfReads(p.fullReads) }
+
+func (v *Run) startOfReads(reads []int32) (start int64) {
+	for _, i := range reads {
 		start = max(start, v.Reads[i].Start)
 	}
 	return start
+}
+
+// highestStart returns a bound on the log start offsets that the replicas of p ever had. It is
+// Never if the final one is unknown or below an earlier one, because a lost log may have had any.
+func (v *Run) highestStart(p *Part) int64 {
+	highest := max(p.maxDeleteOffset, v.startOfReads(p.Reads))
+	for _, i := range p.Lists {
+		if l := &v.Lists[i]; l.Stamp == histories.Earliest {
+			highest = max(highest, l.Offset)
+		}
+	}
+	if !p.Truth.Known || highest > p.Start {
+		return Never
+	}
+	return p.Start
+}
+
+// MayExpire reports whether a replica's log start offset may have passed an offset at some time. It
+// is false unless the run is Retained.
+func (p *Part) MayExpire(offset int64) bool { return p.maxStart > 0 && offset < p.maxStart }
+
+// MayOmit reports whether removal explains that a read lacks a message: the read reported a higher
+// log start offset, or the message is Compactable.
+func (v *Run) MayOmit(r *Read, m histories.Message) bool {
+	return v.hasRetention && m.Offset < r.Start || v.Compactable(v.SendOf(m.Value))
 }
 
 // DeletesRecords reports whether a client requested the deletion of records, whatever the outcome.
@@ -56,56 +102,4 @@ func (v *Run) addDeleteRecords(inv, done *histories.Op) {
 	if p := v.parts[inv.Part]; p != nil && (done == nil || done.Type != histories.Fail) {
 		p.maxDeleteOffset = max(p.maxDeleteOffset, inv.From)
 	}
-}
-
-// trimRead removes from a read the messages below the log start offset, and any duplicates of
-// messages that were acknowledged below it.
-func (v *Run) trimRead(r *Read) {
-	start := v.parts[r.Part].Start
-	r.From = max(r.From, r.Start)
-	if start == 0 {
-		return
-	}
-	below, hadMessages := r.From < start, len(r.Msgs) > 0
-	isRemoved := func(m histories.Message) bool {
-		s := v.SendOf(m.Value)
-		if s >= 0 && m.Offset < start && v.Sends[s].Offset == histories.Unset {
-			v.presence[s] = atAckedOffset // an unacknowledged message that retention removed is not lost
-		}
-		return m.Offset < start || s >= 0 && v.Sends[s].Removed
-	}
-	for len(r.Msgs) > 0 && isRemoved(r.Msgs[0]) {
-		r.Msgs = r.Msgs[1:]
-	}
-	if slices.ContainsFunc(r.Msgs, isRemoved) { // reads share their messages
-		r.Msgs = slices.DeleteFunc(slices.Clone(r.Msgs), isRemoved)
-	}
-	r.From = max(r.From, start)
-	if r.HW != histories.Unset {
-		r.HW = max(r.HW, start)
-	}
-	if len(r.Msgs) == 0 && (below || hadMessages) {
-		r.From = max(r.From, r.HW) // it must not look like a read that withholds messages
-	}
-}
-
-// trimLookups drops the lookups whose result depends on removed messages. That includes all
-// timestamp lookups if the final log is unknown, or if the log start offset was ever higher than
-// its final value.
-func (v *Run) trimLookups(p *Part) {
-	startMonotonic := p.Truth.Known && p.maxDeleteOffset <= p.Start &&
-		!slices.ContainsFunc(p.Reads, func(i int32) bool { return v.Reads[i].Start > p.Start })
-	for _, i := range p.Lists {
-		switch l := &v.Lists[i]; l.Stamp {
-		case histories.Earliest:
-			startMonotonic = startMonotonic && l.Offset <= p.Start
-		case histories.Latest:
-			l.Offset = max(l.Offset, p.Start)
-		}
-	}
-	p.Lists = slices.DeleteFunc(slices.Clone(p.Lists), func(i int32) bool {
-		l := &v.Lists[i]
-		below := l.Offset != histories.Unset && l.Offset < p.Start
-		return l.Stamp == histories.Earliest || l.Stamp != histories.Latest && (below || !startMonotonic)
-	})
 }

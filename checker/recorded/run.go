@@ -34,9 +34,8 @@ type Send struct {
 	Proc   int
 	Part   int32
 	Type   histories.Type // OK, Weak (under-replicated or unflushed), Fail, or Info (unknown)
-	// Removed means that the message was acknowledged below the log start offset. It then has no
-	// Offset, and counts as present in the final log. See Retained, and Compacted for aborted
-	// records.
+	// Removed means that retention or compaction may have removed the message, and that no response
+	// shows an earlier loss. It counts as present in the final log. See Retained and Compacted.
 	Removed bool
 	Node    string // the responding node, or else the request's target; may be empty
 	// Producer identifies the producer, and Seq is the send's position in that producer's order.
@@ -128,7 +127,7 @@ type Part struct {
 	Asked  Asked    // when final reads were attempted
 	// Interim has the successful scans during the workload, in order of completion. Each shows one replica
 	// from From to Next(), which may lag or end in an uncommitted tail. They are not in Run.Reads,
-	// Scans or Tried, and Retained and Compacted leave them as recorded.
+	// Scans or Tried.
 	Interim []Read
 	// Leader is the last recorded leader of the partition, or empty if it is unknown.
 	Leader string
@@ -141,12 +140,13 @@ type Part struct {
 	Over Over
 	// Brief means that the topic was created or deleted during the workload.
 	Brief bool
-	// Start is the log start offset, below which nothing is checked. It is 0 unless the run is
-	// Retained.
+	// Start is the final log start offset (see StartOf). It is 0 unless the run is Retained.
 	Start int64
 
-	fullReads       []int32 // finals and scans, indexes into Run.Reads
-	maxDeleteOffset int64   // the highest offset of a DeleteRecords that may have succeeded
+	fullReads       []int32  // finals and scans, indexes into Run.Reads
+	maxDeleteOffset int64    // the highest offset of a DeleteRecords that may have succeeded
+	maxStart        int64    // see highestStart
+	last            *lastLog // nil unless a view may lack some of its records
 
 	readBack        []int32 // the polls of the latest read-back, indexes into Run.Reads
 	readBackAttempt int64
@@ -235,6 +235,8 @@ type Run struct {
 	visibility []Visibility // by index of Send; nil without transactions
 
 	deletesRecords bool
+	hasRetention   bool // the run is Retained
+	hasCompaction  bool // the run is Compacted
 }
 
 // Sound is like Of, but validates the run for checkers that need unique message values. It fails if
@@ -314,7 +316,7 @@ func (v *Run) SentAt(value int64) int64 {
 }
 
 // InTruth reports whether the final log contains the i-th Send. It is false if the final log is
-// unknown.
+// unknown. In a Retained or Compacted view, it is also true for a removed message.
 func (v *Run) InTruth(i int32) bool { return v.presence[i] != absent }
 
 // Lost reports whether the i-th Send is missing from a known final log that was read after the send

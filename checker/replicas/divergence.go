@@ -21,9 +21,10 @@ type slot struct {
 
 // replica is one replica's log, from its scan: a direct read of that replica after the faults.
 type replica struct {
-	chain      recorded.Chain
-	log        recorded.Grid[slot]
-	nextOffset int64 // after the last message or transaction marker
+	chain        recorded.Chain
+	log          recorded.Grid[slot]
+	highestStart *recorded.Read // the chunk that reported the highest log start offset
+	nextOffset   int64          // after the last message or transaction marker
 }
 
 // checkDivergence compares every replica with a reference replica: the leader if its log is
@@ -66,13 +67,16 @@ func (cs *checkState) checkDivergence(p *recorded.Part) {
 
 // loadReplica indexes a replica's scan by offset.
 func (cs *checkState) loadReplica(c recorded.Chain) *replica {
-	r := &replica{chain: c}
+	r := &replica{chain: c, highestStart: &cs.run.Reads[c.Reads[0]]}
 	cs.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 		*r.log.At(m.Offset) = slot{m.Value, true}
 		r.nextOffset = max(r.nextOffset, m.Offset+1)
 	})
 	for _, i := range c.Reads {
 		r.nextOffset = max(r.nextOffset, cs.run.Reads[i].Resume)
+		if chunk := &cs.run.Reads[i]; chunk.Start > r.highestStart.Start {
+			r.highestStart = chunk
+		}
 	}
 	return r
 }
@@ -85,7 +89,7 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 	cs.run.Each(r.chain, func(m histories.Message, read *recorded.Read) {
 		at := ref.log.Get(m.Offset)
 		switch {
-		case m.Offset < from:
+		case m.Offset < from, !at.present && cs.mayHaveRemoved(ref, m):
 		case at.present && at.value != m.Value:
 			d.add(&d.conflicts, m, read)
 		case !at.present && ref.scannedPast(m.Offset):
@@ -96,7 +100,7 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 	})
 	cs.run.Each(ref.chain, func(m histories.Message, read *recorded.Read) {
 		switch {
-		case m.Offset < from, r.log.Get(m.Offset).present:
+		case m.Offset < from, r.log.Get(m.Offset).present, cs.mayHaveRemoved(r, m):
 		case r.scannedPast(m.Offset):
 			d.add(&d.holes, m, read)
 		case m.Offset >= r.chain.End && settled && r.chain.Complete:
@@ -110,6 +114,11 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 		cs.run.Reads[ref.chain.Reads[0]].Done, cs.run.Reads[r.chain.Reads[0]].Done)
 	d.anomaly.Explanation = d.explain(p, ref, r)
 	cs.findings.Add(d.anomaly)
+}
+
+// mayHaveRemoved reports whether retention or compaction explains that a replica lacks a message.
+func (cs *checkState) mayHaveRemoved(r *replica, m histories.Message) bool {
+	return cs.run.MayOmit(r.highestStart, m)
 }
 
 // lateArrivalFilter returns a predicate for messages that arrived late: the send had ended as

@@ -23,7 +23,7 @@ const matchesToCommit = 3
 // interimCheck checks the interim scans of one partition.
 type interimCheck struct {
 	*checkState
-	original *recorded.Run    // with the messages that retention removed later
+	original *recorded.Run    // in which removed messages are still Full
 	acked    []*recorded.Send // fully acknowledged, in order of offset
 	reported map[replicaOffset]bool
 }
@@ -113,7 +113,7 @@ func (c *interimCheck) ackOf(scan *recorded.Read, m histories.Message) *recorded
 
 // isCompactable reports whether compaction may have removed a message from the middle of a log.
 func (c *interimCheck) isCompactable(s *recorded.Send) bool {
-	return s.Txn != 0 && c.run.Sends[c.run.SendOf(s.Value)].Removed || c.cfg.Compacted != nil && c.cfg.Compacted(s.Value)
+	return c.run.Compactable(c.run.SendOf(s.Value)) || c.cfg.Compacted != nil && c.cfg.Compacted(s.Value)
 }
 
 func (c *interimCheck) report(scan *recorded.Read, values map[int64]int64, damaged []*recorded.Send, proof *recorded.Send) {

@@ -28,7 +28,8 @@ func (cs *checkState) checkReplicaCounts(p *recorded.Part) {
 	unscanned -= p.CompleteScans()
 	for _, s := range p.Sends {
 		send := &cs.run.Sends[s]
-		if !send.Full() || int(holders.Get(int64(s)).count)+unscanned >= cs.cfg.Copies {
+		hasExpired := send.Offset != histories.Unset && send.Offset < p.Start
+		if !send.Full() || hasExpired || int(holders.Get(int64(s)).count)+unscanned >= cs.cfg.Copies {
 			continue
 		}
 		// A promotion makes replicas truncate their divergent tails. That explains only messages

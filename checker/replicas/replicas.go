@@ -121,9 +121,9 @@ func (cs *checkState) checkRolledBackReads(p *recorded.Part) {
 			cs.findings.Add(checker.Anomaly{
 				Class: checker.RolledBackRead, Part: p.ID, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
 				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.Truth.Done},
-				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, but is missing from %s",
+				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, but %s",
 					m.Value, describeOutcome(send), r.Proc, recorded.OrSystem(r.Node),
-					m.Offset, p.ID, histories.Seconds(r.Return), p.Truth.Source),
+					m.Offset, p.ID, histories.Seconds(r.Return), finding.DescribeLoss(p, cs.run.Replacement(p, m))),
 			})
 		}
 	}

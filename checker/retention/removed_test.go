@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/delivery"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/histories/histtest"
@@ -22,23 +23,31 @@ func TestRemovedMessagesAreVerified(t *testing.T) {
 	}{
 		"read":               {func(b *histtest.Builder) { poll(b, 10, 11) }, checker.Valid},
 		"never read":         {func(b *histtest.Builder) { poll(b, 10) }, checker.Unknown},
-		"duplicated":         {func(b *histtest.Builder) { poll(b, 10, 11, 11) }, checker.Unknown},
-		"phantom":            {func(b *histtest.Builder) { poll(b, 10, 11, 99) }, checker.Unknown},
-		"acknowledged twice": {replace, checker.Unknown},
+		"duplicated":         {func(b *histtest.Builder) { poll(b, 10, 11, 11) }, checker.Invalid},
+		"phantom":            {func(b *histtest.Builder) { poll(b, 10, 11, 99) }, checker.Invalid},
+		"acknowledged twice": {replace, checker.Invalid},
 		"replaced":           {func(b *histtest.Builder) { replace(b); poll(b, 10, 12) }, checker.Invalid},
 	} {
 		b := histtest.New()
 		sendEverySecond(b, 2)
 		c.build(b)
 		completeRead(b.Final(3, 0, 0), 3)
-		run := recorded.Of(b.History())
-		res := retention.New(run, contract.Retention{Removes: true, Verify: true}, 1).Check(t.Context(), run)
-		require.Equal(t, c.want, res.Verdict, name)
-		if c.want == checker.Invalid {
-			require.Len(t, res.Anomalies, 1)
-			require.Equal(t, []int64{11}, res.Anomalies[0].Values)
-		}
+		run := recorded.Of(b.History()).Retained()
+		report := checker.Run(t.Context(), run, delivery.New(), retention.New(run, contract.Retention{Removes: true, Verify: true}, 1))
+		require.Equal(t, c.want, report.Verdict, name)
+		require.LessOrEqual(t, report.Count(checker.LostWrite), 1, name)
 	}
+}
+
+func TestOverwritesAreReportedWithoutView(t *testing.T) {
+	b := histtest.New()
+	sendEverySecond(b, 2)
+	b.Send(1, 0, 12).OK(1)
+	completeRead(b.Final(3, 0, 0), 2)
+	run := recorded.Of(b.History())
+	res := retention.NewWithOverwrites(run, contract.Retention{Removes: true}, 1, func(int32) bool { return true }).Check(t.Context(), run)
+	require.Len(t, res.Anomalies, 1)
+	require.Equal(t, []int64{11}, res.Anomalies[0].Values)
 }
 
 func TestEarlyRemovalIsInconclusiveIfPolicyIsUncertain(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package retention checks that a system removes only messages that exceed the age or size limit,
-// or that a client deleted with DeleteRecords. The other checkers ignore messages below the log
-// start offset (recorded.Run.Retained), so only this one validates that offset.
+// or that a client deleted with DeleteRecords. The other checkers accept that a read lacks the
+// messages below its log start offset (recorded.Run.Retained), so only this one validates that offset.
 //
 // It does not check that anything is removed at all. The definitions are in docs/anomalies.md.
 package retention
@@ -21,20 +21,27 @@ import (
 // truncation of a log's tail cannot explain such a loss.
 const Premature checker.Kind = "premature-removal"
 
-// New returns the checker of a run, which must not be a Retained view. groups is the number of
-// replication groups. Each group has one log.
+// New returns the checker of a run, or of its Retained view. groups is the number of replication
+// groups. Each group has one log.
 func New(run *recorded.Run, policy contract.Retention, groups int) checker.Checker {
 	return NewWithOverwrites(run, policy, groups, func(int32) bool { return false })
 }
 
 // NewWithOverwrites is like New, and also reports the messages that were overwritten before their
-// offsets were removed. It does so in the partitions for which forbidsLoss is true.
+// offsets were removed. It does so in the partitions for which forbidsLoss is true. Package
+// delivery reports those in a Retained view, so use New with it.
 func NewWithOverwrites(run *recorded.Run, policy contract.Retention, groups int, forbidsLoss func(part int32) bool) checker.Checker {
-	return &retentionChecker{run: run, policy: policy, groups: max(1, groups), forbidsLoss: forbidsLoss}
+	c := &retentionChecker{run: run.Whole(), view: run, policy: policy, groups: max(1, groups), forbidsLoss: forbidsLoss}
+	if run == run.Whole() { // the caller has no view for package delivery to check
+		c.view = run.Retained()
+		c.forbidsLoss = func(part int32) bool { return policy.Verify || forbidsLoss(part) }
+	}
+	return c
 }
 
 type retentionChecker struct {
 	run         *recorded.Run
+	view        *recorded.Run // Retained
 	policy      contract.Retention
 	groups      int
 	forbidsLoss func(part int32) bool
@@ -75,12 +82,12 @@ func (c *retentionChecker) Check(context.Context, histories.Reader) checker.Resu
 		}
 	}
 	c.checkRemovedSegments(&set, deletes)
-	for _, p := range c.run.Parts {
-		switch {
-		case c.policy.Verify:
-			c.verifyRemoved(&set, p)
-		case c.forbidsLoss(p.ID):
-			c.checkOverwrites(&set, p)
+	for _, p := range c.view.Parts {
+		if c.policy.Verify && p.Start > 0 {
+			c.requireReads(&set, p)
+		}
+		if c.forbidsLoss(p.ID) {
+			c.reportReplaced(&set, p)
 		}
 	}
 	if c.unbounded {
@@ -126,6 +133,8 @@ func (c *retentionChecker) checkLogStart(set *finding.Set, l *logGrowth, resp re
 		case c.mayRemove(s.Call, resp.done.Time, l.maxBytesBetween(s.Call, resp.done.Time)),
 			c.mayRemove(s.Call, resp.done.Time, c.maxBytesWithDuplicates(l, p.ID, s.Call, resp.done.Time)):
 			expired = max(expired, s.Offset)
+			continue
+		case f == histories.Final && c.view.Lost(i): // it was lost before its offset was removed
 			continue
 		case c.policy.Repeats < 0 && c.policy.Bytes >= 0 && c.run.CompleteNodeLog().Len() == 0:
 			c.unbounded = true

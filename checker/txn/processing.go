@@ -10,6 +10,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -137,20 +138,17 @@ func (k *checkState) offsetAdvances(o *offsetHistory) []offsetAdvance {
 
 // findSkipped reports the committed records of p that the group passed without output.
 func (k *checkState) findSkipped(p *recorded.Part, o *offsetHistory, inputs []inputState) {
-	advances, start := k.offsetAdvances(o), int64(0)
-	for _, i := range p.Reads {
-		start = max(start, k.run.Reads[i].Start)
-	}
+	advances, starts := k.offsetAdvances(o), evidence.LogStartsOf(k.run, p)
 	var skipped []histories.Message // consecutive ones with the same cause
 	var advance offsetAdvance
 	var attempt processingAttempt
-	k.run.Each(p.Committed, func(m histories.Message, _ *recorded.Read) {
+	k.eachCommitted(p, func(m histories.Message, _ *recorded.Read) {
 		s := k.run.SendOf(m.Value)
-		if s < 0 || inputs[s].mayHaveOutput || m.Offset < start || k.run.MayHide(s) {
+		if s < 0 || inputs[s].mayHaveOutput || k.run.MayHide(s) {
 			return
 		}
 		n := sort.Search(len(advances), func(i int) bool { return advances[i].Offset > m.Offset })
-		if n == len(advances) {
+		if n == len(advances) || m.Offset < starts.Before(advances[n].Done) {
 			return
 		}
 		if current := o.responsibleAttempt(advances[n], m, inputs[s].noOutput); advances[n] != advance || current.txn != attempt.txn {
@@ -160,6 +158,17 @@ func (k *checkState) findSkipped(p *recorded.Part, o *offsetHistory, inputs []in
 		skipped = append(skipped, m)
 	})
 	k.reportSkipped(skipped, advance, attempt)
+}
+
+// eachCommitted calls do for the records of p that read_committed consumers must receive, including
+// those that were removed later.
+func (k *checkState) eachCommitted(p *recorded.Part, do func(histories.Message, *recorded.Read)) {
+	k.view.EachRemoved(k.view.Part(p.ID), func(m histories.Message, r *recorded.Read) {
+		if s := k.run.SendOf(m.Value); k.records[s].missedBy == 0 {
+			do(m, r)
+		}
+	})
+	k.run.Each(p.Committed, do)
 }
 
 // responsibleAttempt returns the attempt that explains a skipped input. If no attempt committed,
@@ -186,10 +195,14 @@ func (k *checkState) reportSkipped(skipped []histories.Message, advance offsetAd
 		return
 	}
 	first := k.run.SendOf(skipped[0].Value)
+	storedBy := k.run.Sends[first].Done
+	if r := k.firstRead(first); r != nil {
+		storedBy = r.Done
+	}
 	a := checker.Anomaly{
 		Class:     checker.SkippedMessage,
 		Part:      advance.Part,
-		Witnesses: []int64{advance.Invoke, advance.Done, k.firstRead(first).Done},
+		Witnesses: []int64{advance.Invoke, advance.Done, storedBy},
 	}
 	reason := "no transaction processed it"
 	if t := attempt.txn; t != nil {

@@ -47,8 +47,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	run = run.Whole() // a read of an aborted record counts even if retention removes it later
-	k := &checkState{Config: c.cfg, run: run, txns: make([]transaction, len(run.Txns)), inits: initsByID(run)}
+	k := &checkState{Config: c.cfg, run: run.Whole(), view: run, txns: make([]transaction, len(run.Txns)), inits: initsByID(run)}
 	for i := range k.txns {
 		k.txns[i].Txn = &run.Txns[i]
 	}
@@ -68,7 +67,8 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 // checkState is the state of one call of Check.
 type checkState struct {
 	Config
-	run     *recorded.Run
+	run     *recorded.Run // in which a committed record is Gone even if compaction removed it
+	view    *recorded.Run // may be Retained or Compacted
 	txns    []transaction // parallel to run.Txns
 	records []record      // parallel to run.Sends
 	offsets []*offsetHistory

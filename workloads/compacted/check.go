@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -61,6 +62,7 @@ type partition struct {
 	byKey   map[int64][]*write
 	final   *histories.Op            // the final read; nil: none succeeded after the last acknowledgement
 	scans   map[string]*histories.Op // the final read of each replica, by node; nil: none succeeded
+	log     *recorded.Run            // see asExpiredLog; nil unless an offset was acknowledged twice
 }
 
 // Check implements checker.Checker.
@@ -82,7 +84,11 @@ func (compactionChecker) Check(ctx context.Context, h histories.Reader) checker.
 			return checker.Result{Reason: err.Error()}
 		}
 	}
+	log := sync.OnceValue(func() *recorded.Run { return asExpiredLog(run) })
 	for _, id := range slices.Sorted(maps.Keys(parts)) {
+		if parts[id].hasReusedOffset() {
+			parts[id].log = log()
+		}
 		parts[id].check(id)
 	}
 	res.Anomalies = append(res.Anomalies, interimDivergences(ctx, run, parts)...)
@@ -198,12 +204,25 @@ func (p *partition) checkKey(key int64, last record, byOffset map[int64]int64) {
 		case offset >= p.final.HW:
 			problem = fmt.Sprintf("the partition ends at offset %d", p.final.HW)
 		case last.offset > offset, !last.hasValue() && p.mayBeDeleted(key, offset):
-			p.res.Figures[metricCompacted]++
+			p.checkCompacted(w)
 			continue
 		}
 		p.report(checker.LostWrite, fmt.Sprintf("%s %d of key %d was acknowledged at offset %d at %s, but %s in the final read",
 			w.F, w.Value, key, offset, histories.Seconds(w.done.Time), problem), w, p.final)
 	}
+}
+
+// checkCompacted checks a write that compaction may have removed. That explains its absence, but not
+// another write at its offset.
+func (p *partition) checkCompacted(w *write) {
+	other := p.replacementOf(w)
+	if other == nil {
+		p.res.Figures[metricCompacted]++
+		return
+	}
+	text := fmt.Sprintf("%s %d of key %d was acknowledged at offset %d at %s, but %s %d took that offset before it was compacted",
+		w.F, w.Value, w.Key, w.done.Offset, histories.Seconds(w.done.Time), other.F, other.Value)
+	p.report(checker.LostWrite, text, w, other.Op, other.done, p.final)
 }
 
 // mayBeDeleted reports whether a key may have had a tombstone at or after an offset. Tombstones

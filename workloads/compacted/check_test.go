@@ -105,3 +105,24 @@ func TestMissingEvidenceIsUnknown(t *testing.T) {
 	b.Scan(21, "n2", 0, 0).Fail()
 	unknown("no complete scan")
 }
+
+// A write to key 1 is acknowledged at the offset of each later write in turn. Compaction explains that
+// neither is in the final read, but not that they share an offset.
+func TestCompactionHidesNoOverwrite(t *testing.T) {
+	for _, offset := range []int64{0, 1, 2, 3, 6, 7} {
+		b := histtest.New()
+		put := histories.New(histories.Invoke, 30, histories.Put)
+		put.Key, put.Value = 1, 77
+		b.Did(put)
+		put.Type, put.Offset = histories.OK, offset
+		b.Did(put)
+		for _, op := range writeHistory().History() {
+			b.Did(op)
+		}
+		b.Final(20, 0, 0).OK(highWatermark, records(4, 7)...)
+		res := compactionChecker{}.Check(t.Context(), b.History())
+		require.Len(t, res.Anomalies, 1, offset)
+		require.Equal(t, checker.LostWrite, res.Anomalies[0].Class, offset)
+		require.Equal(t, []int64{77}, res.Anomalies[0].Values, offset)
+	}
+}

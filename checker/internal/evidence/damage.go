@@ -36,7 +36,7 @@ func (d *Damage) FormOf(value int64) LossForm { return d.forms.Get(value) }
 func (d *Damage) IsDisplaced(offset int64) bool { return d.displaced.Get(offset) }
 
 func (p *Partition) classifyDamage() *Damage {
-	d := &Damage{displaced: displacedOffsets(p.run.Whole(), p.part)}
+	d := &Damage{displaced: displacedOffsets(p.run, p.part)}
 	form := LogStart
 	firstSurvivorAck := int64(histories.Never) // a history index; it ends the current range of losses
 	for _, i := range p.part.Sends {
@@ -44,7 +44,7 @@ func (p *Partition) classifyDamage() *Damage {
 		switch {
 		case s.Type != histories.OK:
 			continue
-		case s.Removed || p.run.InTruth(i):
+		case p.run.InTruth(i):
 			firstSurvivorAck = min(firstSurvivorAck, s.Done)
 			continue
 		case d.IsDisplaced(s.Offset):

@@ -48,5 +48,5 @@ func Of(run *recorded.Run, id int32) *Partition {
 	}).(*Partition)
 }
 
-// survived reports whether the final log has the i-th send at its acknowledged offset.
-func (p *Partition) survived(i int32) bool { return p.run.InTruth(i) && !p.run.Moved(i) }
+// survived reports whether the i-th send kept its acknowledged offset.
+func (p *Partition) survived(i int32) bool { return p.run.Survived(i) }

@@ -9,7 +9,7 @@ import (
 )
 
 type readIndex struct {
-	lastServed map[string]*recorded.Grid[int64] // node -> value -> when a poll last returned it
+	lastServed map[string]*recorded.Grid[int32] // node -> value -> the last poll of it, as an index into Part.Reads + 1
 	occupied   recorded.Grid[bool]              // the offsets that hold a message in the final log
 	finalEnd   int64                            // one past the last of them
 
@@ -19,7 +19,7 @@ type readIndex struct {
 }
 
 func (p *Partition) indexReads() *readIndex {
-	x := &readIndex{lastServed: make(map[string]*recorded.Grid[int64])}
+	x := &readIndex{lastServed: make(map[string]*recorded.Grid[int32])}
 	for _, c := range p.part.Truth.Chains {
 		p.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 			*x.occupied.At(m.Offset) = true
@@ -32,11 +32,11 @@ func (p *Partition) indexReads() *readIndex {
 			continue
 		}
 		if x.lastServed[poll.Node] == nil {
-			x.lastServed[poll.Node] = new(recorded.Grid[int64])
+			x.lastServed[poll.Node] = new(recorded.Grid[int32])
 		}
 		served := x.lastServed[poll.Node]
 		for _, m := range poll.Msgs {
-			*served.At(m.Value) = poll.Return
+			*served.At(m.Value) = int32(i) + 1
 		}
 	}
 	x.highWatermarks = intervals.New(len(p.part.Reads), func(i int) intervals.Interval { return intervals.At(p.read(i).HW) })
@@ -63,22 +63,32 @@ func (p *Partition) readsBefore(t int64) int {
 
 // LastServed returns when a poll last returned a message, or 0.
 func (p *Partition) LastServed(value int64) (at int64) {
-	for _, served := range p.reads().lastServed {
-		at = max(at, served.Get(value))
+	for node := range p.reads().lastServed {
+		if poll := p.LastPollOf(node, value); poll != nil {
+			at = max(at, poll.Return)
+		}
 	}
 	return at
 }
 
 // Served reports whether a node returned a message to a poll.
 func (p *Partition) Served(node string, value int64) bool {
+	return p.LastPollOf(node, value) != nil
+}
+
+// LastPollOf returns the last poll to which a node returned a message, or nil.
+func (p *Partition) LastPollOf(node string, value int64) *recorded.Read {
 	served := p.reads().lastServed[node]
-	return served != nil && served.Get(value) > 0
+	if served == nil || served.Get(value) == 0 {
+		return nil
+	}
+	return p.read(int(served.Get(value)) - 1)
 }
 
 // IsHole reports whether the final log goes past an offset, and has no message at it.
 func (p *Partition) IsHole(offset int64) bool {
 	x := p.reads()
-	return offset < x.finalEnd && !x.occupied.Get(offset)
+	return offset >= p.part.Start && offset < x.finalEnd && !x.occupied.Get(offset)
 }
 
 // MaxHighWatermark returns the largest high watermark that a read reported in [from, to), or 0.

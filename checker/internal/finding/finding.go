@@ -4,6 +4,7 @@ package finding
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -122,6 +123,18 @@ func AnomalyForSend(class checker.Class, s *recorded.Send, witnesses ...int64) c
 		a.Offsets = []int64{s.Offset}
 	}
 	return a
+}
+
+// DescribeLoss returns a phrase that says how the loss of a message of p is known. replacement is the
+// result of recorded.Run.Replacement.
+func DescribeLoss(p *recorded.Part, replacement recorded.Claim) string {
+	switch {
+	case replacement.Op == 0:
+		return "is missing from " + p.Truth.Source
+	case replacement.Value == histories.Unset:
+		return fmt.Sprintf("is missing from a later read (op %d), made before that offset was removed", replacement.Op)
+	}
+	return fmt.Sprintf("was overwritten by message %d (op %d) before that offset was removed", replacement.Value, replacement.Op)
 }
 
 // Violation completes an anomaly that has Rule, Statement, At and Detail with its class and

@@ -20,11 +20,9 @@ import (
 // compaction later removed.
 type partitionLog struct {
 	*List
-	*evidence.Partition // of fullRun
-	fullRun             *recorded.Run
-	part                *recorded.Part       // belongs to fullRun
-	logStartOffset      int64                // retention removed the offsets below it
-	final               recorded.Grid[int32] // the send index plus one at each offset; 0 if none
+	*evidence.Partition
+	part  *recorded.Part
+	final recorded.Grid[int32] // the send index plus one at each offset; 0 if none
 
 	survivors          []*recorded.Send            // acknowledged records that kept their offset, in offset order
 	ackedBy            map[string][]*recorded.Send // the survivors by node, if that is known
@@ -55,8 +53,8 @@ type sighting struct {
 
 func (ls *List) readPartition(p *recorded.Part) *partitionLog {
 	pl := &partitionLog{
-		List: ls, fullRun: ls.run.Whole(), part: p, logStartOffset: ls.run.Part(p.ID).Start,
-		Partition:        evidence.Of(ls.run.Whole(), p.ID),
+		List: ls, part: p,
+		Partition:        evidence.Of(ls.run, p.ID),
 		firstFinalOffset: make(map[int64]int64),
 	}
 	pl.final = pl.finalContents()
@@ -64,7 +62,7 @@ func (ls *List) readPartition(p *recorded.Part) *partitionLog {
 	pl.compareReads()
 	if len(pl.lostRecords) > 0 {
 		for _, offset := range slices.Backward(pl.final.Keys()) {
-			pl.firstFinalOffset[pl.fullRun.Sends[pl.final.Get(offset)-1].Value] = offset
+			pl.firstFinalOffset[pl.run.Sends[pl.final.Get(offset)-1].Value] = offset
 		}
 	}
 	pl.findBoundaries()
@@ -77,7 +75,9 @@ func (pl *partitionLog) isDisplaced(i int32, offset, index int64) bool {
 	if occupant := pl.final.Get(offset); occupant != 0 {
 		return occupant != i+1
 	}
-	return pl.part.Truth.Known && offset >= pl.logStartOffset && index < pl.part.Truth.Began && !pl.run.Sends[i].Removed
+	mayBeRemoved := pl.run.InTruth(i) && (offset < pl.part.Start || pl.run.Compactable(i))
+	isReplaced := pl.run.Replacement(pl.part, histories.Message{Offset: offset, Value: pl.run.Sends[i].Value}).Op != 0
+	return isReplaced || pl.part.Truth.Known && index < pl.part.Truth.Began && !mayBeRemoved
 }
 
 // compareAcks sorts the partition's sends into survivors, lost writes, and sends with no known
@@ -85,9 +85,9 @@ func (pl *partitionLog) isDisplaced(i int32, offset, index int64) bool {
 func (pl *partitionLog) compareAcks() {
 	var lowest *recorded.Send // the later acknowledgement with the lowest offset
 	for _, i := range slices.Backward(pl.part.Sends) {
-		s := &pl.fullRun.Sends[i]
+		s := &pl.run.Sends[i]
 		if s.Offset == histories.Unset {
-			if s.Type != histories.Fail && !pl.fullRun.InTruth(i) {
+			if s.Type != histories.Fail && !pl.run.InTruth(i) {
 				pl.unlocatedSendTimes = append(pl.unlocatedSendTimes, s.Call)
 			}
 			continue
@@ -95,10 +95,10 @@ func (pl *partitionLog) compareAcks() {
 		switch {
 		case pl.isDisplaced(i, s.Offset, s.Done):
 			pl.unlocatedSendTimes = append(pl.unlocatedSendTimes, s.Call)
-			if s.Type == histories.OK || pl.fullRun.InTruth(i) {
+			if s.Type == histories.OK || pl.run.InTruth(i) {
 				pl.recordLoss(i, s.Offset, s.Return, sighting{node: s.Node, call: s.Call})
 			}
-		case pl.fullRun.InTruth(i):
+		case pl.run.Whole().InTruth(i):
 			pl.survivors = append(pl.survivors, s)
 		case lowest != nil && lowest.Offset <= s.Offset && lowest.Invoke > s.Done:
 			pl.unlocatedSendTimes = append(pl.unlocatedSendTimes, s.Call) // a marker may have taken its offset
@@ -117,7 +117,7 @@ func (pl *partitionLog) compareAcks() {
 // has.
 func (pl *partitionLog) compareReads() {
 	for _, n := range pl.part.Reads {
-		r := &pl.fullRun.Reads[n]
+		r := &pl.run.Reads[n]
 		seen := sighting{node: r.Node, call: r.Call}
 		for _, m := range slices.Backward(r.Msgs) {
 			switch i := pl.sendOf(m); {
@@ -127,8 +127,8 @@ func (pl *partitionLog) compareReads() {
 					seen.newestSurvivorSent = pl.newestSurvivorSendTime(r)
 				}
 				pl.recordLoss(i, m.Offset, r.Return, seen)
-			case !seen.precedesSurvivor && pl.fullRun.InTruth(i):
-				s := &pl.fullRun.Sends[i]
+			case !seen.precedesSurvivor && pl.run.Survived(i):
+				s := &pl.run.Sends[i]
 				seen.precedesSurvivor = s.Offset == m.Offset && s.Node == r.Node && s.Done < r.Done
 			}
 		}
@@ -139,8 +139,8 @@ func (pl *partitionLog) compareReads() {
 func (pl *partitionLog) newestSurvivorSendTime(r *recorded.Read) int64 {
 	newest := int64(-1)
 	for _, m := range r.Msgs {
-		if i := pl.sendOf(m); i != noSend && pl.fullRun.InTruth(i) && pl.final.Get(m.Offset) == i+1 {
-			newest = max(newest, pl.fullRun.Sends[i].Call)
+		if i := pl.sendOf(m); i != noSend && pl.run.InTruth(i) && pl.final.Get(m.Offset) == i+1 {
+			newest = max(newest, pl.run.Sends[i].Call)
 		}
 	}
 	return newest
@@ -148,7 +148,7 @@ func (pl *partitionLog) newestSurvivorSendTime(r *recorded.Read) int64 {
 
 // recordLoss records that the i-th send was lost from an offset that it had at the given time.
 func (pl *partitionLog) recordLoss(i int32, offset, at int64, seen sighting) {
-	r := record{pl.part.ID, offset, pl.fullRun.Sends[i].Value}
+	r := record{pl.part.ID, offset, pl.run.Sends[i].Value}
 	earlier := pl.sightings.get(r)
 	if !earlier.exists {
 		pl.lostRecords = append(pl.lostRecords, lostRecord{r, i, at})
@@ -161,41 +161,43 @@ func (pl *partitionLog) recordLoss(i int32, offset, at int64, seen sighting) {
 
 // sendOf returns the index of the send of a message, or -1 unless it was sent to this partition.
 func (pl *partitionLog) sendOf(m histories.Message) int32 {
-	if i := pl.fullRun.SendOf(m.Value); i >= 0 && pl.fullRun.Sends[i].Part == pl.part.ID {
+	if i := pl.run.SendOf(m.Value); i >= 0 && pl.run.Sends[i].Part == pl.part.ID {
 		return i
 	}
 	return noSend
 }
 
-// finalContents returns the send at each offset, as its index plus one. Where no final read covers an
-// offset, the last response about it decides.
+// finalContents returns the send at each offset, as its index plus one. Without a final read, the
+// last response about an offset decides.
 func (pl *partitionLog) finalContents() (final recorded.Grid[int32]) {
-	finalRead, start := &pl.part.Truth, pl.logStartOffset
+	finalRead := &pl.part.Truth
 	var latest recorded.Grid[int64]
 	claim := func(i int32, offset, op int64) {
-		if i >= 0 && offset != histories.Unset && (!finalRead.Known || offset < start) && op > latest.Get(offset) {
+		if i >= 0 && offset != histories.Unset && op > latest.Get(offset) {
 			*final.At(offset), *latest.At(offset) = i+1, op
 		}
 	}
-	if !finalRead.Known || start > 0 {
+	if !finalRead.Known {
 		for _, i := range pl.part.Sends {
-			claim(i, pl.fullRun.Sends[i].Offset, pl.fullRun.Sends[i].Done)
+			claim(i, pl.run.Sends[i].Offset, pl.run.Sends[i].Done)
 		}
 		for _, n := range pl.part.Reads {
-			for _, m := range pl.fullRun.Reads[n].Msgs {
-				claim(pl.sendOf(m), m.Offset, pl.fullRun.Reads[n].Done)
+			for _, m := range pl.run.Reads[n].Msgs {
+				claim(pl.sendOf(m), m.Offset, pl.run.Reads[n].Done)
 			}
 		}
 	}
+	place := func(m histories.Message, _ *recorded.Read) { *final.At(m.Offset) = pl.sendOf(m) + 1 }
+	pl.run.EachRemoved(pl.part, place)
 	for _, c := range finalRead.Chains {
-		pl.fullRun.Each(c, func(m histories.Message, _ *recorded.Read) { *final.At(m.Offset) = pl.sendOf(m) + 1 })
+		pl.run.Each(c, place)
 	}
 	return final
 }
 
 // writeAt describes the write of a lost record.
 func (pl *partitionLog) writeAt(r lostRecord) lostWrite {
-	s := &pl.fullRun.Sends[r.send]
+	s := &pl.run.Sends[r.send]
 	w := lostWrite{record: r.record, send: r.send, sent: s.Call, presentAt: r.presentAt}
 	w.Case = contract.Case{Group: pl.Group(s.Part), Began: s.Call, Seen: histories.Never}
 	if s.Type == histories.OK && s.Offset == r.offset {
@@ -207,7 +209,7 @@ func (pl *partitionLog) writeAt(r lostRecord) lostWrite {
 // canCauseLoss reports whether a permit's mechanism can have removed a record that no checker
 // reports as a lost write.
 func (pl *partitionLog) canCauseLoss(p *contract.Permit, w *lostWrite) bool {
-	s := &pl.fullRun.Sends[w.send]
+	s := &pl.run.Sends[w.send]
 	finalOffset, moved := pl.firstFinalOffset[w.value]
 	switch {
 	case moved && !pl.MayRetry(s.Value), !pl.canAffectPartition(p, w.part):
@@ -228,7 +230,7 @@ func (pl *partitionLog) canCauseLoss(p *contract.Permit, w *lostWrite) bool {
 	// A producer stops retrying once it has a response, so a later copy needs a delayed request.
 	previous := pl.final.Get(finalOffset - 1)
 	afterResponse := s.Offset == w.offset && finalOffset > w.offset ||
-		previous != 0 && pl.fullRun.Sends[previous-1].Invoke > s.Done
+		previous != 0 && pl.run.Sends[previous-1].Invoke > s.Done
 	if moved && s.Type != histories.Info && afterResponse {
 		w.candidate.markInconclusive(p, reasonStoredLate)
 		return false

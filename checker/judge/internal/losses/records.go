@@ -104,7 +104,7 @@ func (ls *List) namesUniqueMessage(a *checker.Anomaly) bool {
 func (ls *List) Protected(send int32, c contract.Case) bool {
 	w := lostWrite{record: record{offset: histories.Unset}, Case: c, send: send, sent: c.Began, acked: true, reported: true}
 	if send != noSend {
-		s := &ls.run.Whole().Sends[send]
+		s := &ls.run.Sends[send]
 		w.record = record{s.Part, s.Offset, s.Value}
 		if l := ls.records.get(w.record); l != nil {
 			return l.Ruling.Status == Forbidden
@@ -130,7 +130,7 @@ func (ls *List) reportedWrite(a *checker.Anomaly) lostWrite {
 	w.send, w.Group = ls.run.SendOf(w.value), ls.Group(a.Part)
 	w.Began, w.Seen = Period(ls.run, a)
 	if w.send != noSend {
-		s := &ls.run.Whole().Sends[w.send]
+		s := &ls.run.Sends[w.send]
 		w.sent, w.presentAt = s.Call, s.Call
 		if s.Type == histories.OK {
 			w.acknowledge(s)
@@ -159,16 +159,16 @@ func (w *lostWrite) acknowledge(s *recorded.Send) {
 // addPartitions lists the losses of topic partitions, queues and registers.
 func (ls *List) addPartitions(report *checker.Report) {
 	var lost []*lostWrite
-	reported := recordMap[bool]{run: ls.run.Whole()}
+	reported := recordMap[bool]{run: ls.run}
 	for a := range report.All() {
-		if a.Class == checker.LostWrite || a.Class == checker.RolledBackRead {
+		if isLoss := a.Class == checker.LostWrite || a.Class == checker.RolledBackRead; isLoss && a.Kind != checker.Unlisted {
 			w := new(ls.reportedWrite(a))
 			lost = append(lost, w)
 			reported.set(w.record, true)
 		}
 	}
 	ls.parts = make(map[int32]*partitionLog)
-	for _, p := range ls.run.Whole().Parts {
+	for _, p := range ls.run.Parts {
 		if len(p.Sends) == 0 {
 			continue
 		}
@@ -194,7 +194,7 @@ func (ls *List) addPartitions(report *checker.Report) {
 		}
 	}
 	for _, w := range forbidden { // deduplication depends on the other losses
-		d := decision{Ruling: MostLenient(Ruling{DenialReason: w.candidate.denialReason}, ls.decideDeduplicated(w))}
+		d := decision{Ruling: MostLenient(Ruling{DenialReason: w.candidate.denialReason}, ls.decideDeduplicated(w), ls.decideByRival(w))}
 		if w.reported || d.Status != Forbidden {
 			previous = ls.addRecord(w, d, previous)
 		}
@@ -384,6 +384,24 @@ func (ls *List) lossOf(w *lostWrite, d decision) Loss {
 	}
 	l.Earliest, l.Latest = max(l.Earliest, from-ls.detectionLag), min(l.Latest, until)
 	return l
+}
+
+// decideByRival rules on a write whose offset went to another message, and was then removed. The
+// responses may not show which of the two was lost, so a logged loss of the other leaves it open.
+func (ls *List) decideByRival(w *lostWrite) Ruling {
+	log := ls.parts[w.part]
+	if log == nil {
+		return Ruling{}
+	}
+	rival := ls.run.Replacement(log.part, histories.Message{Offset: w.offset, Value: w.value})
+	send := ls.run.SendOf(rival.Value)
+	if rival.Op == 0 || send == noSend {
+		return Ruling{}
+	}
+	if l := ls.loggedLoss(new(log.writeAt(lostRecord{record: record{w.part, w.offset, rival.Value}, send: send}))); l != nil {
+		return l.Ruling.Unproven()
+	}
+	return Ruling{}
 }
 
 // decideDeduplicated applies the ReusedEpoch exemption to a write.

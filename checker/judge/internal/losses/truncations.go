@@ -37,7 +37,7 @@ func (pl *partitionLog) boundariesOf(w *lostWrite) (all []*termBoundary) {
 	if seen.precedesSurvivor {
 		return nil
 	}
-	s := &pl.fullRun.Sends[w.send]
+	s := &pl.run.Sends[w.send]
 	inNewLog := func(b *termBoundary) bool {
 		served := seen.call > pl.firstAckAfter(seen.node, b) || seen.newestSurvivorSent > b.after.Return
 		return served || s.Offset == w.offset && s.Return > pl.firstAckAfter(s.Node, b)
@@ -81,11 +81,11 @@ func (pl *partitionLog) firstAckAfter(node string, b *termBoundary) int64 {
 // findBoundaries fills pl.boundaries and pl.ackedBy, and attributes lost writes to the boundaries.
 func (pl *partitionLog) findBoundaries() {
 	// Two placeholders stand for the empty log and for the final read.
-	first := &pl.fullRun.Sends[pl.part.Sends[0]]
+	first := &pl.run.Sends[pl.part.Sends[0]]
 	before := &recorded.Send{Offset: -1, Node: first.Node, Return: first.Call}
 	end := &recorded.Send{Offset: Unbounded, Call: histories.Never, Return: histories.Never}
 	for _, c := range pl.part.Truth.Chains {
-		r := &pl.fullRun.Reads[c.Reads[len(c.Reads)-1]]
+		r := &pl.run.Reads[c.Reads[len(c.Reads)-1]]
 		end = &recorded.Send{Offset: c.End, Node: r.Node, Call: r.Call, Return: r.Return}
 	}
 	until := int64(0)

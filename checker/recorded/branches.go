@@ -1,0 +1,206 @@
+package recorded
+
+// This file decides which of several records at a removed offset was there last. The responses prove
+// that the others were lost.
+//
+// The latest response about the offset does not tell, because a deposed leader can acknowledge an
+// offset after its successor did. But by Raft's Log Matching property, a record lasts at least as
+// long as any that follows it in the same log. So the search visits the offsets in descending order,
+// and passes each record's lifetime on to the earlier records of the same read or branch.
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// minReelectionTime is the shortest pause, in ns, in which a node may have followed another leader.
+// If two nodes alternate faster than that, one of them is a deposed leader.
+const minReelectionTime = int64(1e9)
+
+// branch is a sequence of acknowledgements by one node, with no sign that its log was truncated
+// between them. Its times are history indexes.
+type branch struct {
+	from, to   int64   // the first and the last acknowledgement
+	peaks      []*Send // the acknowledgements that raised its highest offset
+	lastsUntil int64   // the lifetime of its records below those visited so far
+	lostFrom   int64   // the lowest offset that it lost to another branch, or Never
+}
+
+func (b *branch) top() *Send { return b.peaks[len(b.peaks)-1] }
+
+// sighting is a response that shows a record at an offset.
+type sighting struct {
+	occupant
+	offset     int64
+	lastsUntil int64 // the last history index at which some log is known to have had the record
+}
+
+// branchSearch is the state of followSurvivingBranch.
+type branchSearch struct {
+	*lastLog
+	byNode        map[string][]*branch // in order of time
+	byFirstOffset map[int64][]*branch
+	readLifetimes Grid[int64] // like branch.lastsUntil, by occupant.read
+}
+
+// followSurvivingBranch selects the occupant of each offset from the lowest contested one on, and
+// finds the doubtful offsets.
+func (l *lastLog) followSurvivingBranch(firstContested int64) {
+	bs := &branchSearch{lastLog: l, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
+	bs.findBranches()
+	var all, winners []sighting
+	for offset, o := range l.sightings() {
+		if offset >= firstContested {
+			all = append(all, sighting{occupant: o, offset: offset})
+		}
+	}
+	slices.SortFunc(all, func(a, b sighting) int { return cmp.Or(cmp.Compare(b.offset, a.offset), cmp.Compare(a.read, b.read)) })
+	for len(all) > 0 {
+		n := sort.Search(len(all), func(i int) bool { return all[i].offset < all[0].offset })
+		winner := bs.choose(all[:n])
+		*l.occupants.At(winner.offset) = winner.occupant
+		winners, all = append(winners, winner), all[n:]
+	}
+	bs.findDoubtful(winners)
+}
+
+func (bs *branchSearch) findBranches() {
+	for _, i := range bs.part.Sends {
+		s := &bs.run.Sends[i]
+		if s.Offset == histories.Unset {
+			continue
+		}
+		b := bs.continuedBy(s)
+		if b == nil {
+			b = &branch{from: s.Done, peaks: []*Send{s}, lostFrom: Never}
+			bs.byNode[s.Node] = append(bs.byNode[s.Node], b)
+			bs.byFirstOffset[s.Offset] = append(bs.byFirstOffset[s.Offset], b)
+		}
+		b.to, b.lastsUntil = s.Done, s.Done
+		if s.Offset > b.top().Offset {
+			b.peaks = append(b.peaks, s)
+		}
+	}
+}
+
+// continuedBy returns the branch that the next acknowledgement continues, or nil.
+func (bs *branchSearch) continuedBy(s *Send) *branch {
+	own := bs.byNode[s.Node]
+	if len(own) == 0 {
+		return nil
+	}
+	b := own[len(own)-1]
+	earlier := sort.Search(len(b.peaks), func(i int) bool { return b.peaks[i].Done > s.Invoke })
+	if earlier > 0 && s.Offset <= b.peaks[earlier-1].Offset {
+		return nil
+	}
+	if s.Return-b.top().Return < minReelectionTime {
+		return b
+	}
+	for _, branches := range bs.byNode {
+		other := branches[len(branches)-1]
+		ledMeanwhile := other.to > b.to || other.from > b.from && s.Offset != b.top().Offset+1
+		if ledMeanwhile {
+			return nil
+		}
+	}
+	return b
+}
+
+// branchOf returns the branch that a node was extending when it showed an occupant, or nil.
+func (bs *branchSearch) branchOf(o occupant) *branch {
+	s := &bs.run.Sends[o.send-1]
+	node, from, to := s.Node, s.Done, s.Done
+	if o.read != 0 {
+		r := &bs.run.Reads[o.read-1]
+		node, from, to = r.Node, r.Invoke, r.Done
+	}
+	all := bs.byNode[node]
+	i := sort.Search(len(all), func(i int) bool { return all[i].to >= to })
+	if i == len(all) || all[i].from > from {
+		return nil
+	}
+	return all[i]
+}
+
+// lifetimeOf returns how long the log that a sighting shows is known to have lasted.
+func (bs *branchSearch) lifetimeOf(s sighting) int64 {
+	if bs.isFromFinalLog(s.occupant) {
+		return Never
+	}
+	until := max(bs.lastSeen(s.occupant), bs.readLifetimes.Get(int64(s.read)))
+	b := bs.branchOf(s.occupant)
+	if b != nil {
+		until = max(until, b.lastsUntil)
+	}
+	for _, next := range bs.byFirstOffset[s.offset+1] { // the leaders that took over after this offset
+		endsPredecessor := b != nil && s.offset == b.top().Offset && b.to < next.from
+		isFromNewLeader := b == nil && s.read != 0 && bs.run.Reads[s.read-1].Node == next.top().Node
+		if endsPredecessor || isFromNewLeader {
+			until = max(until, next.lastsUntil)
+		}
+	}
+	return until
+}
+
+// choose returns the sighting of the record that lasted longest, among all sightings at one offset.
+func (bs *branchSearch) choose(rivals []sighting) sighting {
+	bySend := make(map[int32]int64)
+	for _, s := range rivals {
+		bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s))
+	}
+	for i := range rivals {
+		rivals[i].lastsUntil = bySend[rivals[i].send]
+	}
+	winner := slices.MaxFunc(rivals, func(a, b sighting) int {
+		return cmp.Or(cmp.Compare(a.lastsUntil, b.lastsUntil), cmp.Compare(bs.recency(a), bs.recency(b)), cmp.Compare(a.send, b.send))
+	})
+	for _, s := range rivals {
+		b, survived := bs.branchOf(s.occupant), s.send == winner.send
+		if survived && s.read != 0 {
+			*bs.readLifetimes.At(int64(s.read)) = s.lastsUntil
+		}
+		switch {
+		case b == nil:
+		case survived:
+			b.lastsUntil = max(b.lastsUntil, s.lastsUntil)
+		case s.read == 0 && b != bs.branchOf(winner.occupant):
+			b.lostFrom, b.lastsUntil = s.offset, b.to
+		}
+	}
+	for _, s := range rivals { // a read is a better witness than an acknowledgement
+		if s.send == winner.send && winner.read == 0 {
+			winner = s
+		}
+	}
+	return winner
+}
+
+// recency orders sightings by time, with those of the final log last.
+func (bs *branchSearch) recency(s sighting) int64 {
+	if bs.isFromFinalLog(s.occupant) {
+		return Never
+	}
+	return bs.lastSeen(s.occupant)
+}
+
+// findDoubtful finds the records of a truncated tail whose replacements no response shows, such as
+// transaction markers. winners is in descending order of offset.
+func (bs *branchSearch) findDoubtful(winners []sighting) {
+	lastSent := int64(0) // the latest invocation among the survivors at lower offsets
+	for _, w := range slices.Backward(winners) {
+		s, b := &bs.run.Sends[w.send-1], bs.branchOf(w.occupant)
+		if s.Offset == w.offset {
+			b = bs.branchOf(occupant{send: w.send})
+		}
+		followsLoss := b != nil && b.lostFrom < w.offset
+		if followsLoss || w.lastsUntil < lastSent {
+			bs.doubtful[w.offset] = true
+		} else {
+			lastSent = max(lastSent, s.Invoke)
+		}
+	}
+}
