@@ -119,7 +119,8 @@ const maxFindings = 1000
 // collectFindings returns the anomalies, each with its incident and the exemption that allows it, if
 // any. They are in the order of their classes in the summary. The anomalies after which incidents are
 // named are listed even beyond maxFindings, at the end. So is an incident's first forbidden anomaly of
-// each class and form in each partition, and its first loss there with each cause. It sets Incident.Finding.
+// each class, form, rule and cause in each partition, and the first that is no consequence. It sets
+// Incident.Finding.
 func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.Analysis) []report.Finding {
 	type kind struct {
 		class               checker.Class
@@ -130,11 +131,12 @@ func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.A
 		namesIncident bool
 	}
 	type violation struct {
-		incident  int
-		class     checker.Class
-		part      int32
-		form      string
-		lossCause string
+		incident          int
+		class             checker.Class
+		part              int32
+		kind              checker.Kind
+		form, rule, cause string
+		isConsequence     bool
 	}
 	listed, position := make(map[kind]int), 0
 	hasExample := make(map[violation]bool)
@@ -143,13 +145,11 @@ func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.A
 		e := entry{Finding: report.Finding{Anomaly: *a}}
 		e.Incident, e.namesIncident = analysis.IncidentOf(position)
 		e.CauseName = analysis.CauseOf(position)
+		e.IsConsequence = j.LinkOf(position).Follows != nil
 		position++
 		e.Exemption, e.Permitted, e.Doubtful = j.Exemption(a)
 		k := kind{a.Class, e.Permitted, e.Doubtful}
-		v := violation{incident: e.Incident, class: a.Class, part: a.Part, form: judge.FormOf(run, a)}
-		if a.Class == checker.LostWrite {
-			v.lossCause = e.CauseName
-		}
+		v := violation{e.Incident, a.Class, a.Part, a.Kind, judge.FormOf(run, a), a.Rule, e.CauseName, e.IsConsequence}
 		isFirstExample := !e.Permitted && !hasExample[v]
 		if isFirstExample {
 			hasExample[v] = true

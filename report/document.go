@@ -57,6 +57,8 @@ type Finding struct {
 	Transactions []judge.TxnWitness `json:"transactions,omitempty"`
 	// CauseName names this anomaly's own cause, which may differ from that of its incident.
 	CauseName string `json:"-"`
+	// IsConsequence means that a more serious anomaly accounts for this one; see judge.Link.
+	IsConsequence bool `json:"-"`
 }
 
 // belongsTo reports whether the finding is one of the anomalies that a summarizes.

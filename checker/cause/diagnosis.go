@@ -18,6 +18,7 @@ import (
 type diagnosis struct {
 	*checker.Anomaly
 	ruling judge.Ruling
+	loss   *checker.Anomaly // see judge.Link
 	// account is shared by all anomalies with the same facts. It is nil if the evidence supports none.
 	account *explanation
 	particulars
@@ -58,21 +59,12 @@ type event struct {
 
 func (e event) isKnown() bool { return e != event{} }
 
-// listAnomalies returns a diagnosis for each anomaly, with only its ruling.
+// listAnomalies returns a diagnosis for each anomaly, with only what the judge decided.
 func listAnomalies(j *judge.Judgement) []diagnosis {
-	rulings, total := make(map[checker.Class][]judge.Ruling), int64(0)
-	for i := range j.Anomalies {
-		s := &j.Anomalies[i]
-		rulings[s.Class], total = append(rulings[s.Class], kindOf(s).ruling), total+s.Count
-	}
-	all := make([]diagnosis, 0, total)
-	for a := range j.Report.All() {
-		d := diagnosis{Anomaly: a, ruling: rulings[a.Class][0], name: NotKnown}
-		if len(rulings[a.Class]) > 1 {
-			_, permitted, doubtful := j.Exemption(a)
-			d.ruling = judge.RulingOf(permitted, doubtful)
-		}
-		all = append(all, d)
+	anomalies := slices.Collect(j.Report.All())
+	all := make([]diagnosis, len(anomalies))
+	for i, a := range anomalies {
+		all[i] = diagnosis{Anomaly: a, ruling: j.RulingOn(a), loss: j.LinkOf(i).Loss, name: NotKnown}
 	}
 	return all
 }

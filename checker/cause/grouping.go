@@ -1,5 +1,6 @@
-// This file groups anomalies into incidents. An anomaly joins an incident only on evidence: the same
-// event, message, transaction, offsets or replica. Without any, it joins only recurrences of itself.
+// This file groups anomalies into incidents. An anomaly joins an incident only on evidence: the loss
+// that the judge linked it to, or the same event, message, transaction or replica. Without any, it joins
+// only recurrences of itself.
 //
 // A loss joins the other losses of its event, whatever their rulings. Any other anomaly joins only an
 // anomaly whose ruling is at least as serious, so an allowed loss never explains a violation.
@@ -90,13 +91,6 @@ type lostRun struct {
 	survivors int // before them
 }
 
-// damagedRange spans the offsets of one partition at which an incident lost messages with one ruling,
-// or at which it made replicas diverge.
-type damagedRange struct {
-	anchor      *diagnosis
-	first, last int64
-}
-
 // grouping is the state of group.
 type grouping struct {
 	*analyzer
@@ -107,7 +101,7 @@ type grouping struct {
 	messages    map[int64]*diagnosis // the first that names a value
 	txns        map[int64]*diagnosis
 	fetches     map[int64]*diagnosis // by the index of a witness that fetched a consumer group's offset
-	ranges      map[int32][]damagedRange
+	withoutLoss map[int64]*diagnosis // like messages, for the anomalies that no loss explains
 	divergences []*diagnosis
 	lostRuns    map[lostRun]*incident
 	recurrences map[recurrence]*diagnosis // the latest
@@ -118,8 +112,8 @@ func (an *analyzer) group(all []diagnosis) *grouping {
 	g := &grouping{
 		analyzer: an, occurrences: an.occurrencesOf(all), byEvent: make(map[*occurrence][]*incident),
 		messages: make(map[int64]*diagnosis, len(all)), txns: make(map[int64]*diagnosis), fetches: make(map[int64]*diagnosis),
-		ranges:   make(map[int32][]damagedRange),
-		lostRuns: make(map[lostRun]*incident), recurrences: make(map[recurrence]*diagnosis),
+		withoutLoss: make(map[int64]*diagnosis),
+		lostRuns:    make(map[lostRun]*incident), recurrences: make(map[recurrence]*diagnosis),
 	}
 	var byRole [roleStall + 1][]*diagnosis
 	for i := range all {
@@ -212,6 +206,9 @@ func (g *grouping) index(d *diagnosis, o *occurrence, isConsequence bool) {
 		if g.messages[value] == nil {
 			g.messages[value] = d
 		}
+		if d.loss == nil && g.withoutLoss[value] == nil {
+			g.withoutLoss[value] = d
+		}
 	}
 	if len(d.Txns) > 0 && g.txns[d.Txns[0]] == nil {
 		g.txns[d.Txns[0]] = d
@@ -223,21 +220,9 @@ func (g *grouping) index(d *diagnosis, o *occurrence, isConsequence bool) {
 			}
 		}
 	}
-	diverges := d.Class == checker.ReplicaDivergence
-	if diverges {
+	if d.Class == checker.ReplicaDivergence {
 		g.divergences = append(g.divergences, d)
 	}
-	if len(d.Offsets) == 0 || !d.isLoss() && (!diverges || isConsequence) {
-		return
-	}
-	offset, ranges := slices.Min(d.Offsets), g.ranges[d.Part]
-	for i := len(ranges) - 1; i >= 0; i-- {
-		if r := &ranges[i]; r.anchor.incident == d.incident && r.anchor.ruling == d.ruling {
-			r.first, r.last = min(r.first, offset), max(r.last, offset)
-			return
-		}
-	}
-	g.ranges[d.Part] = append(ranges, damagedRange{d, offset, offset})
 }
 
 // byEventOf returns the incident of an anomaly's event, or nil. o may be nil.
@@ -266,18 +251,26 @@ func (g *grouping) explaining(d *diagnosis) *incident {
 	case rolePanic, roleStall:
 		return g.stalledBy(d)
 	}
-	witnessed := g.witnessSpan(d.Anomaly)
-	// A response cannot result from a later event. A replica that diverged earlier can cause a loss.
-	follows := func(anchor *diagnosis) bool {
-		return d.Class == checker.ReplicaDivergence || witnessed.until >= damageTime(anchor, g.occurrences[anchor.event])
+	// A violation can name a lost message without following from the loss. A replica that diverged
+	// earlier can cause a loss.
+	isUnrelatedToLosses := d.ruling == judge.Forbidden && d.loss == nil && d.Class != checker.ReplicaDivergence
+	messages, values := g.messages, d.Values
+	if isUnrelatedToLosses {
+		messages = g.withoutLoss
+	} else if d.loss != nil {
+		values = slices.Concat(values, d.loss.Values)
 	}
-	for _, value := range d.Values {
-		if anchor := g.messages[value]; mayExplain(anchor, d) && follows(anchor) {
+	lastWitness := g.witnessSpan(d.Anomaly).until
+	follows := func(anchor *diagnosis) bool { // a response cannot result from a later event
+		return d.Class == checker.ReplicaDivergence || lastWitness >= damageTime(anchor, g.occurrences[anchor.event])
+	}
+	for _, value := range values {
+		if anchor := messages[value]; mayExplain(anchor, d) && follows(anchor) {
 			return anchor.incident
 		}
 	}
 	for _, txn := range d.Txns {
-		if anchor := g.txns[txn]; mayExplain(anchor, d) {
+		if anchor := g.txns[txn]; mayExplain(anchor, d) && (anchor.loss == nil || !isUnrelatedToLosses) {
 			return anchor.incident
 		}
 	}
@@ -286,28 +279,7 @@ func (g *grouping) explaining(d *diagnosis) *incident {
 			return anchor.incident
 		}
 	}
-	return g.damagedAt(d, witnessed.at, witnessed.until)
-}
-
-// damagedAt returns the incident that damaged an anomaly's offsets while its witnesses ran, or nil.
-func (g *grouping) damagedAt(d *diagnosis, firstWitness, lastWitness int64) *incident {
-	if len(d.Offsets) == 0 || !followsLoss(d.Class) && d.Class != checker.SkippedMessage {
-		return nil
-	}
-	// A log end offset is one past the last entry, and a lost tail may end in unacknowledged entries.
-	first, last := slices.Min(d.Offsets)-1, slices.Max(d.Offsets)
-	if d.Class == checker.ReplicaDivergence {
-		last = first + 1 // the later differences follow from the first
-	}
-	var candidates []*incident
-	for _, r := range g.ranges[d.Part] {
-		inc := r.anchor.incident
-		meanwhile := lastWitness >= inc.began && min(d.at, firstWitness) <= inc.to+checker.Fenced
-		if mayExplain(r.anchor, d) && first <= r.last && last >= r.first && meanwhile {
-			candidates = appendNew(candidates, inc)
-		}
-	}
-	return only(candidates)
+	return nil
 }
 
 // only returns the only incident in a list. It returns nil if there are several, because the evidence

@@ -113,12 +113,13 @@ func TestEachFailoverIsOneIncident(t *testing.T) {
 
 func TestConsequencesJoinOnlyOnEvidence(t *testing.T) {
 	for name, c := range map[string]struct {
-		anomaly     checker.Anomaly // its witness is a poll at 4.5 s
+		anomaly     checker.Anomaly // its last witness is a poll at 4.5 s
 		lossAllowed bool
 		joins       bool
 	}{
 		"it misses a lost message":      {checker.Anomaly{Class: checker.StaleRead, Values: []int64{7}}, false, true},
-		"it is about a lost offset":     {checker.Anomaly{Class: checker.WrongListOffset, Offsets: []int64{0}}, false, true},
+		"it is about a lost offset":     {checker.Anomaly{Class: checker.WrongListOffset, Offsets: []int64{0}, Witnesses: []int64{1}}, false, true},
+		"it is about a reused offset":   {checker.Anomaly{Class: checker.WrongListOffset, Offsets: []int64{0}}, false, false},
 		"the message is lost later":     {checker.Anomaly{Class: checker.StaleRead, Values: []int64{9}}, false, false},
 		"no message at its offset":      {checker.Anomaly{Class: checker.StaleRead, Offsets: []int64{50}}, false, false},
 		"the loss is allowed":           {checker.Anomaly{Class: checker.StaleRead, Values: []int64{7}, Offsets: []int64{0}}, true, false},
@@ -130,7 +131,7 @@ func TestConsequencesJoinOnlyOnEvidence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run, j := twoFailovers(func(s *scenario) {
 				s.Poll(1, 0, 2).On("n2").OK(2)
-				c.anomaly.Witnesses, c.anomaly.Explanation = []int64{int64(s.Len() - 1)}, "wrong"
+				c.anomaly.Witnesses, c.anomaly.Explanation = append(c.anomaly.Witnesses, int64(s.Len()-1)), "wrong"
 				s.extraAnomalies = []checker.Anomaly{c.anomaly}
 			}).finishAndCheck(t)
 			for i := range j.Anomalies {

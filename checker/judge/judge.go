@@ -109,6 +109,7 @@ type Judgement struct {
 
 	sends           histories.OpCounts // workload sends, except those with acks=0
 	facts           *runFacts
+	links           []Link // in the order of Report.All
 	exemptions      []ExemptionUse
 	unlistedReasons []string // why some anomalies could not be decided
 	txns            *TxnSummary
@@ -326,7 +327,7 @@ func (j *Judgement) decideAnomalies() (forbidden bool) {
 				fmt.Sprintf("%d %s may or may not be allowed: their checker did not list them", n, s.Class))
 		}
 	}
-	j.markSecondaryClasses()
+	j.linkAnomalies()
 	return forbidden
 }
 

@@ -72,8 +72,8 @@ type AnomalySummary struct {
 	Explanation string             `json:"explanation"`
 	Why         string             `json:"-"`                  // the exemption's reason, which also ends Explanation
 	Exemption   contract.Exemption `json:"exemption,omitzero"` // Why, as data
-	// Follows is a more serious class about the same messages, which should be investigated first.
-	// It may be empty.
+	// Follows is a more serious class, which should be investigated first. It is empty if any of these
+	// anomalies is independent; see Link.
 	Follows checker.Class `json:"follows,omitempty"`
 	// FollowsLoss reports that a checker declares this class a possible consequence of a loss.
 	FollowsLoss bool `json:"-"`

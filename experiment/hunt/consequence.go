@@ -1,4 +1,4 @@
-// Decides which incidents of a run are consequences of another one.
+// Guesses which open failures of a run have one bug in common, so that they share a report.
 
 package hunt
 
@@ -107,10 +107,16 @@ func failedRecoveryAfter(sends []recorded.Send, incident, all []*failure) *failu
 // mayFollow reports whether an earlier violation of an invariant, which may be nil, accounts for f. Broken
 // replication shows in the same anomalies as a loss, such as stale reads.
 func mayFollow(s *judge.Summary, f, violation *failure) bool {
-	if violation == nil || f.anomaly.Kind == checker.WithinResponse {
+	if violation == nil {
 		return false
 	}
 	mayBeAffected := violation.anomaly.Part == f.anomaly.Part
 	isLater := violation.incident.FromMS <= f.incident.FromMS
-	return mayBeAffected && isLater && isConsequence(s, f.Class, checker.LostWrite)
+	return mayBeAffected && isLater && f.canFollowLoss(s)
+}
+
+// canFollowLoss reports whether a checker declares that a loss can cause failures like f.
+func (f *failure) canFollowLoss(s *judge.Summary) bool {
+	isDeclared := func(a judge.AnomalySummary) bool { return a.Class == f.Class && a.FollowsLoss }
+	return f.anomaly.Kind != checker.WithinResponse && slices.ContainsFunc(s.Anomalies, isDeclared)
 }

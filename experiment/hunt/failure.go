@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
@@ -23,9 +22,8 @@ type failure struct {
 	size      int64  // the violations in all of the run's incidents with this symptom
 	incident  *judge.Incident
 	anomaly   report.Finding
-	cause     *judge.Cause // of the incident's anomalies of this class; nil if there is none
-	isUncited bool         // see addUncitedCauses
-	repeats   []failure    // the same symptom in the incident's other partitions
+	cause     *judge.Cause // may be nil
+	isUncited bool         // the run's summary has no example of the cause
 }
 
 // newFailure returns the failure of an anomaly. explainedBy completes its symptom.
@@ -93,28 +91,10 @@ func symptomsByIncident(res *experiment.Result) map[*judge.Incident][]Symptom {
 	return all
 }
 
-// independentFailures returns a failure for each symptom of each incident, the most serious first. It
-// leaves out the consequences of another failure in the same incident or partition.
-func independentFailures(res *experiment.Result) (all []failure) {
-	failures := allFailures(res)
-	for i := range failures {
-		f := &failures[i]
-		explains := func(earlier failure) bool {
-			if f.anomaly.Kind == checker.WithinResponse && earlier.incident != f.incident {
-				return false // no other event makes a response contradict itself
-			}
-			isRelated := earlier.incident == f.incident || earlier.anomaly.Part == f.anomaly.Part
-			return isRelated && isConsequence(&res.Summary, f.Class, earlier.Class) && !f.predates(res, &earlier)
-		}
-		same := func(other failure) bool { return other.incident == f.incident && other.Symptom == f.Symptom }
-		switch first := slices.IndexFunc(all, same); {
-		case slices.ContainsFunc(failures[:i], explains):
-		case first < 0:
-			all = append(all, *f)
-		case all[first].anomaly.Part != f.anomaly.Part:
-			all[first].repeats = append(all[first].repeats, *f)
-		}
-	}
+// independentFailures returns the failures that must be accepted for a run to pass, the most serious
+// first. The judge has traced every other violation to one of them.
+func independentFailures(res *experiment.Result) []failure {
+	all := slices.DeleteFunc(allFailures(res), func(f failure) bool { return f.anomaly.IsConsequence })
 	// A stall that followed a safety violation does not name the run.
 	rank := func(f failure) int {
 		if f.Class == checker.Stall && f.incident.Class != f.Class {
@@ -126,46 +106,23 @@ func independentFailures(res *experiment.Result) (all []failure) {
 	return all
 }
 
-// predates reports whether f's incident was over before that of a different failure began, or a scan of
-// the replicas in the middle of the run showed f before the first evidence of that failure.
-func (f *failure) predates(res *experiment.Result, other *failure) bool {
-	// A replica that diverged earlier can cause a loss.
-	needsEarlierLoss := other.Class == checker.LostWrite && f.Class != checker.ReplicaDivergence
-	if needsEarlierLoss && !f.incident.Unanalyzed && f.incident.ToMS < other.incident.FromMS {
-		return true
-	}
-	return f.anomaly.Kind == checker.Interim && f.Detail != other.Detail &&
-		visibleAt(res, f).Truncate(time.Millisecond) < visibleAt(res, other).Truncate(time.Millisecond)
-}
-
-func isConsequence(s *judge.Summary, class, origin checker.Class) bool {
-	return class != origin && slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool {
-		return a.Class == class && !a.Permitted && (a.Follows == origin || (a.FollowsLoss && origin == checker.LostWrite))
-	})
-}
-
-// allFailures returns a failure for each class, detail and partition of each incident's violations,
+// allFailures returns a failure for each class, detail, cause and partition of each incident's violations,
 // the most serious class first. An incident can have several, so that accepting a divergence does not
 // accept the loss that followed it.
 func allFailures(res *experiment.Result) (all []failure) {
 	type key struct {
-		incident int
-		class    checker.Class
-		detail   string
-		part     int32
+		Symptom
+		incident      int
+		part          int32
+		cause         string
+		isConsequence bool
 	}
 	seen := make(map[key]bool)
 	add := func(a *report.Finding) {
 		f := newFailure(res, a)
-		k := key{a.Incident, a.Class, f.Detail, a.Part}
-		if seen[k] {
-			return
-		}
-		seen[k] = true
-		if f.incident.Cause.Class == a.Class {
-			all = append(all, f.explainedBy(res, &f.incident.Cause))
-		} else {
-			all = append(all, f.explainedBy(res, f.causeInSummary(res)))
+		if k := (key{f.Symptom, a.Incident, a.Part, a.CauseName, a.IsConsequence}); !seen[k] {
+			seen[k] = true
+			all = append(all, f.withOwnCause(res))
 		}
 	}
 	for i := range res.Summary.Incidents { // the anomaly that names an incident is its best example
@@ -178,56 +135,51 @@ func allFailures(res *experiment.Result) (all []failure) {
 			add(&res.Findings[i])
 		}
 	}
-	all = append(all, minorityCauses(res)...)
-	all = addUncitedCauses(res, all)
 	setSizes(all)
-	slices.SortStableFunc(all, func(a, b failure) int { return a.Class.Weight() - b.Class.Weight() })
+	rank := func(f *failure) int { // a group is named after the main cause of its incident
+		if f.Class == f.incident.Cause.Class && f.cause != &f.incident.Cause {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(all, func(a, b failure) int { return cmp.Or(a.Class.Weight()-b.Class.Weight(), rank(&a)-rank(&b)) })
 	return all
 }
 
-// minorityCauses returns a failure for each cause in the run's summary whose example is in an incident
-// with another cause. An incident has only its most frequent proven cause, and accepting that one must
-// not accept the others, or the violations that nothing explains.
-func minorityCauses(res *experiment.Result) (all []failure) {
-	for i := range res.Summary.Causes {
-		c := &res.Summary.Causes[i]
-		a := exampleOf(res, c)
-		if a == nil || a.Permitted {
-			continue
-		}
-		if inc := &res.Summary.Incidents[a.Incident-1]; inc.Cause.Class == c.Class && inc.Cause.Name != c.Name {
-			f := newFailure(res, a)
-			all = append(all, f.explainedBy(res, c))
+// withOwnCause completes f with the cause of its own anomaly, because accepting an incident's most
+// frequent cause must not accept the others. The incident or the run's summary supplies the location.
+func (f *failure) withOwnCause(res *experiment.Result) failure {
+	a, main := &f.anomaly, &f.incident.Cause
+	isOwn := func(c *judge.Cause) bool {
+		hasNoOwnCause := a.CauseName == "" || a.Rule != "" || a.Class == checker.Stall // only their incidents are explained
+		return c.Class == a.Class && (c.Name == a.CauseName || hasNoOwnCause)
+	}
+	if isOwn(main) {
+		return f.explainedBy(res, main)
+	}
+	for _, listed := range res.Summary.Causes {
+		for _, c := range append([]judge.Cause{listed}, listed.Repeats...) {
+			if isOwn(&c) && f.isCoveredBy(res, &c) {
+				return f.explainedBy(res, &c)
+			}
 		}
 	}
-	return all
+	if a.Class != checker.LostWrite && a.Class != main.Class {
+		return f.explainedBy(res, nil)
+	}
+	span := &judge.Location{Intact: judge.Sighting{AtMS: f.incident.FromMS}, Damaged: judge.Sighting{AtMS: f.incident.ToMS}}
+	out := f.explainedBy(res, &judge.Cause{Name: a.CauseName, Class: a.Class, Text: a.CauseName, Location: cmp.Or(main.Location, span)})
+	out.isUncited = true
+	return out
 }
 
-// addUncitedCauses adds the causes of each incident and partition that are still missing, because the run's
-// summary has only a few causes, with one example each. They take the location of their incident.
-func addUncitedCauses(res *experiment.Result, all []failure) []failure {
-	for i := range res.Findings {
-		a := &res.Findings[i]
-		if a.Permitted || a.Rule != "" || a.CauseName == "" {
-			continue
-		}
-		inc := &res.Summary.Incidents[a.Incident-1]
-		isDiagnosed := a.Class == checker.LostWrite || a.Class == inc.Cause.Class
-		hasCause := func(f failure) bool {
-			isSamePlace := f.incident == inc && f.anomaly.Part == a.Part
-			return isSamePlace && f.Class == a.Class && cmp.Or(f.Cause, cause.NotKnown) == a.CauseName
-		}
-		if !isDiagnosed || slices.ContainsFunc(all, hasCause) {
-			continue
-		}
-		span := &judge.Location{Intact: judge.Sighting{AtMS: inc.FromMS}, Damaged: judge.Sighting{AtMS: inc.ToMS}}
-		c := &judge.Cause{Name: a.CauseName, Class: a.Class, Text: a.CauseName, Location: cmp.Or(inc.Cause.Location, span)}
-		f := newFailure(res, a)
-		f = f.explainedBy(res, c)
-		f.isUncited = true
-		all = append(all, f)
-	}
-	return all
+// isCoveredBy reports whether a cause of the run's summary cites a violation of f's incident, or
+// explains every violation of the class.
+func (f *failure) isCoveredBy(res *experiment.Result, c *judge.Cause) bool {
+	example := exampleOf(res, c)
+	isPermitted := example != nil && example.Permitted
+	isInIncident := example != nil && example.Incident == f.incident.Number
+	return !isPermitted && (isInIncident || c.Count >= countViolations(&res.Summary, f.Class))
 }
 
 // exampleOf returns the first listed anomaly that a cause cites, or nil.
@@ -235,27 +187,6 @@ func exampleOf(res *experiment.Result, c *judge.Cause) *report.Finding {
 	for i := range res.Findings {
 		if a := &res.Findings[i]; a.Class == c.Class && len(a.Values) > 0 && slices.Contains(c.Values, a.Values[0]) {
 			return a
-		}
-	}
-	return nil
-}
-
-// causeInSummary returns the cause that the run's summary gives for f, or nil. That cause must cite a
-// message of f's incident, or explain every violation of the class: accepting a known cause must not
-// accept unexplained violations too.
-func (f *failure) causeInSummary(res *experiment.Result) *judge.Cause {
-	violations := countViolations(&res.Summary, f.Class)
-	for _, listed := range res.Summary.Causes {
-		for _, c := range append([]judge.Cause{listed}, listed.Repeats...) {
-			if c.Class != f.Class {
-				continue
-			}
-			example := exampleOf(res, &c)
-			isPermitted := example != nil && example.Permitted
-			isInIncident := example != nil && example.Incident == f.incident.Number
-			if !isPermitted && (isInIncident || c.Count >= violations) {
-				return &c
-			}
 		}
 	}
 	return nil

@@ -1,5 +1,5 @@
-// Decides which group each forbidden incident of a run opens or joins. It runs nothing and writes no
-// files.
+// Decides which group each forbidden incident of a run opens or joins. Groups only arrange the
+// reports: the open failures decide the exit code. It runs nothing and writes no files.
 
 package hunt
 
@@ -21,6 +21,7 @@ type assignment struct {
 
 // grouping holds the groups of one run's incidents.
 type grouping struct {
+	acceptance
 	groups      []*Group // including those that the run opens
 	kind        string   // of the run; see Occurrence.Kind
 	stopped     bool     // the run ended early, so its sizes are only lower bounds
@@ -33,41 +34,20 @@ type grouping struct {
 	relatedBefore map[*Group][]Symptom
 	// violatedAt has the time of the run's first violation of each invariant.
 	violatedAt map[Symptom]int64
-	// bySymptom has the group that each symptom of the run would open on its own.
-	bySymptom map[Symptom]*Group
 }
 
 // groupRun assigns the incidents of a run to existing or new groups. Unaccepted groups come first, and
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
-	gr := &grouping{groups: slices.Clone(existing), kind: kind, bySymptom: make(map[Symptom]*Group)}
+	gr := &grouping{acceptance: k.accept(res, failures), groups: slices.Clone(existing), kind: kind}
 	gr.stopped = res.Summary.Interrupted
 	gr.hasEventLog = res.Recorded().NodeLog() != nil
 	gr.relatedBefore = make(map[*Group][]Symptom)
 	for _, g := range existing {
 		gr.relatedBefore[g] = g.related
 	}
-	var unaccepted, accepted []*failure
-	for i := range failures {
-		f := &failures[i]
-		// A signature's evidence may cover only some of the incidents with a symptom.
-		switch first := gr.bySymptom[f.Symptom]; {
-		case first == nil:
-			gr.bySymptom[f.Symptom] = k.newGroup(res, f)
-		case first.needsSignature:
-			if g := k.newGroup(res, f); !g.Accepted {
-				gr.bySymptom[f.Symptom] = g
-			}
-		}
-		if gr.bySymptom[f.Symptom].Accepted {
-			accepted = append(accepted, f)
-		} else {
-			unaccepted = append(unaccepted, f)
-		}
-	}
-	accepted = slices.DeleteFunc(accepted, func(f *failure) bool { return !gr.bySymptom[f.Symptom].Accepted })
-	gr.assignUnaccepted(res, unaccepted)
-	for _, incident := range splitByIncident(accepted) {
+	gr.assignUnaccepted(res, gr.open)
+	for _, incident := range splitByIncident(gr.accepted) {
 		gr.assign(incident, gr.withSameID(incident[0]))
 	}
 	return gr

@@ -20,13 +20,8 @@ func violationAt(rule string, at int64) report.Finding {
 func groupsWithEventLog(t *testing.T, res *experiment.Result, existing ...*Group) []*Group {
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
-	gr := &grouping{groups: existing, kind: kindSearch, hasEventLog: true, bySymptom: make(map[Symptom]*Group)}
-	var failures []*failure
-	for _, f := range independentFailures(res) {
-		gr.bySymptom[f.Symptom] = known.newGroup(res, &f)
-		failures = append(failures, &f)
-	}
-	gr.assignUnaccepted(res, failures)
+	gr := &grouping{groups: existing, kind: kindSearch, hasEventLog: true, acceptance: known.accept(res, independentFailures(res))}
+	gr.assignUnaccepted(res, gr.open)
 	return gr.groups
 }
 

@@ -77,16 +77,6 @@ func TestOnlyARecurrenceOfSimilarSizeJoinsAnotherID(t *testing.T) {
 	require.Len(t, openedBy(t, lossAt(21000, 3), accepted, kindRerun, first[0].ID), 1, "only the other ID is accepted")
 }
 
-func TestLossExplainsNoEarlierIncident(t *testing.T) {
-	for staleMS, want := range map[int64]int{1000: 2, 3500: 1} {
-		res := lossAt(3000, 3)
-		res.Summary.Incidents[0].FromMS = 3000
-		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.StaleRead, FollowsLoss: true}}
-		addIncident(res, newFinding(checker.StaleRead, 11, 1)).ToMS = staleMS
-		require.Len(t, openedBy(t, res, nil, kindSearch), want)
-	}
-}
-
 func TestSecondarySymptomNamesItsFinding(t *testing.T) {
 	res := new(experiment.Result)
 	res.Summary.Target = "kafka"

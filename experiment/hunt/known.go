@@ -96,6 +96,36 @@ func (k *knownFailures) isGroupID(selector string) bool {
 // idSuffix distinguishes the runs that match a finding from others with the same symptom.
 func idSuffix(finding string) string { return "-" + invalidIDChars.ReplaceAllString(finding, "-") }
 
+// acceptance divides the independent failures of a run. It depends on no other run.
+type acceptance struct {
+	accepted, open []*failure
+	// bySymptom has the group that each symptom would open on its own.
+	bySymptom map[Symptom]*Group
+}
+
+// accept applies --accept. A signature accepts a symptom only if each of its failures has the evidence.
+func (k *knownFailures) accept(res *experiment.Result, failures []failure) acceptance {
+	a := acceptance{bySymptom: make(map[Symptom]*Group)}
+	for i := range failures {
+		f := &failures[i]
+		switch first := a.bySymptom[f.Symptom]; {
+		case first == nil:
+			a.bySymptom[f.Symptom] = k.newGroup(res, f)
+		case first.needsSignature:
+			if g := k.newGroup(res, f); !g.Accepted {
+				a.bySymptom[f.Symptom] = g
+			}
+		}
+		if a.bySymptom[f.Symptom].Accepted {
+			a.accepted = append(a.accepted, f)
+		} else {
+			a.open = append(a.open, f)
+		}
+	}
+	a.accepted = slices.DeleteFunc(a.accepted, func(f *failure) bool { return !a.bySymptom[f.Symptom].Accepted })
+	return a
+}
+
 // newGroup returns the group of a failure. If only the ID that earlier releases gave to the failure is
 // accepted, the group has that ID.
 func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
@@ -159,11 +189,9 @@ func (k *knownFailures) acceptedTwin(g *Group) string {
 func (k *knownFailures) resemblances(res *experiment.Result, f *failure) (all []Resemblance) {
 	for i := range k.findings {
 		known := &k.findings[i]
-		isUnmatched := func(part failure) bool {
-			return !slices.ContainsFunc(known.Signatures, func(s findings.Signature) bool { return part.matches(&s, res) })
-		}
+		matches := func(s findings.Signature) bool { return f.matches(&s, res) }
 		isAffected := filepath.Base(known.System()) == f.Target && !isFixedIn(known, res.Summary.Version)
-		if isAffected && !isUnmatched(*f) && !slices.ContainsFunc(f.repeats, isUnmatched) {
+		if isAffected && slices.ContainsFunc(known.Signatures, matches) {
 			all = append(all, Resemblance{Name: known.Name, Title: known.Title, Source: known.Source})
 		}
 	}

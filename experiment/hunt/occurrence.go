@@ -44,6 +44,7 @@ func (o Occurrence) describeSize() string {
 // starts to investigate the new ones, so ctx must be the hunt's.
 func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []string, err error) {
 	gr := h.known.groupRun(run.Result, independentFailures(run.Result), h.result.Groups, run.kind)
+	h.result.openFailures += len(gr.open)
 	var opened []*Group
 	for _, a := range gr.assignments {
 		g := a.group

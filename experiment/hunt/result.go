@@ -52,8 +52,9 @@ type Result struct {
 	SearchMS        int64 `json:"search_ms"`
 	InvestigationMS int64 `json:"investigation_ms"`
 
-	skipped []Gap // modes and workloads that are not searched
-	pastErr error // why the history was not saved
+	openFailures int   // in all runs; --accept covers none of them
+	skipped      []Gap // modes and workloads that are not searched
+	pastErr      error // why the history was not saved
 }
 
 // ExemptionRun is a kept run with an anomaly that an exemption covers.
@@ -206,11 +207,11 @@ func (r *Result) countNewGroups() (n int) {
 // setVerdict sets the verdict. fatal is the error that ended the hunt, or nil.
 func (r *Result) setVerdict(fatal error) {
 	r.Error, r.Unknown = "", []string{}
-	failed := slices.IndexFunc(r.Problems, func(p *Problem) bool { return p.Verdict == judge.VerdictName(judge.ExitError) })
+	failed := slices.IndexFunc(r.Problems, func(p *Problem) bool { return p.Verdict != judge.VerdictName(judge.ExitUnknown) })
 	switch why := r.inconclusiveReason(); {
 	case fatal != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(fatal)
-	case r.countNewGroups() > 0:
+	case r.openFailures > 0:
 		r.Exit = judge.ExitInvalid
 	case r.pastErr != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(r.pastErr)

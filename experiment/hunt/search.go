@@ -97,8 +97,10 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 	run.config.Runs.add(s.Exit)
 	run.config.Coverage.add(s, h.virtual)
 	r.Rules, r.Exemptions = series.AddRules(r.Rules, s.Rules), judge.AddExemptions(r.Exemptions, s.Exemptions)
-	if len(groups) == 0 && s.Exit != judge.ExitValid && s.Exit != judge.ExitPermitted {
-		err = h.addProblem(run)
+	hasPassed := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted
+	hasError := s.Exit == judge.ExitError && !wasCanceled(ctx, s) // an accepted failure does not excuse it
+	if hasError || len(groups) == 0 && !hasPassed {
+		err = errors.Join(err, h.addProblem(run))
 	}
 	if r.Runs.Error == r.Runs.Total && r.Runs.Total >= max(maxInitialErrors, len(r.Configurations)) {
 		err = fmt.Errorf("the first %d runs all failed: %s", r.Runs.Total, s.Error)

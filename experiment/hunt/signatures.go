@@ -77,7 +77,7 @@ func (f *failure) isUnendedOutage(res *experiment.Result) bool {
 // mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a partition that lacks
 // the final read to report that loss.
 func (f *failure) mayFollowUnreportedLoss(res *experiment.Result) bool {
-	if f.anomaly.Kind == checker.WithinResponse || !isConsequence(&res.Summary, f.Class, checker.LostWrite) {
+	if !f.canFollowLoss(&res.Summary) {
 		return false
 	}
 	part := res.Recorded().Part(f.anomaly.Part)

@@ -298,17 +298,6 @@ func TestMinorityCauseNeedsTheEvidenceInEveryPartition(t *testing.T) {
 	}
 }
 
-func TestKnownLossHidesNoLaterSkipInAnotherPartition(t *testing.T) {
-	for part, want := range []bool{false, true} {
-		res := natsRunWithLostBlock()
-		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.PollSkip, FollowsLoss: true}}
-		inc := addIncident(res, report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite}})
-		inc.Parts, inc.Cause.Location = []int32{0, 1}, located(1000, 3000) // partition 1 had only an allowed loss
-		addIncident(res, report.Finding{Anomaly: checker.Anomaly{Class: checker.PollSkip, Part: int32(part)}})
-		require.Equal(t, want, hasUnacceptedGroup(t, res, "nats-unsynced-directory"), part)
-	}
-}
-
 // Earlier releases gave the cause the ID of its example, and the second detail an ID without the cause.
 func TestSplitFormerIDNeedsTheEvidenceInEveryIncident(t *testing.T) {
 	loss := func(kind checker.Kind, part int32, value int64) report.Finding {

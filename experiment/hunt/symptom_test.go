@@ -74,7 +74,7 @@ func TestAcceptingHidesNoOtherFailure(t *testing.T) {
 	require.Equal(t, power.id(), group("2.10.18", headLoss, tailLoss, power).ID)
 }
 
-func TestConsequencesAreNotSeparateFailures(t *testing.T) {
+func TestOnlyEqualSymptomsShareAGroup(t *testing.T) {
 	count := func(anomalies ...checker.Anomaly) int {
 		var res experiment.Result
 		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.ReplicaDivergence, FollowsLoss: true}}
@@ -84,7 +84,7 @@ func TestConsequencesAreNotSeparateFailures(t *testing.T) {
 		return len(openedBy(t, &res, nil, kindSearch))
 	}
 	loss := checker.Anomaly{Class: checker.LostWrite, Part: 1}
-	require.Equal(t, 1, count(loss, checker.Anomaly{Class: checker.ReplicaDivergence, Part: 1}))
+	require.Equal(t, 2, count(loss, checker.Anomaly{Class: checker.ReplicaDivergence, Part: 1}))
 	require.Equal(t, 2, count(loss, checker.Anomaly{Class: checker.ReplicaDivergence, Part: 2}))
 	panicked := func(text string) checker.Anomaly {
 		return checker.Anomaly{Class: checker.Invariant, Rule: "no-panic", Detail: text}
@@ -161,15 +161,13 @@ func TestDisplacedMessageRecursWithoutALoss(t *testing.T) {
 	}
 }
 
-func TestLaterLossHidesNoInterimDivergence(t *testing.T) {
-	divergence := newFinding(checker.ReplicaDivergence, 12, 1)
-	divergence.Kind, divergence.Witnesses = checker.Interim, []int64{11}
-	for lostMS, want := range map[int64]int{4000: 1, 9000: 2} {
-		res := scannedRun([]int64{10, 12}, nil, newFinding(checker.LostWrite, 10, 0), divergence)
-		res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.ReplicaDivergence, FollowsLoss: true}}
-		res.Summary.Incidents[0].Cause.Location = located(0, lostMS)
-		require.Len(t, independentFailures(res), want)
-	}
+func TestOnlyTheJudgeMakesAFailureAConsequence(t *testing.T) {
+	skip := newFinding(checker.PollSkip, 10, 0)
+	consequence := skip
+	consequence.IsConsequence = true
+	loss := newFinding(checker.LostWrite, 10, 0)
+	require.Len(t, independentFailures(scannedRun(nil, nil, loss, consequence)), 1)
+	require.Len(t, independentFailures(scannedRun(nil, nil, loss, consequence, skip)), 2)
 }
 
 func causesOf(res *experiment.Result) (names []string) {
@@ -193,6 +191,7 @@ func TestAcceptedCauseHidesNoOtherCauseInItsIncident(t *testing.T) {
 	for _, other := range []string{cause.NotKnown, "never-copied"} {
 		res := scannedRun(nil, nil, newFinding(checker.LostWrite, 10, 0), newFinding(checker.LostWrite, 11, 1))
 		res.Summary.Env = experiment.EnvSim
+		res.Findings[0].CauseName, res.Findings[1].CauseName = "cut-off", other
 		res.Summary.Causes = []judge.Cause{
 			{Name: "cut-off", Class: checker.LostWrite, Count: 1, Values: []int64{10}},
 			{Name: other, Class: checker.LostWrite, Count: 1, Values: []int64{11}},
@@ -329,6 +328,8 @@ func TestEachClassKeepsARepeatedCause(t *testing.T) {
 	require.Empty(t, independentFailures(res)[1].Cause)
 	res.Summary.Causes[0].Repeats = []judge.Cause{{Name: "late-request", Class: checker.AbortedRead}}
 	require.Equal(t, "late-request", independentFailures(res)[1].Cause)
+	res.Findings[1].CauseName = cause.NotKnown
+	require.Empty(t, independentFailures(res)[1].Cause, "the cause is that of another aborted read")
 }
 
 func TestFaultOnClientsCountsAsAFault(t *testing.T) {

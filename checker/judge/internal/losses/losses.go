@@ -12,6 +12,7 @@
 //	unobserved.go   logs that clients cannot read: consumer offsets and transaction state
 //	faults.go       the faults that can have affected a message
 //	explain.go      the losses that can explain another anomaly
+//	branches.go     the reported losses, with bounds that depend on no exemption
 //	recovery.go     when the cluster had recovered from the fault behind an exemption
 //	mechanism*.go   the messages that an exemption's mechanism can affect
 package losses

@@ -27,6 +27,7 @@ type Ruling struct {
 	Status       Status
 	Exemption    contract.Exemption // zero if it is forbidden
 	DenialReason string             // why an exemption that was active at the time does not apply; may be empty
+	Branch       *Branch            // set only by the result of List.Branches
 }
 
 // Unproven returns the ruling with Allowed downgraded to Unspecified.
