@@ -94,7 +94,7 @@ func Executable(ctx context.Context) (string, error) {
 	}
 	built, err := Build(ctx, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
-		return "", fmt.Errorf("%s is a test or did not call cli.Main, and building an executable for the nodes failed: %w", exe, err)
+		return "", fmt.Errorf("%s is a test or lacks assay's command line, and building an executable for the nodes failed: %w", exe, err)
 	}
 	return built, nil
 }

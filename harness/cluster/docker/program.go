@@ -25,7 +25,7 @@ func findProgram(ctx context.Context, path, arch string) (string, error) {
 	if !program.CanServeAsNode() {
 		built, err := program.Build(ctx, "linux", arch)
 		if err != nil {
-			return "", fmt.Errorf("this program is a test or did not call cli.Main, "+
+			return "", fmt.Errorf("this program is a test or lacks assay's command line, "+
 				"and building a static Linux executable of assay for the containers failed: %w", err)
 		}
 		return built, nil
