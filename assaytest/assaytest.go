@@ -50,13 +50,16 @@ const StoreEnv = "ASSAY_STORE"
 const ReplayEnv = "ASSAY_REPLAY"
 
 // Run runs an experiment, checks its history and returns the result. A pass logs one line, with the
-// acknowledged and lost messages, the faults, and linearizability. The test fails if the harness
+// acknowledged and lost messages, the faults, and linearizability. Notes follow it, such as on a
+// part of the plan that the environment could not run.
+//
+// The test fails if the harness
 // fails, the run is inconclusive, or it has anomalies that no option accepts. The failure message
 // has the cause, the report's path and a command to rerun the test.
 //
 // If spec.Seed is 0, the seed comes from [SeedEnv] or is chosen at random. `go test -v` prints it
 // first, as an attribute of the test. Only failed runs are saved, unless spec.Keep is
-// experiment.KeepAlways. A non-default spec.Store takes precedence over [StoreEnv]. If either is
+// experiment.KeepAlways. A stated spec.Store takes precedence over [StoreEnv]. If either is
 // set, `go test -artifacts` gets a copy of a failed run.
 //
 // Do not call Run inside a synctest bubble.
@@ -68,13 +71,16 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 	if path := os.Getenv(ReplayEnv); path != "" {
 		return replay(t, o, path, spec.Gate)
 	}
-	if spec.Store == "" || spec.Store == experiment.Default().Store {
+	hasDefaultStore := spec.Complete && spec.Store == experiment.Default().Store
+	if spec.Store == "" || hasDefaultStore {
 		spec.Store = storeDir(t)
 	}
 	spec.Seed = resolveSeed(t, spec.Seed)
 	t.Attr("seed", strconv.FormatUint(spec.Seed, 10))
 	keep := spec.Keep == experiment.KeepAlways
-	spec.Keep = experiment.KeepAlways // a passing run is removed below
+	if spec.Keep == "" || spec.Keep == experiment.KeepOnFailure {
+		spec.Keep = experiment.KeepAlways // a passing run is removed below
+	}
 
 	out := supervise(t, spec.Seed, func(ctx context.Context) outcome { return execute(ctx, t, o.catalog, spec) })
 	if out.res == nil {
@@ -86,6 +92,9 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		return out.res
 	}
 	t.Logf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s))
+	for _, warning := range out.res.Warnings {
+		t.Logf("assay: note: %s", warning)
+	}
 	if keep {
 		return out.res
 	}

@@ -187,7 +187,7 @@ func (f *runFlags) completeSpec(catalog experiment.Catalog) error {
 	if f.spec.Nemesis, err = parseNemesis(f.nemesis); err != nil {
 		return err
 	}
-	if f.spec.Plan.File != "" {
+	if f.spec.Plan.File != "" { // read it only once, because it may be a pipe
 		path := f.spec.Plan.File
 		if f.spec.Plan, err = catalog.ReadPlan(path); errors.Is(err, os.ErrNotExist) {
 			known := append(plans.Names(), scenarios.Names()...)
@@ -251,7 +251,9 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	defer stop()
 	progress := a.newProgress(f, f.seeds, "seeds")
 	defer progress.stop()
-	f.spec.Remote.Seen = progress.printClusterChange
+	if f.spec.Env == experiment.EnvExternal {
+		f.spec.Remote.Seen = progress.printClusterChange
+	}
 	if f.seeds > 1 {
 		return a.runSeeds(ctx, f, progress)
 	}

@@ -177,6 +177,7 @@ func (s *Spec) isPinned(c Catalog, setting string) bool {
 	defaults := c.Default()
 	return slices.Contains(s.Pinned, setting) || map[string]bool{
 		settingEnv:      s.Env != defaults.Env,
+		settingTarget:   s.Target != defaults.Target,
 		settingWorkload: s.Workload != defaults.Workload,
 		settingNodes:    s.Nodes != defaults.Nodes,
 		settingRate:     s.Rate != defaults.Rate,

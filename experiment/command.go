@@ -55,7 +55,7 @@ func (s *Spec) subcommand(c Catalog, name string, extra ...string) string {
 	add("nodes", strconv.Itoa(s.Nodes), strconv.Itoa(defaults.Nodes))
 	add("workload", s.Workload, defaults.Workload)
 	add("nemesis", s.NemesisText(), defaults.NemesisText())
-	add("plan", s.Plan.File, "")
+	add("plan", cmp.Or(s.Plan.File, s.Plan.Scenario), "")
 	add("time", formatDuration(s.Time), formatDuration(defaults.Time))
 	add("rate", strconv.Itoa(s.Rate), strconv.Itoa(defaults.Rate))
 	add("clients", strconv.Itoa(s.Clients), strconv.Itoa(defaults.Clients))

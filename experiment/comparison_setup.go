@@ -65,13 +65,13 @@ func (c Catalog) prepareComparison(spec Spec, configs []Configuration) (*compari
 		return nil, fmt.Errorf("%d configurations (want 2 to %d: pass several modes, or --set-a and --set-b)",
 			len(configs), len(Letters))
 	}
-	spec = c.withDefaults(spec)
-	if err := spec.checkLimits(); err != nil {
+	spec, err := c.resolveFields(spec)
+	if err != nil {
 		return nil, err
 	}
 	mode := spec.Mode
 	spec.Mode = cmp.Or(configs[0].Mode, mode) // all sides have the defaults of the first
-	spec, err := c.Fit(spec)
+	spec, err = c.Fit(spec)
 	if err != nil {
 		return nil, err
 	}

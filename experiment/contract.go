@@ -23,7 +23,7 @@ var findingFiles embed.FS
 
 // Contract is like Risks, but also reads the configuration files of a real system, if any are
 // given. It evaluates each broker, topic and profile separately, and reports the weakest for each
-// failure scenario, with the assumptions on which the result depends. The spec's options and pinned
+// failure scenario, with the assumptions on which the result depends. The spec's options and stated
 // settings override the files.
 func (c Catalog) Contract(s Spec, paths []string) (_ *Risks, err error) {
 	defer harness.Guard("a catalog entry", &err)
@@ -72,7 +72,7 @@ func (c Catalog) Contract(s Spec, paths []string) (_ *Risks, err error) {
 }
 
 // ReadSettings completes a spec from the configuration files of a real system, such as Kafka's
-// server.properties. The spec's options and the settings in Pinned override the files. If the files
+// server.properties. The spec's options and stated settings override the files. If the files
 // describe several configurations, it returns the weakest overall; Contract reports all of them.
 // notes include the assumptions, and the parts of the files that were not evaluated.
 func (c Catalog) ReadSettings(s Spec, paths []string) (_ Spec, notes []string, err error) {
@@ -101,7 +101,7 @@ func (c Catalog) readConfigFiles(s Spec, paths []string) (_ Spec, _ *target.Sett
 		return s, nil, err
 	}
 	readers := slices.DeleteFunc(slices.Clone(c.Targets), func(t *target.Target) bool {
-		return t.ReadSettings == nil || slices.Contains(s.Pinned, "target") && t.Name != s.Target
+		return t.ReadSettings == nil || s.isPinned(c, settingTarget) && t.Name != s.Target
 	})
 	if len(readers) == 0 {
 		return s, nil, fmt.Errorf("target %s cannot read configuration files: give its options with --set", s.Target)
@@ -133,7 +133,8 @@ func (c Catalog) assessTransactions(s Spec, found *target.Settings) (Spec, *targ
 // riskSpec returns the settings of a spec that package risks may change.
 func riskSpec(s Spec) risks.Spec {
 	return risks.Spec{
-		Target: s.Target, Mode: s.Mode, Nodes: s.Nodes, NodesPinned: slices.Contains(s.Pinned, settingNodes), Options: s.Options,
+		Target: s.Target, Mode: s.Mode, Nodes: s.Nodes, Options: s.Options,
+		NodesPinned: slices.Contains(s.Pinned, settingNodes) || s.Nodes != Default().Nodes,
 	}
 }
 

@@ -88,18 +88,9 @@ func (p *resolvedSpec) checkRemote() error {
 }
 
 // attach inspects an existing cluster, and adapts the experiment's nodes, options, target and
-// environment to it. It only validates the flags for other environments.
+// environment to it. It does nothing in other environments.
 func (p *resolvedSpec) attach() (err error) {
-	if len(p.Remote.ComposeAllowHosts) > 0 && p.Remote.Compose == "" {
-		return errors.New("--compose-allow-host applies only to --compose")
-	}
 	if p.Env != EnvExternal {
-		if p.Remote.Compose != "" {
-			return errors.New("--compose and --env cannot be combined")
-		}
-		if flags := p.Remote.flags(); len(flags) > 0 {
-			return fmt.Errorf("%s applies only to an existing cluster: pass --bootstrap and omit --env", flags[0])
-		}
 		return nil
 	}
 	if err := p.checkRemote(); err != nil {
@@ -119,6 +110,10 @@ func (p *resolvedSpec) attach() (err error) {
 		}
 	}
 	cfg.Remote.Partitions = cfg.Found.Partitions
+	if slices.Contains(p.Pinned, settingNodes) && p.Nodes != len(cfg.Found.Nodes) {
+		p.warnings = append(p.warnings, fmt.Sprintf("the run used the existing cluster's node count, %d, instead of %d",
+			len(cfg.Found.Nodes), p.Nodes))
+	}
 	p.Nodes, p.config.Nodes = len(cfg.Found.Nodes), len(cfg.Found.Nodes)
 	p.warnings = append(p.warnings, cfg.Found.Notes...)
 	p.target = asExternalTarget(p.target)

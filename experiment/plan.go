@@ -28,6 +28,9 @@ func (p *resolvedSpec) makePlan() (harness.Plan, error) {
 	if len(p.Nemesis) > 0 {
 		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already defines the faults, so omit --nemesis")
 	}
+	if p.isPinned(p.catalog, settingInterval) {
+		p.warnings = append(p.warnings, "--interval had no effect, because the plan sets the time of each fault")
+	}
 	plan, err := p.resolveGivenPlan()
 	if err = cmp.Or(err, p.faults.Check(plan, p.Time), p.checkEpisodes(plan)); err != nil {
 		return harness.Plan{}, fmt.Errorf("--plan %s: %w", p.Plan.File, err)

@@ -92,7 +92,8 @@ func readRecordedSpec(path string) (run *histories.Run, m *harness.Manifest, spe
 		return nil, nil, spec, fmt.Errorf("%s: its experiment cannot be read: %w", run.Path(histories.ManifestFile), err)
 	}
 	spec.Nodes -= legacyControllerCount(m, spec.Options)
-	spec.Keep, spec.complete = KeepAlways, true
+	spec.Keep, spec.Complete = KeepAlways, true
+	spec.dropIgnoredFields()
 	return run, m, spec, nil
 }
 

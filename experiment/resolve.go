@@ -1,6 +1,7 @@
 // Resolves a Spec: looks up the components that it names, and derives its effective options and
 // fault plan. prepare lists the steps. Each of these files uses only those before it: spec.go,
-// catalog.go, resolved_spec.go, options.go, configure.go, target_defaults.go, plan.go, resolve.go.
+// catalog.go, spec_fields.go, resolved_spec.go, options.go, configure.go, target_defaults.go,
+// plan.go, resolve.go.
 
 package experiment
 
@@ -18,11 +19,7 @@ import (
 
 // prepare validates a spec and resolves it. Nothing is started or written.
 func (c Catalog) prepare(s Spec) (p *resolvedSpec, err error) {
-	s = c.withDefaults(s)
-	if s.Remote.Canary && s.Time == 0 {
-		s.Time = unlimitedCanaryTime
-	}
-	if err = s.checkLimits(); err != nil {
+	if s, err = c.resolveFields(s); err != nil {
 		return nil, err
 	}
 	if c, err = c.withTargetFile(&s); err != nil {
@@ -64,7 +61,7 @@ func (c Catalog) Validate(s Spec) error {
 //
 // A target "name@version" is split into the name and the version option. If the target does not
 // support the default node count, workload or environment, the first supported one is used, unless
-// Pinned names the setting. Environments are tried in the order sim, linux, local, docker. Fit
+// the spec states it. Environments are tried in the order sim, linux, local, docker. Fit
 // reports only errors in versions and target files; Validate reports all others.
 func (c Catalog) Fit(s Spec) (_ Spec, err error) {
 	s = c.withDefaults(s)
@@ -85,7 +82,7 @@ func (c Catalog) Fit(s Spec) (_ Spec, err error) {
 // resolveConfig resolves only the configuration of a spec that Fit returned, without a fault plan.
 func (c Catalog) resolveConfig(s Spec) (*resolvedSpec, error) {
 	c, err := c.withTargetFile(&s)
-	if err != nil {
+	if err = cmp.Or(err, s.checkUsed()); err != nil {
 		return nil, err
 	}
 	p, err := c.lookUpComponents(s)

@@ -55,7 +55,7 @@ type Risk struct {
 	// Remedy holds the configuration changes that reduce the loss. Only Catalog.Contract sets it,
 	// and only if the target defines Changes.
 	Remedy *Remedy `json:"remedy,omitempty"`
-	// Spec is the experiment that Command runs, or nil. Its plan is only named: see Catalog.ReadPlan.
+	// Spec is the experiment that Command runs, or nil.
 	Spec *Spec `json:"-"`
 }
 
@@ -145,7 +145,7 @@ func (p *resolvedSpec) reproduction(scenario, env string) (*Spec, string) {
 	s.Env, s.Options = env, maps.Clone(s.Options)
 	groups := max(p.guarantee.Groups, 1)
 	fault, plan := p.catalog.scenarioFaultOrPlan(scenario, s.Nodes/groups)
-	s.Plan.File, s.Clients = plan, 40
+	s.Nemesis, s.Plan, s.Clients = nil, PlanFile{File: plan}, 40
 	if fault != "" { // many clients keep writes in flight
 		s.Nemesis = []string{fault}
 	} else {
@@ -218,7 +218,9 @@ func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
 	}
 	s := c.Default()
 	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
-	s.TargetFile = recordedTarget(m).TargetFile
+	if targetFilePath(m.Target) != "" {
+		s.TargetFile = recordedTarget(m).TargetFile
+	}
 	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
 	var err error
 	if fault != "" {

@@ -11,7 +11,6 @@
 package experiment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -37,6 +36,7 @@ const (
 // Settings that Spec.Pinned can name. Each has the name of its flag.
 const (
 	settingEnv      = "env"
+	settingTarget   = "target"
 	settingWorkload = "workload"
 	settingNodes    = "nodes"
 	settingRate     = "rate"
@@ -55,9 +55,10 @@ const (
 // unlimitedCanaryTime is the duration of a canary that has no time limit.
 const unlimitedCanaryTime = 100 * 365 * 24 * time.Hour
 
-// Spec describes an experiment, with the settings of `assay run`. In a literal, each omitted field
-// has the value of Catalog.Default, except that a canary without a Time has no time limit. A Spec
-// from Default has no omitted fields, so setting one to an invalid zero is an error.
+// Spec describes an experiment, with the settings of `assay run`. In a literal, each stated field is
+// kept like a flag. Each omitted one has the value of Catalog.Default, except that a canary without
+// a Time has no time limit. A Spec from Default has no omitted fields, so setting one to an invalid
+// zero is an error.
 type Spec struct {
 	Env          string            `json:"env"`
 	Target       string            `json:"target"`            // a name or a target file, with an optional @version
@@ -85,7 +86,7 @@ type Spec struct {
 	TargetFile *target.UserFile `json:"target_file,omitempty"`
 	// Pinned names the flags that the user set explicitly, so that --nemesis swarm does not
 	// randomize them (see Drawable) and Catalog.Fit does not adapt them. It is needed only for
-	// default values, because other values are always kept.
+	// the default values of a Complete spec, because all other stated values are kept.
 	Pinned []string `json:"pinned,omitempty"`
 	// Reached counts how often earlier runs reached each combination of state and fault (see
 	// judge.Covered). In real time, --nemesis swarm prefers the rare ones.
@@ -94,12 +95,15 @@ type Spec struct {
 	// Gate holds additional pass conditions, such as --fail-on. It is not stored with the run, so a
 	// later check must supply it again.
 	Gate Gate `json:"-"`
-
-	complete bool // the defaults have been applied, so a zero field was set deliberately
+	// Complete means that the defaults have been applied, as by Default or Catalog.Fit. A default
+	// value then counts as omitted unless Pinned names it. A literal leaves Complete unset.
+	Complete bool `json:"complete,omitempty"`
 }
 
-// PlanFile is a schedule of faults that was read from a file or a run, and where it came from.
+// PlanFile is a schedule of faults, and where it came from. A literal sets one of File, Scenario,
+// Source and Plan.
 type PlanFile struct {
+	// File is read like the argument of --plan. If Plan is set, File only names it in messages.
 	File string        `json:"file,omitempty"`
 	Env  string        `json:"env,omitempty"` // environment of the run that the plan came from
 	Plan *harness.Plan `json:"plan,omitempty"`
@@ -109,7 +113,7 @@ type PlanFile struct {
 	Timed *harness.Plan `json:"timed,omitempty"`
 	// Scenario is the name of a built-in scenario. Source is the content of a plan file that has
 	// relative times or needs features. If either is set, a run resolves it for its target, and Plan
-	// only shows the default times. Clear both to run a modified Plan.
+	// only shows the default times. A modified Plan is rejected unless both are cleared.
 	Scenario string `json:"scenario,omitempty"`
 	Source   string `json:"source,omitempty"` // in base64, because the file may be UTF-16
 }
@@ -120,31 +124,8 @@ func Default() Spec {
 		Env: EnvSim, Target: reference.Name, Nodes: 3, Workload: log.Name,
 		Time: time.Minute, Rate: 200, Clients: 5, Interval: 10 * time.Second,
 		CheckTimeout: 30 * time.Second, Keep: KeepOnFailure, Store: "runs",
-		complete: true,
+		Complete: true,
 	}
-}
-
-// withDefaults fills in the fields that a literal omits.
-func (c Catalog) withDefaults(s Spec) Spec {
-	if s.complete {
-		return s
-	}
-	defaults := c.Default()
-	s.complete = true
-	s.Env = cmp.Or(s.Env, defaults.Env)
-	s.Target = cmp.Or(s.Target, defaults.Target)
-	s.Nodes = cmp.Or(s.Nodes, defaults.Nodes)
-	s.Workload = cmp.Or(s.Workload, defaults.Workload)
-	s.Rate = cmp.Or(s.Rate, defaults.Rate)
-	s.Clients = cmp.Or(s.Clients, defaults.Clients)
-	s.Interval = cmp.Or(s.Interval, defaults.Interval)
-	s.CheckTimeout = cmp.Or(s.CheckTimeout, defaults.CheckTimeout)
-	s.Keep = cmp.Or(s.Keep, defaults.Keep)
-	s.Store = cmp.Or(s.Store, defaults.Store)
-	if !s.Remote.Canary {
-		s.Time = cmp.Or(s.Time, defaults.Time)
-	}
-	return s
 }
 
 // DrawSeed returns a random seed. It has 32 bits, so that people can type it and every JSON reader

@@ -22,13 +22,9 @@ const maxTargetFileBytes = 256 << 10
 // withTargetFile returns the catalog with the target file that a spec names, if any. The target's
 // name is the path as it was given. The file is read into the spec, unless the spec already has it.
 func (c Catalog) withTargetFile(s *Spec) (_ Catalog, err error) {
-	name := s.Target
-	if i := strings.LastIndex(name, "@"); i >= 0 && target.CheckVersion(name[i+1:]) == nil {
-		name = name[:i]
-	}
-	isPath := strings.Contains(name, "/") || slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name)))
+	name := targetFilePath(s.Target)
 	known := slices.ContainsFunc(c.Targets, func(t *target.Target) bool { return t != nil && t.Name == name })
-	if !isPath || known || c.ParseTarget == nil {
+	if name == "" || known || c.ParseTarget == nil {
 		return c, nil
 	}
 	unread := s.TargetFile == nil
@@ -44,6 +40,17 @@ func (c Catalog) withTargetFile(s *Spec) (_ Catalog, err error) {
 	t.Name = name
 	c.Targets = append(slices.Clip(c.Targets), t)
 	return c, nil
+}
+
+// targetFilePath returns the path in the value of --target, or "" if the value is not a path.
+func targetFilePath(name string) string {
+	if i := strings.LastIndex(name, "@"); i >= 0 && target.CheckVersion(name[i+1:]) == nil {
+		name = name[:i]
+	}
+	if strings.Contains(name, "/") || slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))) {
+		return name
+	}
+	return ""
 }
 
 // targetOf returns the target of a spec, which may be a file.

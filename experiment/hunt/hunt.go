@@ -25,8 +25,9 @@ import (
 
 // Options describe a hunt.
 type Options struct {
-	// Spec has the target, the first seed and the settings that the user chose. The hunt sets its
-	// mode, workload, faults and store.
+	// Spec has the target, the first seed and the settings that the user chose. A mode or workload
+	// limits the search. The hunt chooses the faults, and keeps its runs in Out, so it rejects other
+	// faults than swarm, a plan and a gate.
 	Spec      experiment.Spec
 	Modes     []string // empty: the safest modes; "all": every mode
 	Workloads []string // empty: all that the target supports

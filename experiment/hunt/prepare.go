@@ -21,7 +21,7 @@ import (
 
 // prepare validates everything, fetches the server, and only then creates the output directory.
 func (h *hunter) prepare(ctx context.Context) (err error) {
-	if err = cmp.Or(h.validate(), h.Past.validate()); err != nil {
+	if err = cmp.Or(h.validate(), h.Past.validate(), h.applySpec(h.catalog)); err != nil {
 		return err
 	}
 	if h.known, err = newKnownFailures(h.Accept); err != nil {
@@ -156,7 +156,7 @@ func selectNames(kind string, valid, wanted []string) ([]string, error) {
 func (h *hunter) specFor(mode, workload string) experiment.Spec {
 	s := h.Spec
 	s.Mode, s.Workload, s.Pinned = mode, workload, append(slices.Clip(s.Pinned), "workload")
-	s.Nemesis, s.Plan, s.Gate = nil, experiment.PlanFile{}, experiment.Gate{}
+	s.Nemesis = nil
 	return s
 }
 
@@ -177,7 +177,8 @@ func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error)
 		return nil, err
 	}
 	virtual := h.catalog.IsVirtual(s.Env)
-	if !virtual && !slices.Contains(s.Pinned, "time") { // leave time to rerun a failure
+	isTimeStated := slices.Contains(s.Pinned, "time") || s.Time != h.catalog.Default().Time
+	if !virtual && !isTimeStated { // leave time to rerun a failure
 		s.Time = min(s.Time, max(20*time.Second, (h.Budget/20).Truncate(time.Second)))
 	}
 	s.Nemesis = []string{nemesis.Swarm}

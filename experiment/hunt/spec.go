@@ -1,0 +1,41 @@
+// Uses or rejects the fields of Options.Spec that a hunt would otherwise choose itself.
+
+package hunt
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/nemesis"
+)
+
+func (o *Options) applySpec(c experiment.Catalog) error {
+	s := &o.Spec
+	listsFaults := len(s.Nemesis) > 0 && !slices.Equal(s.Nemesis, []string{nemesis.Swarm})
+	switch {
+	case listsFaults, s.Plan != experiment.PlanFile{}:
+		return errors.New("a hunt chooses its own faults, so omit the spec's Nemesis and Plan")
+	case len(s.Gate.FailOn) > 0, s.Gate.MaxUnavailable != 0:
+		return errors.New("a hunt reports only violated guarantees, so omit the spec's Gate")
+	}
+	workload := s.Workload
+	if s.Complete && workload == c.Default().Workload && !slices.Contains(s.Pinned, "workload") {
+		workload = ""
+	}
+	return cmp.Or(limitTo(&o.Modes, "mode", s.Mode), limitTo(&o.Workloads, "workload", workload))
+}
+
+// limitTo makes a stated mode or workload the only one to search, unless a list already includes it.
+func limitTo(searched *[]string, kind, stated string) error {
+	switch {
+	case stated == "":
+	case len(*searched) == 0:
+		*searched = []string{stated}
+	case !slices.Contains(*searched, stated) && !slices.Contains(*searched, "all"):
+		return fmt.Errorf("the spec has %s %s, but the hunt searches only %q: omit one of them", kind, stated, *searched)
+	}
+	return nil
+}
