@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
 )
@@ -83,6 +84,7 @@ type register struct {
 	writes   map[int64]*access // by value
 	storedBy map[int64]int64   // value -> history index of the first completion that proves it was stored
 	reported map[int64]bool    // the values already reported as missing
+	faults   timeline.Timeline
 	res      *checker.Result
 }
 
@@ -159,6 +161,7 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 				writes:   make(map[int64]*access),
 				storedBy: map[int64]int64{histories.Unset: -1},
 				reported: make(map[int64]bool),
+				faults:   run.Timeline,
 				res:      res,
 			}
 			registers[inv.Key] = r
@@ -258,12 +261,14 @@ func (r *register) reportStale(a *access, newer []*access) {
 		r.res.Figures["stale_reads"]++
 		return
 	}
-	for _, b := range newer {
-		if later := r.laterObserver(a, b.done.Value); later != nil && a.invoke.F == histories.Get {
-			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though it held the newer value %d at %s, and again at %s",
-				a.describe(), b.done.Value, histories.Seconds(b.done.Time), histories.Seconds(later.done.Time)), a, b, later)
-			return
+	if b, later := r.survivor(a, newer); later != nil {
+		afterwards := "again"
+		if seen, ok := later.valueBefore(); !ok || seen != b.done.Value {
+			afterwards = "its successor " + formatValue(later.done.Value)
 		}
+		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though it held the newer value %d at %s, and %s at %s",
+			a.describe(), b.done.Value, histories.Seconds(b.done.Time), afterwards, histories.Seconds(later.done.Time)), a, b, later)
+		return
 	}
 	for _, b := range newer {
 		value := b.done.Value
@@ -272,6 +277,11 @@ func (r *register) reportStale(a *access, newer []*access) {
 		case w == nil || r.laterObserver(a, value) != nil:
 			r.report(checker.Nonlinearizable, histories.Unset, fmt.Sprintf("%s, though it held %s at %s",
 				a.describe(), formatValue(value), histories.Seconds(b.done.Time)), a, b)
+		case r.mayHaveLagged(b, a):
+			b.anomalous = true
+			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though a concurrent write had replaced that value: %s",
+				b.describe(), a.describe()), a, b, w)
+			continue // another op may yet prove a loss
 		case w.completedAs(histories.OK):
 			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, but was lost: %s, which is older",
 				value, histories.Seconds(w.done.Time), recorded.OrSystem(w.done.Node), w.done.Process, a.describe()), a, b, w)
@@ -281,17 +291,6 @@ func (r *register) reportStale(a *access, newer []*access) {
 		}
 		r.reported[value] = true
 	}
-}
-
-// laterObserver returns an op that began after a completed and observed the given value, or nil if
-// there is none.
-func (r *register) laterObserver(a *access, value int64) *access {
-	for _, b := range r.accesses {
-		if observed, ok := b.valueBefore(); ok && b.mustBeCurrent && observed == value && b.invoke.Index > a.done.Index {
-			return b
-		}
-	}
-	return nil
 }
 
 // describe returns a description of the op and the value that it observed.

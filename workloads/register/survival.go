@@ -1,0 +1,133 @@
+package register
+
+// This file tells a stale read from a lost write. Both return an overwritten value, but after a
+// stale read the register continues from its newer state.
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// survivor returns one of the newer ops, and a later one which shows that its state outlived a read
+// of an older value. It returns nil if there is none, or if read is not a get.
+func (r *register) survivor(read *access, newer []*access) (established, later *access) {
+	if read.invoke.F != histories.Get {
+		return nil, nil
+	}
+	for _, b := range newer {
+		if later := r.laterObserver(read, b.done.Value); later != nil {
+			return b, later
+		}
+	}
+	newest := newer[len(newer)-1].done.Value
+	for _, b := range newer {
+		if b.done.Value != newest {
+			continue
+		}
+		if later := cmp.Or(r.laterDescendant(read, newest), r.continuationElsewhere(read, b)); later != nil {
+			return b, later
+		}
+	}
+	return nil, nil
+}
+
+// mayHaveLagged reports whether the earlier of two conflicting ops may be a stale read. It is if
+// they saw two writes that one node acknowledged concurrently, and another node served the read:
+// that node may have applied only the first write.
+func (r *register) mayHaveLagged(earlier, later *access) bool {
+	kept, _ := later.valueBefore()
+	first, second := r.writes[earlier.done.Value], r.writes[kept]
+	if second == nil || !first.completedAs(histories.OK) || !second.completedAs(histories.OK) {
+		return false
+	}
+	isOrdered := first.invoke.Index > r.storedBy[kept] || r.descendsFrom(first.invoke.Value, kept)
+	writer := first.done.Node
+	readElsewhere := earlier.invoke.F == histories.Get && earlier.done.Node != writer
+	mayHaveLostData := r.faults.Any(timeline.Between(first.invoke.Time, later.done.Time),
+		func(s *histories.Strike) bool { return s.Harm.DestroysData() })
+	return !isOrdered && second.done.Node == writer && readElsewhere && !mayHaveLostData
+}
+
+// laterObserver returns an op that began after a completed and observed the given value, or nil if
+// there is none.
+func (r *register) laterObserver(a *access, value int64) *access {
+	return r.firstObserverAfter(a, func(observed int64) bool { return observed == value })
+}
+
+// laterDescendant is like laterObserver, for the values that descend from the given one.
+func (r *register) laterDescendant(a *access, value int64) *access {
+	return r.firstObserverAfter(a, func(observed int64) bool { return r.descendsFrom(observed, value) })
+}
+
+// descendsFrom reports whether a chain of compare-and-set operations derived a value from another.
+func (r *register) descendsFrom(value, ancestor int64) bool {
+	for range r.writes { // a malformed chain may be a cycle
+		w := r.writes[value]
+		if w == nil || w.invoke.F != histories.CAS || w.completedAs(histories.Fail) {
+			break
+		}
+		value = w.invoke.From
+		if value == ancestor {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *register) firstObserverAfter(a *access, matches func(observed int64) bool) *access {
+	for _, b := range r.accesses {
+		if observed, ok := b.valueBefore(); ok && b.mustBeCurrent && b.invoke.Index > a.done.Index && matches(observed) {
+			return b
+		}
+	}
+	return nil
+}
+
+// continuationElsewhere covers a newer value that a put replaced before it was read again. A put
+// does not show what it replaced, so the evidence is that another node than the reader's had the
+// value, and that no fault can have taken it away. It returns the op that shows the replacement.
+func (r *register) continuationElsewhere(read, newer *access) *access {
+	holder := newer.done.Node
+	if holder == "" || read.done.Node == "" || holder == read.done.Node {
+		return nil
+	}
+	next := r.nextState(read)
+	if next == nil {
+		return nil
+	}
+	from, to := newer.invoke.Time, max(read.done.Time, next.done.Time)
+	if next.done.Node != holder { // the holder may have been a deposed leader
+		if r.faults.Any(timeline.Between(from-checker.Fenced, to)) {
+			return nil
+		}
+		return next
+	}
+	for s := range r.faults.All(timeline.Between(from, to)) {
+		mayAffectHolder := len(s.Nodes) == 0 || slices.Contains(s.Nodes, holder)
+		mayAffectItsLeader := s.From >= from // the holder may only forward requests
+		if mayAffectHolder || mayAffectItsLeader {
+			return nil
+		}
+	}
+	return next
+}
+
+// nextState returns the first op that shows a value whose put had not completed when a read began.
+func (r *register) nextState(read *access) *access {
+	for _, b := range r.accesses {
+		value, ok := b.valueAfter()
+		if !ok || b.done.Index < read.invoke.Index || value == read.done.Value {
+			continue
+		}
+		stored, known := r.storedBy[value]
+		isNew := !known || stored > read.invoke.Index
+		if w := r.writes[value]; isNew && w != nil && w.invoke.F == histories.Put {
+			return b
+		}
+	}
+	return nil
+}

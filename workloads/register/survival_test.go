@@ -1,0 +1,101 @@
+package register_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+)
+
+func TestStaleReadIsALossOnlyIfTheNewerStateIsGone(t *testing.T) {
+	// Each history begins with value 1, and n1 then acknowledges value 2.
+	readThenOverwrite := func(reader, writer string) func(builder) {
+		return func(h builder) {
+			h.Get(2, 1).On(reader).Got(1)
+			h.Put(1, 1, 3).On(writer).Done()
+			finalRead(h, 3)
+		}
+	}
+	for name, c := range map[string]struct {
+		isolated string
+		lost     bool
+		then     func(h builder)
+	}{
+		"lagging follower":          {"", false, readThenOverwrite("n2", "n1")},
+		"forwarded writes":          {"", false, readThenOverwrite("n2", "n3")},
+		"deposed leader reads":      {"n2", false, readThenOverwrite("n2", "n1")},
+		"deposed leader wrote":      {"n1", true, readThenOverwrite("n2", "n2")},
+		"deposed leader writes on":  {"n1", true, readThenOverwrite("n2", "n1")},
+		"the writer's node forgets": {"", true, readThenOverwrite("n1", "n1")},
+		"crash in between": {"", true, func(h builder) {
+			h.Inject("power", "n3")
+			readThenOverwrite("n2", "n1")(h)
+		}},
+		"concurrent put": {"n2", false, func(h builder) {
+			read := h.Get(2, 1).On("n2")
+			h.Put(1, 1, 3).On("n1").Done()
+			read.Got(1)
+			finalRead(h, 3)
+		}},
+		"indeterminate swap": {"n1", false, func(h builder) {
+			h.CAS(3, 1, 2, 3).Info()
+			h.Get(2, 1).Got(1)
+			finalRead(h, 3)
+		}},
+		"swap from the older value": {"", true, func(h builder) {
+			h.CAS(2, 1, 1, 4).On("n2").Done()
+			h.Put(1, 1, 3).On("n1").Done()
+			finalRead(h, 3)
+		}},
+		"older value at the end": {"", true, func(h builder) {
+			h.Get(2, 1).On("n2").Got(1)
+			h.Put(1, 1, 3).On("n1").Done()
+			finalRead(h, 1)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			res := check(t, true, afterInitialPut(func(h builder) {
+				if c.isolated != "" {
+					h.Inject("partition", c.isolated)
+				}
+				h.Put(1, 1, 2).On("n1").Done()
+				c.then(h)
+			}))
+			var lost []int64
+			for _, a := range res.Anomalies {
+				if a.Class == checker.LostWrite {
+					lost = append(lost, a.Values...)
+				}
+			}
+			if c.lost {
+				require.Contains(t, lost, int64(2))
+				return
+			}
+			require.Len(t, res.Anomalies, 1)
+			require.Equal(t, checker.StaleRead, res.Anomalies[0].Class)
+		})
+	}
+}
+
+func TestLaggingReadDoesNotOrderConcurrentWrites(t *testing.T) {
+	for _, c := range []struct {
+		reader, fault string
+		want          checker.Class
+	}{
+		{"n2", "kill", checker.StaleRead},
+		{"n1", "kill", checker.LostWrite},
+		{"n2", "power", checker.LostWrite},
+	} {
+		res := check(t, true, afterInitialPut(func(h builder) {
+			concurrent := h.Put(3, 1, 3).On("n1")
+			h.Put(1, 1, 2).On("n1").Done()
+			concurrent.Done()
+			h.Get(2, 1).On(c.reader).Got(2)
+			h.Inject(c.fault, "n1")
+			finalRead(h, 3)
+		}))
+		require.Len(t, res.Anomalies, 1, "%+v", c)
+		require.Equal(t, c.want, res.Anomalies[0].Class, "%+v", c)
+	}
+}
