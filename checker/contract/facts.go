@@ -81,6 +81,8 @@ type Strike struct {
 	// Halfway means that the fault requested a leader change, and the request returned an error.
 	// The leader may still have changed, without a recorded Promotion.
 	Halfway bool
+	// DownUntil is until when (ns) the crashed nodes had certainly not restarted, or 0 if that is unknown.
+	DownUntil int64
 }
 
 // Promotion is a completed manual failover.
@@ -119,7 +121,7 @@ func FactsOf(e *histories.Events) Facts {
 		b.facts.Strikes = append(b.facts.Strikes, Strike{
 			From: s.From, Until: healTime(s), Nodes: s.Nodes, Clean: s.Has(histories.StopsCleanly),
 			Halfway: s.Harm == histories.HarmLeadership && s.Err != "" && !s.Missed,
-			Spares:  sparesProcess(s),
+			Spares:  sparesProcess(s), DownUntil: downUntil(s),
 		})
 		b.facts.Operated = b.facts.Operated || s.Harm == histories.HarmLeadership && !s.Missed
 	}
@@ -143,6 +145,13 @@ func sparesProcess(s *histories.Strike) bool {
 		return false
 	}
 	return s.Harm == histories.HarmLeadership || s.Harm == histories.HarmNone && !s.Instant
+}
+
+func downUntil(s *histories.Strike) int64 {
+	if s.Apart == nil || !s.Has(histories.Crashes) {
+		return 0
+	}
+	return s.Apart.To
 }
 
 // healTime returns when (ns) a fault was healed, or math.MaxInt64 if it was not.

@@ -47,7 +47,8 @@ var (
 		Name:    "kafka/last-replica-standing",
 		Classes: []checker.Class{checker.LostWrite},
 		Condition: "a broker is wiped, corrupted, or loses power without `flush.messages=1`, and no intact replica was " +
-			"observed in the ISR. With eligible leader replicas, `min.insync.replicas` brokers must have crashed." +
+			"observed in the ISR. With eligible leader replicas, `min.insync.replicas` brokers must have crashed. " +
+			"After a power loss, another must also have restarted before the broker was seen to lead." +
 			" Unspecified unless an observation or another fault suggests that it was the last in-sync replica",
 		Reason: "the last in-sync replica may have lost acknowledged messages",
 		Source: kip966,

@@ -173,7 +173,7 @@ func (s *settings) lastReplicaExemptions(f contract.Facts) (all []contract.Permi
 		}
 		exemptions := definition.Permits(f.DamageSpans(func(o *contract.Damage) bool { return o == d }))
 		exemptions[0].Doubtful = definition.Unspecified || !mayBeLastInISR(d)
-		intact := s.partitionsWithIntactReplica(&f, d)
+		intact := slices.Concat(s.partitionsWithIntactReplica(&f, d), s.partitionsWithEligibleReplica(&f, d))
 		exemptions[0].Spare(intact)
 		if others := partitionsNotSoleISRMember(&f, d); exemptions[0].Doubtful && len(others) < len(f.Observations) {
 			observed := exemptions[0]

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -63,6 +64,18 @@ func (s *settings) partitionsWithIntactReplica(f *contract.Facts, d *contract.Da
 		}
 	}
 	return parts
+}
+
+// partitionsWithEligibleReplica returns the partitions that the damaged broker led again while an
+// undamaged replica was still eligible.
+func (s *settings) partitionsWithEligibleReplica(f *contract.Facts, d *contract.Damage) []int32 {
+	keepsEligibleReplica := s.elrEnabled() && min(s.minISR, s.replicas) > 1 && !s.uncleanElectionEnabled()
+	isAssumed := slices.ContainsFunc([]string{optELRVersion, optMinISR, optReplicationFactor, optUncleanElection},
+		func(name string) bool { return slices.Contains(f.Assumed, name) })
+	if !keepsEligibleReplica || isAssumed || s.client.Acks != -1 {
+		return nil
+	}
+	return exempt.PartitionsWithEligibleReplica(f, d, int64(rejoinTime))
 }
 
 // partitionsNotSoleISRMember returns the observed partitions, except those whose ISR was observed

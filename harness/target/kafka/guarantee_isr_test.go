@@ -122,3 +122,32 @@ func TestRollingKillsExemptOnlyTailLoss(t *testing.T) {
 		require.Equal(t, checker.LostWrite, j.Anomalies[0].Class, name)
 	}
 }
+
+func TestCrashedReplicaStaysEligibleUntilItRestarts(t *testing.T) {
+	const second, elr = int64(time.Second), optELRVersion + "=1 " + optMinISR + "=2"
+	for _, c := range []struct {
+		options   string
+		downFor   int64 // after the damaged broker has restarted
+		forbidden bool
+	}{
+		{elr, 3 * second, true},
+		{elr, 0, false},
+		{optELRVersion + "=0 " + optMinISR + "=2", 3 * second, false},
+		{optELRVersion + "=1 " + optMinISR + "=1", 3 * second, false},
+	} {
+		f, lastFault := parseFaults("pause:n3 kill:n2 power:n1")
+		restarted, kill := f.Damages[0].Over, &f.Strikes[1]
+		kill.Until, kill.DownUntil = restarted+c.downFor, restarted+c.downFor
+		f.Observations = make(map[int32][]histories.Observation)
+		for i := int64(1); i <= 2; i++ {
+			at, epoch := restarted+i*second, new(int64(5))
+			f.Observations[0] = append(f.Observations[0], histories.Observation{
+				Asked: at, Answered: at, Leader: "n1", Epoch: epoch, Logs: []histories.ReplicaLog{{Node: "n1", End: i, Epoch: epoch}},
+			})
+		}
+		k, _ := guaranteeFor(t, c.options).After(f)
+		loss := contract.Case{Began: lastFault, Seen: 2 * lastFault, Ack: contract.AckFull}
+		allowed, _ := k.ExemptsIf(checker.LostWrite, loss, func(p *contract.Permit) bool { return !p.Spares(0) })
+		require.Equal(t, c.forbidden, !allowed, "%+v", c)
+	}
+}

@@ -15,7 +15,7 @@ import (
 // leader's time in office (a leader epoch).
 const (
 	reasonLostEarlier   = "the message was lost before the fault began"
-	reasonISRIntact     = "an undamaged in-sync replica was seen to lead the partition"
+	reasonISRIntact     = "the samples show that an undamaged replica stayed in sync or eligible to lead"
 	reasonLaterSurvivor = "a later message of the same term survived"
 	reasonHeadLost      = "the log lost its head, not its tail"
 	reasonSameLeader    = "the node that acknowledged the message was still the leader when it was lost"

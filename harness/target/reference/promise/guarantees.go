@@ -183,12 +183,16 @@ func (c *Config) hasLinearizableReads() bool {
 // allowed anomalies with the time spans in which they are allowed.
 func (c *Config) exemptions(f contract.Facts) (all []contract.Permit) {
 	for _, r := range rulesForMode(c.Mode) {
-		spans := r.spans(&conditions{Config: c, Facts: &f})
+		cond := &conditions{Config: c, Facts: &f}
+		spans := r.spans(cond)
 		if len(spans) == 0 {
 			continue
 		}
 		for _, p := range r.definition().Permits(spans) {
 			p.UpTo, p.Rows = r.UpTo, r.Rows
+			if r.unaffected != nil {
+				p.Spare(r.unaffected(cond, p.From))
+			}
 			all = append(all, p)
 		}
 	}

@@ -49,13 +49,15 @@ func InSyncRules() []Rule {
 			Name: "isr/last-replica-standing", mechanism: contract.UnflushedData,
 			Rows: "VKF-06, VKF-08", When: "replicas do not flush (flush.messages), and a node loses power or has a bit " +
 				"flip shortly after other faults. Does not apply with eligible.leader.replicas.enable=true and " +
-				"min.insync.replicas=2 or more, unless another node may have exited without a clean shutdown",
+				"min.insync.replicas=2 or more, unless another node may have exited without a clean shutdown, " +
+				"and restarted before the damaged node was seen to lead",
 			Reason:  "the last in-sync replica loses records and becomes leader again; its followers then truncate those records",
 			Permits: loss, spans: func(c *conditions) []contract.Span {
 				return c.TailSpans(func(d *contract.Damage) bool {
 					return c.mayLoseTailUndetected(d) && c.mayBeLastInISR(d) && !c.hasEligibleSuccessor(d)
 				})
 			},
+			unaffected: (*conditions).partitionsWithEligibleReplica,
 		},
 		{
 			Name: "isr/required-replicas-lost", mechanism: contract.LostDisk,
@@ -174,12 +176,37 @@ func (c *conditions) mayHaveStaleISR(d *contract.Damage) bool {
 // its log tail. Replicas that leave an ISR that is too small to commit remain eligible leaders
 // until they crash (KIP-966).
 func (c *conditions) hasEligibleSuccessor(d *contract.Damage) bool {
-	return c.Eligible && !c.Unclean && c.effectiveMinISR() > 1 && d.Harm == histories.HarmUnsynced &&
+	return c.keepsEligibleReplica() && d.Harm == histories.HarmUnsynced &&
 		!slices.ContainsFunc(c.Strikes, func(s contract.Strike) bool {
 			mayHaveCrashed := func(n string) bool { return n != d.Node && !exempt.StoppedCleanly(c.Facts, &s, n) }
-			return !s.Spares && s.From <= d.Bad() && s.Until >= d.From-timeline.CatchUpGrace &&
-				slices.ContainsFunc(s.Nodes, mayHaveCrashed)
+			return !s.Spares && coincides(&s, d) && slices.ContainsFunc(s.Nodes, mayHaveCrashed)
 		})
+}
+
+// coincides reports whether a fault may have affected the ISR while a damage mattered. After a power
+// loss, that includes a crash of another node before the damaged one has caught up.
+func coincides(s *contract.Strike, d *contract.Damage) bool {
+	until := d.Bad()
+	crashesPeer := !s.Spares && slices.ContainsFunc(s.Nodes, func(n string) bool { return n != d.Node })
+	if d.Harm == histories.HarmUnsynced && crashesPeer {
+		until = max(until, d.Until)
+	}
+	return s.From <= until && s.Until >= d.From-timeline.CatchUpGrace
+}
+
+// keepsEligibleReplica reports whether one crash always leaves another replica that must be elected.
+func (c *Config) keepsEligibleReplica() bool {
+	return c.Eligible && !c.Unclean && c.effectiveMinISR() > 1
+}
+
+// partitionsWithEligibleReplica returns the partitions in which the damage that began at a time cannot
+// have lost a committed record. Simultaneous damages share their span, so they exclude none.
+func (c *conditions) partitionsWithEligibleReplica(from int64) []int32 {
+	damages := slices.DeleteFunc(slices.Clone(c.Damages), func(d contract.Damage) bool { return d.From != from })
+	if !c.keepsEligibleReplica() || c.Acks != "all" || len(damages) != 1 {
+		return nil
+	}
+	return exempt.PartitionsWithEligibleReplica(c.Facts, &damages[0], timeline.CatchUpGrace)
 }
 
 // possiblyOutOfISR returns the brokers that faults may have removed from the ISR at the time of d.
@@ -192,7 +219,7 @@ func (c *conditions) possiblyOutOfISR(d *contract.Damage) map[string]bool {
 		}
 	}
 	for _, s := range c.Strikes {
-		if s.From > d.Bad() || s.Until < d.From-timeline.CatchUpGrace {
+		if !coincides(&s, d) {
 			continue
 		}
 		for _, n := range s.Nodes {

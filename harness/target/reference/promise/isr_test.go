@@ -102,6 +102,50 @@ func TestEligibleReplicaReplacesLastISRMember(t *testing.T) {
 	}
 }
 
+// n2 is killed and n1 loses power. Two samples then show n1 as the leader, with a growing log.
+func TestCrashedReplicaStaysEligibleUntilItRestarts(t *testing.T) {
+	allowsLoss := func(change func(*promise.Config, *contract.Facts)) bool {
+		cfg, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "eligible.leader.replicas.enable": "true"})
+		require.NoError(t, err)
+		f := factsWith(newDamage("power", "n1", true, 10, 20))
+		f.Damages[0].Over = 12 * sec
+		f.Strikes = []contract.Strike{
+			{From: 9 * sec, Until: 16 * sec, DownUntil: 15 * sec, Nodes: []string{"n2"}},
+			{From: 5 * sec, Until: 11 * sec, Nodes: []string{"n3"}, Spares: true},
+			{From: 10 * sec, Until: 12 * sec, Nodes: []string{"n1"}},
+		}
+		sample := func(at, end int64) histories.Observation {
+			epoch := new(int64(5))
+			return histories.Observation{
+				Asked: at, Answered: at, Leader: "n1", Epoch: epoch, Logs: []histories.ReplicaLog{{Node: "n1", End: end, Epoch: epoch}},
+			}
+		}
+		f.Observations = map[int32][]histories.Observation{0: {sample(13*sec, 7), sample(14*sec, 8)}}
+		change(&cfg, &f)
+		ok, _ := contractAfter(cfg, f).ExemptsIf(checker.LostWrite, sentAt(3), func(p *contract.Permit) bool { return !p.Spares(0) })
+		return ok
+	}
+	require.False(t, allowsLoss(func(*promise.Config, *contract.Facts) {}))
+	require.False(t, allowsLoss(func(_ *promise.Config, f *contract.Facts) {
+		f.Strikes[0].From, f.Strikes[0].Until, f.Observations = 21*sec, 22*sec, nil
+	}), "n2 crashed after n1 had caught up")
+	for name, change := range map[string]func(*promise.Config, *contract.Facts){
+		"n2 restarted first": func(_ *promise.Config, f *contract.Facts) { f.Strikes[0].DownUntil = 12 * sec },
+		"n2 crashed before n1 had caught up": func(_ *promise.Config, f *contract.Facts) {
+			f.Strikes[0].From, f.Strikes[0].DownUntil = 12*sec+1, 12*sec+2
+		},
+		"its restart is unknown":   func(_ *promise.Config, f *contract.Facts) { f.Strikes[0].DownUntil = 0 },
+		"n3 crashed and restarted": func(_ *promise.Config, f *contract.Facts) { f.Strikes[1].Spares = false },
+		"only metadata names n1":   func(_ *promise.Config, f *contract.Facts) { f.Observations[0][1].Logs[0].End = 7 },
+		"n1 grew as a follower":    func(_ *promise.Config, f *contract.Facts) { f.Observations[0][1].Logs[0].Epoch = new(int64(6)) },
+		"an operator intervened":   func(_ *promise.Config, f *contract.Facts) { f.Operated = true },
+		"no eligible replicas":     func(c *promise.Config, _ *contract.Facts) { c.Eligible = false },
+		"one replica commits":      func(c *promise.Config, _ *contract.Facts) { c.MinISR = 1 },
+	} {
+		require.True(t, allowsLoss(change), name)
+	}
+}
+
 func TestAReplicaStaysEligibleAcrossACleanShutdown(t *testing.T) {
 	cfg, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "eligible.leader.replicas.enable": "true"})
 	require.NoError(t, err)

@@ -30,6 +30,9 @@ type Rule struct {
 
 	// spans returns the groups and periods in which the condition held, if any.
 	spans func(c *conditions) []contract.Span
+	// unaffected returns the partitions that samples exclude from the span that begins at from. It may
+	// be nil.
+	unaffected func(c *conditions, from int64) []int32
 }
 
 // Rules returns the exemption rules of master-slave mode.
