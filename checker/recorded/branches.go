@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -24,12 +25,16 @@ const minReelectionTime = int64(1e9)
 // between them. Its times are history indexes.
 type branch struct {
 	from, to   int64   // the first and the last acknowledgement
+	previous   int64   // the first acknowledgement of the branch that began before it, on any node
 	peaks      []*Send // the acknowledgements that raised its highest offset
 	lastsUntil int64   // the lifetime of its records below those visited so far
 	lostFrom   int64   // the lowest offset that it lost to another branch, or Never
 }
 
 func (b *branch) top() *Send { return b.peaks[len(b.peaks)-1] }
+
+// mayHaveServed reports whether a read outside all branches can show the log of this one.
+func (b *branch) mayHaveServed(r *Read) bool { return r.Node == b.top().Node && r.Invoke > b.previous }
 
 // sighting is a response that shows a record at an offset.
 type sighting struct {
@@ -43,6 +48,7 @@ type branchSearch struct {
 	*lastLog
 	byNode        map[string][]*branch // in order of time
 	byFirstOffset map[int64][]*branch
+	strays        Grid[bool]  // by history index; see dropStray
 	readLifetimes Grid[int64] // like branch.lastsUntil, by occupant.read
 }
 
@@ -68,14 +74,19 @@ func (l *lastLog) followSurvivingBranch(firstContested int64) {
 }
 
 func (bs *branchSearch) findBranches() {
+	previous := int64(0)
 	for _, i := range bs.part.Sends {
 		s := &bs.run.Sends[i]
 		if s.Offset == histories.Unset {
 			continue
 		}
+		if resumed := bs.dropStray(s); resumed != nil {
+			previous = resumed.from
+		}
 		b := bs.continuedBy(s)
 		if b == nil {
-			b = &branch{from: s.Done, peaks: []*Send{s}, lostFrom: Never}
+			b = &branch{from: s.Done, peaks: []*Send{s}, lostFrom: Never, previous: previous}
+			previous = b.from
 			bs.byNode[s.Node] = append(bs.byNode[s.Node], b)
 			bs.byFirstOffset[s.Offset] = append(bs.byFirstOffset[s.Offset], b)
 		}
@@ -84,6 +95,25 @@ func (bs *branchSearch) findBranches() {
 			b.peaks = append(b.peaks, s)
 		}
 	}
+}
+
+// dropStray forgets a node's last branch if it is a single acknowledgement of an old offset, after
+// which s continues the branch before. The node then took a send for a retry, and truncated nothing.
+// It returns the resumed branch, or nil.
+func (bs *branchSearch) dropStray(s *Send) *branch {
+	own := bs.byNode[s.Node]
+	if len(own) < 2 {
+		return nil
+	}
+	before, last := own[len(own)-2], own[len(own)-1]
+	isSingle := last.from == last.to && last.previous == before.from
+	jumpsBack := last.top().Offset < before.top().Offset && before.top().Offset < s.Offset
+	mayTruncate := func(fault *histories.Strike) bool { return fault.Harm != histories.HarmNone }
+	if !isSingle || !jumpsBack || bs.run.Timeline.Any(timeline.Between(before.top().Call, s.Return), mayTruncate) {
+		return nil
+	}
+	*bs.strays.At(last.from), bs.byNode[s.Node] = true, own[:len(own)-1]
+	return before
 }
 
 // continuedBy returns the branch that the next acknowledgement continues, or nil.
@@ -120,7 +150,7 @@ func (bs *branchSearch) branchOf(o occupant) *branch {
 	}
 	all := bs.byNode[node]
 	i := sort.Search(len(all), func(i int) bool { return all[i].to >= to })
-	if i == len(all) || all[i].from > from {
+	if i == len(all) || all[i].from > from || bs.strays.Get(to) {
 		return nil
 	}
 	return all[i]
@@ -131,6 +161,9 @@ func (bs *branchSearch) lifetimeOf(s sighting) int64 {
 	if bs.isFromFinalLog(s.occupant) {
 		return Never
 	}
+	if bs.part.Truth.Known && !bs.isRemovable(s.send-1, s.offset) {
+		return 0 // only the final log can show that it survived
+	}
 	until := max(bs.lastSeen(s.occupant), bs.readLifetimes.Get(int64(s.read)))
 	b := bs.branchOf(s.occupant)
 	if b != nil {
@@ -138,7 +171,7 @@ func (bs *branchSearch) lifetimeOf(s sighting) int64 {
 	}
 	for _, next := range bs.byFirstOffset[s.offset+1] { // the leaders that took over after this offset
 		endsPredecessor := b != nil && s.offset == b.top().Offset && b.to < next.from
-		isFromNewLeader := b == nil && s.read != 0 && bs.run.Reads[s.read-1].Node == next.top().Node
+		isFromNewLeader := b == nil && s.read != 0 && next.mayHaveServed(&bs.run.Reads[s.read-1])
 		if endsPredecessor || isFromNewLeader {
 			until = max(until, next.lastsUntil)
 		}

@@ -233,11 +233,11 @@ func (l *lastLog) isFromFinalLog(o occupant) bool {
 	})
 }
 
-// Replacement returns the response that shows that a message had lost an offset of p before retention
-// removed that offset. Its Value is the message that took the offset, or histories.Unset if a read
-// found none there. The result is zero if there is no such response.
+// Replacement returns the response that shows that a message had lost an offset of p before removal
+// could explain its absence. Its Value is the message that took the offset, or histories.Unset if a
+// read found none there. The result is zero if there is no such response.
 func (v *Run) Replacement(p *Part, m histories.Message) Claim {
-	if p.last == nil || m.Offset >= p.last.start {
+	if p.last == nil || m.Offset >= p.last.start && !v.Compactable(v.SendOf(m.Value)) {
 		return Claim{}
 	}
 	if o := p.last.occupants.Get(m.Offset); o.send != 0 && !p.last.holds(m) {

@@ -1,0 +1,82 @@
+package recorded
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+// Each case lists responses, two seconds apart unless they are concurrent. All offsets are then removed.
+func TestLossesBelowLogStart(t *testing.T) {
+	type response struct {
+		f, node       string
+		offset, value int64
+	}
+	const ack, poll = histories.Send, histories.Poll
+	for name, c := range map[string]struct {
+		responses      []response
+		isConcurrent   bool
+		lost, doubtful []int64
+	}{
+		"one leader": {responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}}},
+		"failover": {
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 1, 21}},
+			lost:      []int64{11},
+		},
+		"a deposed leader acknowledges last": {
+			responses:    []response{{ack, "n1", 0, 10}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}, {ack, "n2", 2, 22}},
+			isConcurrent: true, lost: []int64{11},
+		},
+		"the old log is restored": {
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}},
+			lost:      []int64{20, 21},
+		},
+		"a send is mistaken for a retry": {
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n1", 0, 12}, {ack, "n1", 2, 13}},
+			lost:      []int64{12},
+		},
+		"a marker may have taken an offset": {
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 0, 20}, {ack, "n2", 2, 22}},
+			lost:      []int64{10}, doubtful: []int64{11},
+		},
+		"the new leader served another log in an earlier term": {
+			responses: []response{
+				{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {poll, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 31},
+			},
+			lost: []int64{10, 11, 21},
+		},
+	} {
+		var h histories.History
+		add := func(op histories.Op, complete func(*histories.Op)) {
+			op.Index, op.Time = int64(len(h)), int64(len(h))*1e9
+			if c.isConcurrent {
+				op.Time = op.Index
+			}
+			h = append(h, op)
+			op.Index, op.Type = op.Index+1, histories.OK
+			complete(&op)
+			h = append(h, op)
+		}
+		for _, r := range c.responses {
+			op := histories.New(histories.Invoke, 1, r.f)
+			op.Node, op.Value, op.From = r.node, r.value, r.offset
+			add(op, func(done *histories.Op) { done.Offset, done.Msgs = r.offset, histtest.Msgs(r.offset, r.value) })
+		}
+		add(histories.New(histories.Invoke, 1, histories.Final), func(done *histories.Op) { done.From, done.Start, done.HW = 0, 9, 9 })
+
+		run := Of(h).Retained()
+		var lost, doubtful []int64
+		for i := range int32(len(run.Sends)) {
+			if run.Lost(i) {
+				lost = append(lost, run.Sends[i].Value)
+			} else if !run.Survived(i) {
+				doubtful = append(doubtful, run.Sends[i].Value)
+			}
+		}
+		require.Equal(t, c.lost, lost, name)
+		require.Equal(t, c.doubtful, doubtful, name)
+	}
+}
