@@ -32,9 +32,11 @@ type scriptedBroker struct {
 	logEndOffset      int64
 	commitErrorCode   int16 // returned for every OffsetCommit
 	commitDelay       time.Duration
-	requireSASL       bool // a connection must begin with a SaslHandshake
+	requireSASL       bool     // a connection must begin with a SaslHandshake
+	assignedTopic     [16]byte // the topic ID in every KIP-848 assignment
 
-	lastTopic atomic.Pointer[string] // the topic name in the last Produce or OffsetCommit request
+	lastHeartbeat atomic.Pointer[kmsg.ConsumerGroupHeartbeatRequest]
+	lastTopic     atomic.Pointer[string] // the topic name in the last Produce or OffsetCommit request
 }
 
 func (b *scriptedBroker) dial(context.Context, string, string) (net.Conn, error) {
@@ -103,6 +105,10 @@ func (b *scriptedBroker) respond(req kmsg.Request) kmsg.Response {
 		harness.Sleep(context.Background(), b.commitDelay)
 		b.lastTopic.Store(&req.(*kmsg.OffsetCommitRequest).Topics[0].Topic)
 		resp.Topics = []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: b.commitErrorCode}}}}
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		b.lastHeartbeat.Store(req.(*kmsg.ConsumerGroupHeartbeatRequest))
+		topics := []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{{TopicID: b.assignedTopic, Partitions: []int32{0}}}
+		resp.MemberEpoch, resp.Assignment = 1, &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: topics}
 	case *kmsg.ListOffsetsResponse:
 		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: b.logEndOffset}}}}
 	}

@@ -366,13 +366,7 @@ func (g *groupCall) consumerHeartbeat(ctx context.Context) error {
 	case g.op.F == histories.Leave:
 		req.MemberEpoch = -1
 	case len(m.Parts) > 0:
-		routes, err := g.routesByTopicID(ctx, g.topic.First)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errNotWritten, err)
-		}
-		req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{
-			TopicID: routes[0].topicID, Partitions: g.ownedPartitions(),
-		})
+		req.Topics = g.cfg.Topics.assignments.ownedTopics(m.Name, g.ownedPartitions())
 	}
 	got, err := g.request(ctx, req, g.writeTimeout())
 	if err != nil {
@@ -386,6 +380,7 @@ func (g *groupCall) consumerHeartbeat(ctx context.Context) error {
 	if resp.Assignment == nil {
 		return nil
 	}
+	g.cfg.Topics.assignments.record(m.Name, resp.Assignment)
 	var indexes []int32
 	for _, t := range resp.Assignment.Topics {
 		indexes = append(indexes, t.Partitions...)

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -78,4 +79,23 @@ func TestCooperativeAssignmentWaitsForRevocation(t *testing.T) {
 	assigned, rejoin = assign(0, 2)
 	require.Equal(t, [][]int32{{0, 2}, {1}}, assigned)
 	require.False(t, rejoin)
+}
+
+// A topic was created again, and a later leader has restored the older one.
+func TestHeartbeatReportsTheTopicIDOfTheAssignment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		older, newer, topic := uuid.UUID{1}, uuid.UUID{2}, harness.Topic{Name: histories.ConsumerGroup, First: 1, Partitions: 1}
+		b := &scriptedBroker{assignedTopic: older}
+		client := b.newClient(t, Config{Dialect: Reference()})
+		require.NoError(t, client.cfg.Topics.register(topic))
+		require.True(t, client.cfg.Topics.bindID(topic, older) && client.cfg.Topics.bindID(topic, newer))
+		member := &histories.Member{Name: "m1", Protocol: histories.ProtocolConsumer}
+		for _, f := range []string{histories.Join, histories.Heartbeat} {
+			op := histories.New(histories.Invoke, 0, f)
+			op.Member = member
+			_, err := client.Invoke(t.Context(), op)
+			require.NoError(t, err)
+		}
+		require.Equal(t, []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: older, Partitions: []int32{0}}}, b.lastHeartbeat.Load().Topics)
+	})
 }

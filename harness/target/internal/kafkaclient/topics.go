@@ -30,6 +30,7 @@ type Topics struct {
 	Group string
 
 	requestedPartitions atomic.Int32 // the partition count that Grow requested for the oldest topic
+	assignments         assignedTopicIDs
 
 	mu           sync.Mutex     // guards the fields below; never held while blocking
 	incarnations []*incarnation // in registration order
