@@ -2,6 +2,7 @@ package histories
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"math"
 	"math/bits"
 )
@@ -72,7 +73,22 @@ func (d *decoder) decodeNodeEventFast(line []byte, e *NodeEvent) bool {
 	e.Producer, e.Generation, e.Sequence =
 		p.optionalInt(`,"producer":`, 0), p.optionalInt(`,"generation":`, 0), p.optionalInt(`,"sequence":`, 0)
 	e.RealTime, e.ClockError = p.consumeKey(`,"real_time":1`), p.optionalInt(`,"clock_error":`, 0)
+	e.Contents = p.optionalLastObject(`,"contents":`)
 	return string(p.rest) == "}" && e.Kind != 0 && e.Node != "" && int64(e.Part) == part
+}
+
+// optionalLastObject returns the text of a nested object that is the last value of its line.
+func (p *fastParser) optionalLastObject(key string) string {
+	if !p.consumeKey(key) {
+		return ""
+	}
+	object := p.rest[:max(0, len(p.rest)-1)]
+	if !json.Valid(object) || object[0] != '{' || object[len(object)-1] != '}' {
+		p.rest = nil
+		return ""
+	}
+	p.rest = p.rest[len(object):]
+	return string(object)
 }
 
 // consumeKey consumes key if it comes next. It compares the third byte first, because that

@@ -18,6 +18,9 @@ type boundedInt struct {
 // intBool is a bool that is encoded as a number.
 type intBool bool
 
+// rawJSON is a nested value that is kept as text.
+type rawJSON string
+
 // decodeValue decodes the next value into dst, according to the type of dst. A nil dst means that
 // the key is unknown.
 func (d *decoder) decodeValue(dst any) (err error) {
@@ -31,6 +34,10 @@ func (d *decoder) decodeValue(dst any) (err error) {
 	case boundedInt:
 		n, err = d.decodeBoundedInt(to.name, to.minimum)
 		*to.dst = int(n)
+	case *rawJSON:
+		var raw json.RawMessage
+		err = decodeStdJSON(d, &raw)
+		*to = rawJSON(raw)
 	case *intBool:
 		n, err = d.decodeInt()
 		*to = n != 0

@@ -54,6 +54,7 @@ func (d *Disk) Recovered(f commitlog.Frame) {
 	}
 	e := frameEvent(f)
 	e.Kind = Found
+	e.Records = slices.Clone(e.Records) // recovery reuses its buffer
 	d.maybeUnflushed = append(d.maybeUnflushed, e)
 }
 

@@ -114,6 +114,9 @@ type Event struct {
 	Voters  []int32
 	Version int32
 	Unclean int32 // Assigned: the epoch of the latest unclean leader election; 0 if there was none
+	// Records, in an Appended or Found event, is the frame's encoded record batch, if it has one. It
+	// is valid only during the call of the Sink.
+	Records []byte
 	Batch
 	Change
 }

@@ -160,6 +160,7 @@ func frameEvent(f commitlog.Frame) Event {
 	switch e.Type {
 	case partitions.KindBatch:
 		if b, h, err := partitions.DecodeBatchPayload(f.Payload); err == nil {
+			e.Records = b.Batch
 			e.Batch = Batch{
 				Topic: TopicID(b.Topic), Partition: b.Partition,
 				Offset: b.BaseOffset, LastOffset: b.BaseOffset + int64(h.LastOffsetDelta),

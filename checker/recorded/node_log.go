@@ -108,6 +108,7 @@ func (l *NodeLog) add(e *histories.NodeEvent) {
 		e.Time, t.Intern(e.Node), flags, int64(e.Group), e.Epoch, e.From, e.End, int64(e.Chain), e.Leader, e.Vote,
 		t.Intern(e.Voters), e.Version, e.Unclean, int64(e.Topic), int64(e.Part), e.Offset, e.Last,
 		e.Producer, e.Generation, e.Sequence, int64(e.Makes), int64(e.Deletes), t.Intern(e.Name), e.ClockError,
+		t.Intern(e.Contents),
 	})
 	l.kinds = append(l.kinds, e.Kind)
 }
@@ -135,6 +136,6 @@ func (l *NodeLog) unpack(i int, e *histories.NodeEvent, cache *rows.Cache) *hist
 	e.Group, e.Epoch, e.From, e.End, e.Chain, e.Leader, e.Vote = int32(r[3]), r[4], r[5], r[6], uint64(r[7]), r[8], r[9]
 	e.Voters, e.Version, e.Unclean, e.Topic, e.Part, e.Offset, e.Last = t.Text(r[10]), r[11], r[12], uint64(r[13]), int32(r[14]), r[15], r[16]
 	e.Producer, e.Generation, e.Sequence, e.Makes, e.Deletes, e.Name = r[17], r[18], r[19], uint64(r[20]), uint64(r[21]), t.Text(r[22])
-	e.RealTime, e.ClockError = r[2]&16 != 0, r[23]
+	e.RealTime, e.ClockError, e.Contents = r[2]&16 != 0, r[23], t.Text(r[24])
 	return e
 }

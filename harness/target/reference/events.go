@@ -47,12 +47,17 @@ func joinNodeNames(ids []int32) string {
 }
 
 // newEventSink returns a sink that converts a broker's events and passes them to emit. It returns
-// nil if emit is nil.
-func newEventSink(emit func(histories.NodeEvent)) events.Sink {
+// nil if emit is nil. withContents adds the contents of each batch, which only a complete event log
+// has a use for.
+func newEventSink(emit func(histories.NodeEvent), withContents bool) events.Sink {
 	if emit == nil {
 		return nil
 	}
 	return func(e events.Event) {
+		contents := ""
+		if withContents && e.Records != nil {
+			contents = describeBatch(e.Records)
+		}
 		emit(histories.NodeEvent{
 			Kind: eventKinds[e.Kind], Leading: e.Leading, Joining: e.Joining,
 			Late: e.Late, Alone: e.Alone, Group: e.Group, Epoch: int64(e.Epoch),
@@ -60,7 +65,7 @@ func newEventSink(emit func(histories.NodeEvent)) events.Sink {
 			Vote: int64(e.Vote), Voters: joinNodeNames(e.Voters),
 			Version: int64(e.Version), Unclean: int64(e.Unclean), Topic: e.Topic, Part: e.Partition, Offset: e.Offset,
 			Last: e.LastOffset, Producer: e.Producer, Generation: int64(e.Generation), Sequence: int64(e.Sequence),
-			Makes: e.Makes, Deletes: e.Deletes, Name: e.Name,
+			Makes: e.Makes, Deletes: e.Deletes, Name: e.Name, Contents: contents,
 		})
 	}
 }
@@ -85,5 +90,5 @@ func RecordEvents(id int32, log *slog.Logger) (sink events.Sink, stop func()) {
 			e.Time, e.Node = now, name
 			return append(histories.AppendNodeEvent(b, &e), '\n')
 		})
-	}), w.Close
+	}, false), w.Close
 }

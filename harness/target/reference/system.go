@@ -183,7 +183,7 @@ func (s *system) startSim(ctx context.Context, w target.World) (target.Node, err
 		return nil, err
 	}
 	n, err := node.New(cfg, node.Env{
-		FS: w.FS, Listen: w.Listen, Dial: w.Dial, Rand: w.Rand, Logger: w.Logger, Events: newEventSink(w.Events), Clock: w.Now,
+		FS: w.FS, Listen: w.Listen, Dial: w.Dial, Rand: w.Rand, Logger: w.Logger, Events: newEventSink(w.Events, true), Clock: w.Now,
 	})
 	if err == nil {
 		err = n.Start(ctx)

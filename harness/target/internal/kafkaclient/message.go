@@ -135,15 +135,19 @@ func (m messageID) matchesValue(p []byte) bool {
 // messageValue returns the number of the message in a record. If this client cannot have sent a
 // record with that key, value and timestamp, it returns a corruptValue.
 func messageValue(r *kmsg.Record, timestamp int64) int64 {
-	key := r.Key
-	if len(key) == 0 && len(r.Headers) > 0 {
-		key = r.Headers[0].Value
-	}
-	m, ok := parseKey(key)
+	m, ok := parseKey(identifyingKey(r))
 	if !ok || m.timestamp != timestamp || !m.matches(r) {
 		return corruptValue(r.Key, r.Value)
 	}
 	return m.value
+}
+
+// identifyingKey returns a record's key or, if it has none, the header that stands in for it.
+func identifyingKey(r *kmsg.Record) []byte {
+	if len(r.Key) == 0 && len(r.Headers) > 0 {
+		return r.Headers[0].Value
+	}
+	return r.Key
 }
 
 // corruptValue returns the message number for bytes that this client cannot have written. It is
