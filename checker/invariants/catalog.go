@@ -38,6 +38,8 @@ func allChecks() []Rule {
 
 		LeaderCompleteness(), CommittedNeverTruncated(), RecoveryPicksBestLog(),
 
+		ResponseMatchesLog(false, false), GroupMatchesLog(), TransactionMatchesLog(),
+
 		OneVotePerTerm(), ElectionRestriction(), ElectionQuorum(), CommitQuorumMajority(false),
 		SingleMembershipChange(false), ReadConfirmsLeadership(0),
 

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite the rule tables in checker/inva
 
 func TestCatalog(t *testing.T) {
 	all := invariants.Catalog()
-	require.Len(t, all, 50)
+	require.Len(t, all, 53)
 	for i, d := range all {
 		number := i + 1
 		if number >= 10 {

@@ -5,10 +5,10 @@
 // A target selects the rules of its mode. A violation is always a bug in the system, even if no
 // client noticed it. The effects of faults are covered by each rule's named exemptions.
 //
-// Safety rules are in common.go, storage.go, loss.go, raft.go, isr.go, masterslave.go, promotion.go
-// and completeness.go. Rules that rest on a time limit are in timed.go and liveness.go. Only the
-// state*.go files update the state that rules share, so any subset of the rules can run in any
-// order. "Epoch" means Kafka's leader epoch and Raft's term.
+// Safety rules are in common.go, storage.go, loss.go, raft.go, isr.go, masterslave.go, promotion.go,
+// completeness.go and responses.go. Rules that rest on a time limit are in timed.go and liveness.go.
+// Only the state*.go files update the state that rules share, so any subset of the rules can run in
+// any order. "Epoch" means Kafka's leader epoch and Raft's term.
 //
 // A real-time event log may lack events. The realtime*.go files check what it can still prove.
 package invariants
@@ -83,7 +83,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 			return finding.Unknown("the check timed out")
 		}
 	}
-	result := results.result(run)
+	result := results.result(run, checkResponses(ctx, run, results))
 	if results.decidesLosses() {
 		result.Losses = allowed.list(run, facts.topics)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/assay-project/assay/checker/internal/nodelogs"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -96,6 +97,10 @@ type Rule struct {
 	checkPromotion func(s *state, g *group, p *histories.Noted) outcome // when it succeeds or is rejected
 	checkRead      func(s *state, n *node, q *read) outcome             // when the client has the response
 	checkEnd       func(s *state) outcome                               // after a group's last event
+
+	// checkResponse checks the responses on a subject after all events; see responses.go.
+	checkResponse func(logs *nodelogs.Logs, invoke, done *histories.Op) outcome
+	subject       nodelogs.Subject
 
 	// realTime replaces all of these checks for a real-time event log; see realtime.go. If it is
 	// nil, the rule is not checked there.

@@ -75,8 +75,12 @@ func (t tally) decidesLosses() bool {
 	return slices.ContainsFunc(t, func(r *ruleTally) bool { return r.Name == leaderCompleteness && r.missing == 0 })
 }
 
-func (t tally) result(run *recorded.Run) checker.Result {
+// result is inconclusive if unchecked, which says why some responses were not checked, is not nil.
+func (t tally) result(run *recorded.Run, unchecked error) checker.Result {
 	var set finding.Set
+	if unchecked != nil {
+		set.AddInconclusive(unchecked.Error())
+	}
 	var missing Evidence
 	var violations []violation
 	total := 0
@@ -109,7 +113,7 @@ func (t tally) realTimeResult(run *recorded.Run) checker.Result {
 			missing[r.Name] = r.missingInRealTime()
 		}
 	}
-	result := t.result(run)
+	result := t.result(run, nil)
 	for i := range result.Rules {
 		result.Rules[i].Missing = missing[result.Rules[i].Rule]
 	}

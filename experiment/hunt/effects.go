@@ -34,6 +34,8 @@ const (
 	earlyCommits    = " commit-quorum replica-ack-truthful maximal-isr "
 	conflictingLogs = " log-matching contiguous-offsets truncate-only-divergent replica-divergence "
 	twoLeaders      = " election-safety epoch-starts-once only-leader-writes "
+	wrongReads      = rolledBackReads + staleReads + brokenTransactions + " consistent-response phantom uncommitted-read replica-divergence "
+	wrongGroupState = misplacedConsumers + brokenTransactions + " two-owners stale-commit phantom-offset "
 )
 
 // effects lists the direct effects of each kind. They are deliberately not transitive: an early commit
@@ -76,6 +78,14 @@ var effects = [...]struct{ of, are string }{
 	{"two-owners stale-commit", "two-owners stale-commit" + misplacedConsumers},
 	{"phantom-offset" + misplacedConsumers, misplacedConsumers},
 	{"fenced-commit" + brokenTransactions, "fenced-commit" + brokenTransactions},
+
+	// A response that contradicts its node's log is another view of what clients see in it.
+	{wrongReads + "lost-write log-matching retention-limits " + retentionLoss, "response-matches-log"},
+	{"response-matches-log", wrongReads + "lost-write"},
+	{wrongGroupState, "group-matches-log"},
+	{"group-matches-log", wrongGroupState},
+	{"fenced-commit" + brokenTransactions, "transaction-matches-log"},
+	{"transaction-matches-log", "fenced-commit" + brokenTransactions},
 
 	// Liveness.
 	{

@@ -68,6 +68,7 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 	case c.Flush != Async:
 		rules = append(rules, invariants.NoDirtyReads(true))
 	}
+	rules = append(rules, c.responseRules()...)
 	return invariants.New(events, invariants.Config{Losses: losses, Replicas: c.Nodes}, rules...)
 }
 
@@ -95,6 +96,7 @@ func (c *Config) dledgerInvariants(events []histories.NodeEvent) checker.Checker
 	default:
 		rules = append(rules, invariants.ReadConfirmsLeadership(0))
 	}
+	rules = append(rules, c.responseRules()...)
 	return invariants.New(events, invariants.Config{Losses: losses, Replicas: c.Nodes}, rules...)
 }
 
@@ -134,7 +136,17 @@ func (c *Config) isrInvariants(events []histories.NodeEvent) checker.Checker {
 	if !c.Alone {
 		rules = append(rules, invariants.ISRShrinkJustified(c.effectiveMinISR()))
 	}
+	rules = append(rules, c.responseRules()...)
 	return invariants.New(events, invariants.Config{PerPartition: true, Losses: losses}, rules...)
+}
+
+// responseRules returns the rules that compare responses with their nodes' logs, in every mode.
+func (c *Config) responseRules() []invariants.Rule {
+	rules := []invariants.Rule{invariants.ResponseMatchesLog(c.retention().Removes, c.Compacts), invariants.TransactionMatchesLog()}
+	if !c.Side.On {
+		rules = append(rules, invariants.GroupMatchesLog())
+	}
+	return rules
 }
 
 // exposure returns whether a message can be acknowledged or read before it is fully replicated.
