@@ -58,9 +58,13 @@ type reprocessed struct {
 }
 
 func (cs *checkState) reportReprocessed(r *reprocessed, f *operation, missed *commit) {
+	proof := []*operation{missed.operation, f, r.firstOp}
+	if !missed.ok() {
+		proof = append(proof, missed.provingFetch)
+	}
 	cs.findings.Add(checker.Anomaly{
 		Class: checker.Reprocessed, Part: f.inv.Part, Values: []int64{r.first.Value},
-		Offsets: []int64{r.first.Offset}, Witnesses: witnesses(missed.operation, f, r.firstOp),
+		Offsets: []int64{r.first.Offset}, Witnesses: witnesses(proof...),
 		Explanation: fmt.Sprintf("%s reprocessed %d committed messages of partition %d, starting with message %d at %s: %s, but %s told it to start at %d",
 			f.memberName(), r.count, f.inv.Part, r.first.Value,
 			r.firstOp.doneTime(), missed.describeProof(), f.node(), fetchedOffset(f)),

@@ -14,12 +14,12 @@ import (
 // successful joins and heartbeats.
 type ownership struct {
 	*checkState
-	generationFrom map[string]*operation              // by member: the response with its current generation
-	ownedSince     map[memberPartition]*operation     // the response that began the member's current ownership
-	assignments    map[int32][]*operation             // by partition: the responses that assigned it
-	joins          []*operation                       // all successful joins
-	firstOwner     map[generationPartition]*operation // the first assignment in each generation
-	firstCommit    int64                              // the index of the first acknowledged commit
+	generationFrom map[string]*operation                // by member: the response with its current generation
+	ownedSince     map[memberPartition]*operation       // the response that began the member's current ownership
+	assignments    map[int32][]*operation               // by partition: the responses that assigned it
+	joins          []*operation                         // all successful joins
+	classicOwners  map[generationPartition][]*operation // the assignments in each generation
+	firstCommit    int64                                // the index of the first acknowledged commit
 }
 
 // generationPartition is a partition in one generation of the classic protocol.
@@ -34,7 +34,7 @@ func (cs *checkState) checkOwnership() {
 		generationFrom: make(map[string]*operation),
 		ownedSince:     make(map[memberPartition]*operation),
 		assignments:    make(map[int32][]*operation),
-		firstOwner:     make(map[generationPartition]*operation),
+		classicOwners:  make(map[generationPartition][]*operation),
 		firstCommit:    histories.Never,
 	}
 	coordinators := make(map[string]bool)
@@ -82,15 +82,30 @@ func (o *ownership) applyAssignment(a *operation) {
 }
 
 // checkClassicAssignment checks that the classic protocol assigns a partition to one member per
-// generation. A restarted static member inherits its partitions within a generation.
+// generation. It compares an assignment with the previous one of the same coordinator too: a loss
+// that explains the conflict with the first one need not explain that.
 func (o *ownership) checkClassicAssignment(a *operation, part int32) {
-	m := a.done.Member
-	first := o.firstOwner[generationPartition{m.Generation, part}]
+	key := generationPartition{a.done.Member.Generation, part}
+	earlier := o.classicOwners[key]
 	// A group without members and offsets may be deleted, and its generations then start over.
-	if first == nil || first.done.Index < a.inv.Index && o.firstCommit > first.done.Index {
-		o.firstOwner[generationPartition{m.Generation, part}] = a
+	if len(earlier) == 0 || earlier[0].done.Index < a.inv.Index && o.firstCommit > earlier[0].done.Index {
+		o.classicOwners[key] = []*operation{a}
 		return
 	}
+	o.classicOwners[key] = append(earlier, a)
+	o.checkSameOwner(earlier[0], a, part)
+	for _, previous := range slices.Backward(earlier[1:]) {
+		if previous.done.Node == a.done.Node {
+			o.checkSameOwner(previous, a, part)
+			return
+		}
+	}
+}
+
+// checkSameOwner compares two assignments of one generation. A restarted static member inherits its
+// partitions.
+func (o *ownership) checkSameOwner(first, a *operation, part int32) {
+	m := a.done.Member
 	if first.memberName() == a.memberName() || m.Instance != "" && m.Instance == first.done.Member.Instance {
 		return
 	}

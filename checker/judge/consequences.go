@@ -78,7 +78,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit},
-		"The offsets topic lost entries that were stored during the anomaly, or a generation that a deposed coordinator was still assigning; or the partition or the group was lost entirely.",
+		"The offsets topic lost entries between the responses, or the partition or the group was lost entirely.",
 		anomaly.rulingFromLostGroupState,
 	},
 }

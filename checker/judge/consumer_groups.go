@@ -12,9 +12,11 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/nodelogs"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -46,13 +48,20 @@ func (f *runFacts) decideExternalOffsets(class checker.Class, c contract.Case) r
 	if r.Status == losses.Allowed || !f.guarantee.Offsets.Moves {
 		return r
 	}
-	moves := f.coordinatorMoves()
-	i := sort.Search(len(moves), func(i int) bool { return moves[i].after >= c.Began })
-	if i < len(moves) && moves[i].by <= c.Seen {
-		scope := fmt.Sprintf("%s took the group over from %s", moves[i].to, moves[i].from)
+	if move := f.moveBetween(c.Began, c.Seen); move != nil {
+		scope := fmt.Sprintf("%s took the group over from %s", move.to, move.from)
 		return ruling{Status: losses.Allowed, Exemption: coordinatorChange.Exemption(scope)}
 	}
 	return r
+}
+
+// moveBetween returns the first move whose responses are both in a period, or nil.
+func (f *runFacts) moveBetween(from, to int64) *coordinatorMove {
+	moves := f.coordinatorMoves()
+	if i := sort.Search(len(moves), func(i int) bool { return moves[i].after >= from }); i < len(moves) && moves[i].by <= to {
+		return &moves[i]
+	}
+	return nil
 }
 
 // coordinatorMove is a pair of consecutive responses to a consumer group from different nodes.
@@ -82,13 +91,11 @@ func (a anomaly) rulingFromLostGroupState() ruling {
 	if !a.guarantee.Offsets.InLog || a.guarantee.Offsets.Beside {
 		return ruling{}
 	}
-	ever := txnlife.Lifetime{Began: -histories.Never, Settled: histories.Never}
-	r := a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, ever, func(l *losses.Loss) bool {
+	r := losses.MostLenient(a.rulingFromLostGroupEntries(), a.rulingFromOffsetsLoss(func(l *losses.Loss) bool {
 		// A group without members and offsets is removed, and its generations start again.
-		removed := a.Class == checker.TwoOwners && l.FullyAcked && l.First == 0 && !a.committedBetween(l.Earliest, a.startTime)
-		wasStoredDuring := a.startTime <= l.StoredUntil
-		return l.Earliest <= a.endTime && (wasStoredDuring || removed || a.citesLostGeneration(l))
-	})
+		isWholeLog := l.FullyAcked && l.First == 0 && l.Earliest <= a.endTime
+		return a.Class == checker.TwoOwners && isWholeLog && !a.committedBetween(l.Earliest, a.startTime) && !a.soleCoordinator().isConcurrent
+	}))
 	if a.Class != checker.OffsetRegress || !slices.Contains(a.Offsets, 0) {
 		return r
 	}
@@ -98,46 +105,51 @@ func (a anomaly) rulingFromLostGroupState() ruling {
 	}))
 }
 
-// citesLostGeneration reports whether a witness is a member's late join of a generation that a loss
-// destroyed. A deposed coordinator responds to it from memory, after its last append.
-func (a anomaly) citesLostGeneration(l *losses.Loss) bool {
-	if a.Class != checker.TwoOwners && a.Class != checker.StaleCommit {
-		return false
+func (a anomaly) rulingFromOffsetsLoss(matches func(*losses.Loss) bool) ruling {
+	ever := txnlife.Lifetime{Began: -histories.Never, Settled: histories.Never}
+	return a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, ever, matches)
+}
+
+// rulingFromLostGroupEntries looks for entries of the offsets topic that one of the anomaly's
+// responses was based on, and another was not.
+func (a anomaly) rulingFromLostGroupEntries() ruling {
+	if logs := a.nodeLogs(); logs != nil {
+		versions := logs.BehindResponses(nodelogs.Group, a.Part, a.Witnesses...)
+		return a.rulingFromOffsetsLoss(func(l *losses.Loss) bool { return versions.Fork(l.Entries()) })
 	}
-	isLateWitness := func(j join) bool { return slices.Contains(a.Witnesses, j.index) && j.call <= l.Latest }
-	overlapsLostEntries := func(j join) bool { return j.call <= l.StoredUntil && l.StoredFrom <= j.ret }
-	return slices.ContainsFunc(a.Witnesses, func(index int64) bool {
-		op := a.run.Op(index)
-		if op == nil || op.Member == nil {
-			return false
-		}
-		joins := a.classicJoins()[nodeGeneration{op.Node, op.Member.Generation}]
-		return slices.ContainsFunc(joins, isLateWitness) && slices.ContainsFunc(joins, overlapsLostEntries)
-	})
+	r := a.rulingFromOffsetsLoss(func(l *losses.Loss) bool { return l.Earliest <= a.endTime && a.startTime <= l.StoredUntil })
+	c := a.soleCoordinator()
+	switch {
+	case c.node == "", a.losses.DamagedBetween(c.node, c.from, c.until):
+		return r
+	case !c.isConcurrent && a.moveBetween(c.from, c.until) != nil:
+		return r
+	case c.isConcurrent, !a.run.Timeline.Any(timeline.Between(c.from-checker.Fenced, c.until)):
+		return ruling{DenialReason: c.node + " gave all of these responses, and lost no data between them"}
+	}
+	return r.Unproven() // it may have been deposed and elected again, unnoticed by any client
 }
 
-// nodeGeneration is a generation of the classic protocol, as one coordinator counted it.
-type nodeGeneration struct {
-	node       string
-	generation int64
+// coordinatorResponses describes the responses that one coordinator gave in a period.
+type coordinatorResponses struct {
+	node         string
+	from, until  int64
+	isConcurrent bool // all requests were in progress at one time
 }
 
-// join is a successful join of a consumer group.
-type join struct {
-	index     int64 // of its completion
-	call, ret int64 // ns
-}
-
-func findClassicJoins(run *recorded.Run) map[nodeGeneration][]join {
-	joins := make(map[nodeGeneration][]join)
-	for inv, done := range run.Walk() {
-		isJoined := done != nil && done.F == histories.Join && done.Type == histories.OK && done.Member != nil
-		if isJoined && done.Member.Protocol != histories.ProtocolConsumer && done.Member.Generation > 0 {
-			key := nodeGeneration{done.Node, done.Member.Generation}
-			joins[key] = append(joins[key], join{done.Index, inv.Time, done.Time})
+// soleCoordinator returns the zero value unless the anomaly compares responses of a single node.
+func (a anomaly) soleCoordinator() coordinatorResponses {
+	var nodes []string
+	var calls, returns []int64
+	for _, index := range a.Witnesses {
+		if invoke, done := a.run.Invocation(index), a.run.Op(index); invoke != nil && nodelogs.SubjectOf(done) == nodelogs.Group {
+			nodes, calls, returns = append(nodes, done.Node), append(calls, invoke.Time), append(returns, done.Time)
 		}
 	}
-	return joins
+	if len(nodes) < 2 || slices.Min(nodes) != slices.Max(nodes) {
+		return coordinatorResponses{}
+	}
+	return coordinatorResponses{nodes[0], slices.Min(calls), slices.Max(returns), slices.Max(calls) < slices.Min(returns)}
 }
 
 func (f *runFacts) committedBetween(from, to int64) bool {

@@ -2,7 +2,6 @@ package judge_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -48,49 +47,6 @@ func TestGenerationsRestartAfterAllOffsetsAreLost(t *testing.T) {
 	require.False(t, isExempt(inLog, []checker.Loss{all}, newAnomaly(checker.StaleCommit, nil, nil)))
 	all.First = 1
 	require.False(t, isExempt(inLog, []checker.Loss{all}, twoOwners), "some offsets are left")
-}
-
-func TestDeposedCoordinatorAssignsALostGeneration(t *testing.T) {
-	type input struct {
-		class      checker.Class
-		node       string // of the late join
-		generation int64
-		at         time.Duration
-		loss       checker.Loss
-	}
-	isPermitted := func(change func(*input)) bool {
-		in := input{checker.TwoOwners, "n1", 8, 2500 * time.Millisecond, checker.Loss{Offsets: true, First: 5, Last: 9, From: 1e9, Until: 2.1e9, At: 1e9}}
-		change(&in)
-		b := histtest.New()
-		join := func(at time.Duration, node string, generation int64) {
-			op := histories.New(histories.Invoke, 1, histories.Join)
-			op.Node, op.Member = node, &histories.Member{Name: "m1", Generation: generation}
-			b.At(at).Did(op)
-			op.Type = histories.OK
-			b.Did(op)
-		}
-		join(2*time.Second, "n1", 8)
-		join(in.at, in.node, in.generation)
-		join(2*time.Minute, "n2", in.generation)
-		a := newAnomaly(in.class, nil, nil)
-		a.Witnesses = []int64{2, 3, 4, 5}
-		history := judge.Input{History: b.History(), Promise: contract.Promise{Offsets: contract.Offsets{InLog: true}}}
-		found := stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}, Losses: []checker.Loss{in.loss}}
-		return judgeWith(history, found).Anomalies[0].Permitted
-	}
-	require.True(t, isPermitted(func(*input) {}))
-	require.True(t, isPermitted(func(in *input) { in.class = checker.StaleCommit }))
-	for name, change := range map[string]func(*input){
-		"another generation":                func(in *input) { in.generation = 9 },
-		"another coordinator":               func(in *input) { in.node = "n3" },
-		"long after the loss":               func(in *input) { in.at = time.Minute },
-		"the loss precedes the generation":  func(in *input) { in.loss.Until = 1.5e9 },
-		"the generation precedes the loss":  func(in *input) { in.loss.From = 2.05e9 },
-		"only messages were lost":           func(in *input) { in.loss.Offsets = false },
-		"the anomaly is about no ownership": func(in *input) { in.class = checker.OffsetRegress },
-	} {
-		require.False(t, isPermitted(change), name)
-	}
 }
 
 func TestSkipNeedsALossAtItsOffset(t *testing.T) {

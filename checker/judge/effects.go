@@ -62,7 +62,7 @@ func (f *runFacts) ruleOnMissingRecord(s *recorded.Send, by int64) (r ruling) {
 // ruleOnMissingOffsets rules on consumer offsets that were sent during a transaction's lifetime but
 // did not persist.
 func (a anomaly) ruleOnMissingOffsets(t *recorded.Txn, lifetime txnlife.Lifetime) ruling {
-	r := losses.MostLenient(a.rulingFromLostMarker(nil, lifetime, a.endTime),
+	r := losses.MostLenient(a.rulingFromLostMarker(effect{txn: t}, lifetime, a.endTime),
 		a.rulingFromLostTxnState(effect{txn: t}, lifetime, a.endTime))
 	if a.guarantee.Offsets.Beside { // outside the log, pending offsets are lost more easily than committed ones
 		committed := contract.Case{Group: contract.AnyGroup, Began: lifetime.Began, Seen: a.endTime}

@@ -31,20 +31,24 @@ func (f *runFacts) ruleOnExposure(e effect, asOf int64) ruling {
 	}
 	lifetime := f.lifetimes.LifetimeOf(e.txn)
 	return f.forbidIfLateRequest(e.txn,
-		losses.MostLenient(f.rulingFromLostMarker(e.record, lifetime, asOf), f.rulingFromLostTxnState(e, lifetime, asOf)))
+		losses.MostLenient(f.rulingFromLostMarker(e, lifetime, asOf), f.rulingFromLostTxnState(e, lifetime, asOf)))
 }
 
 // rulingFromLostMarker looks for lost entries, at or after a record, that were stored during the
-// transaction's lifetime. For a nil record, it looks in the offsets topic.
-func (f *runFacts) rulingFromLostMarker(record *recorded.Send, lifetime txnlife.Lifetime, asOf int64) ruling {
+// transaction's lifetime. For consumer offsets, it looks in the offsets topic. Event logs must show
+// that one of those entries belongs to the transaction's producer.
+func (f *runFacts) rulingFromLostMarker(e effect, lifetime txnlife.Lifetime, asOf int64) ruling {
+	logs, record := f.nodeLogs(), e.record
 	if record == nil {
 		return f.losses.ExplainStored(losses.Offsets, losses.AnyPartition, lifetime, func(l *losses.Loss) bool {
-			return l.Earliest <= asOf
+			mayHavePending := logs == nil || logs.MayIncludePending(l.EntriesDuring(lifetime), e.txn.By.ProducerID)
+			return mayHavePending && l.Earliest <= asOf
 		})
 	}
 	lifetime.Began = max(lifetime.Began, record.Call)
 	return f.losses.ExplainByMarker(record.Part, lifetime, func(l *losses.Loss) bool {
-		return l.Earliest <= asOf && l.Last >= record.Offset
+		mayHaveMarker := logs == nil || logs.IncludeMarker(l.EntriesDuring(lifetime), &e.txn.By, record.Part, record.Offset)
+		return mayHaveMarker && l.Earliest <= asOf && l.Last >= record.Offset
 	})
 }
 

@@ -89,63 +89,6 @@ func TestASkipOfARecordThatWasSeenToCommitIsForbidden(t *testing.T) {
 	}
 }
 
-// A leader loses message 10, an aborted record takes its offset, and a later leader still has 10.
-func TestASkipOfARestoredRecordNeedsBothLosses(t *testing.T) {
-	loss := func(stored, at time.Duration) checker.Loss {
-		from := int64(stored * time.Second)
-		return checker.Loss{From: from, Until: from + int64(time.Second), At: int64(at * time.Second), Full: true, Why: "allowed"}
-	}
-	weak := loss(1, 5)
-	weak.Full = false
-	for name, c := range map[string]struct {
-		losses []checker.Loss
-		want   string
-	}{
-		"only weak acks were lost":     {[]checker.Loss{weak, loss(10, 110)}, "forbidden"},
-		"the read is between them":     {[]checker.Loss{loss(1, 5), loss(10, 110)}, "allowed"},
-		"only the record":              {[]checker.Loss{loss(1, 5)}, "forbidden"},
-		"only a replacement":           {[]checker.Loss{loss(10, 110)}, "forbidden"},
-		"restored before the read":     {[]checker.Loss{loss(1, 5), loss(10, 20)}, "forbidden"},
-		"replaced only after the read": {[]checker.Loss{loss(1, 5), loss(105, 110)}, "forbidden"},
-	} {
-		s := txnScenario{histtest.New()}
-		s.At(time.Second).Send(2, 0, 10).OK(0)
-		x := s.begin(1)
-		x.Send(0, 11).OK(0)
-		x.Abort().Done()
-		s.Send(2, 0, 12).OK(2)
-		s.At(100*time.Second).Poll(1, 0, 0).Stable(3).OK(3, histtest.Msgs(2, 12)...)
-		s.At(120*time.Second).Whole(0, 10)
-		j := judgeWith(judge.Input{History: s.History(), NoScans: true}, order.New(), stubChecker{Verdict: checker.Valid, Losses: c.losses})
-		assert.Equal(t, c.want, rulingOn(t, j, checker.PollSkip), name)
-	}
-}
-
-// A long partition leaves open when the replacement disappeared, but the read shows which log it saw.
-func TestASkipInTheRestoredLogIsForbidden(t *testing.T) {
-	const second = int64(time.Second)
-	both := []checker.Loss{
-		{From: second, Until: 2 * second, At: 5 * second, Full: true, Why: "allowed"},
-		{From: 10 * second, Until: 11 * second, At: 20 * second, Full: true, Why: "allowed"},
-	}
-	for sent, want := range map[time.Duration]string{
-		2 * time.Second:  "forbidden",
-		11 * time.Second: "allowed", // a retry may have put message 12 into both logs
-		30 * time.Second: "forbidden",
-	} {
-		s := txnScenario{histtest.New()}
-		s.At(time.Second).Send(2, 0, 10).OK(0)
-		s.Txn(11, 1).By(histories.Transactor{ID: "a"}).Abort().Done()
-		s.Inject("partition", "n1")
-		s.At(sent).Send(2, 0, 12).OK(1)
-		s.At(50*time.Second).Poll(1, 0, 0).Stable(2).OK(2, histtest.Msgs(1, 12)...)
-		s.At(time.Minute).Heal("partition", "n1")
-		s.At(120*time.Second).Whole(0, 10, 12)
-		j := judgeWith(judge.Input{History: s.History(), NoScans: true}, order.New(), stubChecker{Verdict: checker.Valid, Losses: both})
-		assert.Equal(t, want, rulingOn(t, j, checker.PollSkip), sent)
-	}
-}
-
 func TestALostMarkerDoesNotExplainALaterSendByAZombie(t *testing.T) {
 	s := newEpochScenario(func(s *epochScenario) { s.second.Epoch++ })
 	zombie := s.start(1, s.first)

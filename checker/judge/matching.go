@@ -58,6 +58,9 @@ func (a anomaly) offsetRange() intervals.Interval {
 // rulingFromLostOffsets looks for a loss within the anomaly's offsets, between the operations that
 // disagree.
 func (a anomaly) rulingFromLostOffsets() ruling {
+	if versions := a.partitionVersions(); len(versions) > 1 { // an extension's anomaly may name fewer
+		return a.rulingFromFork(versions, a.offsetRange())
+	}
 	offsets, contradictedAt := a.offsetRange(), a.contradictedOpStart()
 	r := a.rulingFromMatchingLoss(offsets, func(l *losses.Loss) bool { return contradictedAt <= l.Latest })
 	if r.Status == losses.Forbidden && a.run.Timeline.Any(timeline.Between(contradictedAt-checker.Fenced, a.endTime)) {
@@ -100,6 +103,9 @@ func (a anomaly) rulingFromLossAt(offset, value int64) ruling {
 	loss, s := a.losses.LossOfRecord(a.Part, offset, value), a.sendOf(value)
 	if loss != nil && a.mayHaveFollowedLoss(loss) {
 		return loss.ConsequenceRuling(loss.Ruling)
+	}
+	if a.nodeLogs() != nil {
+		return a.rulingFromLostCopy(offset, value)
 	}
 	if s == nil || loss == nil && a.run.Part(s.Part).Truth.Known && offset >= a.run.Part(s.Part).Start && !a.isRemoved(value) {
 		return ruling{}
@@ -179,6 +185,9 @@ func (a anomaly) ruleOnDivergence() ruling {
 		return a.rulingFromLostOffsets()
 	}
 	first := slices.Min(a.Offsets)
+	if a.nodeLogs() != nil {
+		return a.rulingFromFork(a.partitionVersions(), intervals.Between(first-1, first))
+	}
 	return a.rulingFromMatchingLoss(intervals.Between(first-1, first), func(l *losses.Loss) bool {
 		atEnd := first == l.Last+1 && a.startTime <= l.Latest // the old log also had uncommitted entries
 		return (atEnd || l.Overlaps(first, first)) && !a.predatesFault(l.Earliest, "")

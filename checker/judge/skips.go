@@ -10,6 +10,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/nodelogs"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
@@ -45,49 +46,24 @@ func (a anomaly) ruleOnSkippedRecord(read *recorded.Read, s *recorded.Send, offs
 	if r.Status == losses.Allowed {
 		return r
 	}
-	// The read may have seen an older log, with a marker or an aborted record at that offset.
-	maySkipOffsets := len(a.run.Txns) > 0 && read.F == histories.Poll
-	older := maySkipOffsets && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
-	r = losses.MostLenient(r, a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
-		return l.Holes || older && (read.Call <= l.Latest || !a.showsFinalLog(read, l.First))
-	}))
-	if maySkipOffsets {
-		r = losses.MostLenient(r, a.ruleOnRestoredRecord(read, s, offset))
-	}
+	r = losses.MostLenient(r, a.ruleOnOtherEntry(read, s, offset))
 	if read.ReadCommitted || a.guarantee.Compacts { // compaction removes a record while it counts as aborted
 		r = losses.MostLenient(r, a.ruleOnSkippedAsAborted(s, read))
 	}
 	return r
 }
 
-// ruleOnRestoredRecord covers a record that a leader lost, and that a later leader still had. In between,
-// a marker or an aborted record may have had its offset. The event logs must show both losses: that
-// of the record before the read, and that of its replacement after it.
-func (a anomaly) ruleOnRestoredRecord(read *recorded.Read, s *recorded.Send, offset int64) ruling {
-	ofRecord := a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
-		hasRecord := s.Call <= l.StoredUntil && l.StoredFrom <= s.Return
-		coversAck := l.FullyAcked || !s.Full()
-		return l.Evidence == losses.Logged && hasRecord && coversAck && l.Earliest <= read.Return
-	})
-	ofReplacement := a.losses.ExplainAt(a.Part, intervals.At(offset), func(l *losses.Loss) bool {
-		existedAtRead := l.StoredFrom <= read.Return && read.Call <= l.Latest
-		isReplacement := l.Evidence == losses.Logged && l.StoredFrom > s.Return
-		return isReplacement && existedAtRead && !a.showsRestoredLog(read, offset, l)
-	})
-	return losses.Strictest(ofRecord, ofReplacement)
-}
-
-// showsRestoredLog reports whether a read returned a record of the final log, above an offset, that the
-// lost branch cannot have had: it was acknowledged before that branch began, or sent after it ended.
-func (f *runFacts) showsRestoredLog(read *recorded.Read, offset int64, branch *losses.Loss) bool {
-	return slices.ContainsFunc(read.Msgs, func(m histories.Message) bool {
-		i := f.run.SendOf(m.Value)
-		if m.Offset <= offset || i < 0 || !f.inFinalLog(read.Part, m.Offset, m.Value) {
-			return false
-		}
-		s := &f.run.Whole().Sends[i]
-		isOlder := s.Type == histories.OK && s.Return < branch.StoredFrom
-		return isOlder || s.Call > max(branch.Earliest, branch.StoredUntil)
+// ruleOnOtherEntry covers a read of a lost version of the log, which had a marker or an aborted record
+// at the offset of the skipped one.
+func (a anomaly) ruleOnOtherEntry(read *recorded.Read, s *recorded.Send, offset int64) ruling {
+	if logs := a.nodeLogs(); logs != nil {
+		versions := append(logs.BehindResponses(nodelogs.Partition, a.Part, read.Done), logs.WithMessages(s.Value)...)
+		return a.rulingFromFork(versions, intervals.At(offset))
+	}
+	maySkipOffsets := len(a.run.Txns) > 0 && read.F == histories.Poll
+	older := maySkipOffsets && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
+	return a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
+		return l.Holes || older && (read.Call <= l.Latest || !a.showsFinalLog(read, l.First))
 	})
 }
 
@@ -165,7 +141,7 @@ func (a anomaly) ruleOnSkippedAsAborted(s *recorded.Send, read *recorded.Read) r
 	}
 	// The record became visible again, so the abort marker that the read saw was lost too.
 	return losses.Strictest(r, a.losses.ExplainAt(s.Part, intervals.From(s.Offset+1), func(l *losses.Loss) bool {
-		return l.StoredFrom <= read.Return && read.Call <= l.Latest
+		return a.mayHaveSeen(read, l)
 	}))
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/nodelogs"
+	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -45,6 +47,33 @@ func (ls *List) fromEventLog(found *checker.Loss) Loss {
 		}
 	}
 	return l
+}
+
+// NodeLogs returns every version of the nodes' logs, or nil unless event logs decide the losses.
+func (ls *List) NodeLogs() *nodelogs.Logs {
+	if ls.logged == nil {
+		return nil
+	}
+	return nodelogs.Of(ls.run)
+}
+
+// Entries selects the lost entries in NodeLogs.
+func (l *Loss) Entries() nodelogs.Entries {
+	return nodelogs.Entries{First: l.First, Last: l.Last, From: l.StoredFrom, Until: l.StoredUntil}
+}
+
+// EntriesAt is like Entries, for those at some offsets.
+func (l *Loss) EntriesAt(offsets intervals.Interval) nodelogs.Entries {
+	e := l.Entries()
+	e.First, e.Last = max(e.First, offsets.Low), min(e.Last, offsets.High)
+	return e
+}
+
+// EntriesDuring is like Entries, for those that were stored in a period.
+func (l *Loss) EntriesDuring(period txnlife.Lifetime) nodelogs.Entries {
+	e := l.Entries()
+	e.From, e.Until = max(e.From, period.Began), min(e.Until, period.Settled)
+	return e
 }
 
 // loggedLoss returns the logged loss that includes a write, or nil.

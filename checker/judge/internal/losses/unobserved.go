@@ -75,8 +75,17 @@ func (ls *List) addStateLosses(log Log, policy *Policy, ack contract.Ack, lost [
 // log.
 func (ls *List) ExplainByTxnState(f txnlife.Forgotten) Ruling {
 	return ls.ExplainStored(TxnState, AnyPartition, f.Stored, func(l *Loss) bool {
-		return l.Earliest <= f.By && (l.TxnID == "" || l.TxnID == f.ID)
+		hasState := l.TxnID == "" || l.TxnID == f.ID
+		if logs := ls.NodeLogs(); logs != nil && f.ID != "" {
+			hasState = logs.MayIncludeTxnState(l.EntriesDuring(f.Stored), f.ID)
+		}
+		return hasState && l.Earliest <= f.By
 	})
+}
+
+// DamagedBetween reports whether a fault can have destroyed some of a node's data in a period.
+func (ls *List) DamagedBetween(node string, from, to int64) bool {
+	return ls.damagedBetween(node, from, to)
 }
 
 // lostDequeues finds the removals from a queue that were undone across a fault.
