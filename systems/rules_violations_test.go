@@ -299,7 +299,7 @@ func TestRetentionDoesNotHideAnOverwrittenMessage(t *testing.T) {
 		acks        string
 		thirdOffset int64
 		lost        bool
-	}{{"all", 2, false}, {"all", 1, true}, {"1", 1, false}} {
+	}{{"all", 2, false}, {"all", 1, true}, {"1", 1, true}} {
 		b := histtest.New()
 		for i, offset := range []int64{0, 1, c.thirdOffset, 3} {
 			b.Send(1, 0, int64(10+i)).On("n1").OK(offset)
