@@ -167,7 +167,9 @@ func (w *lossyWorkload) judgeSteps(t *testing.T, seed uint64, steps ...func(*los
 	w.readAll(n)
 	return judge.Judge(t.Context(), judge.Input{
 		History: n.History(), NoScans: true,
-		Promise: contract.Promise{Groups: 1, Permitted: contract.OneCopy(contract.Cached), Offsets: contract.Offsets{InLog: true}},
+		Promise: contract.Promise{
+			Groups: 1, Permitted: contract.OneCopy(contract.Cached).Through(contract.UnflushedData), Offsets: contract.Offsets{InLog: true},
+		},
 		Rules: func(contract.Terms) judge.Rules {
 			return judge.Rules{Checkers: w.checkers, Evidence: judge.Evidence{NoEnds: true}}
 		},
