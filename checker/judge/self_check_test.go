@@ -31,6 +31,10 @@ func TestUnlistedAnomaliesAreForbidden(t *testing.T) {
 		require.Equal(t, judge.ExitInvalid, got.Exit, name)
 		require.Equal(t, c.count, got.Anomalies[0].Count, name)
 	}
+	for _, class := range checker.Classes() {
+		counts := stubChecker{Verdict: checker.Invalid, Figures: map[string]float64{class: 1}}
+		require.Equal(t, judge.ExitInvalid, judgeWith(in, counts).Exit, class)
+	}
 }
 
 func TestContradictionIsNeverValid(t *testing.T) {
