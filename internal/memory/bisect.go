@@ -129,11 +129,15 @@ func commitsBetween(ctx context.Context, dir, good, bad string) []string {
 }
 
 func (e *Entry) bisectReleases(src Source, planFile string) error {
-	class := e.plan.Symptom[:max(0, strings.LastIndex(e.plan.Symptom, "-"))] // an ID is CLASS-HASH
 	versions := e.LastWithout.Version + ".." + e.Last.Version
-	args := []string{cmp.Or(src.Assay, "assay"), "bisect", "--target", e.System, versions, "--class", class, "--", "--plan", planFile}
+	args := []string{cmp.Or(src.Assay, "assay"), "bisect", "--target", e.System, versions, "--class", e.class, "--", "--plan", planFile}
 	e.Bisect = shellWords(append(args, e.plan.flags()...))
 	return atomicfile.Write(planFile, []byte(e.plan.Faults))
+}
+
+// hasClass reports whether the plan showed a class. An ID is the class in lower case, and a hash.
+func (p *Plan) hasClass(class string) bool {
+	return strings.EqualFold(p.Symptom[:max(0, strings.LastIndex(p.Symptom, "-"))], class)
 }
 
 // bisectScript takes the build command, the good and the bad commit, and the `assay run` command. It

@@ -15,7 +15,8 @@ import (
 func newEntry(t *testing.T, src Source, good, bad Build) Entry {
 	h, night := new(History), day(2)
 	night.Dir = filepath.Join(t.TempDir(), "it's out")
-	o := Observation{Build: bad, Sightings: []Sighting{sighting(Symptom{Target: bad.System, Class: "lost-write"})}}
+	o := Observation{Build: bad, Sightings: []Sighting{sighting(Symptom{Target: bad.System, Class: "G1c"})}}
+	o.Sightings[0].Plan.Symptom = "g1c-1a2b3c4d"
 	h.Add(day(1), Observation{Build: good})
 	h.Add(night, o)
 	r := h.Report(night.StartTime)
@@ -57,5 +58,5 @@ func TestBisectCommandFindsTheCommit(t *testing.T) {
 
 func TestReleasesAreBisectedByAssay(t *testing.T) {
 	e := newEntry(t, Source{}, Build{System: "nats", Version: "2.10.9"}, Build{System: "nats", Version: "2.10.20"})
-	require.Contains(t, e.Bisect, "assay bisect --target nats 2.10.9..2.10.20 --class lost-write -- --plan ")
+	require.Contains(t, e.Bisect, "assay bisect --target nats 2.10.9..2.10.20 --class G1c -- --plan ")
 }

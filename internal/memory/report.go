@@ -66,7 +66,8 @@ type Entry struct {
 	Bisect      string   `json:"bisect,omitempty"`  // a shell command
 	BisectNote  string   `json:"bisect_note,omitempty"`
 
-	plan *Plan
+	plan  *Plan
+	class string // of the symptom that the plan showed
 }
 
 // Count is the number of runs with a problem in one night.
@@ -132,9 +133,12 @@ func (h *History) entry(p *Problem, tonight time.Time) Entry {
 		First: p.First, Last: last.Mark, Counts: h.counts(p, tonight),
 		Report: last.reportFrom(h.nightAt(tonight)), URL: plainURL.FindString(h.nightAt(last.Night).URL),
 		CleanReruns: p.CleanReruns, LastClean: p.LastClean, Needed: p.Trial.Needed, Skipped: p.Skipped, Fixed: p.Fixed,
-		plan: p.Plan,
+		plan: p.Plan, class: p.Symptom.Class,
 	}
 	for _, s := range p.Aliases {
+		if p.Plan != nil && p.Plan.hasClass(s.Class) {
+			e.class = s.Class
+		}
 		if rule := cmp.Or(s.Rule, s.Class); rule != e.Rule {
 			e.Also = union(e.Also, rule)
 		}
