@@ -155,18 +155,11 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 	}
 	for i := range all {
 		s := &all[i]
-		seedSummary := judge.SeedSummary{
-			Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s), Covered: s.Covered,
-		}
-		seedSummary.Linearizability = s.Linearizability
 		sum.Linearizability.Add(summaries.LabelLinearizability(s.Linearizability, fmt.Sprintf("seed %d: ", s.Seed)))
 		for j := range s.Anomalies {
-			if !slices.Contains(seedSummary.Anomalies, s.Anomalies[j].Class) {
-				seedSummary.Anomalies = append(seedSummary.Anomalies, s.Anomalies[j].Class)
-			}
 			addAnomaly(&sum, &s.Anomalies[j], s.Seed)
 		}
-		sum.Seeds = append(sum.Seeds, seedSummary)
+		sum.Seeds = append(sum.Seeds, summaries.OfSeed(s))
 		worsenVerdict(&sum, s.Exit, s.Reasons)
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)

@@ -153,3 +153,12 @@ func TestInvalidSystemsFlagIsRejected(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestSummaryCountsRunsThatWereNotLinearizable(t *testing.T) {
+	it := huntItem(t, stageSwarm, "--seeds 2 --seed 7")
+	counts := jsonObject{"total": 2, "valid": 2, "not_linearizable": 1}
+	r := it.newResult(commandOutput(fakeHuntResult(it.Args, 0, 0).with("runs", counts)))
+	markdown, err := summarize(planForDay(0, memory.History{}), results{"a": *r, "b": *r}).write(store(t.TempDir()))
+	require.NoError(t, err)
+	require.Contains(t, markdown, "not linearizable: 2 of 4 runs")
+}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/hunt"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/memory"
 )
@@ -44,15 +45,7 @@ type huntResult struct {
 	SearchMS    int64 `json:"search_ms"`
 }
 
-type huntCounts struct {
-	Total     int `json:"total"`
-	Valid     int `json:"valid"`
-	Permitted int `json:"permitted"`
-	Invalid   int `json:"invalid"`
-	Unknown   int `json:"unknown"`
-	Error     int `json:"error"`
-	Cancelled int `json:"cancelled"`
-}
+type huntCounts = hunt.Counts
 
 // huntGroup is a failure group: the runs of a hunt that failed in the same way. A group is accepted
 // if --accept lists it as known, and is otherwise new.
@@ -241,6 +234,7 @@ func (h *huntResult) readRecords() (all []huntRecord, err error) {
 func (r *result) recordHuntTotals(h *huntResult) {
 	switch r.Item.Stage {
 	case stageSwarm:
+		r.SwarmRuns = h.Runs
 		r.Rules, r.Exemptions, r.Workloads = h.Rules, h.Exemptions, make(map[string]int)
 		for _, c := range h.Configurations {
 			r.Workloads[c.Workload] = c.Runs.Total

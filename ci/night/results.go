@@ -80,6 +80,7 @@ type result struct {
 
 	Exemptions  []judge.ExemptionUse `json:"exemptions,omitempty"` // summed over its seeds
 	Workloads   map[string]int       `json:"workloads,omitempty"`  // seed counts by workload
+	SwarmRuns   huntCounts           `json:"swarm_runs,omitzero"`
 	Hunt        *systemHunt          `json:"hunt,omitempty"`
 	Observation memory.Observation   `json:"observation,omitzero"` // the identified failures, and the reruns of plans
 }

@@ -26,6 +26,7 @@ type summary struct {
 	Nights    []memory.Night // recent nightly runs, including this one
 
 	Exemptions   []judge.ExemptionUse // summed over all modes
+	SwarmRuns    huntCounts           // only the total and the counts of linearizability
 	Inconclusive []*inconclusiveCount
 
 	jobRuns                       jobRuns
@@ -115,9 +116,25 @@ func (s *summary) addTotals(r *result) {
 	}
 	s.Rules = series.AddRules(s.Rules, slices.Concat(r.Rules, r.uncountedViolations()))
 	s.Exemptions = judge.AddExemptions(s.Exemptions, r.Exemptions)
+	s.SwarmRuns.Total += r.SwarmRuns.Total
+	s.SwarmRuns.Linearizable += r.SwarmRuns.Linearizable
+	s.SwarmRuns.NotLinearizable += r.SwarmRuns.NotLinearizable
 	if r.Item.Stage == stageSystems {
 		s.Hunts = append(s.Hunts, *r)
 	}
+}
+
+// Linearizability returns a sentence for the swarm, and one for each real system.
+func (s *summary) Linearizability() (sentences []string) {
+	if s.SwarmRuns.Total > 0 {
+		sentences = append(sentences, "Swarm, "+s.SwarmRuns.Linearizability()+".")
+	}
+	for i := range s.Hunts {
+		if r := &s.Hunts[i]; r.Hunt != nil {
+			sentences = append(sentences, "Hunt on "+r.Item.ID+", "+r.Hunt.Runs.Linearizability()+".")
+		}
+	}
+	return sentences
 }
 
 func (s *summary) addOutcome(it *workItem, o *outcome) {

@@ -72,11 +72,21 @@ type Counts struct {
 	Unknown   int `json:"unknown"`
 	Error     int `json:"error"`
 	Cancelled int `json:"cancelled"` // cut short by the end of the hunt; not part of Total
+	// Linearizable and NotLinearizable count the runs with that result, whatever their verdicts. The
+	// others were not checked.
+	Linearizable    int `json:"linearizable"`
+	NotLinearizable int `json:"not_linearizable"`
 }
 
-func (c *Counts) add(exit int) {
+func (c *Counts) add(s *judge.Summary) {
 	c.Total++
-	switch exit {
+	switch s.Linearizability.Result {
+	case checker.Linearizable:
+		c.Linearizable++
+	case checker.NotLinearizable:
+		c.NotLinearizable++
+	}
+	switch s.Exit {
 	case judge.ExitValid:
 		c.Valid++
 	case judge.ExitPermitted:

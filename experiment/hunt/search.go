@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/serverlog"
 )
@@ -93,8 +93,8 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 		return nil
 	}
 	h.searchTime += run.duration
-	r.Runs.add(s.Exit)
-	run.config.Runs.add(s.Exit)
+	r.Runs.add(s)
+	run.config.Runs.add(s)
 	run.config.Coverage.add(s, h.virtual)
 	r.Rules, r.Exemptions = series.AddRules(r.Rules, s.Rules), judge.AddExemptions(r.Exemptions, s.Exemptions)
 	hasPassed := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted
@@ -119,17 +119,11 @@ func (h *hunter) appendRecord(run *completedRun, groups []string) error {
 	if len(groups) > 0 {
 		record.Group = groups[0]
 	}
-	record.SeedSummary = judge.SeedSummary{
-		Seed: s.Seed, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s), Anomalies: []checker.Class{},
-	}
+	record.SeedSummary = summaries.OfSeed(s)
+	record.Run = "" // the directory is about to be deleted
 	if s.Covered != nil {
 		record.Covered = new(*s.Covered)
 		record.Covered.Reachable = nil // long, and nearly the same in every run
-	}
-	for i := range s.Anomalies {
-		if class := s.Anomalies[i].Class; !slices.Contains(record.Anomalies, class) {
-			record.Anomalies = append(record.Anomalies, class)
-		}
 	}
 	f, err := os.OpenFile(h.path(runsFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

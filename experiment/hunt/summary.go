@@ -37,6 +37,15 @@ func (c Counts) String() string {
 	return text.Count(c.Total, "run") + " (" + strings.Join(parts, ", ") + ")"
 }
 
+// Linearizability says how many of the runs were not linearizable.
+func (c Counts) Linearizability() string {
+	s := fmt.Sprintf("not linearizable: %s of %s", text.Thousands(c.NotLinearizable), text.Count(c.Total, "run"))
+	if unchecked := c.Total - c.Linearizable - c.NotLinearizable; unchecked > 0 {
+		s += " (" + text.Thousands(unchecked) + " not checked)"
+	}
+	return s
+}
+
 func (r *Result) status(g *Group) string {
 	switch {
 	case g.Accepted:
@@ -194,6 +203,9 @@ func (r *Result) Text() string {
 	}
 	for _, use := range r.Exemptions {
 		linef("exemption %s", describeExemption(use))
+	}
+	if r.Runs.Total > 0 {
+		linef("%s", r.Runs.Linearizability())
 	}
 	linef("index, with %s never reached: %s", text.Count(len(r.NeverReached), "item"), filepath.Join(r.Out, indexFile))
 	linef("%s: %s", strings.ToUpper(r.Verdict), r.headline())
