@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/experiment/internal/mechanism"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/internal/yamlfile"
 )
@@ -227,6 +228,11 @@ func (f *Finding) validate() error {
 	for i := range f.Signatures {
 		if class := string(f.Signatures[i].Class); !slices.Contains(checker.Classes(), class) {
 			return usage.BadName(class, checker.Classes(), "signatures: unknown class %q", class)
+		}
+		for _, step := range f.Signatures[i].Needs {
+			if !slices.Contains(mechanism.Names(), step) {
+				return usage.BadName(step, mechanism.Names(), "signatures: needs: unknown step %q", step)
+			}
 		}
 		if _, err := path.Match(f.Signatures[i].Dropped, ""); err != nil {
 			return fmt.Errorf("signatures: dropped %q: %w", f.Signatures[i].Dropped, err)

@@ -239,3 +239,21 @@ func TestSignatureWithABadPatternIsRejected(t *testing.T) {
 		require.ErrorContains(t, err, key+` "[": syntax error in pattern`)
 	}
 }
+
+func TestSignatureWithAnUnknownStepIsRejected(t *testing.T) {
+	_, err := parse("mine", []byte(customFinding+"\nsignatures: [{class: stall, needs: [crush]}]\n"))
+	require.ErrorContains(t, err, `unknown step "crush"`)
+}
+
+func TestBuiltInSignaturesNeedEvidenceOfTheirMechanism(t *testing.T) {
+	all, err := All()
+	require.NoError(t, err)
+	for _, f := range all {
+		for _, s := range f.Signatures {
+			hasRecord := s.Log+s.LogDuring+s.RecentLog+s.Dropped+s.Unlinked != "" || len(s.Needs) > 0
+			quotesPanic := len(s.Detail) == 1 && strings.HasPrefix(s.Detail[0], "no-panic: ")
+			citesRequest := s.Cause == "late-request" // that cause needs the delayed request in the history
+			require.True(t, hasRecord || quotesPanic || citesRequest, "%s: %+v", f.Name, s)
+		}
+	}
+}

@@ -3,7 +3,7 @@ package findings
 import "github.com/assay-project/assay/checker"
 
 // Signature is a pattern with which `assay hunt` recognizes that a failure resembles a finding (a
-// known bug or risky setting). docs/hunt.md lists the values. Each field other than Class matches
+// known bug or risky setting). experiment/hunt/README.md lists the values. Each field other than Class matches
 // anything if it is empty.
 type Signature struct {
 	Class    checker.Class
@@ -13,7 +13,7 @@ type Signature struct {
 	Mode     string
 	Workload string
 	Set      map[string]string // options that the run must have
-	Log      string            // text in a server's log
+	Log      string            // text in a server's log, since the faults that preceded the failure
 	Dropped  string            // path.Match pattern for a file of the partition that lost data in an earlier power loss
 	Before   string            // the first version with the fix, if Finding.Fixed names a later one
 
@@ -23,4 +23,11 @@ type Signature struct {
 	Unlinked string
 	// RecentLog is text that every unhealthy server logged in the last 10 s of the final wait for recovery.
 	RecentLog string `yaml:"recent_log"`
+	// LogDuring is text that a server logged between the first and the last operation that show the failure.
+	LogDuring string `yaml:"log_during"`
+	// Needs names steps of the bug's mechanism, such as "all-crashed". The history must show them all.
+	Needs []string
+	// Unless has options of which any one disables the mechanism, and Since the first version with it.
+	Unless map[string]string
+	Since  string
 }

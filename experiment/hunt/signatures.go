@@ -3,18 +3,18 @@
 package hunt
 
 import (
-	"bufio"
-	"bytes"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
+	"github.com/assay-project/assay/experiment/internal/mechanism"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/semver"
 	"github.com/assay-project/assay/internal/serverlog"
@@ -26,11 +26,17 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 			return false
 		}
 	}
+	for name, value := range s.Unless {
+		if settingValue(res, name) == value {
+			return false
+		}
+	}
 	fieldMatches := func(want, got string) bool { return want == "" || want == got }
 	hasSymptom := f.hasSymptom(s, res) && fieldMatches(s.Cause, f.Cause)
 	isSameExperiment := fieldMatches(s.Mode, f.Mode) && fieldMatches(s.Workload, res.Summary.Workload)
 	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
-	return hasSymptom && isSameExperiment && isAffectedVersion && f.hasEvidence(s, res)
+	predatesBug := s.Since != "" && semver.Before(res.Summary.Version, s.Since)
+	return hasSymptom && isSameExperiment && isAffectedVersion && !predatesBug && f.hasEvidence(s, res)
 }
 
 // hasSymptom compares the class and detail. A loss and a failed recovery are reported only at the end of
@@ -90,16 +96,24 @@ func (f *failure) hasPartition(res *experiment.Result) bool {
 	return f.anomaly.Part >= 0 && len(res.Recorded().Sends) > 0
 }
 
-// hasEvidence reports whether the run has the faults, lost files and log line of a signature.
+// hasEvidence reports whether the run has the faults, lost files, steps and log lines of a signature.
 func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) bool {
 	hasFaultType := len(s.After) == 0 || slices.Contains(s.After, f.faultType)
 	hasDropped := s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)
 	hasUnlinked := s.Unlinked == "" || f.followsSyncedFileLoss(res, s.Unlinked)
-	if !hasFaultType || !hasDropped || !hasUnlinked {
+	if !hasFaultType || !hasDropped || !hasUnlinked || !f.showsSteps(res, s.Needs) {
 		return false
 	}
-	hasLog := s.Log == "" || serverLogContains(res.Summary.Run, s.Log)
-	return hasLog && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
+	hasLog := s.Log == "" || f.hasLogSinceFaults(res, s.Log)
+	hasLogDuring := s.LogDuring == "" || f.hasLogDuring(res, s.LogDuring)
+	return hasLog && hasLogDuring && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
+}
+
+func (f *failure) showsSteps(res *experiment.Result, steps []string) bool {
+	in := mechanism.Failure{Run: res.Recorded(), Anomaly: &f.anomaly.Anomaly, Faults: precedingFaults(res, f)}
+	in.Nodes, _ = strconv.Atoi(settingValue(res, "nodes"))
+	in.MinISR, _ = strconv.Atoi(settingValue(res, "min.insync.replicas"))
+	return in.Shows(steps)
 }
 
 // followsSyncedFileLoss reports whether a fault that may have caused f removed a matching file of
@@ -133,24 +147,65 @@ func (f *failure) dependsOnFile(res *experiment.Result, file *histories.DroppedF
 	return hasPath && (!f.hasPartition(res) || isShared || slices.Contains(file.Parts, f.anomaly.Part))
 }
 
-// serverLogContains reports whether a server of a run logged a text. An unreadable log matches
-// nothing.
-func serverLogContains(dir, text string) bool {
-	run, err := histories.OpenRun(dir)
-	if err != nil {
+// hasLogSinceFaults ignores the lines of earlier episodes, after which the data was still intact.
+func (f *failure) hasLogSinceFaults(res *experiment.Result, text string) bool {
+	var from int64
+	if faults := precedingFaults(res, f); len(faults) > 0 {
+		from = faults[0].From
+	}
+	if l := f.location(); l != nil {
+		from = min(from, l.Intact.AtMS*int64(time.Millisecond))
+	}
+	return hasLogged(res, "", text, from, histories.Never)
+}
+
+func (f *failure) hasLogDuring(res *experiment.Result, text string) bool {
+	var from, to int64 = histories.Never, 0
+	for _, w := range f.anomaly.Witnesses {
+		if op := res.Recorded().Op(w); op != nil {
+			from, to = min(from, op.Time), max(to, op.Time)
+		}
+	}
+	return hasLogged(res, "", text, from, to)
+}
+
+// recentLogWindow is the period of findings.Signature.RecentLog, in ns.
+const recentLogWindow = int64(10 * time.Second)
+
+// hasRecentLog reports whether every unhealthy node logged a text just before the final wait for recovery
+// ended. It is false if a problem concerns no single node.
+func hasRecentLog(res *experiment.Result, text string) bool {
+	recovery, problems := res.Recorded().Events.Recovery(), res.Recorded().Events.Unwell()
+	isUnexplained := func(note histories.Noted) bool {
+		return note.Node() == "" || !hasLogged(res, note.Node(), text, recovery.Time-recentLogWindow, recovery.Time)
+	}
+	return recovery != nil && len(problems) > 0 && !slices.ContainsFunc(problems, isUnexplained)
+}
+
+// hasLogged reports whether a node, or any if it is "", logged a text between two times (ns). A log
+// without timestamps matches any period that lasts to the end. An unreadable log matches nothing.
+func hasLogged(res *experiment.Result, node, text string, from, to int64) bool {
+	run, err := histories.OpenRun(res.Summary.Run)
+	var manifest struct{ Start time.Time }
+	if err != nil || run.ReadJSON(histories.ManifestFile, &manifest) != nil {
 		return false
 	}
 	entries, _ := os.ReadDir(run.NodesDir())
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		f, err := os.Open(filepath.Join(run.NodesDir(), e.Name()))
+		file := filepath.Join(run.NodesDir(), e.Name())
+		if node != "" && file != run.NodeLog(node) {
+			return false
+		}
+		log, err := os.Open(file)
 		if err != nil {
 			return false
 		}
-		defer f.Close()
-		lines := bufio.NewScanner(f)
-		lines.Buffer(nil, 1<<20)
-		for lines.Scan() {
-			if bytes.Contains(lines.Bytes(), []byte(text)) {
+		defer log.Close()
+		owner, _, _ := strings.Cut(e.Name(), ".")
+		reader := serverlog.Reader{Log: log, Start: manifest.Start, Jumps: clockJumps(res, owner)}
+		for line := range reader.Lines {
+			isInPeriod := from <= int64(line.At) && int64(line.At) <= to
+			if (isInPeriod || reader.Untimed && to == histories.Never) && strings.Contains(line.Text, text) {
 				return true
 			}
 		}
@@ -158,36 +213,11 @@ func serverLogContains(dir, text string) bool {
 	})
 }
 
-// recentLogWindow is the period of findings.Signature.RecentLog.
-const recentLogWindow = 10 * time.Second
-
-// hasRecentLog reports whether every unhealthy node logged a text just before the final wait for recovery
-// ended. It is false if a problem concerns no single node.
-func hasRecentLog(res *experiment.Result, text string) bool {
-	recovery := res.Recorded().Events.Recovery()
-	run, err := histories.OpenRun(res.Summary.Run)
-	if recovery == nil || err != nil {
-		return false
-	}
-	var manifest struct{ Start time.Time }
-	if run.ReadJSON(histories.ManifestFile, &manifest) != nil {
-		return false
-	}
-	end := time.Duration(recovery.Time)
-	hasText := func(node string) bool {
-		log, err := os.Open(run.NodeLog(node))
-		if err != nil {
-			return false
+func clockJumps(res *experiment.Result, node string) (jumps []serverlog.Jump) {
+	for _, s := range res.Recorded().Events.Struck() {
+		if s.ClockOffset != 0 && slices.Contains(s.Nodes, node) {
+			jumps = append(jumps, serverlog.Jump{From: time.Duration(s.From), To: time.Duration(s.To), Offset: time.Duration(s.ClockOffset)})
 		}
-		defer log.Close()
-		for line := range serverlog.Lines(log, manifest.Start) {
-			if isRecent := line.At >= end-recentLogWindow && line.At <= end; isRecent && strings.Contains(line.Text, text) {
-				return true
-			}
-		}
-		return false
 	}
-	isUnexplained := func(note histories.Noted) bool { return note.Node() == "" || !hasText(note.Node()) }
-	problems := res.Recorded().Events.Unwell()
-	return len(problems) > 0 && !slices.ContainsFunc(problems, isUnexplained)
+	return jumps
 }

@@ -321,3 +321,19 @@ func TestSplitFormerIDNeedsTheEvidenceInEveryIncident(t *testing.T) {
 		require.Equal(t, want, hasUnacceptedGroup(t, res, released[0].id(), released[1].id()+"-nats-unsynced-directory"), part)
 	}
 }
+
+func TestLogLineMustBeFromTheTimeOfTheFailure(t *testing.T) {
+	for second, want := range map[string]struct{ since, during bool }{"03": {false, true}, "11": {true, false}} {
+		res := runWithDroppedFile(histories.DroppedFile{})
+		res.Summary.Run = t.TempDir()
+		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
+			"manifest.json": {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
+			"history.jsonl": {},
+			"nodes/n1.log":  {Data: []byte("[9] 2027/01/01 12:00:" + second + ".000000 [WRN] truncated\n")},
+		}))
+		f := natsLoss(detailLogStart, diskFault)
+		f.cause, f.anomaly.Witnesses = &judge.Cause{Location: located(8000, 12_000)}, []int64{1, 4}
+		require.Equal(t, want.since, f.matches(&findings.Signature{Class: f.Class, Log: "truncated"}, res), second)
+		require.Equal(t, want.during, f.matches(&findings.Signature{Class: f.Class, LogDuring: "truncated"}, res), second)
+	}
+}

@@ -60,7 +60,7 @@ func TestAcceptingHidesNoOtherFailure(t *testing.T) {
 	known, err := newKnownFailures([]string{"nats-6888", "nats-6188", tailLoss.id()})
 	require.NoError(t, err)
 	group := func(version string, failures ...failure) *Group {
-		var res experiment.Result
+		res := *killThenPowerLoss()
 		res.Summary.Version, res.Summary.Run = version, t.TempDir()
 		g := known.groupRun(&res, failures, nil, kindSearch).assignments[0].group
 		return g
@@ -97,9 +97,14 @@ func TestSignatureEndsWithTheFirstFixedVersion(t *testing.T) {
 	known, err := newKnownFailures([]string{"nats-4319"})
 	require.NoError(t, err)
 	for version, want := range map[string]bool{"2.9.20": true, "2.9.21": false, "2.10.18": false} {
-		var res experiment.Result
+		b := histtest.New()
+		b.Put(0, 1, 5).Info()
+		b.CAS(1, 1, 4, 7).Done()
+		f := failure{Symptom: Symptom{Target: "nats", Class: checker.Nonlinearizable}}
+		f.anomaly.Witnesses = []int64{3}
+		res := experiment.Result{History: b.History()}
 		res.Summary.Version, res.Summary.Workload = version, "register"
-		require.Equal(t, want, known.newGroup(&res, &failure{Symptom: Symptom{Target: "nats", Class: checker.Nonlinearizable}}).Accepted, version)
+		require.Equal(t, want, known.newGroup(&res, &f).Accepted, version)
 	}
 }
 
@@ -311,7 +316,7 @@ func TestPrintedIDAcceptsOnlyRunsThatMatchItsFinding(t *testing.T) {
 	id := f.id() + "-nats-6888"
 	known, err := newKnownFailures([]string{id})
 	require.NoError(t, err)
-	var res experiment.Result
+	res := *killThenPowerLoss()
 	res.Summary.Version = "2.10.9"
 	require.Equal(t, id, known.newGroup(&res, &f).ID)
 	require.True(t, known.newGroup(&res, &f).Accepted)

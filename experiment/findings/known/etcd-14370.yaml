@@ -18,7 +18,7 @@ plan:
 shows: [lost-write]
 symptom: writes lost
 signatures:
-  - {class: lost-write, set: {nodes: "1"}}
+  - {class: lost-write, set: {nodes: "1"}, needs: [crash]}
 bad: {target: etcd@3.5.4, seen: 9/10}
 fixed: {target: etcd@3.5.5, seen: 0/10}
 affects:

@@ -15,7 +15,7 @@ plan:
 shows: [nonmonotonic-poll]
 symptom: old events
 signatures:
-  - {class: nonmonotonic-poll, set: {consistency: watch}}
+  - {class: nonmonotonic-poll, set: {consistency: watch}, log: applied snapshot}
 bad: {target: etcd@3.5.21, seen: 8/10}
 fixed: {target: etcd@3.5.22, seen: 0/10}
 affects:

@@ -16,6 +16,7 @@ shows: [aborted-read, torn-transaction, lost-transaction]
 symptom: atomicity broken
 signatures:
   - {class: aborted-read, cause: late-request, set: {transaction.protocol: v1}}
+  - {class: precommitted-read, cause: late-request, set: {transaction.protocol: v1}}
   - {class: torn-transaction, cause: late-request, set: {transaction.protocol: v1}}
   - {class: lost-transaction, cause: late-request, set: {transaction.protocol: v1}}
 bad: {target: kafka@4.4.0, run: --set transaction.protocol=v1, label: old client protocol, seen: 10/10}

@@ -13,8 +13,8 @@ plan:
 shows: [duplicate, phantom]
 symptom: messages misplaced
 signatures:
-  - {class: duplicate, set: {producer: java@4.1.1}}
-  - {class: phantom, set: {producer: java@4.1.1}}
+  - {class: duplicate, set: {producer: java@4.1.1}, needs: [wrong-partition]}
+  - {class: phantom, set: {producer: java@4.1.1}, needs: [wrong-partition]}
 bad: {target: kafka@4.4.0, run: --set producer=java@4.1.1, label: producer 4.1.1, seen: 3/5}
 fixed: {target: kafka@4.4.0, run: --set producer=java@4.1.2, label: producer 4.1.2, seen: 0/5}
 why: >-

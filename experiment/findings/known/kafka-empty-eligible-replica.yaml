@@ -12,7 +12,11 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, cause: removed-replica-elected}
+  - class: lost-write
+    cause: removed-replica-elected
+    needs: [isr-below-minimum]
+    since: 4.0.0
+    unless: {eligible.leader.replicas.version: "0"}
 bad: {target: kafka@4.4.0, label: ELR on, seen: 2/2}
 fixed: {target: kafka@4.4.0, run: --set eligible.leader.replicas.version=0, label: ELR off, seen: 0/1}
 affects:

@@ -5,7 +5,7 @@ run: --workload register --nemesis none --time 6s --rate 400 --clients 10
 shows: [nonlinearizable]
 symptom: stale Update wins
 signatures:
-  - {class: nonlinearizable, workload: register, before: 2.9.21}
+  - {class: nonlinearizable, workload: register, before: 2.9.21, needs: [concurrent-cas]}
 bad: {target: nats@2.9.16, seen: 10/10}
 # The fix is already in 2.9.21. Using 2.10.19 shares a build with other findings.
 fixed: {target: nats@2.10.19, seen: 0/10}

@@ -10,7 +10,7 @@ plan:
 shows: [stall]
 symptom: replica stays behind
 signatures:
-  - {class: stall, detail: [no-recovery], after: [restart], workload: register, set: {put: update}}
+  - {class: stall, detail: [no-recovery], after: [restart], workload: register, set: {put: update}, log: Catchup for stream}
 bad: {target: nats@2.10.18, seen: 10/10}
 fixed: {target: nats@2.10.19, seen: 0/10}
 affects:

@@ -10,7 +10,7 @@ plan:
 shows: [lost-write]
 symptom: old values return
 signatures:
-  - {class: lost-write, after: [restart], workload: register, set: {put: create}}
+  - {class: lost-write, after: [restart], workload: register, set: {put: create}, needs: [rejected-write, crash]}
 bad: {target: nats@2.10.18, seen: 9/10}
 fixed: {target: nats@2.10.19, seen: 0/10}
 affects:

@@ -10,9 +10,9 @@ plan:
 shows: [replica-divergence]
 symptom: replicas differ
 signatures:
-  - {class: replica-divergence, detail: [displaced], after: [restart, no-restart]}
-  - {class: lost-write, detail: [displaced], after: [restart, no-restart]}
-  - {class: duplicate, detail: [displaced], after: [restart, no-restart]}
+  - {class: replica-divergence, detail: [displaced], after: [restart, no-restart], needs: [uncommitted-entry]}
+  - {class: lost-write, detail: [displaced], after: [restart, no-restart], needs: [uncommitted-entry]}
+  - {class: duplicate, detail: [displaced], after: [restart, no-restart], needs: [uncommitted-entry]}
 bad: {target: nats@2.10.20, seen: 10/10}
 fixed: {target: nats@2.10.23, seen: 0/10}
 affects:

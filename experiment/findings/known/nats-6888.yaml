@@ -7,7 +7,7 @@ plan:
 shows: [lost-write]
 symptom: stream gone
 signatures:
-  - {class: lost-write, detail: [log-start], after: [restart]}
+  - {class: lost-write, detail: [log-start], after: [restart], needs: [all-crashed]}
 bad: {target: nats@2.10.20, seen: 10/10}
 fixed: {target: nats@2.10.23, seen: 0/10}
 affects:

@@ -9,7 +9,7 @@ plan:
 shows: [invariant]
 symptom: two leaders
 signatures:
-  - {class: invariant, detail: [isolated-leader-steps-down]}
+  - {class: invariant, detail: [isolated-leader-steps-down], needs: [clock-set-back]}
 bad: {target: nats@2.11.4, seen: 3/3}
 fixed: {target: nats@2.11.5, seen: 0/3}
 affects:

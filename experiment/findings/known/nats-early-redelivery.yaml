@@ -12,7 +12,7 @@ plan:
 shows: [duplicate]
 symptom: two workers hold one message
 signatures:
-  - {class: duplicate, detail: [overlapping], workload: queue}
+  - {class: duplicate, detail: [overlapping], workload: queue, log_during: new consumer leader}
 bad: {target: nats@2.15.3, label: ack after 2 s, run: --set hold=25, seen: 9/10}
 fixed: {target: nats@2.15.3, label: ack at once, run: --set hold=0, seen: 0/10}
 affects:

@@ -7,7 +7,7 @@ plan:
 shows: [invariant]
 symptom: wrong lag
 signatures:
-  - {class: invariant, detail: [consistent-response], mode: stream}
+  - {class: invariant, detail: [consistent-response], mode: stream, needs: [promotion]}
 bad: {target: redis@7.2.11, seen: 10/10}
 fixed: {target: redis@7.4.0, seen: 0/10}
 affects:

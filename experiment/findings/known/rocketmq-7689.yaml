@@ -15,7 +15,7 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, after: [restart], mode: controller}
+  - {class: lost-write, after: [restart], mode: controller, needs: [acked-after-crash]}
 bad: {target: rocketmq@5.1.4, seen: 10/10}
 fixed: {target: rocketmq@5.2.0, seen: 0/10}
 affects:

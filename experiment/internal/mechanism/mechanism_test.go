@@ -1,0 +1,70 @@
+package mechanism
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+func TestEachStepNeedsItsEvidence(t *testing.T) {
+	type history func(*histtest.Builder)
+	fault := func(traits histories.Traits, nodes string) history {
+		return func(b *histtest.Builder) {
+			b.Did(histories.NewInject("fault", histories.Event{Strike: 1, Traits: traits}, nodes))
+			b.Send(0, 0, 7).On("n1").OK(0)
+		}
+	}
+	sample := func(isr ...string) history {
+		return func(b *histtest.Builder) {
+			fault(histories.Crashes, "n2")(b)
+			b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{Asked: 1e9, Answered: 1e9, ISR: isr}}}))
+		}
+	}
+	readFrom := func(part int32) history {
+		return func(b *histtest.Builder) {
+			b.Send(0, 0, 7).OK(0)
+			b.Whole(part, 7)
+		}
+	}
+	putThenCAS := func(complete func(*histtest.Pending)) history {
+		return func(b *histtest.Builder) {
+			complete(b.Put(0, 1, 5))
+			b.CAS(1, 1, 4, 7).Done()
+		}
+	}
+	crash, sequential := fault(histories.Crashes, "n1"), putThenCAS((*histtest.Pending).Done)
+	keeps := func(value int64) history {
+		return func(b *histtest.Builder) {
+			crash(b)
+			b.Send(1, 0, 8).Info()
+			b.Replica("n2", 0, value)
+		}
+	}
+	cases := map[string]struct{ with, without history }{
+		"crash":             {crash, fault(histories.Restarts|histories.StopsCleanly, "n1")},
+		"all-crashed":       {fault(histories.Crashes, "n1,n2"), crash},
+		"acked-after-crash": {crash, fault(histories.Crashes, "n2")},
+		"clock-set-back":    {fault(histories.ShiftsClock, "n1"), crash},
+		"promotion":         {fault(histories.Promotes, "n1"), crash},
+		"isr-below-minimum": {sample("n1"), sample("n1", "n2")},
+		"concurrent-cas":    {putThenCAS((*histtest.Pending).Info), sequential},
+		"rejected-write":    {putThenCAS((*histtest.Pending).Fail), sequential},
+		"uncommitted-entry": {keeps(8), keeps(7)},
+		"wrong-partition":   {readFrom(1), readFrom(0)},
+	}
+	for _, name := range Names() {
+		for want, build := range map[bool]history{true: cases[name].with, false: cases[name].without} {
+			b := histtest.New()
+			build(b)
+			run := recorded.Of(b.History())
+			a := &checker.Anomaly{Values: []int64{7}, Offsets: []int64{0}, Witnesses: []int64{int64(b.Len() - 1)}}
+			f := Failure{Run: run, Anomaly: a, Faults: run.Events.Struck(), Nodes: 2, MinISR: 2}
+			require.Equal(t, want, f.Shows([]string{name}), name)
+		}
+	}
+}
