@@ -52,7 +52,7 @@ func (j *Judgement) linkAnomalies() {
 	for i, a := range all {
 		link := &j.links[i]
 		if len(j.facts.run.Sends) == 0 && slices.Contains(j.facts.lossConsequences, a.Class) {
-			link.Loss = index.reportAbout(a, ofLosses) // there are no offsets to compare
+			link.Loss = index.lossOfWrite(a)
 		}
 		sameMessages := moreSerious(index.reportAbout(a, link.scope()), index.reportAbout(a, ofOtherDamage))
 		if origin := moreSerious(link.Loss, sameMessages); moreSerious(a, origin) != a {
@@ -165,10 +165,24 @@ func (a anomaly) isOffsetConflict() bool {
 	return hasClass && len(a.Values) == 2 && len(a.Offsets) == 1
 }
 
-// precedesLossOf reports whether the anomaly ends with a read from a node that still had the branch.
+// precedesLossOf reports whether the anomaly is about a read from a node that still had the branch.
 func (a anomaly) precedesLossOf(b *losses.Branch) bool {
 	read := a.witnessedRead()
-	return read != nil && read.Return == a.endTime && read.Return < b.HeldUntil[read.Node]
+	if read == nil {
+		return false
+	}
+	isInBranch := func(m histories.Message) bool {
+		l := a.losses.LossOfRecord(a.Part, m.Offset, m.Value)
+		return l != nil && l.Ruling.Branch == b
+	}
+	for i, offset := range a.Offsets[:min(len(a.Offsets), len(a.Values))] {
+		isSkipped := !hasOffset(read.Msgs, offset) && isInBranch(histories.Message{Offset: offset, Value: a.Values[i]})
+		continuesBranch := func(m histories.Message) bool { return m.Offset > offset && isInBranch(m) }
+		if isSkipped && read.From <= offset && slices.ContainsFunc(read.Msgs, continuesBranch) {
+			return true
+		}
+	}
+	return read.Return == a.endTime && read.Return < b.HeldUntil[read.Node]
 }
 
 // isMisplaced reports whether a message was acknowledged at another offset than the anomaly's, and
@@ -249,6 +263,21 @@ func (m *messageIndex) reportAbout(a *checker.Anomaly, among scope) (found *chec
 		found = moreSerious(found, report)
 	}
 	return found
+}
+
+// lossOfWrite returns the loss of one of a's writes, in a run that has no sends and so no branches. An
+// interim scan that still has lost writes is from before the loss.
+func (m *messageIndex) lossOfWrite(a *checker.Anomaly) *checker.Anomaly {
+	isLost := func(msg histories.Message) bool {
+		report := m.at(a.Part, msg.Value)[ofLosses]
+		return report != nil && report.Class == checker.LostWrite
+	}
+	if a.Kind == checker.Interim && len(a.Witnesses) > 0 {
+		if scan := m.run.Op(slices.Max(a.Witnesses)); scan == nil || slices.ContainsFunc(scan.Msgs, isLost) {
+			return nil
+		}
+	}
+	return m.reportAbout(a, ofLosses)
 }
 
 // moreSerious prefers a if the classes are equally serious. Either anomaly may be nil.

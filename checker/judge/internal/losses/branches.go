@@ -142,6 +142,9 @@ func (pl *partitionLog) lossOfBranch(b *Branch) Loss {
 		seen := pl.sightings.get(w.record)
 		lastSeen = max(lastSeen, seen.call, w.sent)
 		b.HeldUntil[seen.node] = min(max(b.HeldUntil[seen.node], seen.call), l.Earliest)
+		if writer := pl.run.Sends[w.send].Node; w.acked {
+			b.HeldUntil[writer] = min(max(b.HeldUntil[writer], w.sent), l.Earliest)
+		}
 	}
 	unobserved := timeline.Between(min(l.Earliest, lastSeen), l.Earliest)
 	if isHole { // nothing ties it to a later fault
