@@ -147,8 +147,8 @@ func (pl *partitionLog) lossOfBranch(b *Branch) Loss {
 		}
 	}
 	unobserved := timeline.Between(min(l.Earliest, lastSeen), l.Earliest)
-	if isHole { // nothing ties it to a later fault
-		unobserved.To = unobserved.From
+	if isHole { // nothing ties it to a later fault, and it never moves the end of the log
+		unobserved.To, l.Latest = unobserved.From, lastSeen
 	}
 	l.Earliest, l.Latest = unobserved.From, max(l.Latest, lastSeen)
 	if fault := pl.run.Timeline.First(unobserved); fault != nil {
