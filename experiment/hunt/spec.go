@@ -22,7 +22,8 @@ func (o *Options) applySpec(c experiment.Catalog) error {
 		return errors.New("a hunt reports only violated guarantees, so omit the spec's Gate")
 	}
 	workload := s.Workload
-	if s.Complete && workload == c.Default().Workload && !slices.Contains(s.Pinned, "workload") {
+	isPinned := slices.Contains(s.Pinned, "workload") && len(o.Workloads) == 0 // --workload pins it, but fills only the list
+	if s.Complete && workload == c.Default().Workload && !isPinned {
 		workload = ""
 	}
 	return cmp.Or(limitTo(&o.Modes, "mode", s.Mode), limitTo(&o.Workloads, "workload", workload))
