@@ -191,3 +191,37 @@ func TestAllowedLossNeverMakesAFailingHistoryPass(t *testing.T) {
 		})
 	}
 }
+
+// A deposed coordinator goes on storing entries that are lost, while n1 assigns its generation again.
+func TestLostGenerationDoesNotExcuseOneCoordinatorsConflict(t *testing.T) {
+	join := func(name string) histories.Op {
+		return histories.Op{F: histories.Join, Member: &histories.Member{Name: name, Generation: 4, Parts: []int32{0}}}
+	}
+	inTurn := func(between func(*lossyNode)) func(*lossyNode) {
+		return func(n *lossyNode) { n.concurrently(join("m2")); between(n); n.concurrently(join("m3")) }
+	}
+	partition := func(n *lossyNode) { n.Inject("partition", "n2") }
+	for name, tc := range map[string]struct {
+		assign func(*lossyNode)
+		want   string
+	}{
+		"one new owner":           {func(n *lossyNode) { n.concurrently(join("m2")) }, "permitted"},
+		"two at once, in a fault": {func(n *lossyNode) { partition(n); n.concurrently(join("m2"), join("m3")) }, "invalid"},
+		"two in turn":             {inTurn(func(*lossyNode) {}), "invalid"},
+		"two in turn, in a fault": {inTurn(partition), "unknown"},
+		"a power loss between":    {inTurn((*lossyNode).losePower), "permitted"},
+		"a failover between":      {inTurn(func(n *lossyNode) { n.StableOffset(3, 0).On("n3").OK(1) }), "permitted"},
+	} {
+		n := &lossyNode{Builder: histtest.New()}
+		n.concurrently(histories.Op{F: histories.Commit, Offset: 1, Member: &histories.Member{Name: "m0"}})
+		n.concurrently(join("m1"))
+		n.History()[n.Len()-1].Node = "n2"
+		tc.assign(n)
+		n.Recovered("")
+		n.Whole(0)
+		lost := stubChecker{Verdict: checker.Valid, Losses: []checker.Loss{{Offsets: true, First: 5, Last: 9, Until: int64(time.Hour)}}}
+		in := judge.Input{History: n.History(), NoScans: true, Promise: contract.Promise{Offsets: contract.Offsets{InLog: true}}}
+		j := judgeWith(in, groups.New(contract.Terms{}), lost)
+		require.Equal(t, tc.want, j.Verdict(), "%s: %v", name, j.Unknown)
+	}
+}
