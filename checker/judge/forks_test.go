@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/nodelogs/nodelogstest"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -115,5 +116,21 @@ func TestOnlyItsOwnLostEntriesExposeATransaction(t *testing.T) {
 		c.Whole(0, 10)
 		a := checker.Anomaly{Class: checker.HangingTransaction, Values: []int64{10}, Txns: []int64{1}, Witnesses: lastOps(c, 2)}
 		assert.Equal(t, tc.want, rulingWithLogs(t, c, a, lost), name)
+	}
+}
+
+// Without event logs, only the lost message 21 shows that n2 had another log.
+func TestSkipOfARestoredRecordIsUnspecifiedWithoutEventLogs(t *testing.T) {
+	for returned, want := range map[int64]string{21: "unspecified", 11: "forbidden"} {
+		b := histtest.New()
+		b.Txn(1, 1).Abort().Done()
+		b.Send(2, 0, 10).On("n1").OK(0)
+		b.Send(2, 0, 11).On("n1").OK(1)
+		b.At(time.Second).Send(2, 0, 21).On("n2").OK(1)
+		b.Poll(3, 0, 0).On("n2").OK(2, histtest.Msgs(1, returned)...)
+		b.At(time.Minute).Whole(0, 10, 11)
+		lost := checker.Loss{First: 1, Last: 1, From: 1e9, Until: 1.1e9, At: 5e9, Full: true, Why: "allowed"}
+		j := judgeWith(judge.Input{History: b.History(), NoScans: true}, order.New(), stubChecker{Verdict: checker.Valid, Losses: []checker.Loss{lost}})
+		assert.Equal(t, want, rulingOn(t, j, checker.PollSkip), returned)
 	}
 }

@@ -62,9 +62,16 @@ func (a anomaly) ruleOnOtherEntry(read *recorded.Read, s *recorded.Send, offset 
 	}
 	maySkipOffsets := len(a.run.Txns) > 0 && read.F == histories.Poll
 	older := maySkipOffsets && (s.Type != histories.OK || read.Invoke < s.Done || read.Node != s.Node)
-	return a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
+	r := a.rulingFromMatchingLoss(intervals.At(offset), func(l *losses.Loss) bool {
 		return l.Holes || older && (read.Call <= l.Latest || !a.showsFinalLog(read, l.First))
 	})
+	mayLackRecord := read.Node != s.Node || a.losses.DamagedBetween(read.Node, s.Call, read.Return)
+	if r.Status != losses.Forbidden || !maySkipOffsets || !mayLackRecord || a.showsFinalLog(read, offset) {
+		return r
+	}
+	// The node may have led without the record, until a later leader restored it. No response shows the
+	// offsets of the markers that were lost then.
+	return a.losses.ExplainAt(a.Part, intervals.From(0), func(l *losses.Loss) bool { return a.mayHaveSeen(read, l) }).Unproven()
 }
 
 // showsFinalLog reports whether a read returned a record of the final log, at or above an offset.

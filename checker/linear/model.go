@@ -217,7 +217,7 @@ func (m *model) citeReplacement(viol *violation, p placement) {
 	if replacement.Op == 0 {
 		return
 	}
-	viol.ops = append(viol.ops, replacement.Op)
+	viol.ops, viol.offsets = append(viol.ops, replacement.Op), []int64{p.offset}
 	viol.text = fmt.Sprintf("message %d was at offset %d of partition %d, but %s",
 		value, p.offset, m.part.ID, finding.DescribeLoss(m.part, replacement))
 	if s := m.run.SendOf(replacement.Value); s >= 0 {

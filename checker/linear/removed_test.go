@@ -47,3 +47,15 @@ func TestPollsOfRemovedMessagesAreChecked(t *testing.T) {
 		})
 	}
 }
+
+// The judge needs the offset to match the anomaly with a loss.
+func TestOverwriteOfAnUnacknowledgedMessageNamesItsOffset(t *testing.T) {
+	b := histtest.New()
+	b.Send(1, 0, 10).Info()
+	b.Poll(2, 0, 0).OK(1, msgs(0, 10)...)
+	b.Send(3, 0, 20).OK(0)
+	b.Final(4, 0, 0).From(1).OK(1)
+	res := linear.New(linear.Config{ReadsUnderLoad: true}).Check(t.Context(), recorded.Of(b.History()).Retained())
+	require.Len(t, res.Anomalies, 1)
+	require.Equal(t, []int64{0}, res.Anomalies[0].Offsets)
+}

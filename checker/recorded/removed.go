@@ -118,10 +118,12 @@ func (l *lastLog) findSkipped(offsets []int64) {
 			k, _ := slices.BinarySearch(offsets, max(offset, r.Start))
 			return k
 		}
+		// A lost log may have diverged below its first known conflict, where the other one has a marker.
+		showsLostLog := slices.ContainsFunc(r.Msgs, func(m histories.Message) bool { return !l.holds(m) })
 		next := r.From
 		for _, m := range r.Msgs {
 			if m.Offset > next && l.holds(m) && !l.doubtful[m.Offset] {
-				l.markSkipped(i, offsets[indexOf(next):indexOf(m.Offset)])
+				l.markSkipped(i, offsets[indexOf(next):indexOf(m.Offset)], !showsLostLog)
 			}
 			next = max(next, m.Offset+1)
 		}
@@ -134,12 +136,12 @@ func (l *lastLog) findSkipped(offsets []int64) {
 }
 
 // markSkipped records that the i-th Read passed over some offsets.
-func (l *lastLog) markSkipped(i int32, offsets []int64) {
+func (l *lastLog) markSkipped(i int32, offsets []int64, isSurvivingLog bool) {
 	r := &l.run.Reads[i]
 	for _, offset := range offsets {
 		o := l.occupants.Get(offset)
 		s := &l.run.Sends[o.send-1]
-		if !l.omitsAborted(r, s) && r.Invoke > max(s.Done, l.lastSeen(o)) {
+		if isSurvivingLog && !l.omitsAborted(r, s) && r.Invoke > max(s.Done, l.lastSeen(o)) {
 			l.skippedBy[offset] = i
 		} else {
 			l.markIfMissed(r, offset)

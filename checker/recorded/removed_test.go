@@ -80,3 +80,18 @@ func TestLossesBelowLogStart(t *testing.T) {
 		require.Equal(t, c.doubtful, doubtful, name)
 	}
 }
+
+// n2 has a marker at offset 0, and n1 at offset 1. Only offset 2 can show that n2's log was lost.
+func TestSkipInALostLogProvesNoLoss(t *testing.T) {
+	for last, isLost := range map[int64]bool{12: true, 22: false} {
+		b := histtest.New()
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.Send(1, 0, 12).On("n1").OK(2)
+		b.Send(2, 0, 21).Info()
+		b.Send(3, 0, 22).Info()
+		b.Poll(4, 0, 0).On("n2").OK(3, histtest.Msgs(1, 21, last)...)
+		b.Final(5, 0, 0).From(2).OK(3, histtest.Msgs(2, 12)...)
+		run := Of(b.History()).Retained()
+		require.Equal(t, isLost, run.Lost(run.SendOf(10)), "the poll ends with message %d", last)
+	}
+}
