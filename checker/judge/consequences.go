@@ -144,7 +144,8 @@ func declaredConsequences(checkers []checker.Checker) (all, implyLoss []checker.
 // rulingFromLoss decides whether a loss explains the anomaly.
 func (a anomaly) rulingFromLoss() ruling {
 	declared := slices.Contains(a.lossConsequences, a.Class)
-	if !declared && slices.Contains(onlyIfDeclared, a.Class) {
+	isUndeclared := !declared && slices.Contains(onlyIfDeclared, a.Class)
+	if isUndeclared || a.namesUnknownTxn() {
 		return ruling{}
 	}
 	if len(a.run.Sends) == 0 && slices.Contains(a.implyLoss, a.Class) {

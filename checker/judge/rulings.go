@@ -94,7 +94,7 @@ func (f *runFacts) causedByWorkload(a *checker.Anomaly) string {
 
 // isAlwaysViolation reports whether the anomaly is a violation under every guarantee.
 func (a anomaly) isAlwaysViolation() bool {
-	if slices.ContainsFunc(a.Txns, func(number int64) bool { return a.run.Txn(number) == nil }) {
+	if a.namesUnknownTxn() {
 		return true
 	}
 	switch a.Class {
@@ -108,6 +108,10 @@ func (a anomaly) isAlwaysViolation() bool {
 		return a.isShortReplica(a.Anomaly) && !a.rejectingGroups[a.losses.Group(a.Part)] && !a.guarantee.Holes
 	}
 	return false
+}
+
+func (a anomaly) namesUnknownTxn() bool {
+	return slices.ContainsFunc(a.Txns, func(number int64) bool { return a.run.Txn(number) == nil })
 }
 
 // kindOf returns the Kind of an UncommittedRead or NonmonotonicPoll, and infers it if the checker
