@@ -19,6 +19,9 @@ type diagnosis struct {
 	*checker.Anomaly
 	ruling judge.Ruling
 	loss   *checker.Anomaly // see judge.Link
+	// seenAs is the anomaly that clients see in a response that violates an invariant, or nil. Such a
+	// violation only counts in that anomaly's incident, and neither names nor explains it.
+	seenAs *diagnosis
 	// account is shared by all anomalies with the same facts. It is nil if the evidence supports none.
 	account *explanation
 	particulars
@@ -66,7 +69,23 @@ func listAnomalies(j *judge.Judgement) []diagnosis {
 	for i, a := range anomalies {
 		all[i] = diagnosis{Anomaly: a, ruling: j.RulingOn(a), loss: j.LinkOf(i).Loss, name: NotKnown}
 	}
+	setClientViews(j, all)
 	return all
+}
+
+// setClientViews sets diagnosis.seenAs from the judge's links.
+func setClientViews(j *judge.Judgement, all []diagnosis) {
+	violations := make(map[*checker.Anomaly][]*diagnosis)
+	for i := range all {
+		if seen := j.LinkOf(i).Follows; seen != nil && all[i].Class == checker.Invariant {
+			violations[seen] = append(violations[seen], &all[i])
+		}
+	}
+	for i := range all {
+		for _, violation := range violations[all[i].Anomaly] {
+			violation.seenAs = &all[i]
+		}
+	}
 }
 
 // foundBy returns the anomalies that one checker found.

@@ -117,8 +117,9 @@ func (an *analyzer) group(all []diagnosis) *grouping {
 	}
 	var byRole [roleStall + 1][]*diagnosis
 	for i := range all {
-		r := roleOf(&all[i])
-		byRole[r] = append(byRole[r], &all[i])
+		if r := roleOf(&all[i]); all[i].seenAs == nil {
+			byRole[r] = append(byRole[r], &all[i])
+		}
 	}
 	for _, list := range byRole {
 		slices.SortStableFunc(list, func(a, b *diagnosis) int { return cmp.Or(a.ruling.Compare(b.ruling), cmp.Compare(a.at, b.at)) })
@@ -127,6 +128,12 @@ func (an *analyzer) group(all []diagnosis) *grouping {
 				return g
 			}
 			g.place(d)
+		}
+	}
+	for i := range all {
+		if d := &all[i]; d.seenAs != nil {
+			d.incident = d.seenAs.incident
+			d.incident.members = append(d.incident.members, d)
 		}
 	}
 	return g

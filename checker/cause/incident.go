@@ -140,7 +140,7 @@ func (an *analyzer) earliestViolation(inc *incident) (first *diagnosis) {
 	for _, d := range inc.members {
 		rank, at := roleOf(d), d.at
 		switch {
-		case d.ruling != inc.ruling:
+		case d.ruling != inc.ruling, d.seenAs != nil:
 			continue
 		case rank == roleLoss:
 			at = max(at, inc.began)
@@ -162,7 +162,7 @@ func (an *analyzer) earliestViolation(inc *incident) (first *diagnosis) {
 func (an *analyzer) causeOfIncident(inc *incident, candidates int) judge.Cause {
 	ofClass := func(class checker.Class) (all []*diagnosis) {
 		for _, d := range inc.members {
-			if d.kind() == (kind{class, inc.ruling}) {
+			if d.kind() == (kind{class, inc.ruling}) && d.seenAs == nil {
 				all = append(all, d)
 			}
 		}

@@ -291,3 +291,17 @@ func BenchmarkAnalyze(b *testing.B) {
 		})
 	}
 }
+
+func TestWrongResponseIsOneIncident(t *testing.T) {
+	s := newScenario()
+	s.Poll(2, 0, 0).On("n1").OK(1)
+	poll := []int64{int64(s.Len() - 2), int64(s.Len() - 1)}
+	s.extraAnomalies = []checker.Anomaly{
+		{Class: checker.PollSkip, Values: []int64{7}, Offsets: []int64{0}, Witnesses: poll},
+		{Class: checker.Invariant, Part: -1, Rule: "response-matches-log", Node: "n1", Witnesses: poll},
+	}
+	run, j := s.finishAndCheck(t, 7)
+	_, lines := outline(t, run, j)
+	require.Len(t, lines, 1)
+	require.Regexp(t, `^forbidden poll-skip .*: 1 poll-skip, 1 invariant$`, lines[0])
+}

@@ -13,7 +13,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// maxListed is the number of violations that are listed for each check. All are counted.
+// maxListed is the number of violations that are listed for each check. All are counted. Every wrong
+// response is listed, because the judge decides for each whether another anomaly accounts for it.
 const maxListed = 50
 
 // tally has the outcomes of all rules.
@@ -63,7 +64,7 @@ func (r *ruleTally) record(o outcome, e *event, witnesses ...int64) {
 	case statusViolated:
 		r.checked++
 		r.violated++
-		if r.violated <= maxListed {
+		if r.violated <= maxListed || r.checkResponse != nil {
 			*r.violations = append(*r.violations, violation{r.Rule, *e, o.text, append([]int64{}, witnesses...)})
 		}
 	}

@@ -19,7 +19,7 @@ type Link struct {
 	// Loss is a lost-write or rolled-back-read of the loss that explains the anomaly, or nil.
 	Loss *checker.Anomaly
 	// Follows is an anomaly of a more serious class that accounts for this one, or nil. It is that
-	// loss, or another report about the same messages.
+	// loss, or another report about the same messages or response.
 	Follows *checker.Anomaly
 
 	ruling Ruling
@@ -59,6 +59,7 @@ func (j *Judgement) linkAnomalies() {
 			link.Follows = origin
 		}
 	}
+	j.linkWrongResponses(all)
 	for i := range j.Anomalies {
 		j.setFollows(&j.Anomalies[i], all)
 	}
@@ -257,12 +258,26 @@ func (m *messageIndex) reportAbout(a *checker.Anomaly, among scope) (found *chec
 	needsAll := among != ofAll && a.Class == checker.PollSkip
 	for _, value := range a.Values {
 		report := m.at(a.Part, value)[among]
+		if among == ofOtherDamage && report != nil && !canAccountFor(report.Class, a.Class) {
+			report = nil
+		}
 		if needsAll && moreSerious(a, report) == a {
 			return nil
 		}
 		found = moreSerious(found, report)
 	}
 	return found
+}
+
+// canAccountFor reports whether a violation can explain another that names the same message. That a
+// reader missed a message does not misplace it in the log, and a misplaced message can still be read.
+func canAccountFor(origin, effect checker.Class) bool {
+	missed := []checker.Class{checker.SkippedMessage, checker.Unseen, checker.PollSkip}
+	misplaced := []checker.Class{checker.Duplicate, checker.NonmonotonicSend, checker.NonmonotonicKey}
+	if slices.Contains(missed, origin) {
+		return !slices.Contains(misplaced, effect) && effect != checker.InconsistentOffsets && effect != checker.AbortedRead
+	}
+	return !slices.Contains(misplaced, origin) || !slices.Contains(missed, effect)
 }
 
 // lossOfWrite returns the loss of one of a's writes, in a run that has no sends and so no branches. An
