@@ -50,6 +50,9 @@ func (r *Result) Recorded() *recorded.Run {
 	return r.run
 }
 
+// Gaps returns the codes of the run's inconclusive checks, whatever its verdict.
+func (r *Result) Gaps() []judge.Reason { return slices.Clone(r.gaps) }
+
 // writeHTML writes the run's HTML report.
 func (r *Result) writeHTML(w io.Writer) error {
 	run := r.Recorded()

@@ -70,7 +70,7 @@ func (r results) countInconclusive() (all []*inconclusiveCount) {
 func (c *inconclusiveCount) add(r *result) {
 	if r.Hunt != nil {
 		c.Runs += r.Hunt.Runs.Total
-		c.Hits += r.Hunt.Runs.Unknown
+		c.Hits += r.Hunt.Runs.Unknown + r.Hunt.Runs.Undecided
 		return
 	}
 	for _, o := range r.Outcomes {

@@ -129,7 +129,7 @@ func (it *workItem) huntKind(h *huntResult) series.Outcome {
 		return series.OutcomeOf(h.Exit)
 	case h.Interrupted, !h.Finished:
 		return series.Aborted
-	case it.Stage == stageSystems && h.Runs.Unknown == h.Runs.Total: // nothing else tests this system
+	case it.Stage == stageSystems && h.Runs.Unknown+h.Runs.Undecided == h.Runs.Total: // nothing else tests this system
 		return series.Aborted
 	case h.Runs.Total > 0:
 		return series.Inconclusive

@@ -2,6 +2,7 @@ package hunt
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -243,5 +244,32 @@ func TestAcceptedLossLeavesAnOngoingFailureOpen(t *testing.T) {
 	require.Contains(t, readFile(t, r.Out, runsFile), `"linearizability":{"result":"no"`)
 	for range 2 {
 		require.Equal(t, judge.ExitInvalid, hunt(true, loss).Exit)
+	}
+}
+
+func TestAcceptedLossHidesNoMissingVerdict(t *testing.T) {
+	hunt := func(scanErr, closeErr error, accept ...string) *Result {
+		mangle := func(op histories.Op, err error) (histories.Op, error) {
+			if op.F != histories.Send && op.Part == 0 {
+				op.Msgs = slices.DeleteFunc(slices.Clone(op.Msgs), func(m histories.Message) bool { return m.Offset == 3 })
+			}
+			if op.F == histories.Scan && op.Part == 1 && scanErr != nil {
+				return op, scanErr
+			}
+			return op, err
+		}
+		o := testOptions(t)
+		o.Seeds, o.Accept = 1, accept
+		if len(accept) == 0 { // too short to shrink the failure
+			o.Budget = 45 * time.Second
+		}
+		system := &fakeSystem{closeErr: closeErr, options: func(int64) fakecluster.Options { return fakecluster.Options{Mangle: mangle} }}
+		return system.runHunt(t, o, time.Hour)
+	}
+	loss, broken := hunt(nil, nil).Groups[0].ID, errors.New("broken")
+	for want, r := range map[int]*Result{judge.ExitUnknown: hunt(broken, nil, loss), judge.ExitError: hunt(nil, broken, loss)} {
+		assert.Equal(t, want, r.Exit, r.Text())
+		assert.Len(t, r.Groups, 1)
+		assert.Len(t, r.Problems, 1)
 	}
 }

@@ -28,6 +28,7 @@ type fakeSystem struct {
 	faulty           int64                                   // the first this many clusters have the bug
 	options          func(cluster int64) fakecluster.Options // adds bugs to the n-th cluster; may be nil
 	startDelay       time.Duration
+	closeErr         error
 	startErr         error
 	created, running atomic.Int64
 }
@@ -58,7 +59,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	}
 	s.running.Add(1)
 	time.Sleep(s.startDelay)
-	return c, func() error { s.running.Add(-1); return nil }, s.startErr
+	return c, func() error { s.running.Add(-1); return s.closeErr }, s.startErr
 }
 
 func (s *fakeSystem) catalog() experiment.Catalog {

@@ -137,7 +137,7 @@ func hasAllSymptoms(res *experiment.Result, groups []*Group) bool {
 
 func (h *hunter) countRerun(run *completedRun, groups []*Group) (err error) {
 	if run.Summary.Exit == judge.ExitError && !hasAllSymptoms(run.Result, groups) {
-		return h.addProblem(run)
+		return h.addProblem(run, &run.Summary)
 	}
 	for _, g := range groups {
 		p := g.Reproducer

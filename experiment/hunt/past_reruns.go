@@ -141,7 +141,7 @@ func (h *hunter) rerunSavedPlan(ctx context.Context, a *timeAccount, r *planRunn
 			h.result.Observation.Reruns[r.index] = r.Rerun
 		}
 		if counts && run.Summary.Exit == judge.ExitError {
-			err = errors.Join(err, h.addProblem(run))
+			err = errors.Join(err, h.addProblem(run, &run.Summary))
 		}
 		return errors.Join(err, os.RemoveAll(run.Summary.Run))
 	})

@@ -72,6 +72,8 @@ type Counts struct {
 	Unknown   int `json:"unknown"`
 	Error     int `json:"error"`
 	Cancelled int `json:"cancelled"` // cut short by the end of the hunt; not part of Total
+	// Undecided is the part of Invalid that has only accepted failures, and is inconclusive without them.
+	Undecided int `json:"undecided"`
 	// Linearizable and NotLinearizable count the runs with that result, whatever their verdicts. The
 	// others were not checked.
 	Linearizable    int `json:"linearizable"`
@@ -100,7 +102,9 @@ func (c *Counts) add(s *judge.Summary) {
 	}
 }
 
-func (c *Counts) conclusive() int { return c.Valid + c.Permitted + c.Invalid }
+func (c *Counts) conclusive() int { return c.Valid + c.Permitted + c.Invalid - c.Undecided }
+
+func (c *Counts) inconclusive() int { return c.Unknown + c.Undecided }
 
 // Configuration is a mode and workload that the hunt searches.
 type Configuration struct {
@@ -250,8 +254,8 @@ func (r *Result) inconclusiveReason() string {
 		return ""
 	case r.Runs.Total == 0:
 		return "no run finished within the budget"
-	case r.Runs.conclusive() <= r.Runs.Unknown:
-		return fmt.Sprintf("%d of %s had no verdict", r.Runs.Unknown, text.Count(r.Runs.Total, "run"))
+	case r.Runs.conclusive() <= r.Runs.inconclusive():
+		return fmt.Sprintf("%d of %s had no verdict", r.Runs.inconclusive(), text.Count(r.Runs.Total, "run"))
 	}
 	return ""
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/internal/summaries"
@@ -86,6 +87,7 @@ func (h *hunter) searchOnce(ctx context.Context) bool {
 
 func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 	r, s := h.result, &run.Summary
+	openBefore := r.openFailures
 	groups, err := h.addFailures(ctx, run)
 	if len(groups) == 0 && wasCanceled(ctx, s) {
 		r.Runs.Cancelled++
@@ -100,12 +102,34 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 	hasPassed := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted
 	hasError := s.Exit == judge.ExitError && !wasCanceled(ctx, s) // an accepted failure does not excuse it
 	if hasError || len(groups) == 0 && !hasPassed {
-		err = errors.Join(err, h.addProblem(run))
+		err = errors.Join(err, h.addProblem(run, s))
+	}
+	isAccepted := s.Exit == judge.ExitInvalid && len(groups) > 0 && r.openFailures == openBefore
+	if isAccepted && mayHideViolations(run.Result) {
+		r.Runs.Undecided++
+		run.config.Runs.Undecided++
+		rest := *s
+		rest.Verdict, rest.Unknown, rest.Reasons = judge.VerdictName(judge.ExitUnknown), s.Incomplete, run.Gaps()
+		err = errors.Join(err, h.addProblem(run, &rest))
 	}
 	if r.Runs.Error == r.Runs.Total && r.Runs.Total >= max(maxInitialErrors, len(r.Configurations)) {
 		err = fmt.Errorf("the first %d runs all failed: %s", r.Runs.Total, s.Error)
 	}
 	return errors.Join(err, h.addExemptionRuns(run), h.appendRecord(run, groups))
+}
+
+// mayHideViolations reports whether a failing run has an undecided check that its failures do not
+// account for. A stall, like the end of the hunt, accounts for missing final reads.
+func mayHideViolations(res *experiment.Result) bool {
+	s := &res.Summary
+	if s.Interrupted {
+		return false
+	}
+	hasOwnDoubt := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return a.Doubtful && a.Follows == "" })
+	if slices.Contains(res.Gaps(), judge.ReasonMissingEvidence) {
+		return hasOwnDoubt || countViolations(s, checker.Stall) == 0
+	}
+	return hasOwnDoubt || slices.Contains(res.Gaps(), judge.ReasonUndecided)
 }
 
 // wasCanceled reports whether the end of the hunt cut a run short.
@@ -150,9 +174,9 @@ func (h *hunter) addExemptionRuns(run *completedRun) (err error) {
 	return nil
 }
 
-// addProblem counts a run without a verdict, and keeps the first one for each reason.
-func (h *hunter) addProblem(run *completedRun) (err error) {
-	r, s := h.result, &run.Summary
+// addProblem counts a run without a verdict, and keeps the first one for each reason. s has the reason.
+func (h *hunter) addProblem(run *completedRun, s *judge.Summary) (err error) {
+	r := h.result
 	p := &Problem{
 		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(run.spec),
 		key: fmt.Sprint(s.Verdict, s.Reasons, serverlog.Template(s.Error)),

@@ -29,3 +29,12 @@ func TestHuntUsesOrRejectsItsSpec(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestWorkloadFlagReplacesTheDefaultWorkload(t *testing.T) {
+	h := &hunter{Options: testOptions(t), catalog: experiment.Standard()}
+	h.Spec, h.Workloads = experiment.Default(), []string{"txn"}
+	h.Spec.Pinned = []string{"workload"} // as by --target with --workload
+	require.NoError(t, h.prepare(t.Context()))
+	require.Len(t, h.result.Configurations, 1)
+	require.Equal(t, "txn", h.result.Configurations[0].Workload)
+}

@@ -126,7 +126,7 @@ func (r *Result) headline() string {
 	if r.Exit == judge.ExitPermitted {
 		s += fmt.Sprintf("; %d had anomalies that the configuration allows", r.Runs.Permitted)
 	}
-	if n := r.Runs.Unknown + r.Runs.Error; n > 0 {
+	if n := r.Runs.inconclusive() + r.Runs.Error; n > 0 {
 		s += fmt.Sprintf("; %d had no verdict", n)
 	}
 	return s
