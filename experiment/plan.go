@@ -28,7 +28,7 @@ func (p *resolvedSpec) makePlan() (harness.Plan, error) {
 	if len(p.Nemesis) > 0 {
 		return harness.Plan{}, errors.New("--plan and --nemesis: the plan already defines the faults, so omit --nemesis")
 	}
-	if p.isPinned(p.catalog, settingInterval) {
+	if p.isPinned(p.catalog, settingInterval) && !p.Remote.ExtendInterval { // an existing cluster has its own default
 		p.warnings = append(p.warnings, "--interval had no effect, because the plan sets the time of each fault")
 	}
 	plan, err := p.resolveGivenPlan()

@@ -68,7 +68,9 @@ func (s *Spec) checkUsed() error {
 
 // pinnableFlags returns the names that Spec.Pinned accepts, including the flags that are kept anyway.
 func pinnableFlags() []string {
-	alwaysKept := strings.Fields("mode set nemesis plan seed check-timeout keep store program upgrade-to")
+	alwaysKept := strings.Fields("mode set nemesis plan seed check-timeout keep store program upgrade-to " +
+		"seeds jobs json progress fail-on max-unavailable junit symptom " +
+		"bootstrap compose compose-allow-host client-config topic topic-prefix operator keeps-disks canary metrics")
 	return slices.Concat(Drawable(), []string{settingEnv, settingTarget, settingWorkload}, alwaysKept)
 }
 

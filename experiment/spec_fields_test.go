@@ -203,3 +203,18 @@ func TestSwarmKeepsOnlyStatedFields(t *testing.T) {
 		require.Subset(t, p.randomized, []string{settingNodes, settingClients, settingRate, settingInterval})
 	}
 }
+
+func TestPlanWarnsOnlyOfAStatedInterval(t *testing.T) {
+	for isRemoteDefault, want := range map[bool]int{false: 1, true: 0} {
+		p, err := Standard().prepare(Spec{Plan: PlanFile{Plan: new(harness.Plan)}, Interval: time.Minute})
+		require.NoError(t, err)
+		p.warnings, p.Remote.ExtendInterval = nil, isRemoteDefault
+		_, err = p.makePlan()
+		require.NoError(t, err)
+		require.Len(t, p.warnings, want)
+	}
+}
+
+func TestPinnedMayNameAnyFlagOfRun(t *testing.T) {
+	require.NoError(t, Standard().Validate(Spec{Pinned: []string{"mode", "seeds", "fail-on", "topic"}}))
+}
