@@ -19,6 +19,7 @@ type batch struct {
 	values []int64      // by offset; nil or histories.Unset where they are unknown
 	marker string       // histories.CommitTxn or AbortTxn; empty if it is none, or unknown
 	txn    *transaction // the transaction of its messages, or nil
+	stamp  int64        // the highest known timestamp of its messages
 
 	// These describe the log up to and including the batch.
 	open     []*transaction // oldest first

@@ -12,7 +12,7 @@ type Subject uint8
 
 // Subjects.
 const (
-	None        Subject = iota // the operation failed, or no log determines its result
+	None        Subject = iota // no log determines the result
 	Partition                  // sends, reads and offset lookups
 	Group                      // assignments, offset commits and offset fetches
 	Transaction                // producer epochs, commits and aborts
@@ -20,7 +20,7 @@ const (
 
 // SubjectOf classifies a completion, which may be nil.
 func SubjectOf(done *histories.Op) Subject {
-	if done == nil || done.Type != histories.OK || done.Node == "" {
+	if done == nil || done.Node == "" || !statesFact(done) {
 		return None
 	}
 	switch done.F {
@@ -34,7 +34,16 @@ func SubjectOf(done *histories.Op) Subject {
 	return None
 }
 
-// Cleanup says which records a node may remove by itself. Event logs do not show when it does.
+// statesFact reports whether a completion says something about the contents of a log.
+func statesFact(done *histories.Op) bool {
+	if done.Type == histories.Fail {
+		isPastEnd := done.F == histories.Poll && done.ErrorCode() == histories.CodePastEnd
+		return done.F == histories.Send || done.F == histories.CommitTxn || isPastEnd
+	}
+	return done.Type == histories.OK || done.Type == histories.Weak && done.F == histories.Send
+}
+
+// Cleanup says which records a node may remove by itself.
 type Cleanup struct {
 	Retention  bool // the log start offset may advance
 	Compaction bool // aborted records and markers may disappear; the keys of messages are unique
@@ -49,14 +58,14 @@ var (
 	// ErrTruncated is returned for a read of several fetches, between which the log was truncated.
 	ErrTruncated = errors.New("the log was truncated during the read")
 	// ErrDeduplicated is returned for a transactional send that was acknowledged at the offsets of
-	// another batch with its producer ID and epoch. Only lost coordinator state can justify that.
+	// a batch from an earlier grant of its producer epoch, which only lost coordinator state can repeat.
 	ErrDeduplicated = errors.New("the send was taken for a retry of another batch")
 
 	errNoReplica = errors.New("responded without a replica of the log")
 	errEmptyLog  = errors.New("responded as a coordinator with an empty log")
 )
 
-// response is a successful operation.
+// response is a completed operation.
 type response struct {
 	*Logs
 	request, op *histories.Op
@@ -72,8 +81,11 @@ func (l *Logs) Check(invoke, done *histories.Op, cleanup Cleanup) error {
 	return err
 }
 
-// match returns the views that the response can be based on.
+// match returns the views that the response can be based on. A rejection has none.
 func (r response) match() (matching []view, err error) {
+	if r.op.Type == histories.Fail {
+		return nil, r.checkRejection()
+	}
 	ids, check := r.logsAndCheck()
 	views, known := r.viewsOf(r.op.Node, ids, r.request.Time, r.op.Time)
 	if !known || r.op.Time > r.knownUntil {

@@ -66,12 +66,18 @@ func (r response) describeFetched() string {
 	return fmt.Sprintf("the committed offset %d for partition %d", r.op.Offset, r.op.Part)
 }
 
-// mayBeReplaced reports whether the partition's topic had another ID after this one was created. A
-// coordinator ignores the offsets of a topic ID that it does not know.
+// mayBeReplaced reports whether the node may know the partition's topic by another ID. A coordinator
+// then ignores the offsets of this one.
 func (r response) mayBeReplaced(topic uint64) bool {
-	created := r.topics.ByID(topic).Created
+	tips := r.tips[nodeLog{r.op.Node, replay.LogID{Topic: topic, Part: r.op.Part}}]
+	holdsBatches := !slices.Contains(slices.Collect(tips.during(r.request.Time, r.op.Time)), nil)
+	if logDefinesTopics := r.replicas[nodeLog{node: r.op.Node}] != nil; logDefinesTopics && holdsBatches && !r.deleted[topic] {
+		return false
+	}
 	return slices.ContainsFunc(r.logsOfPart[r.op.Part], func(other replay.LogID) bool {
-		return other.Topic != topic && max(r.topics.ByID(other.Topic).Created, r.lastWrite[other.Topic]) > created
+		created := r.topics.ByID(other.Topic).Created
+		isUsedLater := max(created, r.lastWrite[other.Topic]) > r.topics.ByID(topic).Created
+		return other.Topic != topic && created <= r.op.Time && isUsedLater
 	})
 }
 

@@ -3,7 +3,9 @@ package nodelogs
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -16,7 +18,8 @@ func (r response) checkPartition(v view) error {
 	case histories.List:
 		return r.checkLookup(v)
 	}
-	return cmp.Or(r.checkMessages("returned", v.last), r.checkVisibility(v.last), r.checkReadEnd(v))
+	return cmp.Or(r.checkMessages("returned", v.last), r.checkVisibility(v.last), r.checkReadEnd(v),
+		r.checkLogStart(v, r.op.Start))
 }
 
 // messages returns the messages that the response places at an offset.
@@ -36,11 +39,26 @@ func (r response) checkSend(log *batch) error {
 	if x, by := log.at(msgs[0].Offset), r.op.Transactor; err != nil && x != nil && by != nil {
 		sameProducer := x.Producer == by.ProducerID && x.Generation == by.Epoch && !x.IsMarker()
 		sameOffsets := x.Offset == msgs[0].Offset && x.Last == msgs[len(msgs)-1].Offset
-		if sameProducer && sameOffsets {
+		if sameProducer && sameOffsets && r.mayShareEpochWith(x) {
 			return ErrDeduplicated
 		}
 	}
 	return err
+}
+
+// mayShareEpochWith reports whether a batch may be from another grant of the send's producer epoch.
+func (r response) mayShareEpochWith(x *batch) bool {
+	i, name := r.run.SendOf(x.valueAt(x.Offset)), r.op.Transactor.Name
+	if i < 0 {
+		return true
+	}
+	earlier := &r.run.Sends[i]
+	if t := r.run.Txn(earlier.Txn); t == nil || t.By.Name != name {
+		return true
+	}
+	return slices.ContainsFunc(r.run.Inits, func(in recorded.Init) bool {
+		return in.By.Name == name && earlier.Call <= in.Call && in.Call <= r.request.Time
+	})
 }
 
 // checkMessages checks that the log has each message of the response at its offset.
@@ -176,11 +194,18 @@ func (r response) checkLastStableOffset(committed *batch) error {
 		want = committed.open[0].first.Offset
 	}
 	from, _ := r.readRange()
-	mayBeLogStart := r.cleanup.Retention && want < r.op.LSO && r.op.LSO <= from
+	mayBeLogStart := want < r.op.LSO && r.op.LSO <= min(from, r.maxLogStart())
 	if r.op.LSO == want || r.op.LSO == histories.Unset || mayBeLogStart {
 		return nil
 	}
 	return fmt.Errorf("reported the last stable offset %d for partition %d, but that of its log was %d", r.op.LSO, r.op.Part, want)
+}
+
+func (r response) checkLogStart(v view, reported int64) error {
+	if reported <= min(r.maxLogStart(), v.last.endOffset()) {
+		return nil
+	}
+	return fmt.Errorf("reported that partition %d starts at offset %d, where its log cannot have started", r.op.Part, reported)
 }
 
 func (r response) checkLookup(v view) error {
@@ -188,10 +213,7 @@ func (r response) checkLookup(v view) error {
 	case histories.Latest:
 		return r.checkHighWatermark(v, r.op.Offset)
 	case histories.Earliest:
-		if r.op.Offset == 0 || r.cleanup.Retention && r.op.Offset <= v.last.endOffset() {
-			return nil
-		}
-		return fmt.Errorf("reported that partition %d starts at offset %d, where its log cannot have started", r.op.Part, r.op.Offset)
+		return r.checkLogStart(v, r.op.Offset)
 	}
 	return r.checkTimestampLookup(v)
 }
@@ -211,8 +233,11 @@ func (r response) checkTimestampLookup(v view) error {
 			}
 		}
 	}
-	if earlier := v.last.below(passed); earlier != nil && earlier.maxStamp >= r.op.Stamp && !r.cleanup.Retention {
-		return fmt.Errorf("missed a message below offset %d of partition %d in a lookup of timestamp %d", passed, r.op.Part, r.op.Stamp)
+	start := r.maxLogStart()
+	for x := v.last.below(passed); x != nil && x.Offset >= start && x.maxStamp >= r.op.Stamp; x = x.prev {
+		if x.stamp >= r.op.Stamp {
+			return fmt.Errorf("missed a message at offset %d of partition %d in a lookup of timestamp %d", x.Offset, r.op.Part, r.op.Stamp)
+		}
 	}
 	return nil
 }

@@ -60,6 +60,14 @@ func TestPartitionResponses(t *testing.T) {
 			c.Respond("n2", histories.Op{F: histories.List, Stamp: stamp, Offset: offset, Value: found}, nil)
 		}
 	}
+	rejectedSend := func(stored int64) func(*cluster) {
+		return func(c *cluster) {
+			p := c.Send(1, 0, 23).On("n2")
+			c.Append("n2", nodelogstest.Messages, contents{Values: []int64{stored}})
+			c.Lead("n2")
+			p.Fail()
+		}
+	}
 	duringTruncation := func(values ...int64) func(*cluster) {
 		return func(c *cluster) {
 			p := c.Poll(2, 0, 0).On("n1")
@@ -68,30 +76,35 @@ func TestPartitionResponses(t *testing.T) {
 		}
 	}
 	cases{
-		"the old branch":             {poll("n1", 2, 0, 10, 11), ""},
-		"the new branch":             {poll("n2", 3, 0, 10, 21, 22), ""},
-		"another node's record":      {poll("n2", 3, 0, 10, 11), "where its log had message 21"},
-		"beyond the log end":         {poll("n1", 3, 0, 10, 11, 22), "where its log had nothing"},
-		"a skip":                     {poll("n2", 3, 1, 21), "skipped the message"},
-		"a withheld record":          {poll("n2", 3, 0), "returned nothing"},
-		"a follower may lag":         {poll("n1", 1, 0, 10), ""},
-		"a leader may not":           {poll("n2", 1, 0, 10), "had committed its log up to 3"},
-		"a watermark beyond the end": {poll("n1", 3, 0, 10), "its log ended at 2"},
-		"just before a truncation":   {duringTruncation(10, 11), ""},
-		"just after a truncation":    {duringTruncation(10, 21, 22), ""},
-		"a mix of both logs":         {duringTruncation(10, 11, 22), "where its log had"},
-		"a truncated record":         {func(c *cluster) { c.Replicate("n2", "n1"); poll("n1", 2, 0, 10, 11)(c) }, "had message 21"},
-		"an ack without an append":   {func(c *cluster) { c.Send(1, 0, 12).On("n1").OK(1) }, "acknowledged message 12"},
-		"the latest offset":          {lookUp(histories.Latest, 3, -1), ""},
-		"the other log's end":        {lookUp(histories.Latest, 2, -1), "had committed"},
-		"the earliest offset":        {lookUp(histories.Earliest, 0, -1), ""},
-		"a start without retention":  {lookUp(histories.Earliest, 1, -1), "cannot have started"},
-		"a timestamp":                {lookUp(11, 1, 21), ""},
-		"the other log's timestamp":  {lookUp(11, 1, 11), "its log had 21 there"},
-		"a later match":              {lookUp(11, 2, 22), "missed a message"},
-		"no match":                   {lookUp(22, -1, -1), "missed a message"},
-		"inferred values":            {withoutContents(poll("n2", 3, 0, 10, 21)), ""},
-		"another inferred value":     {withoutContents(poll("n2", 3, 0, 10, 11)), "had message 21"},
+		"the old branch":               {poll("n1", 2, 0, 10, 11), ""},
+		"the new branch":               {poll("n2", 3, 0, 10, 21, 22), ""},
+		"another node's record":        {poll("n2", 3, 0, 10, 11), "where its log had message 21"},
+		"beyond the log end":           {poll("n1", 3, 0, 10, 11, 22), "where its log had nothing"},
+		"a skip":                       {poll("n2", 3, 1, 21), "skipped the message"},
+		"a withheld record":            {poll("n2", 3, 0), "returned nothing"},
+		"a follower may lag":           {poll("n1", 1, 0, 10), ""},
+		"a leader may not":             {poll("n2", 1, 0, 10), "had committed its log up to 3"},
+		"a watermark beyond the end":   {poll("n1", 3, 0, 10), "its log ended at 2"},
+		"just before a truncation":     {duringTruncation(10, 11), ""},
+		"just after a truncation":      {duringTruncation(10, 21, 22), ""},
+		"a mix of both logs":           {duringTruncation(10, 11, 22), "where its log had"},
+		"a truncated record":           {func(c *cluster) { c.Replicate("n2", "n1"); poll("n1", 2, 0, 10, 11)(c) }, "had message 21"},
+		"an ack without an append":     {func(c *cluster) { c.Send(1, 0, 12).On("n1").OK(1) }, "acknowledged message 12"},
+		"a misplaced weak ack":         {func(c *cluster) { c.Send(1, 0, 12).On("n1").Weak(1) }, "acknowledged message 12"},
+		"a rejected send":              {rejectedSend(24), ""},
+		"a rejected send that is kept": {rejectedSend(23), "it was committed"},
+		"an offset past the end":       {func(c *cluster) { c.Poll(2, 0, 4).On("n2").Rejected(histories.CodePastEnd) }, ""},
+		"an offset before the end":     {func(c *cluster) { c.Poll(2, 0, 2).On("n2").Rejected(histories.CodePastEnd) }, "as past the end"},
+		"the latest offset":            {lookUp(histories.Latest, 3, -1), ""},
+		"the other log's end":          {lookUp(histories.Latest, 2, -1), "had committed"},
+		"the earliest offset":          {lookUp(histories.Earliest, 0, -1), ""},
+		"a start without retention":    {lookUp(histories.Earliest, 1, -1), "cannot have started"},
+		"a timestamp":                  {lookUp(11, 1, 21), ""},
+		"the other log's timestamp":    {lookUp(11, 1, 11), "its log had 21 there"},
+		"a later match":                {lookUp(11, 2, 22), "missed a message"},
+		"no match":                     {lookUp(22, -1, -1), "missed a message"},
+		"inferred values":              {withoutContents(poll("n2", 3, 0, 10, 21)), ""},
+		"another inferred value":       {withoutContents(poll("n2", 3, 0, 10, 11)), "had message 21"},
 	}.run(t, nodelogs.Cleanup{}, func(c *cluster) {
 		c.Produce("n1", 10)
 		c.Replicate("n1", "n2")
@@ -163,27 +176,28 @@ func TestGroupResponses(t *testing.T) {
 	}
 	consumerJoin, revoking := join(histories.ProtocolConsumer, "b", 3, 0), histories.StoredMember{ID: "c", Revoking: owner("").Assigned}
 	cases{
-		"the last commit":           {fetch("n1", 9), ""},
-		"the last surviving commit": {fetch("n2", 7), ""},
-		"a forgotten commit":        {fetch("n2", 5), "its log had 7"},
-		"all commits forgotten":     {fetch("n2", histories.Unset), "its log had 7"},
-		"a lost commit":             {fetch("n2", 9), "its log had 7"},
-		"a deleted offset":          {after(fetch("n2", histories.Unset), record{Kind: histories.StateOffset, Key: "0", Deleted: true}), ""},
-		"a pending offset":          {after(fetch("n2", 7), offsetRecord(histories.StatePending, 8)), "pending offset 8"},
-		"an inferred commit":        {withoutContents(fetch("n2", 7)), ""},
-		"an older inferred commit":  {withoutContents(fetch("n2", 5)), "later commit of 7"},
-		"no inferred commit":        {withoutContents(fetch("n2", histories.Unset)), "later commit of 7"},
-		"a lost inferred commit":    {withoutContents(fetch("n2", 9)), "later commit of 7"},
-		"a commit":                  {commit("n2", 2, 8, 8), ""},
-		"a commit that is not kept": {commit("n2", 2, 8, 7), "did not append"},
-		"a fenced commit":           {commit("n2", 1, 8, 8), "had fenced"},
-		"an assignment":             {join("", "a", 2, 0), ""},
-		"another generation":        {join("", "a", 3, 0), "in generation 2"},
-		"other partitions":          {join("", "a", 2), "had [0]"},
-		"another member":            {join("", "b", 2, 0), "did not have that member"},
-		"two stored owners":         {after(join("", "a", 3, 0), generation(3, owner("a"), owner("b"))), "two owners"},
-		"a KIP-848 assignment":      {after(consumerJoin, generation(3), consumer(owner("b"))), ""},
-		"before its revocation":     {after(consumerJoin, generation(3), consumer(owner("b")), consumer(revoking)), "two owners"},
+		"the last commit":               {fetch("n1", 9), ""},
+		"the last surviving commit":     {fetch("n2", 7), ""},
+		"a forgotten commit":            {fetch("n2", 5), "its log had 7"},
+		"all commits forgotten":         {fetch("n2", histories.Unset), "its log had 7"},
+		"a topic that n1 created again": {func(c *cluster) { c.CreateAgain("n1"); fetch("n2", histories.Unset)(c) }, "its log had 7"},
+		"a lost commit":                 {fetch("n2", 9), "its log had 7"},
+		"a deleted offset":              {after(fetch("n2", histories.Unset), record{Kind: histories.StateOffset, Key: "0", Deleted: true}), ""},
+		"a pending offset":              {after(fetch("n2", 7), offsetRecord(histories.StatePending, 8)), "pending offset 8"},
+		"an inferred commit":            {withoutContents(fetch("n2", 7)), ""},
+		"an older inferred commit":      {withoutContents(fetch("n2", 5)), "later commit of 7"},
+		"no inferred commit":            {withoutContents(fetch("n2", histories.Unset)), "later commit of 7"},
+		"a lost inferred commit":        {withoutContents(fetch("n2", 9)), "later commit of 7"},
+		"a commit":                      {commit("n2", 2, 8, 8), ""},
+		"a commit that is not kept":     {commit("n2", 2, 8, 7), "did not append"},
+		"a fenced commit":               {commit("n2", 1, 8, 8), "had fenced"},
+		"an assignment":                 {join("", "a", 2, 0), ""},
+		"another generation":            {join("", "a", 3, 0), "in generation 2"},
+		"other partitions":              {join("", "a", 2), "had [0]"},
+		"another member":                {join("", "b", 2, 0), "did not have that member"},
+		"two stored owners":             {after(join("", "a", 3, 0), generation(3, owner("a"), owner("b"))), "two owners"},
+		"a KIP-848 assignment":          {after(consumerJoin, generation(3), consumer(owner("b"))), ""},
+		"before its revocation":         {after(consumerJoin, generation(3), consumer(owner("b")), consumer(revoking)), "two owners"},
 	}.run(t, nodelogs.Cleanup{}, func(c *cluster) {
 		c.Produce("n1", 10)
 		c.Store("n1", nodelogstest.Offsets, generation(2, owner("a")))
@@ -205,6 +219,24 @@ func TestTransactionResponses(t *testing.T) {
 			p.Granted(histories.Transactor{ID: "t", ProducerID: producer, Epoch: epoch})
 		}
 	}
+	producer := func(name string) histories.Transactor {
+		return histories.Transactor{ID: "t", Name: name, ProducerID: 7}
+	}
+	reject := func(stored string) func(*cluster) {
+		return func(c *cluster) {
+			p := c.Txn(4, 1).By(producer("p1")).Commit().On("n2")
+			store(c, "n2", 7, 0, stored)
+			p.Fail()
+		}
+	}
+	deduplicate := func(second string) func(*cluster) {
+		return func(c *cluster) {
+			p := c.Txn(4, 1).By(producer("p1")).Send(0, 10).On("n1")
+			c.Append("n1", nodelogstest.Messages, contents{Values: []int64{10}, Transactional: true})
+			p.OK(0)
+			c.Txn(4, 2).By(producer(second)).Send(0, 11).On("n1").OK(0)
+		}
+	}
 	commit := func(node, stored string) func(*cluster) {
 		return func(c *cluster) {
 			op := histories.Op{F: histories.CommitTxn, Txn: 1, Transactor: &histories.Transactor{ID: "t", ProducerID: 7}}
@@ -212,18 +244,45 @@ func TestTransactionResponses(t *testing.T) {
 		}
 	}
 	cases{
-		"the next epoch":             {grant("n1", 7, 2), ""},
-		"an epoch that was lost":     {grant("n2", 7, 1), ""},
-		"an epoch that the log has":  {grant("n1", 7, 1), "not the next ones"},
-		"a forgotten producer ID":    {grant("n2", 8, 0), "not the next ones"},
-		"a commit after a lost bump": {commit("n2", histories.CommitTxn), ""},
-		"a fenced commit":            {commit("n1", histories.CommitTxn), "did not have that decision"},
-		"the opposite decision":      {commit("n2", histories.AbortTxn), "did not have that decision"},
+		"a rejected commit":                {reject(histories.AbortTxn), ""},
+		"a rejected commit that is kept":   {reject(histories.CommitTxn), "appended that decision"},
+		"a retry of another grant's batch": {deduplicate("p2"), nodelogs.ErrDeduplicated.Error()},
+		"a retry of its own last batch":    {deduplicate("p1"), "where its log had message 10"},
+		"the next epoch":                   {grant("n1", 7, 2), ""},
+		"an epoch that was lost":           {grant("n2", 7, 1), ""},
+		"an epoch that the log has":        {grant("n1", 7, 1), "not the next ones"},
+		"a forgotten producer ID":          {grant("n2", 8, 0), "not the next ones"},
+		"a commit after a lost bump":       {commit("n2", histories.CommitTxn), ""},
+		"a fenced commit":                  {commit("n1", histories.CommitTxn), "did not have that decision"},
+		"the opposite decision":            {commit("n2", histories.AbortTxn), "did not have that decision"},
 	}.run(t, nodelogs.Cleanup{}, func(c *cluster) {
 		grant("n1", 7, 0)(c)
 		c.Replicate("n1", "n2")
 		grant("n1", 7, 1)(c)
 	})
+}
+
+func TestLaterReadBoundsTheLogStart(t *testing.T) {
+	for _, op := range []histories.Op{
+		{F: histories.Poll, Start: 1, HW: 2, Msgs: histtest.Msgs(1, 11)},
+		{F: histories.List, Stamp: histories.Earliest, Offset: 1},
+		{F: histories.List, Stamp: 10, Offset: 1, Value: 11},
+	} {
+		for _, isTruncated := range []bool{false, true} {
+			c := nodelogstest.New()
+			c.Produce("n1", 10)
+			c.Produce("n1", 11)
+			c.Respond("n1", op, nil)
+			index := int64(c.Len() - 1)
+			if isTruncated {
+				c.Replicate("n1", "n1")
+			}
+			c.Poll(2, 0, 0).On("n1").OK(2, histtest.Msgs(0, 10)...)
+			run := c.Run()
+			err := nodelogs.Of(run).Check(run.Invocation(index), run.Op(index), nodelogs.Cleanup{Retention: true})
+			require.Equal(t, isTruncated, err == nil, "%s %d: %v", op.F, op.Stamp, err)
+		}
+	}
 }
 
 func TestUnusableEventLogs(t *testing.T) {

@@ -60,7 +60,10 @@ func (l *Logs) basisOf(index int64) (b basis) {
 	if invoke := l.run.Invocation(index); invoke != nil {
 		done := l.run.Op(index)
 		b.subject, b.part = SubjectOf(done), done.Part
-		views, _ := response{l, invoke, done, anyCleanup()}.match()
+		var views []view
+		if b.subject != None {
+			views, _ = response{l, invoke, done, anyCleanup()}.match()
+		}
 		for _, v := range views {
 			b.versions = append(b.versions, version{v.last, index, done.Time})
 		}

@@ -120,7 +120,9 @@ func (r response) checkInferredOffset(v view) error {
 			mayBeLater := c.stored >= kept.call && c.call <= r.op.Time
 			return c.offset == r.op.Offset && mayBeLater && v.last.has(c.first)
 		}
-		mayBeDeleted := len(r.logsOfPart[r.op.Part]) > 1 || r.op.Time-kept.call >= minOffsetRetention
+		logs := r.logsOfPart[r.op.Part]
+		wasRecreated := len(logs) > 1 && r.topics.ByID(logs[1].Topic).Created <= r.op.Time
+		mayBeDeleted := wasRecreated || r.op.Time-kept.call >= minOffsetRetention
 		if r.op.Offset == histories.Unset && mayBeDeleted || slices.ContainsFunc(commits, mayBeResult) {
 			return nil
 		}

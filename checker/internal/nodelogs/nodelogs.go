@@ -31,7 +31,10 @@ type Logs struct {
 
 	logsOfPart          map[int32][]replay.LogID // one for each ID that the partition's topic had
 	offsetLogs, txnLogs []replay.LogID
-	lastWrite           map[uint64]int64 // by topic ID: the time of its newest batch
+	lastWrite           map[uint64]int64   // by topic ID: the time of its newest batch
+	deleted             map[uint64]bool    // by topic ID: some log has its deletion
+	resets              map[string][]int64 // by node; see log_start.go
+	served              map[nodePart][]servedOffset
 	byValue             map[int64][]*batch
 	byProducer          map[int64][]*batch  // its records, markers and pending offsets
 	byTxnID             map[string][]*batch // the coordinator's records
@@ -89,6 +92,7 @@ func build(run *recorded.Run) *Logs {
 		Logs: &Logs{
 			run: run, replicas: make(map[nodeLog]*replica), tips: make(map[nodeLog]series[*batch]),
 			logsOfPart: make(map[int32][]replay.LogID), lastWrite: make(map[uint64]int64),
+			deleted: make(map[uint64]bool), resets: make(map[string][]int64),
 			byValue: make(map[int64][]*batch), byProducer: make(map[int64][]*batch), byTxnID: make(map[string][]*batch),
 		},
 		batches: make(map[*replay.Entry]*batch), found: make(map[uint64]string), firstPart: make(map[uint64]map[int32]bool),
@@ -97,8 +101,14 @@ func build(run *recorded.Run) *Logs {
 	state := replay.New(replay.Contents)
 	for _, e := range run.NodeLog().All() {
 		b.knownUntil = e.Time
-		if e.Kind == histories.NodeFound {
+		switch e.Kind {
+		case histories.NodeFound:
 			b.found[e.Chain] = e.Contents
+		case histories.NodeOpened, histories.NodeCut, histories.NodeBegun:
+			b.resets[e.Node] = append(b.resets[e.Node], e.Time)
+		}
+		if e.Deletes != 0 {
+			b.deleted[e.Deletes] = true
 		}
 		if r := state.Apply(e); r != nil && r.Complete {
 			b.trackReplica(r, e)
@@ -110,6 +120,7 @@ func build(run *recorded.Run) *Logs {
 	}
 	b.topics = state.Topics
 	b.indexLogs()
+	b.indexServedOffsets()
 	b.markReplacedLogs()
 	if !b.hasContents {
 		b.inferContents()
@@ -192,7 +203,7 @@ func (b *builder) addBatch(entry *replay.Entry, prev *batch, text string) {
 
 // linkSend records what the send of one of a batch's messages says about the batch.
 func (b *builder) linkSend(x *batch, s *recorded.Send) {
-	x.maxStamp = max(x.maxStamp, s.Stamp)
+	x.stamp, x.maxStamp = max(x.stamp, s.Stamp), max(x.maxStamp, s.Stamp)
 	if b.firstPart[x.Topic] == nil {
 		b.firstPart[x.Topic] = make(map[int32]bool)
 	}

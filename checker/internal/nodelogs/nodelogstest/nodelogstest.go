@@ -80,6 +80,11 @@ func (c *Cluster) Append(node string, topic uint64, contents histories.BatchCont
 	return c.appendEntry(node, e)
 }
 
+// CreateAgain gives the topic of the messages another ID on a node.
+func (c *Cluster) CreateAgain(node string) {
+	c.appendEntry(node, histories.NodeEvent{Makes: Transactions + 1, Name: "log"})
+}
+
 // Store appends a coordinator's records.
 func (c *Cluster) Store(node string, topic uint64, records ...histories.StateRecord) histories.NodeEvent {
 	return c.Append(node, topic, histories.BatchContents{State: records})
