@@ -82,8 +82,8 @@ func (o *ownership) applyAssignment(a *operation) {
 }
 
 // checkClassicAssignment checks that the classic protocol assigns a partition to one member per
-// generation. It compares an assignment with the previous one of the same coordinator too: a loss
-// that explains the conflict with the first one need not explain that.
+// generation. It prefers the latest conflict with the same coordinator, because a loss that explains
+// the conflict with the first assignment need not explain that one.
 func (o *ownership) checkClassicAssignment(a *operation, part int32) {
 	key := generationPartition{a.done.Member.Generation, part}
 	earlier := o.classicOwners[key]
@@ -93,22 +93,26 @@ func (o *ownership) checkClassicAssignment(a *operation, part int32) {
 		return
 	}
 	o.classicOwners[key] = append(earlier, a)
-	o.checkSameOwner(earlier[0], a, part)
-	for _, previous := range slices.Backward(earlier[1:]) {
-		if previous.done.Node == a.done.Node {
-			o.checkSameOwner(previous, a, part)
-			return
+	rival := earlier[0]
+	for _, previous := range earlier[1:] {
+		if previous.done.Node == a.done.Node && !isSameOwner(previous, a) {
+			rival = previous
 		}
+	}
+	if !isSameOwner(rival, a) {
+		o.reportTwoOwners(rival, a, part)
 	}
 }
 
-// checkSameOwner compares two assignments of one generation. A restarted static member inherits its
+// isSameOwner compares two assignments of one generation. A restarted static member inherits its
 // partitions.
-func (o *ownership) checkSameOwner(first, a *operation, part int32) {
+func isSameOwner(a, b *operation) bool {
+	instance := a.done.Member.Instance
+	return a.memberName() == b.memberName() || instance != "" && instance == b.done.Member.Instance
+}
+
+func (o *ownership) reportTwoOwners(first, a *operation, part int32) {
 	m := a.done.Member
-	if first.memberName() == a.memberName() || m.Instance != "" && m.Instance == first.done.Member.Instance {
-		return
-	}
 	o.findings.Add(checker.Anomaly{
 		Class: checker.TwoOwners, Part: part, Witnesses: witnesses(first, a),
 		Explanation: fmt.Sprintf("partition %d had two owners in generation %d: %s assigned it to %s at %s, and %s to %s at %s",
