@@ -202,6 +202,7 @@ func (s *source) writeEvents(w *bufio.Writer, copies int64) error {
 			if e.Kind == histories.NodeAppended {
 				e.From, e.Last, e.Chain = e.From+k*(s.endPosition-s.startPosition), e.Last+k*s.logEndOffsets[topicPartition{e.Topic, e.Part}], e.Chain+uint64(k)
 			}
+			e.Contents = shiftContents(e.Contents, k)
 			if e.Producer > 0 {
 				e.Producer += k
 			}
@@ -212,4 +213,16 @@ func (s *source) writeEvents(w *bufio.Writer, copies int64) error {
 		}
 	}
 	return nil
+}
+
+// shiftContents returns the contents of a batch with the messages of copy k. Other events have none.
+func shiftContents(text string, k int64) string {
+	contents, err := histories.ParseBatchContents(text)
+	if err != nil {
+		return text
+	}
+	for i := range contents.Values {
+		contents.Values[i] += k * valueShift
+	}
+	return contents.String()
 }
