@@ -53,9 +53,8 @@ const ReplayEnv = "ASSAY_REPLAY"
 // acknowledged and lost messages, the faults, and linearizability. Notes follow it, such as on a
 // part of the plan that the environment could not run.
 //
-// The test fails if the harness
-// fails, the run is inconclusive, or it has anomalies that no option accepts. The failure message
-// has the cause, the report's path and a command to rerun the test.
+// The test fails if the harness fails, the run is inconclusive, or it has anomalies that no option
+// accepts. The failure message has the cause, the report's path and a command to rerun the test.
 //
 // If spec.Seed is 0, the seed comes from [SeedEnv] or is chosen at random. `go test -v` prints it
 // first, as an attribute of the test. Only failed runs are saved, unless spec.Keep is

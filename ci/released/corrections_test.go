@@ -27,6 +27,10 @@ const (
 	faultsOmitted = "5185948e omitted the faults of an unknown cause"
 	detectedLate  = "the outages were detected just after their damage was seen, so the release omitted them"
 	firstEvidence = "an unknown cause describes the loss that became visible first, not the largest group of losses"
+
+	linkedByJudge   = "an anomaly follows the loss that the judge matches it with, not one that only shares a message or a time"
+	lostEntries     = "the lost entries in the event logs decide which loss affects a response or a transaction"
+	sameCoordinator = "an assignment is compared with the latest conflicting one of its coordinator, not with the first"
 )
 
 var corrections = []correction{
@@ -64,6 +68,58 @@ var corrections = []correction{
 		"causes[lost-write].to_ms":    "17600",
 		"causes[lost-write].messages": "[20000014,20000015,20000024,20000025,20000026]",
 		"causes[lost-write].nodes":    `["n3"]`,
+	}},
+	{linkedByJudge, "4f99b478", []string{"4f99b478-hunt-log", "5185948e-hunt-log", "5d45ace9-target-file"}, map[string]string{
+		"anomalies[stale-read].follows": `"lost-write"`,
+	}},
+	{linkedByJudge, "4f99b478", []string{"4f99b478-hunt-log+2"}, map[string]string{
+		"anomalies[nonlinearizable].follows":                            `"lost-write"`,
+		"anomalies[rolled-back-read].follows":                           `"lost-write"`,
+		"anomalies[stale-read].follows":                                 `"lost-write"`,
+		"incidents[lost-write].anomalies[inconsistent-offsets].count":   "2",
+		"incidents[lost-write].anomalies[nonlinearizable].count":        "4",
+		"incidents[lost-write].anomalies[rolled-back-read].count":       "2",
+		"incidents[lost-write].anomalies[stale-read]":                   `{"class":"stale-read","count":1,"ruling":"forbidden"}`,
+		"incidents[lost-write#2].anomalies[inconsistent-offsets].count": "9",
+		"incidents[lost-write#2].anomalies[nonlinearizable].count":      "17",
+		"incidents[lost-write#2].anomalies[rolled-back-read].count":     "8",
+		"incidents[lost-write#2].anomalies[stale-read].count":           "11",
+	}},
+	{linkedByJudge, "4f99b478", []string{"5185948e-txn"}, map[string]string{
+		"incidents[lost-write].anomalies[skipped-message]": `{"class":"skipped-message","count":1,"ruling":"allowed"}`,
+		"incidents[lost-write].partitions":                 "[1,2]",
+		"incidents[lost-write].txns":                       "[7,10,16]",
+		"incidents[lost-write#2].number":                   "3",
+		"incidents[poll-skip#2].number":                    "4",
+		"incidents[skipped-message]":                       "null",
+	}},
+	{linkedByJudge, "5185948e", []string{"5185948e-hunt-log", "5d45ace9-target-file"}, map[string]string{
+		"anomalies[stale-read].follows": `"lost-write"`,
+	}},
+	{linkedByJudge, "5d45ace9", []string{"5d45ace9-target-file"}, map[string]string{
+		"anomalies[stale-read].follows": `"lost-write"`,
+	}},
+	{lostEntries, "4f99b478", []string{"164e3d2d-isr"}, map[string]string{
+		"exemptions[event-log/never-replicated].anomalies.inconsistent-offsets": "56",
+	}},
+	{lostEntries, "4f99b478", []string{"5185948e-txn"}, map[string]string{
+		"strength.exposed_transactions": "14",
+	}},
+	{lostEntries, "5185948e", []string{"164e3d2d-isr"}, map[string]string{
+		"exemptions[event-log/never-replicated].anomalies.inconsistent-offsets": "56",
+	}},
+	{lostEntries, "5185948e", []string{"5185948e-txn"}, map[string]string{
+		"strength.exposed_transactions": "14",
+	}},
+	{sameCoordinator, "4f99b478", []string{"164e3d2d-master-slave"}, map[string]string{
+		"incidents[two-owners#2].cause.faults":                     "[1]",
+		"incidents[two-owners#2].cause.from_ms":                    "12546",
+		"incidents[two-owners#2].cause.location.events[#1].at_ms":  "13707",
+		"incidents[two-owners#2].cause.location.events[#2].at_ms":  "16412",
+		"incidents[two-owners#2].cause.location.events[#3]":        "null",
+		"incidents[two-owners#2].cause.location.faults":            "[1]",
+		"incidents[two-owners#2].cause.location.last_intact.at_ms": "12546",
+		"incidents[two-owners#2].faults":                           "[1]",
 	}},
 }
 

@@ -68,7 +68,9 @@ func compareValues(path string, was, now any) (all []difference) {
 	case isObjectList(was) && isObjectList(now):
 		wasByKey, nowByKey := byKey(was.([]any)), byKey(now.([]any))
 		both := maps.Clone(wasByKey)
-		maps.Copy(both, nowByKey)
+		if field != "rules" { // a new invariant is like a new field
+			maps.Copy(both, nowByKey)
+		}
 		for _, key := range slices.Sorted(maps.Keys(both)) {
 			all = append(all, compareValues(path+"["+key+"]", wasByKey[key], nowByKey[key])...)
 		}
