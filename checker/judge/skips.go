@@ -98,10 +98,9 @@ func (a anomaly) ruleOnSkippedInputs() ruling {
 	if !a.isTransactional() { // the anomaly also names the message that the group processed at that offset
 		return a.rulingFromLostRecord()
 	}
+	polls := a.memberPolls()
 	r := a.strictestOverRecords(func(s *recorded.Send, offset int64) ruling {
-		reused := a.losses.ExplainAt(a.Part, intervals.Between(offset-1, offset), func(l *losses.Loss) bool {
-			return l.Last != losses.Unbounded || s.Call <= l.Latest
-		})
+		reused := a.ruleOnReusedOffset(polls, s, offset)
 		if reused.Status == losses.Allowed {
 			return reused
 		}
