@@ -83,6 +83,7 @@ func (c *retentionChecker) Check(context.Context, histories.Reader) checker.Resu
 	}
 	c.checkRemovedSegments(&set, deletes)
 	for _, p := range c.view.Parts {
+		c.checkReappeared(&set, p)
 		if c.policy.Verify && p.Start > 0 {
 			c.requireReads(&set, p)
 		}

@@ -1,0 +1,50 @@
+package retention
+
+import (
+	"fmt"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// checkReappeared reports a node that serves a message below the log start offset of an earlier
+// poll. That poll then skipped a message that had not been removed.
+func (c *retentionChecker) checkReappeared(set *finding.Set, p *recorded.Part) {
+	highest := make(map[string]*recorded.Read) // by node: the poll with the highest log start offset
+	for _, i := range p.Reads {
+		r := &c.run.Reads[i]
+		if r.F != histories.Poll || r.Node == "" || p.Over.Is() && p.Over.Index < r.Done {
+			continue
+		}
+		prev := highest[r.Node]
+		reappeared := prev != nil && prev.Done < r.Invoke && len(r.Msgs) > 0 && r.Msgs[0].Offset < prev.Start
+		if reappeared && !c.mayHaveLostLogStart(prev, r) {
+			set.Add(checker.Anomaly{
+				Class: checker.Invariant, Part: p.ID, Offsets: []int64{r.Msgs[0].Offset},
+				Witnesses: []int64{prev.Invoke, prev.Done, r.Invoke, r.Done},
+				Explanation: fmt.Sprintf("%s served offset %d of partition %d at %s, although it had reported log start offset %d at %s",
+					r.Node, r.Msgs[0].Offset, p.ID, histories.Seconds(r.Return), prev.Start, histories.Seconds(prev.Return)),
+			})
+		}
+		if prev == nil || reappeared || r.Start > prev.Start {
+			highest[r.Node] = r
+		}
+	}
+}
+
+// mayHaveLostLogStart reports whether a node may have restarted, or taken over another leader's log,
+// between two of its responses.
+func (c *retentionChecker) mayHaveLostLogStart(first, second *recorded.Read) bool {
+	node, log := first.Node, evidence.Of(c.view, first.Part)
+	mayRestart := func(s *histories.Strike) bool {
+		isOnNode := len(s.Nodes) == 0 || timeline.On(node)(s)
+		return isOnNode && (s.Harm != histories.HarmNone || timeline.With(histories.Crashes)(s))
+	}
+	since := max(0, first.Call-checker.Fenced) // the node may already have been deposed
+	return c.run.Timeline.Any(timeline.Between(first.Call, second.Return), mayRestart) ||
+		!log.IsSoleAcker(node, since, second.Return) || log.LeaderChanged(node, first.Call, second.Return)
+}
