@@ -43,7 +43,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.PollSkip},
-		"Each skipped record was lost (even if a later leader restored it), took the offset of a lost entry that consumers do not receive, or is exposed.",
+		"Each skipped record was lost (even if a later leader restored it), took the offset of a lost entry that consumers do not receive, or is exposed. A lost tail explains no hole.",
 		anomaly.ruleOnSkippedRecords,
 	},
 	{

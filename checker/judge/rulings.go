@@ -31,6 +31,7 @@ type runFacts struct {
 	rejectingGroups   map[int]bool                // replication groups whose leader may reject a replica
 	interimViolations map[partitionOffset]bool    // offsets with a forbidden divergence during the workload
 	coordinatorMoves  func() []coordinatorMove
+	hasOffsetGaps     func() bool
 }
 
 func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j *Judgement) *runFacts {
@@ -41,6 +42,7 @@ func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j
 		workloadExemption: rules.Permits,
 		finalOffsetCache:  make(map[int32]map[int64][]int64),
 		coordinatorMoves:  sync.OnceValue(func() []coordinatorMove { return findCoordinatorMoves(run) }),
+		hasOffsetGaps:     sync.OnceValue(func() bool { return finalLogsHaveGaps(run) }),
 	}
 	f.losses = losses.Find(run, guarantee, j.Contract, &j.Report, f.lifetimes)
 	f.impliedLosses = losses.NewImplied(f.losses)

@@ -34,7 +34,7 @@ func (a anomaly) ruleOnSkippedRecords() ruling {
 				r = losses.Strictest(r, a.ruleOnSkippedRecord(read, final, offset))
 			}
 		}
-		return r
+		return a.restrictIfHole(read, s, offset, r)
 	})
 }
 
