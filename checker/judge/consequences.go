@@ -32,8 +32,8 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.InconsistentOffsets},
-		"One of the messages was lost from that offset.",
-		anomaly.rulingFromLostRecord,
+		"One of the messages was lost from that offset, and the responses are not from one undisturbed leader.",
+		anomaly.ruleOnOffsetConflict,
 	},
 	{
 		[]checker.Class{checker.Duplicate},

@@ -32,6 +32,7 @@ type runFacts struct {
 	interimViolations map[partitionOffset]bool    // offsets with a forbidden divergence during the workload
 	coordinatorMoves  func() []coordinatorMove
 	hasOffsetGaps     func() bool
+	acksByOffset      func() map[partitionOffset][]*recorded.Send
 }
 
 func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j *Judgement) *runFacts {
@@ -43,6 +44,7 @@ func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j
 		finalOffsetCache:  make(map[int32]map[int64][]int64),
 		coordinatorMoves:  sync.OnceValue(func() []coordinatorMove { return findCoordinatorMoves(run) }),
 		hasOffsetGaps:     sync.OnceValue(func() bool { return finalLogsHaveGaps(run) }),
+		acksByOffset:      sync.OnceValue(func() map[partitionOffset][]*recorded.Send { return indexAcks(run) }),
 	}
 	f.losses = losses.Find(run, guarantee, j.Contract, &j.Report, f.lifetimes)
 	f.impliedLosses = losses.NewImplied(f.losses)
