@@ -61,7 +61,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.ReplicaDivergence},
-		"The first offset at which the replicas differ was lost, and they did not differ before that loss.",
+		"The first offset at which the replicas differ was lost, and they did not differ before that loss. A lost tail explains no hole.",
 		anomaly.ruleOnDivergence,
 	},
 	{

@@ -184,6 +184,10 @@ func (a anomaly) ruleOnDivergence() ruling {
 	if len(a.Offsets) == 0 {
 		return a.rulingFromLostOffsets()
 	}
+	return a.restrictIfReplicaHole(a.rulingFromFirstDifference())
+}
+
+func (a anomaly) rulingFromFirstDifference() ruling {
 	first := slices.Min(a.Offsets)
 	if a.nodeLogs() != nil {
 		return a.rulingFromFork(a.partitionVersions(), intervals.Between(first-1, first))

@@ -1,0 +1,44 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// restrictIfReplicaHole returns r, the ruling on a divergence, unless a replica lacks the first
+// differing message and continues like the final log. A truncation does not explain that.
+func (a anomaly) restrictIfReplicaHole(r ruling) ruling {
+	part := a.run.Part(a.Part)
+	if r.Status == losses.Forbidden || part == nil || len(a.Values) != len(a.Offsets) || !a.losses.LosesOnlyTails(a.Part, a.endTime) {
+		return r
+	}
+	first := slices.Min(a.Offsets)
+	missing := histories.Message{Offset: first, Value: a.Values[slices.Index(a.Offsets, first)]}
+	for _, scan := range part.Scans {
+		read := &a.run.Reads[scan.Reads[0]]
+		switch {
+		case !slices.Contains(a.Witnesses, read.Done), a.run.MayOmit(read, missing):
+		case first < read.Start:
+			return ruling{DenialReason: "a truncation does not remove the start of a log"}
+		case a.inFinalLog(a.Part, first, missing.Value) && a.rejoinsFinalLog(scan, first):
+			r = r.Unproven() // its lost tail may have had only markers
+		}
+	}
+	return r
+}
+
+// rejoinsFinalLog reports whether a replica has no message at an offset, and its next one is in the
+// final log.
+func (a anomaly) rejoinsFinalLog(scan recorded.Chain, offset int64) bool {
+	for _, i := range scan.Reads {
+		for _, m := range a.run.Reads[i].Msgs {
+			if m.Offset >= offset {
+				return m.Offset > offset && a.inFinalLog(a.Part, m.Offset, m.Value)
+			}
+		}
+	}
+	return false
+}
