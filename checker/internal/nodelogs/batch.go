@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
@@ -136,4 +137,28 @@ func (t *transaction) markerIn(log *batch) *batch {
 func (t *transaction) mayBeAbortedIn(log *batch) bool {
 	marker := t.markerIn(log)
 	return marker != nil && marker.marker != histories.CommitTxn
+}
+
+// copies lists the batches that hold each message. A long run has millions, nearly all in one batch.
+type copies struct {
+	first recorded.Grid[*batch]
+	later map[int64][]*batch
+}
+
+func (c *copies) add(value int64, x *batch) {
+	if first := c.first.At(value); *first == nil {
+		*first = x
+		return
+	}
+	if c.later == nil {
+		c.later = make(map[int64][]*batch)
+	}
+	c.later[value] = append(c.later[value], x)
+}
+
+func (c *copies) of(value int64) []*batch {
+	if x := c.first.Get(value); x != nil {
+		return append([]*batch{x}, c.later[value]...)
+	}
+	return nil
 }

@@ -24,7 +24,7 @@ func (r response) checkRejection() error {
 
 func (r response) checkRejectedSend() error {
 	for _, value := range r.op.Sent() {
-		for _, x := range r.byValue[value] {
+		for _, x := range r.byValue.of(value) {
 			if x.Committed() {
 				return fmt.Errorf("rejected message %d, but it was committed in the batch at offset %d of partition %d", value, x.Offset, r.op.Part)
 			}

@@ -75,7 +75,7 @@ func (l *Logs) basisOf(index int64) (b basis) {
 // WithMessages returns, for each copy of some messages, the version that ends with it.
 func (l *Logs) WithMessages(values ...int64) (all Versions) {
 	for _, value := range values {
-		for _, x := range l.byValue[value] {
+		for _, x := range l.byValue.of(value) {
 			all = append(all, version{log: x, response: histories.Unset})
 		}
 	}

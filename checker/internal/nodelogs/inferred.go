@@ -61,7 +61,7 @@ func (r response) inferValues(log *batch) {
 			x.values = append(x.values, histories.Unset)
 		}
 		x.values[m.Offset-x.Offset] = m.Value
-		r.byValue[m.Value] = append(r.byValue[m.Value], x)
+		r.byValue.add(m.Value, x)
 	}
 }
 

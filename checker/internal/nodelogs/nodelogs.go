@@ -35,7 +35,7 @@ type Logs struct {
 	deleted             map[uint64]bool    // by topic ID: some log has its deletion
 	resets              map[string][]int64 // by node; see log_start.go
 	served              map[nodePart][]servedOffset
-	byValue             map[int64][]*batch
+	byValue             copies
 	byProducer          map[int64][]*batch  // its records, markers and pending offsets
 	byTxnID             map[string][]*batch // the coordinator's records
 	bases               sync.Map            // see basisOf
@@ -93,7 +93,7 @@ func build(run *recorded.Run) *Logs {
 			run: run, replicas: make(map[nodeLog]*replica), tips: make(map[nodeLog]series[*batch]),
 			logsOfPart: make(map[int32][]replay.LogID), lastWrite: make(map[uint64]int64),
 			deleted: make(map[uint64]bool), resets: make(map[string][]int64),
-			byValue: make(map[int64][]*batch), byProducer: make(map[int64][]*batch), byTxnID: make(map[string][]*batch),
+			byProducer: make(map[int64][]*batch), byTxnID: make(map[string][]*batch),
 		},
 		batches: make(map[*replay.Entry]*batch), found: make(map[uint64]string), firstPart: make(map[uint64]map[int32]bool),
 		transactional: transactionalProducers(run),
@@ -194,7 +194,7 @@ func (b *builder) addBatch(entry *replay.Entry, prev *batch, text string) {
 	}
 	b.indexState(x, contents.State)
 	for _, value := range x.values {
-		b.byValue[value] = append(b.byValue[value], x)
+		b.byValue.add(value, x)
 		if i := b.run.SendOf(value); i >= 0 {
 			b.linkSend(x, &b.run.Sends[i])
 		}
