@@ -12,8 +12,12 @@ import (
 )
 
 // checkReappeared reports a node that serves a message below the log start offset of an earlier
-// poll. That poll then skipped a message that had not been removed.
+// poll. That poll then skipped a message that had not been removed. With complete event logs, the
+// invariants check this.
 func (c *retentionChecker) checkReappeared(set *finding.Set, p *recorded.Part) {
+	if c.run.CompleteNodeLog().Len() > 0 {
+		return
+	}
 	highest := make(map[string]*recorded.Read) // by node: the poll with the highest log start offset
 	for _, i := range p.Reads {
 		r := &c.run.Reads[i]
@@ -23,11 +27,14 @@ func (c *retentionChecker) checkReappeared(set *finding.Set, p *recorded.Part) {
 		prev := highest[r.Node]
 		reappeared := prev != nil && prev.Done < r.Invoke && len(r.Msgs) > 0 && r.Msgs[0].Offset < prev.Start
 		if reappeared && !c.mayHaveLostLogStart(prev, r) {
+			detail := fmt.Sprintf("%s served offset %d of partition %d, although it had reported log start offset %d at %s",
+				r.Node, r.Msgs[0].Offset, p.ID, prev.Start, histories.Seconds(prev.Return))
 			set.Add(checker.Anomaly{
 				Class: checker.Invariant, Part: p.ID, Offsets: []int64{r.Msgs[0].Offset},
 				Witnesses: []int64{prev.Invoke, prev.Done, r.Invoke, r.Done},
-				Explanation: fmt.Sprintf("%s served offset %d of partition %d at %s, although it had reported log start offset %d at %s",
-					r.Node, r.Msgs[0].Offset, p.ID, histories.Seconds(r.Return), prev.Start, histories.Seconds(prev.Return)),
+				Rule:      "log-start-monotonic", Statement: "the log start offset never decreases",
+				At: r.Return, Node: r.Node, Detail: detail,
+				Explanation: fmt.Sprintf("at %s %s", histories.Seconds(r.Return), detail),
 			})
 		}
 		if prev == nil || reappeared || r.Start > prev.Start {
@@ -42,7 +49,8 @@ func (c *retentionChecker) mayHaveLostLogStart(first, second *recorded.Read) boo
 	node, log := first.Node, evidence.Of(c.view, first.Part)
 	mayRestart := func(s *histories.Strike) bool {
 		isOnNode := len(s.Nodes) == 0 || timeline.On(node)(s)
-		return isOnNode && (s.Harm != histories.HarmNone || timeline.With(histories.Crashes)(s))
+		endsProcess := s.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly | histories.Unclassified)
+		return isOnNode && (endsProcess || s.Harm != histories.HarmNone)
 	}
 	since := max(0, first.Call-checker.Fenced) // the node may already have been deposed
 	return c.run.Timeline.Any(timeline.Between(first.Call, second.Return), mayRestart) ||
