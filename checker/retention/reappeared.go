@@ -27,15 +27,13 @@ func (c *retentionChecker) checkReappeared(set *finding.Set, p *recorded.Part) {
 		prev := highest[r.Node]
 		reappeared := prev != nil && prev.Done < r.Invoke && len(r.Msgs) > 0 && r.Msgs[0].Offset < prev.Start
 		if reappeared && !c.mayHaveLostLogStart(prev, r) {
-			detail := fmt.Sprintf("%s served offset %d of partition %d, although it had reported log start offset %d at %s",
-				r.Node, r.Msgs[0].Offset, p.ID, prev.Start, histories.Seconds(prev.Return))
-			set.Add(checker.Anomaly{
-				Class: checker.Invariant, Part: p.ID, Offsets: []int64{r.Msgs[0].Offset},
+			set.Add(finding.Violation(checker.Anomaly{
+				Rule: "log-start-monotonic", Statement: "the log start offset never decreases",
+				Part: p.ID, Offsets: []int64{r.Msgs[0].Offset}, At: r.Return, Node: r.Node,
 				Witnesses: []int64{prev.Invoke, prev.Done, r.Invoke, r.Done},
-				Rule:      "log-start-monotonic", Statement: "the log start offset never decreases",
-				At: r.Return, Node: r.Node, Detail: detail,
-				Explanation: fmt.Sprintf("at %s %s", histories.Seconds(r.Return), detail),
-			})
+				Detail: fmt.Sprintf("%s served offset %d of partition %d, although it had reported log start offset %d at %s",
+					r.Node, r.Msgs[0].Offset, p.ID, prev.Start, histories.Seconds(prev.Return)),
+			}))
 		}
 		if prev == nil || reappeared || r.Start > prev.Start {
 			highest[r.Node] = r
