@@ -310,3 +310,13 @@ func TestASecondGrantAfterTheCommitDoesNotExplainIt(t *testing.T) {
 	s.finalReads(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
 	assert.Equal(t, []string{"1 forbidden"}, s.rulings(contract.Promise{}, s.loss))
 }
+
+// The partition's leader is undisturbed: only the transaction coordinator lost data.
+func TestOneLeaderMayAcknowledgeADeduplicatedOffsetTwice(t *testing.T) {
+	s := newEpochScenario(func(*epochScenario) {})
+	s.start(1, s.first).Send(0, 10).On("n1").OK(0)
+	s.start(2, s.second).Send(0, 20).On("n1").OK(0)
+	s.finalReads(0, 2, histtest.Msgs(0, 10), nil)
+	j := judgeWith(judge.Input{History: s.History(), NoScans: true, Promise: contract.Promise{TxnLog: allowLossAt(11e9)}}, delivery.New())
+	assert.Equal(t, "allowed", rulingOn(t, j, checker.InconsistentOffsets))
+}
