@@ -9,18 +9,25 @@ import (
 )
 
 // restrictIfReplicaHole returns r, the ruling on a divergence, unless a replica lacks the first
-// differing message and continues like the final log. A truncation does not explain that.
+// differing message and continues like the final log, or has another survivor in its place. A
+// truncation does not explain that.
 func (a anomaly) restrictIfReplicaHole(r ruling) ruling {
 	part := a.run.Part(a.Part)
-	if r.Status == losses.Forbidden || part == nil || len(a.Values) != len(a.Offsets) || !a.losses.LosesOnlyTails(a.Part, a.endTime) {
+	if r.Status == losses.Forbidden || part == nil || !a.losses.LosesOnlyTails(a.Part, a.endTime) {
 		return r
 	}
 	first := slices.Min(a.Offsets)
-	missing := histories.Message{Offset: first, Value: a.Values[slices.Index(a.Offsets, first)]}
+	missing := histories.Message{Offset: first, Value: histories.Unset}
+	if len(a.Values) == len(a.Offsets) {
+		missing.Value = a.Values[slices.Index(a.Offsets, first)]
+	}
 	for _, scan := range part.Scans {
 		read := &a.run.Reads[scan.Reads[0]]
 		switch {
-		case !slices.Contains(a.Witnesses, read.Done), a.run.MayOmit(read, missing):
+		case !slices.Contains(a.Witnesses, read.Done):
+		case a.nodeLogs() == nil && a.misplacesSurvivor(scan, first):
+			r = r.Unproven() // an earlier attempt may have reached a deposed leader
+		case missing.Value == histories.Unset, a.run.MayOmit(read, missing):
 		case first < read.Start:
 			return ruling{DenialReason: "a truncation does not remove the start of a log"}
 		case a.inFinalLog(a.Part, first, missing.Value) && a.rejoinsFinalLog(scan, first):
@@ -33,12 +40,29 @@ func (a anomaly) restrictIfReplicaHole(r ruling) ruling {
 // rejoinsFinalLog reports whether a replica has no message at an offset, and its next one is in the
 // final log.
 func (a anomaly) rejoinsFinalLog(scan recorded.Chain, offset int64) bool {
+	m, ok := a.firstMessageFrom(scan, offset)
+	return ok && m.Offset > offset && a.inFinalLog(a.Part, m.Offset, m.Value)
+}
+
+// misplacesSurvivor reports whether a replica's message at an offset was acknowledged at another one,
+// where it survived, by a node that led throughout the send.
+func (a anomaly) misplacesSurvivor(scan recorded.Chain, offset int64) bool {
+	m, ok := a.firstMessageFrom(scan, offset)
+	s := a.sendOf(m.Value)
+	if !ok || m.Offset != offset || s == nil || s.Type != histories.OK {
+		return false
+	}
+	survivedElsewhere := s.Offset != offset && a.inFinalLog(a.Part, s.Offset, s.Value) && !a.inFinalLog(a.Part, offset, s.Value)
+	return survivedElsewhere && a.losses.AppearsToLead(s.Node, a.Part, s.Call, s.Return)
+}
+
+func (a anomaly) firstMessageFrom(scan recorded.Chain, offset int64) (_ histories.Message, ok bool) {
 	for _, i := range scan.Reads {
 		for _, m := range a.run.Reads[i].Msgs {
 			if m.Offset >= offset {
-				return m.Offset > offset && a.inFinalLog(a.Part, m.Offset, m.Value)
+				return m, true
 			}
 		}
 	}
-	return false
+	return histories.Message{}, false
 }

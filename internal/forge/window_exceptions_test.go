@@ -97,6 +97,10 @@ func (c *comparison) overlapsRealLoss(a *checker.Anomaly) bool {
 			began, seen = min(began, op.Time), max(seen, op.Time)
 		}
 	}
+	var skipped *recorded.Send // a read may skip a transactional record if its marker was lost
+	if isSkip := a.Class == checker.PollSkip || a.Class == checker.Nonlinearizable; isSkip && len(a.Values) > 0 {
+		skipped = &c.forged.Sends[c.forged.SendOf(a.Values[0])]
+	}
 	return slices.ContainsFunc(c.base.losses, func(l checker.Loss) bool {
 		inLog := func(i int32) bool { return slices.Contains(l.Parts, c.forged.Sends[i].Part) }
 		switch {
@@ -104,6 +108,8 @@ func (c *comparison) overlapsRealLoss(a *checker.Anomaly) bool {
 			return false
 		case len(a.Txns) > 0:
 			return l.Transactions || l.Offsets || slices.ContainsFunc(c.forged.Txn(a.Txns[0]).Sends, inLog)
+		case skipped != nil && skipped.Txn != 0 && slices.Contains(l.Parts, a.Part) && skipped.Offset <= l.Last:
+			return true
 		case l.Offsets:
 			return usesCoordinator(c.op)
 		}
