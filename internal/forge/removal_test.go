@@ -5,6 +5,7 @@ package forge
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -107,6 +108,9 @@ func withLogStart(h histories.History, start int64) histories.History {
 
 // simulateWithRetention returns a run whose guarantee lets retention remove any message.
 func simulateWithRetention(t *testing.T, spec experiment.Spec) *simulation {
+	options := map[string]string{"retention.bytes": "1000000000"} // never reached
+	maps.Copy(options, spec.Options)
+	spec.Options = options
 	s := simulate(t, spec)
 	s.input.Promise.Retention = contract.Retention{Removes: true}
 	return s
@@ -131,6 +135,9 @@ func (s *simulation) checkWithAnyLogs(t *testing.T, h histories.History, name st
 	for _, events := range [][]histories.NodeEvent{s.indexed.Nodes, realTime} {
 		j := s.checkWithLogs(t, run.WithNodes(events))
 		assert.Subset(t, anomaliesOf(&j), anomaliesOf(&bare), "%s: event logs hide an anomaly", name)
+		if bare.Exit == judging.ExitInvalid {
+			assert.Equal(t, bare.Exit, j.Exit, "%s: event logs allow a violation", name)
+		}
 	}
 	return bare
 }
