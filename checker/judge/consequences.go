@@ -47,9 +47,14 @@ var consequences = []consequence{
 		anomaly.ruleOnSkippedRecords,
 	},
 	{
-		[]checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset, checker.NonmonotonicPoll, checker.UncommittedRead},
+		[]checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.WrongListOffset, checker.UncommittedRead},
 		"The anomaly concerns a lost record, or it contradicts an earlier response that may still have seen the lost records.",
 		anomaly.ruleOnConflictingResponses,
+	},
+	{
+		[]checker.Class{checker.NonmonotonicPoll},
+		"The consumer went back to a lost offset, and the response does not repeat the record before its position.",
+		anomaly.ruleOnRewind,
 	},
 	{
 		[]checker.Class{checker.NonmonotonicSend},
