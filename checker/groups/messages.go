@@ -81,7 +81,7 @@ func (cs *checkState) checkUnprocessed(p *partition, processCount map[int64]int,
 	}
 	// Package retention checks whether the log start offsets were too high.
 	starts, advances := evidence.LogStartsOf(cs.run, part), p.offsetAdvances()
-	lastStart := max(part.Start, starts.Before(histories.Never)) // retention continues after the final read
+	lastStart := max(part.Start, starts.Highest()) // retention continues after the final read
 	var backlog []*recorded.Send
 	check := func(m histories.Message, _ *recorded.Read) {
 		i := cs.run.SendOf(m.Value)
@@ -90,7 +90,7 @@ func (cs *checkState) checkUnprocessed(p *partition, processCount map[int64]int,
 		}
 		n := sort.Search(len(advances), func(i int) bool { return advances[i].done.Offset > m.Offset })
 		switch isPassed := n < len(advances); {
-		case isPassed && m.Offset >= starts.Before(advances[n].done.Index):
+		case isPassed && !starts.ExplainSkip(cs.run, m, advances[n].done.Index):
 			cs.reportSkipped(&cs.run.Sends[i], m.Offset, advances[n], firstValueAt)
 		case m.Offset < lastStart:
 			return

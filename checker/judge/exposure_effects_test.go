@@ -154,6 +154,33 @@ func TestALossMustCoverEverySkippedInput(t *testing.T) {
 	}
 }
 
+func TestALostOffsetExplainsNoSkipOfAnInputThatTheMemberReceived(t *testing.T) {
+	for resumeAt, want := range []string{"1 forbidden", "1 allowed"} {
+		s := txnScenario{histtest.New()}
+		s.At(5*time.Second).Send(3, 5, 499).OK(0)
+		s.Poll(4, 5, 0).Stable(1).OK(1, histtest.Msgs(0, 499)...)
+		inputs := histtest.Msgs(0, 500, 501)
+		for _, m := range inputs {
+			s.At(8*time.Second).Send(3, 5, m.Value).OK(m.Offset)
+		}
+		s.Poll(4, 5, int64(resumeAt)).Stable(2).OK(2, inputs[resumeAt:]...)
+		x := s.begin(1)
+		x.Processed(5, inputs[1])
+		x.Send(0, 10).OK(0)
+		x.Offset(5, 2).On("n1").Done()
+		x.Commit().Done()
+		s.finalReads(0, 2, histtest.Msgs(0, 10), histtest.Msgs(0, 10))
+		s.finalReads(5, 2, inputs, inputs)
+		h := s.History()
+		for i := range h {
+			if h[i].F == histories.Poll {
+				h[i].Member = &histories.Member{Name: "m1"}
+			}
+		}
+		assert.Equal(t, []string{want}, s.rulings(contract.Promise{Permitted: allowLossAt(5e9)}))
+	}
+}
+
 func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
 	for between, want := range map[string]string{"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden"} {
 		s := txnScenario{histtest.New()}

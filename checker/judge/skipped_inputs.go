@@ -22,12 +22,14 @@ func (a anomaly) ruleOnReusedOffset(polls []*recorded.Read, s *recorded.Send, of
 		return inferred
 	}
 	wasPolled := false
-	for _, poll := range polls {
+	received := make(map[int]bool) // by process: a later poll went back and returned the record
+	for _, poll := range slices.Backward(polls) {
 		if offset < poll.From || offset >= poll.Next() {
 			continue
 		}
 		wasPolled = true
-		if slices.Contains(poll.Msgs, histories.Message{Offset: offset, Value: s.Value}) {
+		if received[poll.Proc] || slices.Contains(poll.Msgs, histories.Message{Offset: offset, Value: s.Value}) {
+			received[poll.Proc] = true
 			continue
 		}
 		if a.nodeLogs() == nil {

@@ -122,12 +122,14 @@ func (a anomaly) ruleOnSkippedInputs() ruling {
 	return losses.MostLenient(r, onlyIf(t.Outcome != histories.OK || len(t.Sends) == 0, a.ruleOnExposure(effect{txn: t}, a.endTime)))
 }
 
-// lastSkippingRead returns the last read that passed over a record before the anomaly was complete,
-// or nil.
+// lastSkippingRead returns the last read that passed over a record after it was sent and before the
+// anomaly was complete, or nil.
 func (a anomaly) lastSkippingRead(s *recorded.Send, offset int64) *recorded.Read {
 	for _, i := range slices.Backward(a.run.Part(s.Part).Reads) {
 		r := &a.run.Reads[i]
-		if r.Return <= a.endTime && r.From <= offset && offset < r.Next() && !hasValue(r.Msgs, s.Value) {
+		isInPeriod := s.Call <= r.Return && r.Return <= a.endTime
+		coversOffset := r.From <= offset && offset < r.Next()
+		if isInPeriod && coversOffset && !hasValue(r.Msgs, s.Value) {
 			return r
 		}
 	}

@@ -148,7 +148,7 @@ func (k *checkState) findSkipped(p *recorded.Part, o *offsetHistory, inputs []in
 			return
 		}
 		n := sort.Search(len(advances), func(i int) bool { return advances[i].Offset > m.Offset })
-		if n == len(advances) || m.Offset < starts.Before(advances[n].Done) {
+		if n == len(advances) || starts.ExplainSkip(k.run, m, advances[n].Done) {
 			return
 		}
 		if current := o.responsibleAttempt(advances[n], m, inputs[s].noOutput); advances[n] != advance || current.txn != attempt.txn {
