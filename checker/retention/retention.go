@@ -131,8 +131,7 @@ func (c *retentionChecker) checkLogStart(set *finding.Set, l *logGrowth, resp re
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != resp.done.Node:
 			continue
-		case c.mayRemove(s.Call, resp.done.Time, l.maxBytesBetween(s.Call, resp.done.Time)),
-			c.mayRemove(s.Call, resp.done.Time, c.maxBytesWithDuplicates(l, p.ID, s.Call, resp.done.Time)):
+		case c.mayRemove(s.Call, resp.done.Time, c.maxBytesWithDuplicates(l, p.ID, s.Call, resp.done.Time)):
 			expired = max(expired, s.Offset)
 			continue
 		case f == histories.Final && c.view.Lost(i): // it was lost before its offset was removed
@@ -167,7 +166,7 @@ func (c *retentionChecker) checkLogStart(set *finding.Set, l *logGrowth, resp re
 }
 
 // maxBytesWithDuplicates is like l.maxBytesBetween, but allows for the duplicates that retries of
-// non-idempotent batches append.
+// non-idempotent batches append. Complete event logs replace that estimate.
 func (c *retentionChecker) maxBytesWithDuplicates(l *logGrowth, part int32, from, to int64) int64 {
 	switch {
 	case c.run.CompleteNodeLog().Len() > 0:

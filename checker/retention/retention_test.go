@@ -252,6 +252,22 @@ func TestDuplicateBatchesCountTowardsLogSize(t *testing.T) {
 	}
 }
 
+// Requests give only an upper bound on the size of a log. Event logs show what was stored.
+func TestEventLogsOverrideTheSizeThatRequestsAllow(t *testing.T) {
+	b := histtest.New()
+	b.Send(0, 0, 1).OK(0)
+	for n := range int64(20) {
+		b.Txn(1, n+1).Abort().Done()
+	}
+	b.Final(2, 0, 0).From(1).OK(1)
+	run := recorded.Of(b.History()).WithNodes([]histories.NodeEvent{
+		{Node: "n1", Kind: histories.NodeOpened},
+		{Time: 1, Node: "n1", Kind: histories.NodeAppended, End: 100, Chain: 1},
+	})
+	rule := contract.Retention{Removes: true, Bytes: 20_000, Age: -1}
+	require.Equal(t, checker.Invalid, retention.New(run, rule, 1).Check(t.Context(), run).Verdict)
+}
+
 // Without event logs, only the configured guarantee limits the number of duplicates.
 func TestDuplicateLimitWithoutEventLogs(t *testing.T) {
 	b := histtest.New()
