@@ -18,7 +18,10 @@ func (ls *List) AppearsToLead(node string, part int32, from, to int64) bool {
 	log := ls.evidenceFor(part)
 	mayCrash := func(s *histories.Strike) bool { return affects(s, node) && timeline.With(histories.Crashes)(s) }
 	isIntact := !ls.damagedBetween(node, from, to) && !ls.run.Timeline.Any(timeline.Between(from, to), mayCrash)
-	return isIntact && log.IsSoleAcker(node, from, to) && !log.LeaderChanged(node, from, to)
+	wasPromoted := ls.run.Timeline.Any(timeline.Between(from, to), func(s *histories.Strike) bool {
+		return s.Harm == histories.HarmLeadership && affects(s, node) && s.From >= from
+	})
+	return isIntact && !wasPromoted && log.IsSoleAcker(node, from, to) && !log.LeaderChanged(node, from, to)
 }
 
 // OnlyAppended is like AppearsToLead, but also rules out a leader change that nobody observed.
