@@ -74,7 +74,7 @@ func TestContractHasRowIDsOnlyInJSON(t *testing.T) {
 func TestValidVerdictWarnsOfWeakGuarantees(t *testing.T) {
 	t.Chdir(t.TempDir())
 	run := func(flags string) string {
-		r := runCLI(t, strings.Fields("run --mode isr --time 1s --set min.insync.replicas=2 "+flags)...)
+		r := runCLI(t, strings.Fields("run --mode isr --time 3s --seed 1 --set min.insync.replicas=2 "+flags)...)
 		require.Zero(t, r.code, r.stdout)
 		return strings.Join(strings.Fields(r.stdout), " ")
 	}
