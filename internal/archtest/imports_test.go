@@ -47,7 +47,9 @@ var layers = []layer{
 	{root: "broker/bench", allowed: []string{"broker", "internal/exactproc", "internal/launch", "internal/osproc"}, reason: "it measures the broker, and checks nothing", thirdParty: true},
 	{root: "broker", allowed: []string{"broker", "internal/vfs"}, reason: "the system under test must not depend on its checkers", thirdParty: true},
 	{root: "internal/vfs", allowed: nil, reason: "the disk must not depend on its users", thirdParty: true},
-	{root: "internal/powerfs", allowed: nil, reason: "the disk must not depend on its users", thirdParty: true},
+	{root: "internal/disktrace/recorder", allowed: []string{"internal/kafkacodec"}, reason: "it only recognizes messages", thirdParty: true},
+	{root: "internal/disktrace", allowed: nil, reason: "it is a format that disks write and checkers read"},
+	{root: "internal/powerfs", allowed: []string{"internal/disktrace", "internal/eventlog"}, reason: "the disk must not depend on its users", thirdParty: true},
 	{root: "internal/netsim", allowed: nil, reason: "the network must not depend on its users", thirdParty: true},
 	{root: "internal/kafkacodec", allowed: nil, reason: "it only compresses records", thirdParty: true},
 	{root: "internal/kafkaproxy", allowed: nil, reason: "it depends only on the Kafka protocol", thirdParty: true},
@@ -103,7 +105,7 @@ var layers = []layer{
 
 	{root: "experiment/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafkaproxy", "internal/proctree", "internal/usertemplate"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/atomicfile"}, reason: "its callers decide what to run"},
-	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/eventlog", "internal/filelock", "internal/markup", "internal/memory", "internal/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
+	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/disktrace", "internal/eventlog", "internal/filelock", "internal/markup", "internal/memory", "internal/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
 	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness/cluster/docker", "histories", "=report", "internal/owner", "internal/reprocmd"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
 	{root: "systems", allowed: []string{"=experiment", "=harness", "harness/target", "workloads"}, reason: "it only lists targets and workloads", thirdParty: true},
@@ -191,7 +193,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/disktrace", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}

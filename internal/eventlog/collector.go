@@ -17,7 +17,8 @@ import (
 // nodes, and the run calls Finish after the cluster has stopped. It is safe for concurrent use.
 // Environments that record nothing have a nil Collector, on which Started, Reset and End do nothing.
 type Collector struct {
-	dir string
+	dir   string
+	disks *Collector // nil in the collector of the disks itself
 
 	mu     sync.Mutex     // guards the fields below
 	starts map[string]int // by node, the processes that are known to have started
@@ -29,7 +30,17 @@ type Collector struct {
 // NewCollector returns a Collector that keeps its files below dir, which must be an absolute path.
 // It creates nothing, and the caller removes dir.
 func NewCollector(dir string) *Collector {
-	return &Collector{dir: dir, starts: make(map[string]int)}
+	disks := &Collector{dir: filepath.Join(dir, ".disks"), starts: make(map[string]int)} // no node's name has a dot
+	return &Collector{dir: dir, disks: disks, starts: make(map[string]int)}
+}
+
+// Disks returns the collector for the traces of the nodes' disks, or nil if c is nil. Each of the two
+// can fail without the other.
+func (c *Collector) Disks() *Collector {
+	if c == nil {
+		return nil
+	}
+	return c.disks
 }
 
 // Dir returns the directory for the files of a node.

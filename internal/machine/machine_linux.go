@@ -63,6 +63,9 @@ func (m *Machine) Do(req Request) (r Reply, err error) {
 	switch req.Op {
 	case OpStart:
 		r.Blind, err = m.start(req.Spec)
+		if r.Blind != "" {
+			m.disk.MissesSyncs(r.Blind)
+		}
 	case OpWait:
 		if inst := m.latest.Load(); inst != nil {
 			<-inst.exited

@@ -37,6 +37,10 @@ type fileData struct {
 	lastResize      *journalEntry // the latest journal entry that changes the size
 	extendedAtSeq   uint64        // Disk.lastSeq when a write last extended the file
 	truncatedToZero bool          // truncated to length 0 since the last close
+
+	traceID  int32  // 0 before the first traced write
+	linkDir  *inode // the directory and the name of its latest link, for the trace
+	linkName string
 }
 
 // pageSet is a sparse bitmap of page numbers.
@@ -303,11 +307,13 @@ func (d *Disk) writeBack(n *inode) {
 	}
 	n.durableSize, n.writtenEnd = n.size, min(n.writtenEnd, n.size)
 	d.markClean(n)
+	d.traceSync(n, true)
 }
 
 // failPages marks a file's dirty pages as clean without making them durable, as Linux does after a
 // writeback error.
 func (d *Disk) failPages(n *inode) {
+	d.traceSync(n, false)
 	for i, word := range n.dirty {
 		n.failed[i] |= word
 	}

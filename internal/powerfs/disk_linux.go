@@ -13,6 +13,10 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/assay-project/assay/internal/disktrace"
+	"github.com/assay-project/assay/internal/disktrace/recorder"
+	"github.com/assay-project/assay/internal/eventlog"
 )
 
 const (
@@ -47,6 +51,8 @@ type Disk struct {
 	mounted          bool
 	faults           Faults
 	counters         Counters
+	trace            *recorder.Recorder
+	traceFile        *eventlog.Writer // nil without Options.TraceDir
 }
 
 // Open opens the disk in dir, creating it if necessary. The subdirectory Tree mirrors the disk's
@@ -60,7 +66,11 @@ func Open(dir string, o Options) (*Disk, error) {
 		closed:        make(chan struct{}),
 		poweredOff:    make(chan struct{}),
 	}
-	if err := d.load(); err != nil {
+	err := d.load()
+	if err == nil {
+		err = d.openTrace()
+	}
+	if err != nil {
 		return nil, fmt.Errorf("open the disk in %s: %w", dir, err)
 	}
 	d.ticker.Go(func() {
@@ -87,6 +97,7 @@ func (d *Disk) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closeFiles()
+	d.closeTrace()
 	return os.RemoveAll(filepath.Join(d.dir, backingDir))
 }
 
@@ -107,6 +118,7 @@ func (d *Disk) tick(now time.Time) {
 	}
 	d.journal = slices.DeleteFunc(d.journal, (*journalEntry).isCommitted)
 	d.freeOrphans()
+	d.trace.Note(disktrace.KindAlive, "")
 }
 
 // PreparePowerLoss must be called before the disk's processes are killed for a power loss. The
@@ -202,6 +214,9 @@ func (d *Disk) flush(n *inode, dataOnly bool) error {
 		for _, e := range n.pending {
 			e.commit()
 		}
+	}
+	if n == nil || n.hasType(syscall.S_IFDIR) {
+		d.trace.SyncedDir()
 	}
 	return nil
 }
@@ -305,6 +320,7 @@ func (d *Disk) Wipe() error {
 		return errMounted
 	}
 	d.closeFiles()
+	d.trace.Reset()
 	if err := d.clearTree(); err != nil {
 		return err
 	}

@@ -338,7 +338,8 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 	status := s.withInode(in.NodeId, func(n *inode) error {
 		// A write from the page cache comes from a mapped file. The program considers it complete,
 		// so faults do not apply.
-		if in.WriteFlags&fuse.WRITE_CACHE == 0 {
+		mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
+		if !mapped {
 			s.d.injectDelay(writeDelayDivisor)
 			fits, err := s.d.writableBytes(n, int64(in.Offset), int64(in.Offset)+int64(len(data)))
 			if err != nil {
@@ -347,7 +348,11 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 			data = data[:fits]
 		}
 		s.d.counters.Usage.Record(data)
-		return s.d.write(n, data, int64(in.Offset))
+		if err := s.d.write(n, data, int64(in.Offset)); err != nil {
+			return err
+		}
+		s.d.traceWrite(n, int64(in.Offset), len(data), mapped)
+		return nil
 	})
 	return uint32(len(data)), status
 }

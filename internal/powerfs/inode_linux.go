@@ -100,6 +100,8 @@ func (d *Disk) attach(dir *inode, name string, n *inode) {
 	delete(d.orphans, n)
 	if n.hasType(syscall.S_IFDIR) {
 		n.parent, n.name = dir, name
+	} else {
+		n.linkDir, n.linkName = dir, name
 	}
 }
 

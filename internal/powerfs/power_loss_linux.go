@@ -41,6 +41,7 @@ func (d *Disk) ApplyPowerLoss(seed uint64) (Loss, error) {
 		pl.pageSurvival, pl.entrySurvival = probabilities[pl.rng.IntN(3)], probabilities[pl.rng.IntN(3)]
 	}
 	pl.loss.Dropped, pl.loss.Synced = map[string]int64{}, map[string]int64{}
+	d.trace.Reset()
 	pl.replayJournal()
 	err := pl.restoreAll()
 	d.lastDirRename, d.powerLossPending, d.poweredOff = nil, false, make(chan struct{})

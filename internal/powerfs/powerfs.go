@@ -45,6 +45,8 @@ type Options struct {
 	// Writeback is the age at which changes become durable without a sync. The ext4 journal commits
 	// after at most 5 s. With 0, writeback happens only if more than 256 MiB are dirty.
 	Writeback time.Duration
+	// TraceDir, if set, receives a file with the records of package disktrace. It must not be on the disk.
+	TraceDir string `json:",omitempty"`
 }
 
 // Faults are a disk's sustained faults. They persist across mounts, power losses and wipes.

@@ -51,6 +51,8 @@ type Config struct {
 	Dir   string
 	Nodes []string // host names
 	Disk  powerfs.Options
+	// TraceDirs has the powerfs.Options.TraceDir of each node whose disk is traced.
+	TraceDirs map[string]string `json:",omitempty"`
 }
 
 // ErrGone is returned, possibly wrapped, after the supervisor has exited.

@@ -162,6 +162,7 @@ func (s *supervisor) open(cfg Config) error {
 		if err := os.MkdirAll(n.tempDir(), 0o700); err != nil {
 			return fmt.Errorf("create the disk of node %s: %w", name, err)
 		}
+		cfg.Disk.TraceDir = cfg.TraceDirs[name]
 		if n.machine, err = machine.Open(n.dir, cfg.Disk); err != nil {
 			return fmt.Errorf("create the disk of node %s: %w", name, err)
 		}

@@ -59,6 +59,7 @@ type Disk struct {
 	latency          latencyState
 	counters         Counters
 	watch            func(verb, name string) // see Watch; may be nil
+	tracer           Tracer                  // may be nil
 }
 
 // dirChange is an unsynced create, rename or remove.
@@ -232,6 +233,9 @@ func (d *Disk) SyncDir() error {
 		d.counters.FailedSyncs++
 		return pathError("sync", ".", ErrSync)
 	}
+	if d.tracer != nil && !d.detached {
+		d.tracer.SyncedDir()
+	}
 	if seq <= d.firstSeq {
 		return nil // a concurrent SyncDir has covered these changes
 	}
@@ -273,7 +277,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 		d.counters.FailedReads++
 		return 0, pathError("read", f.name, ErrRead)
 	}
-	return f.node.data.readAt(p, off)
+	return f.node.data.ReadAt(p, off)
 }
 
 // WriteAt implements File. On a full disk, it may write a prefix of p, and returns ErrNoSpace.
@@ -292,6 +296,7 @@ func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	if fits > 0 {
 		before := f.node.data.size
 		f.node.write(p[:fits], off)
+		f.traceWrite(off, fits)
 		if f.node.linked {
 			f.disk.used += f.node.data.size - before
 		}
@@ -350,10 +355,12 @@ func (f *diskFile) Sync() error {
 	d := f.disk
 	d.lockUnfrozen()
 	seq, size, began := f.node.nextSeq(), f.node.data.size, time.Now()
+	writes := f.node.tracedWrites
 	d.mu.Unlock()
 	d.waitForSync(f.name)
 	d.lockUnfrozen()
 	defer d.mu.Unlock()
+	f.traceSync(writes, !d.failSync)
 	if d.failSync {
 		d.counters.FailedSyncs++
 		f.node.markSyncFailed(seq)

@@ -69,6 +69,10 @@ func (d *Disk) Image(mode ImageMode) (*Disk, ImageReport) {
 		node.linked = true
 		img.used += node.data.size
 	}
+	img.tracer = d.tracer
+	if img.tracer != nil && mode != KeepCache {
+		img.tracer.Reset()
+	}
 	d.detach()
 	return img, report
 }
@@ -91,6 +95,9 @@ func (d *Disk) Restore(backup *Disk) {
 	clear(d.durable)
 	d.dirChanges, d.used = nil, 0
 	backup.copyWithCache(d)
+	if d.tracer != nil {
+		d.tracer.Reset()
+	}
 	for _, node := range d.names {
 		node.linked = true
 		d.used += node.data.size

@@ -17,7 +17,8 @@ type content struct {
 	size   int64
 }
 
-func (c *content) readAt(p []byte, off int64) (int, error) {
+// ReadAt implements io.ReaderAt.
+func (c *content) ReadAt(p []byte, off int64) (int, error) {
 	want := min(int64(len(p)), c.size-off)
 	n := int64(0)
 	for n < want {
@@ -59,7 +60,7 @@ func (c *content) resize(size int64) {
 // slice returns a copy of [off, off+n), which must be within the content.
 func (c *content) slice(off, n int64) []byte {
 	p := make([]byte, n)
-	_, _ = c.readAt(p, off) // cannot fail: the range is in bounds
+	_, _ = c.ReadAt(p, off) // cannot fail: the range is in bounds
 	return p
 }
 
@@ -81,6 +82,9 @@ type inode struct {
 	firstSeq    uint64
 	failed      int         // number of changes that have change.failed set
 	syncHistory []syncPoint // recent syncs, oldest first
+
+	traceID      int32 // see Tracer.NewFile; 0 before the first traced write
+	tracedWrites int
 }
 
 // syncPoint records a successful Sync, and the file's size when it began.

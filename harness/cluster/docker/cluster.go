@@ -41,7 +41,8 @@ type Config struct {
 	// Disk puts each node's data on a fault-injecting disk. The containers then get CAP_SYS_ADMIN
 	// and /dev/fuse, and no AppArmor profile. If it is nil, power and disk faults are unavailable.
 	Disk *Disk
-	// Events collects the nodes' events, for package experiment. If it is nil, they record none.
+	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
+	// is nil, neither is recorded.
 	Events *eventlog.Collector
 }
 
@@ -60,7 +61,8 @@ type Cluster struct {
 	disks               *diskManager        // nil without Config.Disk
 	engine              *engine             // set by Start, before the lifecycle marks the cluster as usable
 	events              *eventlog.Collector // nil if events are not recorded
-	initialClock        *engineClock        // set by Start if events are recorded; nil if that failed
+	diskTraces          *eventlog.Collector // nil if disks are not traced
+	initialClock        *engineClock        // set by Start if either is recorded; nil if that failed
 
 	// New sets sys and nodes once. The target.Place callbacks may run before that.
 	sys   *target.System
@@ -111,6 +113,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	if c.disks != nil {
 		c.disks.DataNodes = sys.DataNodes
+		c.diskTraces = cfg.Events.Disks()
 	}
 	for i, id := range sys.Nodes {
 		c.nodes = append(c.nodes, newNode(c.runID, id, firstHostOctet+i))

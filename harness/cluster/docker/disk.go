@@ -118,8 +118,12 @@ func (d *diskManager) startContainer(ctx context.Context, e *engine, n *node, of
 	if err := d.reapIfExited(ctx, e, n); err != nil {
 		return err
 	}
+	options := powerfs.Options{POSIX: d.cfg.POSIX, Writeback: d.cfg.Writeback}
+	if d.cluster.diskTraces != nil && offlineReq == nil {
+		options.TraceDir = containerTraceDir
+	}
 	text, err := json.Marshal(agent.Disk{
-		Data: n.spec.dataDir, Options: powerfs.Options{POSIX: d.cfg.POSIX, Writeback: d.cfg.Writeback},
+		Data: n.spec.dataDir, Options: options,
 		Faults: d.ActiveFaults(n.ID), Grace: fleet.ShutdownTimeoutFor(d.cluster.sys), Only: offlineReq,
 	})
 	if err != nil {

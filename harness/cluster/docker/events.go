@@ -1,4 +1,5 @@
-// Collecting the nodes' events, and measuring the clock on which they were recorded.
+// Collecting the nodes' events and the traces of their disks, and measuring the clock on which they
+// were recorded.
 
 package docker
 
@@ -21,6 +22,7 @@ const (
 	// containerEventDir is in the container's own file system, so that faults of the node's disk do
 	// not affect it. A bind mount would not work with a remote engine.
 	containerEventDir = "/var/log/assay-events"
+	containerTraceDir = "/var/log/assay-disk"
 	// clockTimeout limits one measurement of the engine's clock.
 	clockTimeout = 10 * time.Second
 	// driftDivisor gives the most that two machines' clocks are assumed to drift apart: 1 part in
@@ -52,6 +54,7 @@ func (c *Cluster) expectEvents(n *node) {
 	c.mu.Unlock()
 	if direct || !n.eventsExpected {
 		c.events.Started(string(n.ID))
+		c.diskTraces.Started(string(n.ID))
 	}
 	n.eventsExpected = true
 }
@@ -59,7 +62,7 @@ func (c *Cluster) expectEvents(n *node) {
 // measureInitialClock measures the clock of every container. It runs before the first fault, and
 // its failure costs only the events.
 func (c *Cluster) measureInitialClock(ctx context.Context, e *engine) {
-	if c.events == nil {
+	if c.events == nil && c.diskTraces == nil {
 		return
 	}
 	var (
@@ -78,8 +81,13 @@ func (c *Cluster) measureInitialClock(ctx context.Context, e *engine) {
 		c.initialClock, err = commonClock(offsets, begin, time.Now())
 	}
 	if err != nil {
-		c.events.Fail(fmt.Errorf("measuring the containers' clock: %w", err))
+		c.failRecordings(fmt.Errorf("measuring the containers' clock: %w", err))
 	}
+}
+
+func (c *Cluster) failRecordings(reason error) {
+	c.events.Fail(reason)
+	c.diskTraces.Fail(reason)
 }
 
 // commonClock returns the most precise of the offsets, which were measured between begin and end.
@@ -103,11 +111,11 @@ func commonClock(offsets []eventlog.Offset, begin, end time.Time) (*engineClock,
 // saveFinalEvents copies the events from all containers, and bounds the offset of their clock. It
 // leaves half of the remaining time for the removal of the containers.
 func (c *Cluster) saveFinalEvents(ctx context.Context, e *engine) {
-	if c.events == nil {
+	if c.events == nil && c.diskTraces == nil {
 		return
 	}
 	if c.initialClock == nil {
-		c.events.Fail(errors.New("the cluster did not finish starting"))
+		c.failRecordings(errors.New("the cluster did not finish starting"))
 		return
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -117,7 +125,11 @@ func (c *Cluster) saveFinalEvents(ctx context.Context, e *engine) {
 	}
 	var wg sync.WaitGroup
 	if !c.initialClock.isOurs() {
-		wg.Go(func() { c.events.SetOffset(c.offsetDuringRun(ctx, e)) })
+		wg.Go(func() {
+			offset := c.offsetDuringRun(ctx, e)
+			c.events.SetOffset(offset)
+			c.diskTraces.SetOffset(offset)
+		})
 	}
 	for _, n := range c.nodes {
 		wg.Go(func() { c.saveEvents(ctx, e, n) })
@@ -136,15 +148,17 @@ func (c *Cluster) offsetDuringRun(ctx context.Context, e *engine) eventlog.Offse
 	return c.initialClock.offsetAt(time.Now())
 }
 
-// saveEvents copies a node's event files from its container, which may be running, paused or
+// saveEvents copies a node's recordings from its container, which may be running, paused or
 // stopped. It may be called again for the same container.
 func (c *Cluster) saveEvents(ctx context.Context, e *engine, n *node) {
-	if c.events == nil {
-		return
-	}
-	// The collector notices missing files, so a missing container or directory is no error here.
-	if err := e.copyFiles(ctx, n.name, containerEventDir, c.events.Dir(string(n.ID)), os.O_TRUNC); err != nil {
-		c.events.Fail(fmt.Errorf("copying them from %s: %w", n.ID, err))
+	for dir, collector := range map[string]*eventlog.Collector{containerEventDir: c.events, containerTraceDir: c.diskTraces} {
+		if collector == nil {
+			continue
+		}
+		// The collector notices missing files, so a missing container or directory is no error here.
+		if err := e.copyFiles(ctx, n.name, dir, collector.Dir(string(n.ID)), os.O_TRUNC); err != nil {
+			collector.Fail(fmt.Errorf("copying them from %s: %w", n.ID, err))
+		}
 	}
 }
 

@@ -45,7 +45,8 @@ type Config struct {
 	Logger    *slog.Logger // for the environment's own messages; may be nil
 	// Clocks gives each node its own wall clock. Start fails if a node that stores messages ignores it.
 	Clocks bool
-	// Events collects the nodes' events, for package experiment. If it is nil, they record none.
+	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
+	// is nil, neither is recorded.
 	Events *eventlog.Collector
 }
 
@@ -166,8 +167,14 @@ func (c *Cluster) openSandbox(ctx context.Context) (err error) {
 		return errors.New("the cluster needs directories for its disks and its logs")
 	}
 	cfg := sandbox.Config{Disk: powerfs.Options{POSIX: c.cfg.POSIX, Writeback: c.cfg.Writeback}}
+	cfg.TraceDirs = make(map[string]string)
 	for _, n := range c.Members {
-		cfg.Nodes = append(cfg.Nodes, string(n.ID))
+		node := string(n.ID)
+		cfg.Nodes = append(cfg.Nodes, node)
+		if traces := c.cfg.Events.Disks(); traces != nil {
+			cfg.TraceDirs[node] = traces.Dir(node)
+			traces.Started(node)
+		}
 	}
 	if cfg.Dir, err = filepath.Abs(c.cfg.Dir); err != nil {
 		return fmt.Errorf("find the directory of the disks: %w", err)

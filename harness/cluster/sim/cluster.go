@@ -46,6 +46,9 @@ type NetConfig = netsim.Config
 // DiskOptions describes the disks of simulated nodes.
 type DiskOptions = vfs.DiskOptions
 
+// DiskTracer is told about the writes and syncs of a simulated disk.
+type DiskTracer = vfs.Tracer
+
 // Config describes a simulated cluster. Target and Config are required.
 type Config struct {
 	Target *target.Target
@@ -56,6 +59,8 @@ type Config struct {
 	Logs   func(n harness.NodeID) slog.Handler // returns each node's log handler; may be nil
 	// Events receives the nodes' events, without timestamps; see target.World. It may be nil.
 	Events func(e histories.NodeEvent)
+	// TraceDisk returns the tracer of each node's disk. It may be nil.
+	TraceDisk func(n harness.NodeID) DiskTracer
 }
 
 // Cluster implements harness.Cluster and the simulation's fault capabilities. Parts adds the
@@ -123,15 +128,20 @@ func New(cfg Config) (*Cluster, error) {
 		if cfg.Logs != nil {
 			handler = cfg.Logs(id)
 		}
+		nodeSeed, diskSeed := seeds.Uint64(), seeds.Uint64()
+		disk := vfs.NewDisk(diskSeed, cfg.Disk)
+		if cfg.TraceDisk != nil {
+			disk.Trace(cfg.TraceDisk(id))
+		}
 		c.machines = append(c.machines, &machine{
 			id:               id,
 			cluster:          c,
 			log:              handler,
 			events:           events,
-			seed:             seeds.Uint64(),
+			seed:             nodeSeed,
 			clock:            wallclock.New(),
 			lifecycleLock:    make(chan struct{}, 1),
-			disk:             vfs.NewDisk(seeds.Uint64(), cfg.Disk),
+			disk:             disk,
 			exitState:        harness.NodeState{Detail: "never started"},
 			activeDiskErrors: make(map[string]int),
 		})

@@ -1,0 +1,73 @@
+package powerfs
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/assay-project/assay/internal/disktrace"
+	"github.com/assay-project/assay/internal/disktrace/recorder"
+	"github.com/assay-project/assay/internal/eventlog"
+)
+
+// openTrace starts the recording. Without Options.TraceDir, it serves only Usage.Messages.
+func (d *Disk) openTrace() error {
+	if d.opts.TraceDir == "" {
+		d.trace = recorder.New(func(*disktrace.Record) {})
+		return nil
+	}
+	w, err := eventlog.NewWriter(d.opts.TraceDir, func(reason error) {
+		fmt.Fprintf(os.Stderr, "the disk in %s is no longer traced: %v\n", d.dir, reason)
+	})
+	if err != nil {
+		return fmt.Errorf("create its trace: %w", err)
+	}
+	d.traceFile = w
+	d.trace = recorder.New(func(r *disktrace.Record) {
+		w.Add(func(line []byte, now int64) []byte {
+			r.Time = now
+			return r.Append(line)
+		})
+	})
+	return nil
+}
+
+// closeTrace ends the recording. The caller holds d.mu.
+func (d *Disk) closeTrace() {
+	d.trace.Note(disktrace.KindClose, "")
+	if d.traceFile != nil {
+		d.traceFile.Close()
+	}
+}
+
+// MissesSyncs records why some syncs of the disk's program will not reach the disk.
+func (d *Disk) MissesSyncs(reason string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.trace.Note(disktrace.KindBlind, reason)
+}
+
+// traceWrite records a program's completed write. The caller holds d.mu.
+func (d *Disk) traceWrite(n *inode, offset int64, size int, mapped bool) {
+	if n.traceID == 0 {
+		path := n.linkName
+		if n.linkDir != nil {
+			path = filepath.Join(n.linkDir.path(), path)
+		}
+		n.traceID = d.trace.NewFile(path)
+	}
+	record := d.trace.Wrote
+	if mapped {
+		record = d.trace.WroteMapped
+	}
+	if record(n.traceID, n.file, offset, size) {
+		d.counters.Usage.Messages = true
+	}
+}
+
+// traceSync records that a file's writes became durable, or failed to. The caller holds d.mu.
+func (d *Disk) traceSync(n *inode, ok bool) {
+	if n.traceID != 0 {
+		d.trace.Synced(n.traceID, 0, ok)
+	}
+}
