@@ -38,6 +38,7 @@ type Class string
 //   - Phantom: a message that was read from a partition without having been sent to it
 //   - RolledBackRead: a message that was read, and later disappeared from the log
 //   - WeakAckLie: a message that is on fewer replicas than its acknowledgement guaranteed
+//   - EarlyAck: a message that was acknowledged, or served, before it had the guaranteed copies
 //   - Stall: the system was unavailable for longer than the faults explain
 const (
 	LostWrite           Class = "lost-write"
@@ -57,6 +58,7 @@ const (
 	WrongListOffset     Class = "wrong-list-offset"
 	ReplicaDivergence   Class = "replica-divergence"
 	WeakAckLie          Class = "weak-ack-lie"
+	EarlyAck            Class = "early-ack"
 	Nonlinearizable     Class = "nonlinearizable"
 	Stall               Class = "stall"
 	Invariant           Class = "invariant" // the nodes' event logs break a rule of replication
@@ -87,7 +89,8 @@ const (
 // reportOrder lists the classes in the order in which reports show them: first missing data, then
 // duplicated, phantom or misplaced data, and then anomalies that are usually consequences of those.
 var reportOrder = [...]Class{
-	LostWrite, LostTransaction, TornTransaction, SkippedMessage, HangingTransaction, Unseen, WeakAckLie, Stall, StuckGroup,
+	LostWrite, LostTransaction, TornTransaction, SkippedMessage, HangingTransaction, Unseen, WeakAckLie,
+	EarlyAck, Stall, StuckGroup,
 	Duplicate, DuplicateProcessing, Phantom, AbortedRead, PrecommittedRead, FencedCommit, UncommittedRead,
 	InconsistentOffsets, NonmonotonicSend, NonmonotonicKey, StaleRead, NonmonotonicPoll, PollSkip, WrongListOffset, TwoOwners,
 	StaleCommit, PhantomOffset, OffsetRegress, Reprocessed, RolledBackRead, ReplicaDivergence, Nonlinearizable, Invariant,
@@ -152,7 +155,7 @@ type Anomaly struct {
 	// Explanation is one sentence that a reader understands without the data.
 	Explanation string `json:"explanation"`
 
-	// The remaining fields describe an anomaly of the class Invariant.
+	// The remaining fields describe an anomaly of the class Invariant. EarlyAck has At, Node and Detail.
 
 	// Rule is the ID of the violated rule, such as "leader-completeness".
 	Rule string `json:"rule,omitempty"`
@@ -192,6 +195,8 @@ type Result struct {
 	Rules []RuleCount `json:"rules,omitempty"`
 	// Linearizability is set by a checker that decides it for the whole history.
 	Linearizability Linearizability `json:"linearizability,omitzero"`
+	// Acknowledgements is set by the checker that counts the copies on the nodes' disks.
+	Acknowledgements Acknowledgements `json:"acknowledgements,omitzero"`
 }
 
 // Examples counts the anomalies of one class, and keeps one of them.

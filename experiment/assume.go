@@ -122,6 +122,7 @@ func (partial *partialConfig) weakestGuarantee() (contract.Promise, error) {
 	weakest.Permitted, weakest.Permits = nil, nil //nolint:staticcheck // the deprecated field must be cleared too
 	// StableLeaderReads relies on the exemptions to tell when a log may shrink.
 	weakest.StableLeaderReads = false
+	weakest.Acked, weakest.Visible = &contract.Durability{}, contract.Durability{} // a bare history has no disk trace
 	if partial.known["groups"] == "" {
 		weakest.Groups = 0
 	}

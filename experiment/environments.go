@@ -35,10 +35,15 @@ func simEnvironment() Environment {
 			if err != nil {
 				return nil, nil, err
 			}
+			disks, err := newSimDiskTrace(c.Run)
+			if err != nil {
+				return nil, events.close, err
+			}
 			logFiles := newNodeLogs(c.Run, c.Trace)
 			cfg.Logs, cfg.Events = logFiles.handler, events.add
+			cfg.TraceDisk = disks.tracer
 			cluster, err := sim.New(cfg)
-			return cluster, func() error { return errors.Join(logFiles.close(), events.close()) }, err
+			return cluster, func() error { return errors.Join(logFiles.close(), events.close(), disks.close()) }, err
 		},
 	}
 }

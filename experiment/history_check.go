@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/workloads/log"
@@ -99,6 +100,10 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	input.History, input.NodeEvents, input.Err, input.Interrupted = run, run.Nodes, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)
+		input.UnverifiedFaults = m.Env == EnvExternal
+		if in.dir != nil {
+			disktrace.Attach(run, readDiskTrace(in.dir, m))
+		}
 		input.Swarm = slices.Contains(m.Nemesis, nemesis.Swarm)
 		res.Summary = summaryOf(m)
 		res.Settings = settingsOf(m)

@@ -20,8 +20,8 @@ import (
 const nodeEventsDir = "node-events"
 
 // collectEvents returns the collector for a real-time run, and a function to call after the cluster
-// has stopped. That function writes the run's event log, or else warns: a run without one is still
-// checked, from its history alone.
+// has stopped. That function writes the run's event log and disk trace, or else warns: a run without
+// them is still checked, from its history alone.
 func (c *ClusterConfig) collectEvents() (_ *eventlog.Collector, save func(), err error) {
 	if c.historyStart == nil {
 		return nil, func() {}, nil
@@ -33,6 +33,9 @@ func (c *ClusterConfig) collectEvents() (_ *eventlog.Collector, save func(), err
 	collector := eventlog.NewCollector(dir)
 	return collector, func() {
 		defer os.RemoveAll(dir)
+		if err := saveDiskTrace(c.Run, collector.Disks(), c.historyStart()); err != nil {
+			c.warn("the trace of the disks was not saved: " + judge.OneLine(err))
+		}
 		recording, err := collector.Finish(c.historyStart())
 		if err == nil && len(recording.Files) > 0 {
 			err = saveEventLog(recording, filepath.Join(dir, histories.EventsFile), c.Run.Path(histories.EventsFile))

@@ -22,6 +22,11 @@ type Promise struct {
 	// Copies is the number of replicas, including the leader, that have a message when it is
 	// acknowledged with ok. Both 0 and 1 mean only the leader.
 	Copies int
+	// Acked says on how many disks a message is at that time. With fewer, the acknowledgement is an
+	// early-ack. If it is nil, it is derived from Permitted: see WhenAcked.
+	Acked *Durability
+	// Visible says on how many disks a message is when a consumer can read it.
+	Visible Durability
 	// NoAcks means that producers use acks=0.
 	NoAcks bool
 	// AckersServe requires a node that acknowledges sends to also serve polls of that partition.

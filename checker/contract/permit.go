@@ -45,6 +45,7 @@ type Permit struct {
 	unaffectedParts *[]int32 // partitions that the permit does not cover; see Spare
 	settings        string   // the settings that it depends on, space-separated so that Permit stays comparable
 	limitsSeen      bool     // the anomaly must also be seen by Until, not only begin by then
+	ackCopies       int      // the copies of an acknowledged message, if a built-in rule states them
 }
 
 // Permits returns one permit for the anomaly class in each of the given periods.

@@ -43,19 +43,19 @@ func (s Storage) Destroys(d *Damage) bool {
 // OneCopy is the rule of a system that stores a message on one node of its group. It may be lost
 // when a node of the group is damaged.
 func OneCopy(s Storage) Rule {
-	return lossWhenDamaged(s, func(int) int { return 1 }, onlyReplicaDamaged)
+	return lossOfAllCopies(s, func(int) int { return 1 }, onlyReplicaDamaged)
 }
 
 // Copies is the rule of a system that acknowledges a message when k nodes of its group have it. It
 // may be lost when k nodes are damaged before one of them has caught up.
 func Copies(k int, s Storage) Rule {
-	return lossWhenDamaged(s, func(int) int { return k }, requiredReplicasDamaged)
+	return lossOfAllCopies(s, func(int) int { return k }, requiredReplicasDamaged)
 }
 
 // Majority is like Copies for a majority of the group, as in Raft. It assumes that a damaged node
 // does not vote before it has caught up. Otherwise, add WipedVoters.
 func Majority(s Storage) Rule {
-	return lossWhenDamaged(s, func(members int) int { return members/2 + 1 }, majorityDamaged)
+	return lossOfAllCopies(s, func(members int) int { return members/2 + 1 }, majorityDamaged)
 }
 
 // WipedVoters is the rule of a system with elections in which a damaged node votes again at once.
@@ -84,6 +84,19 @@ func Anytime(reason string, classes ...checker.Class) Rule {
 	return func(Facts) (all []Permit) {
 		for _, class := range classes {
 			all = append(all, Permits(class, reason, Always())...)
+		}
+		return all
+	}
+}
+
+// lossOfAllCopies is lossWhenDamaged for as many nodes as an acknowledgement requires. Its permits
+// record that number for Promise.WhenAcked.
+func lossOfAllCopies(s Storage, copies func(members int) int, exemption Definition) Rule {
+	rule := lossWhenDamaged(s, copies, exemption)
+	return func(f Facts) []Permit {
+		all := rule(f)
+		for i := range all {
+			all[i].ackCopies = copies(len(f.Members[all[i].Group]))
 		}
 		return all
 	}

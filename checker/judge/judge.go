@@ -68,6 +68,9 @@ type Input struct {
 	Faults []string
 	// Swarm means that the faults were chosen at random, so some may have had no effect.
 	Swarm bool
+	// UnverifiedFaults means that a user's script injected the faults, so a node that the history calls
+	// isolated need not have been.
+	UnverifiedFaults bool
 	// Timeout limits the total time of all checkers. If it is 0, only the context limits them.
 	Timeout time.Duration
 	// Err, if not nil, is the run's error, or the reason why the history cannot be trusted.
@@ -155,6 +158,7 @@ func (j *Judgement) Fill(s *Summary) {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
 	s.WaitingFor, s.Linearizability = j.waitingFor, j.Linearizability
+	s.Acknowledgements = j.measuredCopies()
 	s.Rules, s.Transactions, s.Exemptions = nil, j.txns, j.exemptions
 	if j.facts != nil {
 		s.Losses, s.LossesOmitted = lossRecords(j.facts.losses)
@@ -192,7 +196,8 @@ func Judge(ctx context.Context, in Input) Judgement {
 	if run.DeletesRecords() && !in.Promise.Retention.Removes {
 		in.Promise.Retention = contract.Retention{Removes: true, Bytes: -1, Age: -1} // only the deleted records may be missing
 	}
-	k, terms := in.Promise.After(contract.FactsOf(run.Events))
+	facts := contract.FactsOf(run.Events)
+	k, terms := in.Promise.After(facts)
 	terms.Silence, terms.Unserved = in.Promise.Silence(run.Events), in.Promise.Unserved(run.Events)
 	if in.Promise.StableLeaderReads {
 		terms.StableLeader = findStableLeaders(run, k).covers
@@ -203,6 +208,9 @@ func Judge(ctx context.Context, in Input) Judgement {
 	}
 	if limit := in.Promise.StepsDown; limit > 0 && len(rules.Checkers) > 0 {
 		rules.Checkers = append(slices.Clip(rules.Checkers), stepdown.New(limit))
+	}
+	if len(rules.Checkers) > 0 {
+		rules.Checkers = append(slices.Clip(rules.Checkers), in.copiesChecker(run, &facts))
 	}
 	if in.Promise.Compacts {
 		run = run.Compacted()

@@ -194,6 +194,10 @@ type Summary struct {
 	// guarantees. It is the zero value in a verdict that an older version stored.
 	Linearizability checker.Linearizability `json:"linearizability,omitzero"`
 
+	// Acknowledgements says how many copies the messages had when they were acknowledged. It is the zero
+	// value in a verdict that an older version stored.
+	Acknowledgements checker.Acknowledgements `json:"acknowledgements,omitzero"`
+
 	Losses        []LossRecord   `json:"losses,omitempty"`         // the first 100, forbidden ones first
 	LossesOmitted int            `json:"losses_omitted,omitempty"` // the number of losses not listed
 	Exemptions    []ExemptionUse `json:"exemptions,omitempty"`     // by name

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 const (
@@ -24,12 +25,12 @@ const (
 	maxBytesPerPass = 100e6
 )
 
-// compressOlder compresses histories and event logs, except for the newest keepBytes bytes of them.
+// compressOlder compresses histories, event logs and disk traces, except for the newest keepBytes bytes.
 // These files make up nearly all of a run, and compress to about a tenth.
 func compressOlder(runs []Run, now time.Time, keepBytes int64) error {
 	var seen, compressed int64
 	for _, r := range runs {
-		for _, name := range []string{histories.HistoryFile, histories.EventsFile} {
+		for _, name := range []string{histories.HistoryFile, histories.EventsFile, disktrace.FileName} {
 			info, err := os.Lstat(r.Path(name))
 			if err != nil || !info.Mode().IsRegular() {
 				continue

@@ -23,11 +23,14 @@ const stepDownMargin = 10 * time.Second
 // serializability for all KV api calls". Serializable reads and watches may be stale.
 func guarantee(c target.Config) (contract.Promise, error) {
 	rules := []contract.Rule{exempt.WithMechanism(damagedMajorityRule(c.Nodes)), memberReplacementRule, diskPanicRule}
+	committed := contract.Flushed.On(c.Nodes/2 + 1)
 	if c.Options[optNoFsync] == "true" {
+		committed = contract.Durability{}
 		rules = append(rules, noFsyncRule)
 	}
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Holes: true, CommittedScans: true, Permitted: contract.All(rules...),
+		Acked: &committed, Visible: committed,
 		// A follower waits up to two timeouts, and a vote may be split.
 		Replaces: 4*electionTimeout(c) + serverRequestTimeout,
 		// A leader checks once per timeout that a majority has responded since its last check

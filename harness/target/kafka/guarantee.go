@@ -58,6 +58,13 @@ func (s *settings) guarantee() contract.Promise {
 	} else {
 		p.Transactional = p.Offsets.Log // the same settings, with acks=all
 	}
+	p.Acked = new(contract.Cached.On(p.Copies))
+	if s.flushEveryMessage {
+		p.Acked.Synced = p.Copies
+	}
+	if s.elrEnabled() { // KIP-966: the high watermark does not advance while the ISR is below its minimum
+		p.Visible = contract.Cached.On(s.minISR)
+	}
 	p.Retention = s.retention()
 	expiry, _ := strconv.ParseInt(s.passthrough[optTxnExpiry], 10, 32) // 0 if it is not set
 	p.TxnExpiry = time.Duration(expiry) * time.Millisecond

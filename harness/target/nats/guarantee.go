@@ -33,8 +33,10 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	quorum := replicas/2 + 1
 	rules := []contract.Rule{contract.Copies(quorum, contract.Flushed).Named(quorumDamaged),
 		damagedQuorumRule(quorum), damagedReplicaRule}
+	committed := contract.Cached.On(quorum)
 	switch {
 	case c.Options[optSyncInterval] == syncAlways:
+		committed = contract.Flushed.On(quorum)
 	case replicas == 1:
 		rules = append(rules, unsyncedTailRule)
 	default:
@@ -42,7 +44,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	}
 	return contract.Promise{
 		Groups: 1, Copies: quorum, Replaces: maxFailoverTime, Holes: true, Resends: true, Permitted: contract.All(rules...),
-		StepsDown: maxStepDownTime, CommittedScans: true,
+		StepsDown: maxStepDownTime, CommittedScans: true, Acked: &committed, Visible: committed,
 		Unflushed: 30 * time.Second, // Linux's vm.dirty_expire_centisecs
 		Silences:  func(o contract.Outage) bool { return !o.Strike.Stops() || 2*o.Lately >= o.Members },
 	}, nil

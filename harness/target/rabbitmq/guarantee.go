@@ -20,7 +20,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		storage, majority = contract.Cached, streamMajorityDamaged
 	}
 	return contract.Promise{
-		Groups: 1, Copies: c.Nodes/2 + 1, Restarts: startTimeout,
+		Groups: 1, Copies: c.Nodes/2 + 1, Acked: new(storage.On(c.Nodes/2 + 1)), Restarts: startTimeout,
 		Permitted: contract.All(
 			exempt.WithMechanism(contract.Majority(storage).Named(majority)),
 			exempt.LaggingVoterRule(storage, laggingVoter), nodeReplacementRule, powerLossRule,

@@ -20,8 +20,10 @@ import (
 func guarantee(c target.Config) (contract.Promise, error) {
 	wait, waitAOF := intOption(c.Options, optWait), intOption(c.Options, optWaitAOF)
 	rules := []contract.Rule{forcedPromotionRule, exempt.WithMechanism(masterDiskLossRule), corruptAOFRule(c)}
+	synced := int(waitAOF) // WAIT confirms only that a replica has the write in memory
 	switch {
 	case c.Options[optAppendOnly] == "yes" && c.Options[optFsync] == fsyncAlways:
+		synced = max(synced, 1)
 	case waitAOF > 0: // other clients can read a write before it is fsynced
 		rules = append(rules, masterCrashRule(c, checker.RolledBackRead))
 	default:
@@ -38,6 +40,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		Unflushed: unflushed, SnapshotsOnly: c.Options[optAppendOnly] != "yes",
 		Groups: 1, Copies: int(max(wait+1, waitAOF)), Permitted: contract.All(rules...),
 		Silences:    func(o contract.Outage) bool { return needsReplicas || o.Led || !o.Strike.Stops() },
+		Acked:       new(contract.Flushed.On(synced)),
 		AckersServe: true,
 		Promoted:    true,
 		Resends:     true, // if an LREM is lost, its message is redelivered

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
 )
@@ -96,11 +97,11 @@ func (c *client) call(ctx context.Context, node string, req command) (*command, 
 }
 
 func (c *client) send(ctx context.Context, q queue, op *histories.Op) error {
-	request := remoting.Send(q.topic, q.id, encodeBody(op.Value, op.Bytes))
+	request := remoting.Send(q.topic, q.id, wire.EncodePayload(op.Value, op.Bytes))
 	if len(op.Msgs) > 0 {
 		var bodies [][]byte
 		for _, value := range op.Sent() {
-			bodies = append(bodies, encodeBody(value, op.Bytes))
+			bodies = append(bodies, wire.EncodePayload(value, op.Bytes))
 		}
 		request = remoting.SendBatch(q.topic, q.id, bodies)
 	}

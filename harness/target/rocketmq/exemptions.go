@@ -38,7 +38,7 @@ var (
 	}
 	slaveAhead = contract.Definition{
 		Name:      "rocketmq/slave-ahead",
-		Classes:   []checker.Class{checker.ReplicaDivergence, checker.WeakAckLie},
+		Classes:   []checker.Class{checker.ReplicaDivergence, checker.WeakAckLie, checker.EarlyAck},
 		Condition: "`master-slave`: the master loses data and restarts as master: until the end of the run",
 		Reason: "a slave that is ahead of its master does not truncate its log, and acknowledges data that it never " +
 			"received",

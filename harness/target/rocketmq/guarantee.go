@@ -93,6 +93,10 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		Replaces:  maxFailoverTime,
 		Permitted: contract.All(rule, consumerOffsetRule, diskFaultRule),
 	}
+	p.Acked = &contract.Durability{} // with transientStorePoolEnable, an unflushed copy is only in memory
+	if a.masterStorage == contract.Flushed && c.Mode != modeDLedger {
+		p.Acked = new(contract.Flushed.On(1))
+	}
 	p.Promoted = c.Mode == modeMasterSlave
 	p.AckersServe = c.Mode != modeMasterSlave // see unreadableQueueRule
 	if c.Mode == modeDLedger {

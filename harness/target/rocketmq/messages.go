@@ -7,18 +7,22 @@ import (
 	"net"
 	"strconv"
 
+	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
 )
 
 // This file encodes and decodes messages, as MessageDecoder.java does.
 
 // invalidValue is the value of a message that is corrupt, or that assay did not send.
-const invalidValue = -2
+const invalidValue = wire.CorruptValue
 
-// encodeBody returns the body of a message: its value in decimal, padded with spaces to size bytes.
-func encodeBody(value, size int64) []byte {
-	body := strconv.AppendInt(nil, value, 10)
-	return append(body, bytes.Repeat([]byte{' '}, max(0, int(size)-len(body)))...)
+// decodeBody returns the value in the body of a message. A topic may also hold the messages of an older
+// assay, whose bodies are the value in decimal, padded with spaces.
+func decodeBody(body []byte) int64 {
+	if value, err := strconv.ParseInt(string(bytes.TrimRight(body, " ")), 10, 64); err == nil {
+		return value
+	}
+	return wire.DecodePayload(body)
 }
 
 // Byte positions of the fields in a stored message. "Born" refers to the producer, and "store" to
@@ -56,9 +60,7 @@ func decodeMessages(p []byte, from, next int64) (all []histories.Message) {
 		if storedOffset := int64(binary.BigEndian.Uint64(p[posQueueOffset:])); storedOffset > from && storedOffset < next {
 			m.Offset = storedOffset
 		}
-		if value, err := strconv.ParseInt(string(bytes.TrimRight(body, " ")), 10, 64); err == nil {
-			m.Value = value
-		}
+		m.Value = decodeBody(body)
 		all, p, from = append(all, m), p[size:], m.Offset+1
 	}
 	return all

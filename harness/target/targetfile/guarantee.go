@@ -55,6 +55,8 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 		storage = contract.Cached
 	}
 	p.Copies = max(1, map[string]int{ackMajority: c.Nodes/2 + 1, ackAll: c.Nodes}[ackLevel])
+	p.Acked, p.Visible = new(storage.On(p.Copies)), contract.Durability{}
+	p.Acked.Auxiliary = ackLevel == ackAuxiliary
 	brokerRule := exempt.WithMechanism(contract.Copies(p.Copies, storage).Named(replicasDamaged))
 	auxiliaryRule := contract.Doubtful(exempt.WithMechanism(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
 	switch {

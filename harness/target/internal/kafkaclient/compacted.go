@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/kafkacodec"
 )
@@ -97,9 +98,11 @@ type keyWrite struct {
 const keyWriteFormat = "%d %d %t"
 
 func (w keyWrite) record() kmsg.Record {
+	header := fmt.Appendf(nil, keyWriteFormat+" ", w.key, w.value, w.tombstone)
+	header = append(header, wire.EncodePayload(w.value, 0)...) // the disks recognize this form
 	r := kmsg.Record{
 		Key:     fmt.Appendf(nil, "key-%d", w.key),
-		Headers: []kmsg.Header{{Key: clientID, Value: fmt.Appendf(nil, keyWriteFormat, w.key, w.value, w.tombstone)}},
+		Headers: []kmsg.Header{{Key: clientID, Value: header}},
 	}
 	if !w.tombstone {
 		r.Value = fmt.Appendf(nil, "value-%d", w.value)

@@ -90,6 +90,8 @@ func (c Config) Promise() contract.Promise {
 		Promoted:   c.Mode == MasterSlave,
 		Unflushed:  c.maxUnflushedTime(),
 
+		Acked:         new(c.whenAcked()),
+		Visible:       c.whenVisible(),
 		FencesWiped:   true,
 		Transactional: c.transactionalExemptions(),
 	}

@@ -1,0 +1,152 @@
+// Package copies counts the copies that each write had when it was acknowledged, and finds early-ack.
+// It uses only evidence of the harness: the trace of the disks, and the recorded faults.
+//
+// Each count has two bounds. The lower one counts the copies that were recognized, and is what a run
+// reports. The upper one also counts every copy that the evidence cannot rule out, and only it can
+// prove an anomaly. If the guarantee lies between the two, the message is not measured.
+package copies
+
+import (
+	"context"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// Requirement says how many nodes must have a message. Copies includes those that have it only in memory.
+type Requirement struct{ Copies, Written, Synced int }
+
+// limitedTo returns the requirement for a smaller quorum.
+func (r Requirement) limitedTo(nodes int) Requirement {
+	return Requirement{min(r.Copies, nodes), min(r.Written, nodes), min(r.Synced, nodes)}
+}
+
+// Removal is a period, in ns, in which a node may not have been a member of its replication group.
+type Removal struct {
+	Node        string
+	From, Until int64
+}
+
+// Checker holds the guarantee to check. It implements checker.Checker.
+type Checker struct {
+	Acked     Requirement // when a write is acknowledged
+	Visible   Requirement // when a consumer gets it
+	Auxiliary bool        // nodes outside the replication group store messages
+	NoAcks    bool        // producers use acks=0
+	Removals  []Removal
+	// UnverifiedFaults means that a fault need not have had its recorded effect.
+	UnverifiedFaults bool
+}
+
+var _ checker.Checker = Checker{}
+
+// Name implements checker.Checker.
+func (Checker) Name() string { return "copies" }
+
+// Check implements checker.Checker. A message that cannot be measured does not make the result
+// inconclusive: Result.Acknowledgements says so instead.
+func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
+	run := recorded.Of(h).Whole()
+	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, c.Auxiliary)}
+	for w := range finding.UntilCanceled(ctx, &s.findings, collectWrites(run)) {
+		if !s.checkAck(&w) {
+			s.checkFirstRead(&w)
+		}
+	}
+	result := s.findings.Result()
+	result.Acknowledgements = s.tally.summary(s.disks.problem)
+	return result
+}
+
+// check is the state of one call of Check.
+type check struct {
+	Checker
+	run      *recorded.Run
+	groups   map[int][]string
+	disks    *disks
+	findings finding.Set
+	tally    tally
+}
+
+// claim is a response that implies that a write had some copies.
+type claim struct {
+	*write
+	response
+	members []string // of the write's replication group; nil if they are unknown
+	need    Requirement
+}
+
+// shortfall is the proof that a claim was false.
+type shortfall struct {
+	kind     checker.Kind
+	required int
+	nodes    []string // those that can have had a copy
+}
+
+func (s *check) checkAck(w *write) (early bool) {
+	if !w.ack.happened() || s.NoAcks {
+		return false
+	}
+	c := s.newClaim(w, w.ack, s.Acked)
+	seen := s.disks.recognized(&c)
+	proof, doubt := s.disprove(&c, seen)
+	s.tally.add(seen, doubt)
+	if proof != nil {
+		s.tally.Early++
+		s.findings.Add(newAnomaly(&c, proof, "acknowledged"))
+	}
+	return proof != nil
+}
+
+func (s *check) checkFirstRead(w *write) {
+	if !w.firstRead.happened() || s.Visible == (Requirement{}) {
+		return
+	}
+	c := s.newClaim(w, w.firstRead, s.Visible)
+	if proof, _ := s.disprove(&c, s.disks.recognized(&c)); proof != nil {
+		s.tally.EarlyReads++
+		s.findings.Add(newAnomaly(&c, proof, "served to a consumer"))
+	}
+}
+
+func (s *check) newClaim(w *write, r response, need Requirement) claim {
+	c := claim{write: w, response: r, members: s.groups[histories.GroupOf(w.part, len(s.groups))], need: need}
+	if remaining := s.remainingMembers(&c); remaining < len(c.members) {
+		c.need = need.limitedTo(remaining/2 + 1)
+	}
+	return c
+}
+
+// remainingMembers counts the members that no fault removed between a request and its response.
+func (s *check) remainingMembers(c *claim) int {
+	remaining := len(c.members)
+	for _, node := range c.members {
+		for _, r := range s.Removals {
+			if r.Node == node && r.From <= c.at && c.sent <= r.Until {
+				remaining--
+				break
+			}
+		}
+	}
+	return remaining
+}
+
+// disprove returns the proof that a claim is false, or nil. The doubt says why seen, its recognized
+// copies, are no measurement.
+func (s *check) disprove(c *claim, seen count) (*shortfall, doubt) {
+	proof, why := s.disks.disprove(c, seen)
+	if seen.written < c.need.Copies && !s.UnverifiedFaults {
+		if isolated := disproveByIsolation(s.run.Timeline, c); isolated != nil {
+			proof = isolated
+		}
+	}
+	switch {
+	case !seen.anywhere:
+		return proof, unrecognized
+	case proof != nil:
+		return proof, noDoubt
+	}
+	return nil, why
+}

@@ -1,0 +1,194 @@
+package copies
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
+)
+
+// doubt is a reason why a node may have had a copy that was not recognized in time.
+type doubt uint8
+
+// Later doubts take precedence, because they explain the earlier ones.
+const (
+	noDoubt        doubt = iota
+	otherEncoding        // another write may have contained the message
+	maybeLost            // the copy may or may not have survived a fault
+	inMemory             // the node need not write its copy
+	mappedFile           // writes through mmap are seen late
+	uncertainClock       // the copy was made within the clock error of the response
+	missedSyncs          // some system calls could not be intercepted
+	storedEarlier        // the message was on a disk before its first recorded request
+	traceGap             // the disk was not recorded at that time
+	unrecognized         // no write contained the message
+	doubtCount
+)
+
+// kafkaIndex matches the files that Kafka maps. They hold only offsets, positions and timestamps.
+var kafkaIndex = regexp.MustCompile(`(^|/)\d{20}\.(time)?index(\.[a-z]+)?$`)
+
+// disks answers questions about a run's disk trace.
+type disks struct {
+	all        []disk
+	problem    string // why there are none
+	clockError int64
+	auxiliary  bool
+}
+
+type disk struct {
+	*disktrace.Disk
+	mapsData bool // a mapped file may hold messages
+}
+
+func newDisks(run *recorded.Run, auxiliary bool) *disks {
+	trace := disktrace.Of(run)
+	if trace.Problem != "" {
+		return &disks{problem: trace.Problem}
+	}
+	notedUnused := slices.ContainsFunc(run.Events.Notes, func(n histories.Noted) bool { return n.Note == histories.NoteDiskUnused })
+	wasWritten := slices.ContainsFunc(trace.Disks, func(d *disktrace.Disk) bool {
+		return len(d.WritesBetween(run.LoadFrom, disktrace.Never)) > 0
+	})
+	if notedUnused || !wasWritten {
+		return &disks{problem: disksUnused}
+	}
+	ds := &disks{clockError: trace.ClockError, auxiliary: auxiliary}
+	for _, d := range trace.Disks {
+		mapsData := slices.ContainsFunc(d.Files, func(f disktrace.File) bool { return f.Mapped && !kafkaIndex.MatchString(f.Path) })
+		ds.all = append(ds.all, disk{d, mapsData})
+	}
+	return ds
+}
+
+// count holds the copies of a message that were recognized by the time of a response.
+type count struct {
+	written, synced int
+	anywhere        bool // some disk had it at some time
+	mapped          bool // written is too low, because a copy is in a mapped file
+}
+
+func (ds *disks) recognized(c *claim) (n count) {
+	for _, d := range ds.all {
+		stored, ok := d.Copy(c.value, c.sent-ds.clockError)
+		if !ok {
+			continue
+		}
+		n.anywhere = true
+		n.mapped = n.mapped || stored.Mapped
+		if stored.Written <= c.at-ds.clockError {
+			n.written++
+		}
+		if stored.Synced <= c.at-ds.clockError {
+			n.synced++
+		}
+	}
+	return n
+}
+
+// disprove returns the proof that too few disks can have had a message. Without one, the doubt says why
+// seen, the recognized copies, fall short of the claim.
+func (ds *disks) disprove(c *claim, seen count) (*shortfall, doubt) {
+	if ds.problem != "" {
+		return nil, traceGap
+	}
+	why := noDoubt
+	if seen.written < c.need.Written {
+		var nodes []string
+		if nodes, why = ds.possibleHolders(c, ds.mayHaveWritten); len(nodes) < c.need.Written {
+			return &shortfall{kind: checker.NotWritten, required: c.need.Written, nodes: nodes}, noDoubt
+		}
+	} else if seen.written < c.need.Copies {
+		why = inMemory
+	}
+	if seen.mapped { // only its syncs are reported
+		why = noDoubt
+	}
+	if seen.synced < c.need.Synced {
+		var nodes []string
+		if nodes, why = ds.possibleHolders(c, ds.mayHaveSynced); len(nodes) < c.need.Synced {
+			return &shortfall{kind: checker.NotSynced, required: c.need.Synced, nodes: nodes}, noDoubt
+		}
+	}
+	return nil, why
+}
+
+// possibleHolders returns the nodes that cannot be shown to have lacked a message, and the main doubt
+// about them.
+func (ds *disks) possibleHolders(c *claim, mayHold func(disk, *claim) (bool, doubt)) (nodes []string, why doubt) {
+	for _, node := range c.members {
+		if !slices.ContainsFunc(ds.all, func(d disk) bool { return d.Node == node }) {
+			nodes, why = append(nodes, node), traceGap
+		}
+	}
+	// If one disk had the message before its request, the period to search is unknown on all of them.
+	predatesRequest := slices.ContainsFunc(ds.all, func(d disk) bool {
+		sightings := d.Sightings(c.value)
+		return len(sightings) > 0 && d.Writes[sightings[0].Write].At < c.sent-ds.clockError
+	})
+	for _, d := range ds.all {
+		mayBeReplica := ds.auxiliary || c.members == nil || slices.Contains(c.members, d.Node)
+		if !mayBeReplica && len(d.Sightings(c.value)) == 0 {
+			continue
+		}
+		possible, reason := mayHold(d, c)
+		if !d.Covers(c.sent-ds.clockError, c.at+ds.clockError) {
+			possible, reason = true, traceGap
+		} else if predatesRequest {
+			possible, reason = true, storedEarlier
+		}
+		if possible {
+			nodes, why = append(nodes, d.Node), max(why, reason)
+		}
+	}
+	return nodes, why
+}
+
+func (ds *disks) mayHaveWritten(d disk, c *claim) (bool, doubt) {
+	possible, why := ds.mayHaveStored(d, c, func(w *disktrace.Write) int64 { return w.At })
+	switch {
+	case possible:
+		return true, why
+	case d.mapsData:
+		return true, mappedFile
+	}
+	storesMessages := slices.ContainsFunc(ds.all, disk.HasMessages)
+	return !storesMessages, inMemory
+}
+
+// mayHaveSynced needs no exception for mapped files: their pages reach the disk before a sync returns.
+func (ds *disks) mayHaveSynced(d disk, c *claim) (bool, doubt) {
+	possible, why := ds.mayHaveStored(d, c, func(w *disktrace.Write) int64 { return w.Synced })
+	if !possible && d.Blind != "" {
+		return true, missedSyncs
+	}
+	return possible, why
+}
+
+// mayHaveStored reports whether a write that can contain a message was done by the time of the response.
+//
+// Any write since the request can contain it, compressed or encrypted. The exception is a write of
+// other recognized messages to a file in which this message is recognized later.
+func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) int64) (bool, doubt) {
+	earliest, latest := c.at-ds.clockError, c.at+ds.clockError
+	var plainFiles []int32
+	for _, s := range d.Sightings(c.value) {
+		switch w := &d.Writes[s.Write]; {
+		case doneAt(w) <= latest && doneAt(w) > earliest:
+			return true, uncertainClock
+		case doneAt(w) <= latest && w.MaybeLost:
+			return true, maybeLost
+		case doneAt(w) <= latest:
+			return true, noDoubt
+		case w.At+ds.clockError < c.quoted: // a later write may be that of the quoting request
+			plainFiles = append(plainFiles, w.File)
+		}
+	}
+	return slices.ContainsFunc(d.WritesBetween(c.sent-ds.clockError, latest), func(w disktrace.Write) bool {
+		holdsOnlyOthers := w.HasMessages && slices.Contains(plainFiles, w.File)
+		return doneAt(&w) <= latest && !holdsOnlyOthers
+	}), otherEncoding
+}

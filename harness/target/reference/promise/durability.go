@@ -1,0 +1,30 @@
+package promise
+
+import "github.com/assay-project/assay/checker/contract"
+
+// whenAcked returns where a message is when it is acknowledged with the configured acks.
+func (c *Config) whenAcked() contract.Durability {
+	if c.Mode != DLedger && c.Acks != "all" {
+		return c.storedOn(1)
+	}
+	return c.storedOn(c.commitQuorum())
+}
+
+// whenVisible returns where a message is when a consumer can read it.
+func (c *Config) whenVisible() contract.Durability {
+	if c.Visible == Appended || c.Mode == MasterSlave && c.OnTimeout == Degrade {
+		return contract.Durability{}
+	}
+	return c.storedOn(c.commitQuorum())
+}
+
+// storedOn applies the flush policy to a number of replicas.
+func (c *Config) storedOn(replicas int) contract.Durability {
+	switch c.Flush {
+	case Sync:
+		return contract.Flushed.On(replicas)
+	case Leader:
+		return contract.Durability{Written: replicas, Synced: 1}
+	}
+	return contract.Cached.On(replicas)
+}
