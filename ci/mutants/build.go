@@ -69,6 +69,7 @@ type builtMutant struct {
 	buildFlags     []string // go command flags that apply the mutation
 	inSharedBinary bool     // the mutant must be selected with mutantEnvVar
 	journal        *journal
+	checkBlackBox  runChecker // nil: runs get no black-box verdict
 	err            error
 }
 

@@ -47,6 +47,8 @@ type result struct {
 	Survived bool `json:"survived,omitempty"`
 	// Unexpected describes a problem with this result. If it is not empty, the command fails.
 	Unexpected string `json:"unexpected,omitempty"`
+	// BlackBox is the result without event logs. It is nil unless a run caught the mutant with them.
+	BlackBox *blackBoxResult `json:"black_box,omitempty"`
 }
 
 // evaluate tries to catch a mutant, and compares the result with its expectation.
@@ -119,11 +121,15 @@ func (t *tool) catchWithRuns(ctx context.Context, m *mutant, r *result) error {
 	if b.err != nil {
 		return b.err
 	}
-	b.journal = t.journal
+	b.journal, b.checkBlackBox = t.journal, t.checkBlackBox
+	unmodified := t.unmodifiedBroker(shared)
 	for _, a := range attempts {
-		runs, caught, err := t.runUntilCaught(ctx, &b, shared, a.seedSet)
+		runs, caught, err := t.runUntilCaught(ctx, &b, unmodified, a.seedSet)
 		if err != nil {
 			return err
+		}
+		if caught {
+			r.BlackBox = t.catchAsBlackBox(ctx, &b, unmodified, a, runs)
 		}
 		if a.status == byStandardSeeds {
 			runs = append(r.StandardRuns, runs...)
@@ -143,15 +149,19 @@ func (t *tool) catchWithRuns(ctx context.Context, m *mutant, r *result) error {
 	return nil
 }
 
-// runUntilCaught runs the seeds until one has a violation with the mutant, and none without it.
-func (t *tool) runUntilCaught(ctx context.Context, b *builtMutant, shared sharedBinary, set seedSet) (runs []outcome, caught bool, err error) {
-	unmodified := &builtMutant{
+func (t *tool) unmodifiedBroker(shared sharedBinary) *builtMutant {
+	return &builtMutant{
 		mutant:         &mutant{ID: unmodifiedID},
 		dir:            filepath.Join(t.dir, unmodifiedID),
 		binary:         shared.binary,
 		inSharedBinary: true,
 		journal:        t.journal,
+		checkBlackBox:  t.checkBlackBox,
 	}
+}
+
+// runUntilCaught runs the seeds until one has a violation with the mutant, and none without it.
+func (t *tool) runUntilCaught(ctx context.Context, b, unmodified *builtMutant, set seedSet) (runs []outcome, caught bool, err error) {
 	for _, seed := range set.seeds {
 		if ctx.Err() != nil {
 			break
@@ -194,6 +204,9 @@ func (r *result) explain(m *mutant) {
 	case expected == byStandardSeeds:
 		r.Survived = true
 		r.Reason = fmt.Sprintf("seed %d no longer catches it, nor does another: %s", m.Seed, outcomes)
+		if !slices.ContainsFunc(r.StandardRuns, func(o outcome) bool { return o.Seed == m.Seed }) {
+			r.Reason = fmt.Sprintf("its recorded seed %d was not tried, and no other catches it: %s", m.Seed, outcomes)
+		}
 	case expected == byTargetedRun && allPassed(r.TargetedRuns):
 		// The targeted run is designed to expose the bug, so valid or permitted is a wrong verdict.
 		r.Unexpected = "its targeted run ended with " + summarizeOutcomes(r.TargetedRuns) + ": the checkers miss the bug, or the run does not trigger it"

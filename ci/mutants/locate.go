@@ -6,7 +6,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,6 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -57,7 +55,12 @@ func (t *tool) measureLocations(ctx context.Context, dir string, all []*mutant, 
 		if len(runs) == 0 {
 			continue
 		}
-		run, blackBox, err := checkWithoutEventLogs(ctx, filepath.Dir(runs[0]), filepath.Join(dir, m.ID, "outside"))
+		runDir := filepath.Dir(runs[0])
+		run, err := readRun(runDir)
+		if err != nil {
+			return fmt.Errorf("%s: %w", m.ID, err)
+		}
+		blackBox, err := checkWithoutEventLogs(ctx, replay.Outside(run), runDir, filepath.Join(dir, m.ID, "outside"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
 		}
@@ -109,31 +112,6 @@ func (t *tool) recordDamage(ctx context.Context, dir string, all []*mutant) erro
 
 func caughtWithDamage(o outcome) bool {
 	return o.Exit == judge.ExitInvalid && slices.ContainsFunc(slices.Concat(o.Classes, o.Permitted), damagesData)
-}
-
-// checkWithoutEventLogs checks a copy of a run in which the event logs are replaced by state
-// samples, as an external observer would take them. It returns the original run and the summary of
-// the copy.
-func checkWithoutEventLogs(ctx context.Context, from, to string) (*recorded.Run, *judge.Summary, error) {
-	original, err := experiment.Standard().Judge(ctx, from, experiment.JudgeOptions{})
-	if err != nil {
-		return nil, nil, err
-	}
-	var history bytes.Buffer
-	manifest, err := os.ReadFile(filepath.Join(from, histories.ManifestFile))
-	if err := errors.Join(err, histories.Write(&history, replay.Outside(original.Recorded()))); err != nil {
-		return nil, nil, err
-	}
-	err = errors.Join(writeFile(filepath.Join(to, histories.ManifestFile), manifest),
-		writeFile(filepath.Join(to, histories.HistoryFile), history.Bytes()))
-	if err != nil {
-		return nil, nil, err
-	}
-	blackBox, err := experiment.Standard().Judge(ctx, to, experiment.JudgeOptions{})
-	if err != nil {
-		return nil, nil, err
-	}
-	return original.Recorded(), &blackBox.Summary, nil
 }
 
 // add scores the first cause whose damage the event logs show, and returns a line about it.

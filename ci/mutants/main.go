@@ -21,21 +21,23 @@ const standardSeedCount = 40
 // tool holds the options and the state of one invocation. Its standard seed set is the simulated
 // runs with random faults that are the same for every broker mutant.
 type tool struct {
-	root        string    // module root
-	allMutants  []*mutant // includes the unselected mutants
-	standardSet seedSet
-	jobs        int           // number of mutants that are evaluated in parallel
-	timeLimit   time.Duration // 0 means no limit
-	keepDir     string        // directory for binaries and runs; if empty, they are removed
-	out         string        // if set, the results are written to out.json and out.md
-	exhaustive  bool          // try the standard seeds on every broker mutant, whatever is expected of it
-	recordSeeds bool          // write the catching seeds to seedsFile
+	root           string    // module root
+	allMutants     []*mutant // includes the unselected mutants
+	standardSet    seedSet
+	jobs           int           // number of mutants that are evaluated in parallel
+	timeLimit      time.Duration // 0 means no limit
+	keepDir        string        // directory for binaries and runs; if empty, they are removed
+	out            string        // if set, the results are written to out.json and out.md
+	exhaustive     bool          // try the standard seeds on every broker mutant, whatever is expected of it
+	recordSeeds    bool          // write the catching seeds to seedsFile
+	searchBlackBox bool          // try the standard seeds until one catches the mutant as a black box
 
-	dir     string                       // working directory
-	shared  func() (sharedBinary, error) // builds on the first call
-	tests   *testRunner
-	journal *journal
-	control control
+	dir           string                       // working directory
+	shared        func() (sharedBinary, error) // builds on the first call
+	tests         *testRunner
+	journal       *journal
+	control       control
+	checkBlackBox runChecker
 }
 
 func main() {
@@ -48,7 +50,7 @@ func main() {
 }
 
 func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
-	var t tool
+	t := tool{checkBlackBox: checkBlackBox}
 	var sel selection
 	fl := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	flags := fl.String("battery", "--nemesis swarm --time 60s", "flags of assay run for the standard seed set")
@@ -64,6 +66,7 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
 	fl.BoolVar(&sel.requireRecordedSeed, "replay", false, "leave out the broker mutants that have no recorded seed")
 	fl.BoolVar(&t.exhaustive, "exhaustive", false, "also try the standard seeds on mutants that they are not expected to catch")
 	fl.BoolVar(&t.recordSeeds, "note", false, "like -exhaustive, and write the catching seeds to ci/mutants/"+seedsFile)
+	fl.BoolVar(&t.searchBlackBox, "black-box", false, "like -exhaustive, and continue until a standard seed catches the mutant without event logs")
 	scores := fl.String("note-from", "", "like -note, but run nothing and read the score files that match this `pattern`")
 	list := fl.Bool("list", false, "list the mutants, and run nothing")
 	buildDir := fl.String("build", "", "only build, in this folder")
@@ -74,7 +77,7 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
 	}
 	sel.globs = fl.Args()
 	t.standardSet = seedSet{flags: strings.Fields(*flags), seeds: seedRange(*first, *seeds)}
-	t.exhaustive = t.exhaustive || t.recordSeeds
+	t.exhaustive = t.exhaustive || t.recordSeeds || t.searchBlackBox
 	var err error
 	if t.root, err = moduleRoot(); err != nil {
 		return err

@@ -81,9 +81,16 @@ func (t *tool) evaluateAll(ctx context.Context, all []*mutant, stdout io.Writer)
 // scoreOf returns the score of the selected mutants, of which some may have no result.
 func (t *tool) scoreOf(selected []*mutant, results []result, elapsed time.Duration) score {
 	results = slices.SortedFunc(slices.Values(results), func(a, b result) int { return cmp.Compare(a.ID, b.ID) })
-	significanceAmong(t.allMutants).checkSurvivors(results)
+	// The tolerated number of survivors assumes all standard seeds.
+	isShortSearch := t.searchBlackBox && len(t.standardSet.seeds) < standardSeedCount
+	if !isShortSearch {
+		significanceAmong(t.allMutants).checkSurvivors(results)
+	}
 	s := computeScore(results, elapsed)
-	s.Unmodified, s.Violations = t.control.summary()
+	t.control.addTo(&s)
+	if t.searchBlackBox {
+		s.BlackBox.SearchedSeeds = len(t.standardSet.seeds)
+	}
 	for _, m := range selected {
 		if !slices.ContainsFunc(results, func(r result) bool { return r.ID == m.ID }) {
 			s.Skipped = append(s.Skipped, m.ID)

@@ -29,10 +29,12 @@ type score struct {
 	Results          []result `json:"results"`
 	Violations       []string `json:"violations,omitempty"` // assay arguments that produce a violation on the unmodified broker
 	Skipped          []string `json:"left_out,omitempty"`   // mutants without a result, because of the time limit or an interruption
+
+	BlackBox blackBoxScore `json:"black_box"`
 }
 
 func computeScore(results []result, elapsed time.Duration) score {
-	s := score{Seconds: elapsed.Seconds(), Results: results}
+	s := score{Seconds: elapsed.Seconds(), Results: results, BlackBox: computeBlackBoxScore(results)}
 	var seeds []int
 	statusCounts := make(map[string]int) // broker mutants only
 	for _, r := range results {
@@ -63,7 +65,13 @@ func (s *score) failures() error {
 	for _, args := range s.Violations {
 		errs = append(errs, fmt.Errorf("the unmodified broker violates its guarantee: assay %s", args))
 	}
+	for _, args := range s.BlackBox.Violations {
+		errs = append(errs, fmt.Errorf("the unmodified broker is INVALID as a black box: assay %s", args))
+	}
 	for _, r := range s.Results {
+		if r.BlackBox != nil && r.BlackBox.Error != "" {
+			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.BlackBox.Error))
+		}
 		if r.Unexpected != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.Unexpected))
 		}
@@ -89,6 +97,9 @@ func (s *score) writeMarkdown(w io.Writer) {
 	if s.Unmodified != "" {
 		fmt.Fprintf(w, "The catching runs on the unmodified broker: %s.\n", s.Unmodified)
 	}
+	if s.BrokerMutants > 0 {
+		s.writeBlackBoxSummary(w)
+	}
 	for _, r := range s.Results {
 		if r.Survived {
 			fmt.Fprintf(w, "%s has a recorded seed, but was not caught.\n", r.ID)
@@ -98,13 +109,14 @@ func (s *score) writeMarkdown(w io.Writer) {
 		fmt.Fprintf(w, "The score is incomplete: %d of %d mutants were skipped.\n", len(s.Skipped), len(s.Skipped)+len(s.Results))
 	}
 	fmt.Fprintf(w, "Time: %v.\n\n", (time.Duration(s.Seconds) * time.Second).String())
-	fmt.Fprintln(w, "| Mutant | Bug | Caught by | Seeds | Result |\n|---|---|---|---|---|")
+	fmt.Fprintln(w, "| Mutant | Bug | Caught by | Seeds | Result | As a black box |\n|---|---|---|---|---|---|")
 	for _, r := range s.Results {
 		seeds, detail := "", cmp.Or(r.Reason, strings.Join(r.Classes, ", "))
 		if r.Seeds > 0 {
 			seeds = fmt.Sprint(r.Seeds)
 		}
-		fmt.Fprintf(w, "| %s | %s | %s | %s | %s |\n", r.ID, escapeCell(r.Breaks), r.Status, seeds, escapeCell(detail))
+		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s |\n",
+			r.ID, escapeCell(r.Breaks), r.Status, seeds, escapeCell(detail), escapeCell(r.BlackBox.describe()))
 	}
 }
 

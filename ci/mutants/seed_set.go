@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -29,6 +30,9 @@ type outcome struct {
 	Reason    string   `json:"why,omitempty"`       // explains an unknown verdict or an error
 	Reproduce string   `json:"reproduce,omitempty"`
 	Seconds   float64  `json:"seconds"`
+	// BlackBox is the outcome of the same run without event logs. A mutant's run has one only if it
+	// has a violation with them.
+	BlackBox *outcome `json:"black_box,omitempty"`
 }
 
 // hasVerdict reports whether assay completed and checked the run.
@@ -48,7 +52,8 @@ func (b *builtMutant) runSeed(ctx context.Context, flags []string, seed uint64) 
 	o := b.execute(ctx, flags, seed)
 	// Ctrl-C may end the run before it ends ctx, and the verdict is then UNKNOWN.
 	completed := o.hasVerdict() && o.Exit != judge.ExitUnknown && ctx.Err() == nil
-	if completed {
+	_, blackBoxErr := o.isInvalidAsBlackBox()
+	if completed && blackBoxErr == nil {
 		b.journal.save(b, args, o)
 	}
 	return o
@@ -57,6 +62,10 @@ func (b *builtMutant) runSeed(ctx context.Context, flags []string, seed uint64) 
 // execute runs `assay run` with the mutant and one seed.
 func (b *builtMutant) execute(ctx context.Context, flags []string, seed uint64) outcome {
 	cmd := series.Command{Path: b.binary, Timeout: runTimeout, Grace: time.Second}
+	isControl := b.ID == unmodifiedID
+	if isControl {
+		flags = slices.Concat(flags, []string{"--keep", "always"}) // for the black-box check
+	}
 	cmd.Args = runArgs(slices.Concat([]string{"--json", "--store", filepath.Join(b.dir, "runs")}, flags), seed)
 	if b.inSharedBinary {
 		cmd.Env = []string{mutantEnvVar + "=" + b.ID}
@@ -72,7 +81,33 @@ func (b *builtMutant) execute(ctx context.Context, flags []string, seed uint64) 
 		}
 		return o
 	}
-	o.Reproduce, o.Reason = s.Reproduce, cmp.Or(s.Error, strings.Join(s.Unknown, "; "))
+	o.Reproduce = s.Reproduce
+	o.setVerdict(&s)
+	needsBlackBoxVerdict := isControl || o.Exit == judge.ExitInvalid
+	if needsBlackBoxVerdict && b.checkBlackBox != nil {
+		o.BlackBox = b.blackBoxOutcome(ctx, s.Run, seed)
+		if allPassed([]outcome{o, *o.BlackBox}) {
+			_ = os.RemoveAll(s.Run) // only saves space
+		}
+	}
+	return o
+}
+
+// blackBoxOutcome checks the run in dir again, as a black box.
+func (b *builtMutant) blackBoxOutcome(ctx context.Context, dir string, seed uint64) *outcome {
+	start := time.Now()
+	s, err := b.checkBlackBox(ctx, dir)
+	o := &outcome{Seed: seed, Seconds: time.Since(start).Seconds()}
+	if err != nil {
+		o.Exit, o.Reason = judge.ExitError, err.Error()
+		return o
+	}
+	o.setVerdict(s)
+	return o
+}
+
+func (o *outcome) setVerdict(s *judge.Summary) {
+	o.Exit, o.Reason = s.Exit, cmp.Or(s.Error, strings.Join(s.Unknown, "; "))
 	for _, a := range s.Anomalies {
 		if a.Permitted {
 			o.Permitted = append(o.Permitted, string(a.Class))
@@ -80,7 +115,6 @@ func (b *builtMutant) execute(ctx context.Context, flags []string, seed uint64) 
 			o.Classes = append(o.Classes, string(a.Class))
 		}
 	}
-	return o
 }
 
 // seedSet is a set of runs that differ only in their seeds.
