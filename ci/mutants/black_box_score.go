@@ -18,7 +18,7 @@ type blackBoxResult struct {
 	Seed    uint64    `json:"seed,omitempty"` // of the catching run
 	Classes []string  `json:"classes,omitempty"`
 	Runs    []outcome `json:"runs,omitempty"`  // the standard seeds that only this score needed
-	Error   string    `json:"error,omitempty"` // fails the command
+	Error   string    `json:"error,omitempty"` // why a run could not be checked
 }
 
 // catchAsBlackBox scores the last of the runs, which caught the mutant with event logs. A search

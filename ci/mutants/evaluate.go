@@ -194,6 +194,8 @@ func (r *result) explain(m *mutant) {
 	switch expected := m.expectation(); {
 	case caught && expected == equivalent:
 		r.Unexpected = "it was caught, so it is not equivalent"
+	case r.BlackBox != nil && r.BlackBox.Error != "":
+		r.Unexpected = r.BlackBox.Error
 	case caught:
 	case expected == equivalent:
 		r.Status, r.Reason = equivalent, m.Equivalent

@@ -30,8 +30,8 @@ run=$ASSAY_MUTANT/$5/$seed
 echo $run >>"$0.log"
 case $run in
 crashes/*|unmodified/crash/*) exit 2;;
-` + violations + `) echo '{"verdict":"invalid","exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
-*) echo '{"verdict":"valid","exit":0}';;
+` + violations + `) echo '{"run":"'$0.runs/$run'","verdict":"invalid","exit":3,"anomalies":[{"class":"lost-write"},{"class":"stall","permitted":true}]}'; exit 3;;
+*) echo '{"run":"'$0.runs/$run'","verdict":"valid","exit":0}';;
 esac
 `
 	require.NoError(t, os.WriteFile(shared.binary, []byte(script), 0o755))

@@ -69,9 +69,6 @@ func (s *score) failures() error {
 		errs = append(errs, fmt.Errorf("the unmodified broker is INVALID as a black box: assay %s", args))
 	}
 	for _, r := range s.Results {
-		if r.BlackBox != nil && r.BlackBox.Error != "" {
-			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.BlackBox.Error))
-		}
 		if r.Unexpected != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", r.ID, r.Unexpected))
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/experiment/series"
@@ -19,6 +20,8 @@ type mutantScore struct {
 	// Violations are the commands that violated a guarantee on the unmodified broker.
 	Violations []string
 	Skipped    []string `json:"left_out"`
+	// BlackBox has the commands whose runs of the unmodified broker are INVALID without event logs.
+	BlackBox struct{ Violations []string } `json:"black_box"`
 }
 
 // readMutantScore returns an outcome for each mutant. A mutant that unexpectedly survives is a
@@ -31,7 +34,7 @@ func (it *workItem) readMutantScore(out *series.Output) ([]outcome, error) {
 	if len(s.Results)+len(s.Skipped) == 0 {
 		return nil, fmt.Errorf("%s without a mutant", out.Status)
 	}
-	all := s.violations()
+	all := append(s.violations(), s.falseAlarms()...)
 	unexpected := len(all)
 	for _, r := range s.Results {
 		o := outcome{Name: r.ID, Mode: "mutants", Kind: series.Pass, HasSeed: r.Expectation == "battery"}
@@ -53,6 +56,19 @@ func (it *workItem) readMutantScore(out *series.Output) ([]outcome, error) {
 		return nil, fmt.Errorf("%s, but its score has %d unexpected results", out.Status, unexpected)
 	}
 	return all, nil
+}
+
+// falseAlarms returns a harness error for each run that is INVALID only without its event logs.
+func (s *mutantScore) falseAlarms() (all []outcome) {
+	for _, v := range s.BlackBox.Violations {
+		if !slices.Contains(s.Violations, v) {
+			all = append(all, outcome{
+				Name: "black-box control", Mode: "mutants", Kind: series.Error,
+				Reason: "the unmodified broker is INVALID without its event logs: assay " + v,
+			})
+		}
+	}
+	return all
 }
 
 func (s *mutantScore) violations() (all []outcome) {
