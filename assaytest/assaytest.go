@@ -49,9 +49,9 @@ const StoreEnv = "ASSAY_STORE"
 // exactly.
 const ReplayEnv = "ASSAY_REPLAY"
 
-// Run runs an experiment, checks its history and returns the result. A pass logs one line, with the
-// acknowledged and lost messages, the faults, and linearizability. Notes follow it, such as on a
-// part of the plan that the environment could not run.
+// Run runs an experiment, checks its history and returns the result. A pass logs the acknowledged and
+// lost messages, the faults, linearizability, and the copies that each acknowledgement had. Notes
+// follow, such as on a part of the plan that the environment could not run.
 //
 // The test fails if the harness fails, the run is inconclusive, or it has anomalies that no option
 // accepts. The failure message has the cause, the report's path and a command to rerun the test.
@@ -90,7 +90,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		fail(t, o, out)
 		return out.res
 	}
-	t.Logf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s))
+	t.Log(passMessage(s))
 	for _, warning := range out.res.Warnings {
 		t.Logf("assay: note: %s", warning)
 	}
@@ -134,7 +134,7 @@ func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experi
 		t.Fatalf("assay: %s=%s: %v", ReplayEnv, path, cmp.Or(out.stopped, out.err))
 	}
 	if s := &out.res.Summary; o.accepts(s) {
-		t.Logf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s))
+		t.Log(passMessage(s))
 	} else {
 		fail(t, o, out)
 	}

@@ -63,7 +63,8 @@ func TestSeedSelection(t *testing.T) {
 		return string(out)
 	}
 	seedPattern := regexp.MustCompile(`=== ATTR +TestSeedSelection seed (\d+)\n +\S+ assay: seed (\d+): ` +
-		`valid, \d+ acknowledged, 0 lost, 0 faults, linearizable \([\d,]+ operations\)\n--- PASS`)
+		`valid, \d+ acknowledged, 0 lost, 0 faults, linearizable \([\d,]+ operations\)\n` +
+		` +when acknowledged, each of \d+ messages was written on at least \d nodes? and synced on at least \d\n`)
 	first := run(childEnv + "=none")
 	randomSeeds := seedPattern.FindStringSubmatch(first)
 	require.Len(t, randomSeeds, 3, first)

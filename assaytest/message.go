@@ -80,6 +80,12 @@ func (m *message) addText(paragraph string) {
 // addLine adds a value that must stay on one line, such as a path or a command.
 func (m *message) addLine(label, value string) { *m = append(*m, label+": "+value) }
 
+// passMessage describes a result that passes the test.
+func passMessage(s *judge.Summary) string {
+	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
+	return strings.Join(m, "\n")
+}
+
 // failureMessage explains why a result fails the test, and how to rerun it.
 func failureMessage(t *testing.T, o *options, out outcome) string {
 	s := &out.res.Summary
@@ -91,6 +97,9 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m.addText(cause)
 	}
 	m.addLine("assay", fmt.Sprintf("%s (exit %d), %s", s.Verdict, s.Exit, totals(s)))
+	if s.Acknowledgements.Total > 0 {
+		m = append(m, s.Acknowledgements.String())
+	}
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))
 	}

@@ -45,9 +45,7 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	}
 	p.printReproduceCommand(s)
 	p.blankLine()
-	p.paragraph(0, lossRisksText(s))
-	p.paragraph(0, strengthText(s))
-	p.paragraph(0, linearizabilityText(&s.Linearizability))
+	p.printScope(s)
 	p.printVerdict(s, nil)
 	return p.flush(w)
 }

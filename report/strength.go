@@ -8,6 +8,16 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
+// printScope prints the lines above the verdict, which say how much it proves.
+func (p *printer) printScope(s *judge.Summary) {
+	p.paragraph(0, lossRisksText(s))
+	if failedBeforeCheck := s.Error != "" && s.Acknowledgements.Total == 0; !failedBeforeCheck {
+		p.item(0, s.Acknowledgements.String())
+	}
+	p.paragraph(0, strengthText(s))
+	p.paragraph(0, linearizabilityText(&s.Linearizability))
+}
+
 // strengthText describes the strength of the verdict: how many of the acknowledged messages were
 // protected, meaning that their loss would have violated a guarantee. A pass proves little if the
 // configuration was allowed to lose most of them. It returns "" if no write was acknowledged.

@@ -77,9 +77,7 @@ func (p *printer) printRun(d *Document, st *Stats) {
 	p.printSavedPaths(d)
 	p.printReproduceCommand(s)
 	p.blankLine()
-	p.paragraph(0, lossRisksText(s))
-	p.paragraph(0, strengthText(s))
-	p.paragraph(0, linearizabilityText(&s.Linearizability))
+	p.printScope(s)
 	p.printVerdict(s, st)
 }
 
