@@ -100,7 +100,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	input.History, input.NodeEvents, input.Err, input.Interrupted = run, run.Nodes, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)
-		input.UnverifiedFaults = m.Env == EnvExternal
+		input.UnverifiedFaults = m.Env == EnvExternal && !m.Compose
 		if in.dir != nil {
 			disktrace.Attach(run, readDiskTrace(in.dir, m))
 		}

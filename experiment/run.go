@@ -130,7 +130,7 @@ func (p *resolvedSpec) createRun(hooks Hooks) (*histories.Run, *harness.Manifest
 		Nemesis:  append([]string{}, faults...), Seed: p.Seed, Options: p.options, Drawn: p.randomized, Plan: p.plan,
 		Load:    p.loadProfile(),
 		Command: hooks.Command, Reproduce: p.requested.command(p.catalog, hooks.Reproduce...),
-		Recording: p.replayMetadata(spec), Reachable: p.reachable,
+		Recording: p.replayMetadata(spec), Reachable: p.reachable, Compose: p.Remote.Compose != "",
 	}
 	if p.plan.TimeLimit > 0 && len(p.Reached) > 0 { // the plan depends on earlier runs, so the seed alone cannot reproduce it
 		rechecked := explicitSpec(p.requested, m)

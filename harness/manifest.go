@@ -36,6 +36,8 @@ type Manifest struct {
 	// Reachable lists the combinations of cluster state and fault that --nemesis swarm can attempt
 	// in this run.
 	Reachable []string `json:"reachable,omitempty"`
+	// Compose means that the cluster was a Compose project, into which assay itself injected the faults.
+	Compose bool `json:"compose,omitempty"`
 	// Recording holds the inputs and expected results for replaying the run.
 	Recording Recording `json:"recording,omitzero"`
 }

@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -14,6 +15,12 @@ type Durability struct {
 	Synced  int // nodes that have also synced it
 	// Auxiliary means that nodes outside the replication group count too, such as a database.
 	Auxiliary bool
+	// OrInMemory means that an unsynced copy may be in the memory of a process instead. Written then
+	// applies only to a system that was never seen to acknowledge a message before its first write.
+	OrInMemory bool
+	// OfVoters means that the counts are a majority of the voters. A node that has lost data need not be
+	// a voter until it has caught up, and a forced promotion leaves only one.
+	OfVoters bool
 }
 
 // On returns the durability of a message that the given number of nodes hold at this storage level.
@@ -35,18 +42,35 @@ func (p Promise) WhenAcked(members []string) (copies int, d Durability) {
 		return 0, Durability{}
 	case p.Acked != nil:
 		d = *p.Acked
-	case len(members) > 0 && len(p.lossPermits(members, histories.HarmUnsynced)) == 0:
-		for _, permit := range p.lossPermits(members, histories.HarmDisk) {
-			if permit.ackCopies > 0 && (d.Synced == 0 || permit.ackCopies < d.Synced) {
-				d = Flushed.On(permit.ackCopies)
-			}
+	case len(members) > 0:
+		copies = p.copiesInRules(members)
+		if len(p.lossPermits(members, histories.HarmUnsynced)) == 0 {
+			d = Flushed.On(copies)
 		}
+		d.OfVoters = copies == len(members)/2+1
 	}
-	return max(1, p.Copies, d.Written, d.Synced), d
+	return max(1, copies, p.Copies, d.Written, d.Synced), d
 }
 
-// lossPermits returns the exemptions for lost writes after a fault on all members.
+// copiesInRules returns the fewest copies that a built-in rule states. It is 0 if none does, or if a
+// crash alone may lose messages.
+func (p Promise) copiesInRules(members []string) (copies int) {
+	if len(p.lossPermits(members, histories.HarmNone)) > 0 {
+		return 0
+	}
+	for _, permit := range p.lossPermits(members, histories.HarmDisk) {
+		if permit.ackCopies > 0 {
+			copies = min(permit.ackCopies, cmp.Or(copies, permit.ackCopies))
+		}
+	}
+	return copies
+}
+
+// lossPermits returns the exemptions for the loss of fully acknowledged writes after a fault on all members.
 func (p Promise) lossPermits(members []string, harm histories.Harm) []Permit {
 	k, _ := p.After(newScenario(members).inject(harm, 10, 12, members).Facts)
-	return slices.DeleteFunc(k.permits, func(permit Permit) bool { return permit.Class != checker.LostWrite })
+	return slices.DeleteFunc(k.permits, func(permit Permit) bool {
+		onlyWeakerAcks := permit.UpTo != 0 && permit.UpTo != AckFull
+		return permit.Class != checker.LostWrite || onlyWeakerAcks
+	})
 }

@@ -13,19 +13,50 @@ import (
 func (in *Input) copiesChecker(run *recorded.Run, facts *contract.Facts) checker.Checker {
 	replicas, acked := in.Promise.WhenAcked(firstGroup(run))
 	visible := in.Promise.Visible
-	c := copies.Checker{
-		Acked:            copies.Requirement{Copies: replicas, Written: acked.Written, Synced: acked.Synced},
-		Visible:          copies.Requirement{Copies: visible.Written, Written: visible.Written, Synced: visible.Synced},
-		Auxiliary:        acked.Auxiliary,
-		NoAcks:           in.Promise.NoAcks,
-		UnverifiedFaults: in.UnverifiedFaults,
+	return copies.Checker{
+		Acked:        copies.Requirement{Copies: replicas, Written: acked.Written, Synced: acked.Synced},
+		Visible:      copies.Requirement{Copies: visible.Written, Written: visible.Written, Synced: visible.Synced},
+		Auxiliary:    acked.Auxiliary,
+		NoAcks:       in.Promise.NoAcks,
+		OrInMemory:   acked.OrInMemory,
+		Removals:     removalsFromQuorum(run.Events, facts, acked),
+		IgnoreFaults: in.UnverifiedFaults || len(facts.Assumed) > 0,
 	}
+}
+
+// removalsFromQuorum returns when nodes may not have counted toward the size of a quorum.
+func removalsFromQuorum(events *histories.Events, facts *contract.Facts, acked contract.Durability) (all []copies.Removal) {
 	for i := range facts.Damages {
-		if d := &facts.Damages[i]; d.Harm == histories.HarmMembers {
-			c.Removals = append(c.Removals, copies.Removal{Node: d.Node, From: d.From, Until: d.Until})
+		d := &facts.Damages[i]
+		lostAckedData := d.Harm.DestroysFlushedData() || acked.Synced == 0 && d.LostUnflushed()
+		if d.Harm == histories.HarmMembers || acked.OfVoters && lostAckedData {
+			all = append(all, copies.Removal{Node: d.Node, From: d.From, Until: max(d.Until, d.Bad())})
 		}
 	}
-	return c
+	for _, p := range facts.Promotions {
+		if !acked.OfVoters || !p.Forced {
+			continue
+		}
+		for _, node := range facts.Members[p.Group] {
+			if node != p.Leader {
+				all = append(all, copies.Removal{Node: node, From: p.From, Until: rejoinedAt(events, node, p.Done)})
+			}
+		}
+	}
+	return all
+}
+
+// rejoinedAt returns when a node was next seen to be a healthy member, or histories.Never.
+func rejoinedAt(events *histories.Events, node string, after int64) int64 {
+	for i := range events.Notes {
+		n := &events.Notes[i]
+		allHealthy := n.Note == histories.NoteWell || n.Note == histories.NoteRecovery && n.Err == ""
+		caughtUp := n.Note == histories.NoteCaughtUp && n.Node() == node
+		if n.Time > after && (allHealthy || caughtUp) {
+			return n.Time
+		}
+	}
+	return histories.Never
 }
 
 // firstGroup returns the members of a replication group. A system that names none has only one.

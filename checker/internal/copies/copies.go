@@ -8,6 +8,7 @@ package copies
 
 import (
 	"context"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -36,8 +37,10 @@ type Checker struct {
 	Auxiliary bool        // nodes outside the replication group store messages
 	NoAcks    bool        // producers use acks=0
 	Removals  []Removal
-	// UnverifiedFaults means that a fault need not have had its recorded effect.
-	UnverifiedFaults bool
+	// OrInMemory waives Acked.Written for a system that buffers its writes.
+	OrInMemory bool
+	// IgnoreFaults disables the proof by isolation, for a run whose faults or settings are not certain.
+	IgnoreFaults bool
 }
 
 var _ checker.Checker = Checker{}
@@ -50,7 +53,11 @@ func (Checker) Name() string { return "copies" }
 func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run := recorded.Of(h).Whole()
 	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, c.Auxiliary)}
-	for w := range finding.UntilCanceled(ctx, &s.findings, collectWrites(run)) {
+	writes := collectWrites(run)
+	if c.OrInMemory && s.buffersWrites(writes) {
+		s.Acked.Written = 0
+	}
+	for w := range finding.UntilCanceled(ctx, &s.findings, writes) {
 		if !s.checkAck(&w) {
 			s.checkFirstRead(&w)
 		}
@@ -83,6 +90,19 @@ type shortfall struct {
 	kind     checker.Kind
 	required int
 	nodes    []string // those that can have had a copy
+}
+
+// buffersWrites reports whether the system evidently counts copies in memory: it acknowledged a message
+// before any node wrote it, or has a member that writes none.
+func (s *check) buffersWrites(writes []write) bool {
+	return slices.ContainsFunc(writes, func(w write) bool {
+		if !w.ack.happened() {
+			return false
+		}
+		c := s.newClaim(&w, w.ack, s.Acked)
+		seen := s.disks.recognized(&c)
+		return seen.anywhere && seen.written == 0 || s.disks.hasDisklessMember(&c)
+	})
 }
 
 func (s *check) checkAck(w *write) (early bool) {
@@ -137,7 +157,7 @@ func (s *check) remainingMembers(c *claim) int {
 // copies, are no measurement.
 func (s *check) disprove(c *claim, seen count) (*shortfall, doubt) {
 	proof, why := s.disks.disprove(c, seen)
-	if seen.written < c.need.Copies && !s.UnverifiedFaults {
+	if seen.written < c.need.Copies && !s.IgnoreFaults {
 		if isolated := disproveByIsolation(s.run.Timeline, c); isolated != nil {
 			proof = isolated
 		}

@@ -64,6 +64,12 @@ func newDisks(run *recorded.Run, auxiliary bool) *disks {
 	return ds
 }
 
+func (ds *disks) hasDisklessMember(c *claim) bool {
+	return !ds.auxiliary && slices.ContainsFunc(ds.all, func(d disk) bool {
+		return !d.HasMessages() && slices.Contains(c.members, d.Node)
+	})
+}
+
 // count holds the copies of a message that were recognized by the time of a response.
 type count struct {
 	written, synced int

@@ -28,6 +28,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		committed = contract.Durability{}
 		rules = append(rules, noFsyncRule)
 	}
+	committed.OfVoters = true // a member that has lost its data is removed, and added again
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Holes: true, CommittedScans: true, Permitted: contract.All(rules...),
 		Acked: &committed, Visible: committed,

@@ -56,7 +56,8 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	p.Copies = max(1, map[string]int{ackMajority: c.Nodes/2 + 1, ackAll: c.Nodes}[ackLevel])
 	p.Acked, p.Visible = new(storage.On(p.Copies)), contract.Durability{}
-	p.Acked.Auxiliary = ackLevel == ackAuxiliary
+	p.Acked.Auxiliary, p.Acked.OfVoters = ackLevel == ackAuxiliary, ackLevel == ackMajority
+	p.Acked.OrInMemory = storage == contract.Cached // no name states a weaker guarantee
 	brokerRule := exempt.WithMechanism(contract.Copies(p.Copies, storage).Named(replicasDamaged))
 	auxiliaryRule := contract.Doubtful(exempt.WithMechanism(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
 	switch {

@@ -5,9 +5,11 @@ import "github.com/assay-project/assay/checker/contract"
 // whenAcked returns where a message is when it is acknowledged with the configured acks.
 func (c *Config) whenAcked() contract.Durability {
 	if c.Mode != DLedger && c.Acks != "all" {
-		return c.storedOn(1)
+		return contract.Cached.On(1) // the producer waits only for the leader's append
 	}
-	return c.storedOn(c.commitQuorum())
+	d := c.storedOn(c.commitQuorum())
+	d.OfVoters = c.Mode == DLedger
+	return d
 }
 
 // whenVisible returns where a message is when a consumer can read it.
