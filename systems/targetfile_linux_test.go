@@ -73,6 +73,9 @@ func TestValkeyExample(t *testing.T) {
 		t.Skipf("SKIPPED, VALKEY WAS NOT TESTED: %v", err)
 	}
 	requireLossOnlyWith(t, "../examples/valkey.yaml", "appendfsync=no")
+	withoutFaults := requireExitCode(t, judge.ExitInvalid, programtest.Assay(t), "run", "--target", "../examples/valkey.yaml",
+		"--time", "4s", "--set", "appendfsync=no", "--store", t.TempDir())
+	require.Contains(t, withoutFaults, "early-ack")
 }
 
 func TestKfakeExample(t *testing.T) {

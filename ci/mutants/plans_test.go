@@ -30,6 +30,7 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 	testCauseExamples(t, root, shared)
 	testHuntReportsEachMutant(t, shared)
 	testEarlyAcksInDocker(t, shared)
+	testEarlyAcksWithoutEventLogs(t, shared)
 	caught := make(map[string]bool)
 	for _, m := range all {
 		i := slices.Index(m.Run, "--plan")
