@@ -6,6 +6,9 @@ package systems_test
 // decisions lists each target's decisions, besides commonDecisions.
 var decisions = map[string][]decision{
 	"kafka": {
+		{fields: "Acked", status: checked, basis: "The required replicas have written it, and synced it with `flush.messages=1`."},
+		{fields: "Visible", status: checked, without: "kraft eligible.leader.replicas.version=0",
+			basis: "With eligible leader replicas, the high watermark needs `min.insync.replicas` (`Partition.maybeIncrementLeaderHW`)."},
 		{fields: "Copies", status: checked, with: "kraft min.insync.replicas=2", without: "kraft min.insync.replicas=2 acks=1",
 			basis: "`min.insync.replicas`, with `acks=all` (`Partition.checkEnoughReplicasReachOffset`)."},
 		{fields: "AckersServe", status: checked, without: "kraft acks=1",
@@ -41,6 +44,9 @@ var decisions = map[string][]decision{
 			basis: "Replicas append to a log without gaps, and leaders are elected."},
 	},
 	"rocketmq": {
+		{fields: "Acked", status: checked, with: "master-slave flushDiskType=SYNC_FLUSH", without: "dledger",
+			basis: "One synced copy with `SYNC_FLUSH`, except in `dledger`. Unsynced copies are in mapped files, and cannot be counted."},
+		{fields: "Visible", status: notGuaranteed, basis: "That depends on the version and the mode. Only a read that is rolled back is checked."},
 		{fields: "Copies", status: checked, with: "dledger", without: "master-slave brokerRole=ASYNC_MASTER",
 			basis: "See [the table of modes](#what-an-acknowledgement-means)."},
 		{fields: "AckersServe", status: checked, with: "controller", without: "master-slave",
@@ -66,6 +72,7 @@ var decisions = map[string][]decision{
 		noKafkaFeatures, noRetention,
 	},
 	"nats": {
+		{fields: "Acked Visible", status: checked, basis: "[A majority][docs] has written it, and synced it with `sync_interval=always`."},
 		{fields: "Copies", status: checked, basis: "[A majority][docs]."},
 		{fields: "Silences", status: checked, basis: "While [a majority][docs] runs."},
 		{fields: "StepsDown", status: checked, basis: "Within 30 s (`server/raft.go`)."},
@@ -80,6 +87,7 @@ var decisions = map[string][]decision{
 		noKafkaFeatures, noRetention, noConsumerGroups,
 	},
 	"etcd": {
+		{fields: "Acked Visible", status: checked, without: "raft unsafe-no-fsync=true", basis: "[A majority][api] has synced it."},
 		{fields: "Copies", status: checked, basis: "[A majority][api]."},
 		{fields: "LinearReads AckersServe", status: checked, without: "raft consistency=serializable",
 			basis: "With [linearizable reads][api], which need the same quorum as writes."},
@@ -95,6 +103,9 @@ var decisions = map[string][]decision{
 		noKafkaFeatures, noRetention, noConsumerGroups,
 	},
 	"redis": {
+		{fields: "Acked", status: checked, with: "replication appendonly=yes appendfsync=always", without: "replication appendfsync=no",
+			basis: "With `appendfsync=always` or [`waitaof`][waitaof]."},
+		{fields: "Visible", status: notGuaranteed, basis: "[`waitaof`][waitaof] blocks only the writer."},
 		{fields: "Copies", status: checked, with: "replication wait=1", without: "replication",
 			basis: "With [`wait`][wait] or [`waitaof`][waitaof]."},
 		{fields: "LinearReads AckersServe", status: checked, basis: "The master executes all reads and writes, one at a time."},
@@ -111,6 +122,8 @@ var decisions = map[string][]decision{
 		noKafkaFeatures, noRetention, noConsumerGroups,
 	},
 	"rabbitmq": {
+		{fields: "Acked", status: checked, basis: "A majority has written it. In a quorum queue, it has synced it too."},
+		{fields: "Visible", status: notGuaranteed, basis: "assay applies the documented guarantee only to publisher confirms."},
 		{fields: "Copies", status: checked, with: "stream",
 			basis: "[A majority](https://www.rabbitmq.com/docs/streams#data-safety). Only a stream's replicas can be read."},
 		{fields: "LinearReads StableLeaderReads AckersServe", status: notGuaranteed,

@@ -43,6 +43,8 @@ const (
 // ruleStatements describes the fields that make a guarantee stronger.
 var ruleStatements = map[string]string{
 	"Copies":            "Several replicas have an acknowledged message",
+	"Acked":             "A message is on enough disks when it is acknowledged",
+	"Visible":           "A message is on enough disks when it is read",
 	"AckersServe":       "A node that acknowledges sends serves polls, and its latest offset hides no committed message",
 	"LinearReads":       "All reads are linearizable",
 	"StableLeaderReads": "A stable leader's reads are fresh",
@@ -62,7 +64,7 @@ func realTargets() []*target.Target {
 // fieldPaths returns the names of a struct's fields, with those of nested structs as "Outer.Inner".
 func fieldPaths(structType reflect.Type, prefix string) (paths []string) {
 	for i := range structType.NumField() {
-		if f := structType.Field(i); f.Type.Kind() == reflect.Struct {
+		if f := structType.Field(i); f.Type.Kind() == reflect.Struct && ruleStatements[f.Name] == "" {
 			paths = append(paths, fieldPaths(f.Type, prefix+f.Name+".")...)
 		} else {
 			paths = append(paths, prefix+f.Name)
@@ -84,6 +86,10 @@ func setsField(p contract.Promise, path string) bool {
 	switch path {
 	case "Copies":
 		return p.Copies > 1
+	case "Acked":
+		return p.Acked.Written > 0
+	case "Visible":
+		return p.Visible.Written > 0
 	case "LinearReads":
 		return p.LinearReads != nil && p.LinearReads(contract.Facts{})
 	}

@@ -4,6 +4,8 @@
 package systems_test
 
 import (
+	"bytes"
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -15,9 +17,11 @@ import (
 	"github.com/assay-project/assay/checker/groups"
 	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness/target/kafka"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/workloads/log"
 )
 
@@ -31,6 +35,8 @@ type ruleViolation struct {
 
 var ruleViolations = []ruleViolation{
 	{"Copies", "one replica", checker.WeakAckLie, "", keepOneCopy},
+	{"Acked", "late write", checker.EarlyAck, "", ackBeforeWriting},
+	{"Visible", "late write", checker.EarlyAck, "", serveBeforeWriting},
 	{"AckersServe", "rejected polls", checker.Stall, "", rejectPolls},
 	{"AckersServe", "latest offset after a failover", checker.Invariant, "kafka", lowerLatestOffsetAfterFailover},
 	{"LinearReads", "stale poll", checker.StaleRead, "", serveStalePoll},
@@ -71,12 +77,17 @@ func (v ruleViolation) test(t *testing.T, p contract.Promise) {
 	require.Empty(t, forbiddenClasses(t, good, p))
 	require.Contains(t, forbiddenClasses(t, bad, p), v.class)
 	promiseField(&p, v.field).SetZero()
+	p.Acked = cmp.Or(p.Acked, &contract.Durability{}) // nil would derive it from the exemptions
 	require.NotContains(t, forbiddenClasses(t, bad, p), v.class, "only this rule may reject the history")
 }
 
 func forbiddenClasses(t *testing.T, s *scenario, p contract.Promise) (classes []checker.Class) {
 	t.Helper()
-	j := judge.Judge(t.Context(), judge.Input{History: s.History(), Promise: p, NoScans: true, Rules: func(terms contract.Terms) judge.Rules {
+	run := recorded.Of(s.History())
+	if s.storedAt != nil {
+		disktrace.Attach(run, s.diskTrace(t, run))
+	}
+	j := judge.Judge(t.Context(), judge.Input{History: run, Promise: p, NoScans: true, Rules: func(terms contract.Terms) judge.Rules {
 		rules := log.Judging(terms)
 		rules.Checkers = append(rules.Checkers, impossible.Checker{AcksShown: terms.AckersServe}, groups.New(terms))
 		return rules
@@ -135,6 +146,36 @@ func keepOneCopy(s *scenario, broken bool) {
 	for _, follower := range []string{"n2", "n3"} {
 		s.Replica(follower, 0, ifBroken(broken, s.log[:2], s.log)...)
 	}
+}
+
+// diskTrace returns a trace in which every node writes and syncs each message at s.storedAt.
+func (s *scenario) diskTrace(t *testing.T, run *recorded.Run) *disktrace.Trace {
+	var stored bytes.Buffer
+	w := disktrace.NewWriter(&stored, 0)
+	for _, node := range []string{"n1", "n2", "n3"} {
+		w.Add(&disktrace.Record{Node: node, Kind: disktrace.KindFile, File: 1})
+		for i := range run.Sends {
+			at := s.storedAt(&run.Sends[i])
+			w.Add(&disktrace.Record{Time: at, Node: node, Kind: disktrace.KindWrite, File: 1, Numbers: []int64{run.Sends[i].Value}})
+			w.Add(&disktrace.Record{Time: at, Node: node, Kind: disktrace.KindSync, File: 1})
+		}
+	}
+	require.NoError(t, w.Close())
+	return disktrace.Read(&stored)
+}
+
+func ackBeforeWriting(s *scenario, broken bool) {
+	s.storedAt = func(m *recorded.Send) int64 { return ifBroken(broken, m.Return+1, m.Call) }
+	s.finish()
+}
+
+func serveBeforeWriting(s *scenario, broken bool) {
+	s.storedAt = func(m *recorded.Send) int64 { return ifBroken(broken, m.Return, m.Call) }
+	send := s.Send(1, 0, 4).On("n1")
+	s.Poll(2, 0, 3).On("n1").OK(4, histtest.Msgs(3, 4)...)
+	send.OK(3)
+	s.log = append(s.log, 4)
+	s.finish()
 }
 
 func rejectPolls(s *scenario, broken bool) {

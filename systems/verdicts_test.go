@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -24,6 +25,8 @@ type scenario struct {
 	log    []int64 // the values in the partition
 	sent   int64
 	faults int
+
+	storedAt func(*recorded.Send) int64 // when the disks get a message; nil for a run without their trace
 }
 
 func newScenario() *scenario {
