@@ -14,15 +14,18 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/report"
 )
 
 // MaxBytes limits the size of an entry, because every clone of the repository has all entries.
 const MaxBytes = 256 << 10
 
+var errTooLarge = errors.New("too large for a corpus")
+
 // Add copies the run at path into the corpus in corpusDir, which it creates if needed. note
 // explains why the run is kept. Add omits the nodes' event logs if the verdict is the same without
-// them.
+// them. It omits the disk trace only if, in addition, the entry would be too large.
 //
 // Add rejects a run that is already in the corpus or is too large, and a run whose verdict has
 // changed since it was recorded or is not deterministic.
@@ -54,8 +57,8 @@ type candidate struct {
 	run      *histories.Run
 	expected *Expected
 	manifest harness.Manifest
-	history  []byte
-	events   []byte // the nodes' event logs
+	// The run's files, compressed. events and disks are nil if the run has none.
+	history, events, disks []byte
 }
 
 // checkVerdictUnchanged returns an error if the current verdict differs from the recorded one.
@@ -80,29 +83,52 @@ func (c *candidate) checkVerdictUnchanged() error {
 	return nil
 }
 
-// load reads the run's manifest, history and node events.
+// load reads the run's manifest, history, node events and disk trace.
 func (c *candidate) load() error {
 	if err := c.run.ReadJSON(histories.ManifestFile, &c.manifest); err != nil {
 		return fmt.Errorf("a run without a manifest has no guarantees to check against: %w", err)
 	}
-	var err error
-	if c.history, err = encodeHistory(c.run); err != nil {
-		return err
-	}
-	events, err := c.run.ReadNodeEvents()
-	for i := range events {
-		c.events = append(histories.AppendNodeEvent(c.events, &events[i]), '\n')
-	}
-	return err
+	var historyErr, eventsErr, disksErr error
+	c.history, historyErr = packHistory(c.run)
+	c.events, eventsErr = packEvents(c.run)
+	c.disks, disksErr = packDiskTrace(c.run)
+	return errors.Join(historyErr, eventsErr, disksErr)
 }
 
-// encodeHistory returns the history of a run as JSON lines.
-func encodeHistory(run *histories.Run) (lines []byte, err error) {
+func packHistory(run *histories.Run) ([]byte, error) {
 	h, _, err := histories.ReadFile(run.Recorded(histories.HistoryFile))
+	if err != nil {
+		return nil, err
+	}
+	var lines []byte
 	for i := range h {
 		lines = append(histories.AppendOp(lines, &h[i]), '\n')
 	}
-	return lines, err
+	return compress(lines)
+}
+
+func packEvents(run *histories.Run) ([]byte, error) {
+	events, err := run.ReadNodeEvents()
+	if err != nil || len(events) == 0 {
+		return nil, err
+	}
+	var lines []byte
+	for i := range events {
+		lines = append(histories.AppendNodeEvent(lines, &events[i]), '\n')
+	}
+	return compress(lines)
+}
+
+func packDiskTrace(run *histories.Run) ([]byte, error) {
+	path := run.Recorded(disktrace.FileName)
+	content, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil || strings.HasSuffix(path, histories.PackedSuffix) {
+		return content, err
+	}
+	return compress(content)
 }
 
 // checkNotDuplicate returns an error if the corpus has a run of the same experiment with the same
@@ -200,8 +226,8 @@ func unusedPath(path string) (string, error) {
 	}
 }
 
-// writeFiles writes the entry's files. It includes the node events only if the verdict depends on
-// them.
+// writeFiles writes the entry's files. It keeps the disk trace even if the verdict does not depend on
+// it, because the entry then also detects a false early-ack.
 func (c *candidate) writeFiles(ctx context.Context, dir string) error {
 	manifest, err := json.MarshalIndent(&c.manifest, "", "  ")
 	if err != nil {
@@ -214,33 +240,47 @@ func (c *candidate) writeFiles(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	size := 0
-	add := func(name string, text []byte) (*Expected, error) {
-		compressed, err := compress(text)
-		if err != nil {
-			return nil, err
-		}
-		if size += len(compressed); size > MaxBytes {
-			return nil, fmt.Errorf("%s is too large for a corpus (want at most %d kB): use assay shrink, or a shorter --time",
-				c.run.Dir(), MaxBytes>>10)
-		}
-		if err := run.WriteFile(name+histories.PackedSuffix, compressed); err != nil {
-			return nil, err
-		}
-		return checkRun(ctx, c.catalog, dir)
-	}
-	rechecked, err := add(histories.HistoryFile, c.history)
-	if err == nil && !rechecked.equal(c.expected) && len(c.events) > 0 {
-		rechecked, err = add(histories.EventsFile, c.events)
+	err = c.writeRecords(ctx, run, c.disks)
+	if errors.Is(err, errTooLarge) && c.disks != nil && c.writeRecords(ctx, run, nil) == nil {
+		err = nil
 	}
 	if err != nil {
 		return err
 	}
-	if !rechecked.equal(c.expected) {
+	return run.WriteJSON(ExpectedFile, c.expected)
+}
+
+// writeRecords writes the history and a disk trace, which may be nil. It adds the node events only
+// if the verdict depends on them.
+func (c *candidate) writeRecords(ctx context.Context, entry *histories.Run, disks []byte) error {
+	rechecked, err := c.checkWith(ctx, entry, disks, nil)
+	if err == nil && !rechecked.equal(c.expected) && c.events != nil {
+		rechecked, err = c.checkWith(ctx, entry, disks, c.events)
+	}
+	if err == nil && !rechecked.equal(c.expected) {
 		return fmt.Errorf("the verdict of %s is not deterministic (%v, then %v), "+
 			"so the run cannot be a regression test", c.run.Dir(), c.expected, rechecked)
 	}
-	return run.WriteJSON(ExpectedFile, c.expected)
+	return err
+}
+
+// checkWith replaces the entry's records, and returns its verdict.
+func (c *candidate) checkWith(ctx context.Context, entry *histories.Run, disks, events []byte) (*Expected, error) {
+	if len(c.history)+len(disks)+len(events) > MaxBytes {
+		return nil, fmt.Errorf("%s is %w (want at most %d kB): use assay shrink, or a shorter --time",
+			c.run.Dir(), errTooLarge, MaxBytes>>10)
+	}
+	replace := func(name string, content []byte) error {
+		if content == nil {
+			return os.RemoveAll(entry.Path(name + histories.PackedSuffix))
+		}
+		return entry.WriteFile(name+histories.PackedSuffix, content)
+	}
+	err := errors.Join(replace(histories.HistoryFile, c.history), replace(disktrace.FileName, disks), replace(histories.EventsFile, events))
+	if err != nil {
+		return nil, err
+	}
+	return checkRun(ctx, c.catalog, entry.Dir())
 }
 
 // compress returns the gzip encoding of text. The output is deterministic.

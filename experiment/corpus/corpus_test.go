@@ -2,8 +2,10 @@ package corpus_test
 
 import (
 	"encoding/json"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +14,7 @@ import (
 	"github.com/assay-project/assay/experiment/corpus"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // repoCorpusDir holds the runs that are checked into the repository.
@@ -95,6 +98,22 @@ func TestAddKeepsEventsThatAffectVerdict(t *testing.T) {
 	_, err = corpus.Add(t.Context(), experiment.Standard(), withoutEvents, corpusDir, "")
 	require.NoError(t, err)
 	require.Equal(t, []string{e.Name(), e.Name() + "-2"}, listDir(t, corpusDir))
+}
+
+func TestAddKeepsDiskTraceThatFits(t *testing.T) {
+	const packed = disktrace.FileName + histories.PackedSuffix
+	for _, c := range []struct {
+		name string
+		size int
+		kept bool
+	}{{disktrace.FileName, 100, true}, {packed, 100, true}, {disktrace.FileName, corpus.MaxBytes, false}} {
+		dir, content := copyRun(t, "runs/power-async"), make([]byte, c.size)
+		rand.NewChaCha8([32]byte{}).Read(content) // incompressible
+		require.NoError(t, os.WriteFile(filepath.Join(dir, c.name), content, 0o644))
+		e, err := corpus.Add(t.Context(), experiment.Standard(), dir, t.TempDir(), "")
+		require.NoError(t, err)
+		require.Equal(t, c.kept, slices.Contains(listDir(t, e.Dir), packed), "%+v", c)
+	}
 }
 
 func TestGateIsNotAChangedVerdict(t *testing.T) {
