@@ -125,7 +125,7 @@ func jsonResults() map[string]any {
 	return map[string]any{
 		"run": runResult{}, "check": checkResult{}, "check --sent": userlog.Result{}, "compare": experiment.Compared{}, "fixed": fixed.Result{}, "shrink": shrinkResult{},
 		"list": listResult{}, "explain": explainResult{}, "replay": replayResult{}, "version": versionResult{},
-		"show": report.Window{}, "show --incident": report.IncidentView{},
+		"show": report.Window{}, "show --incident": report.IncidentView{}, "show --message": report.MessageView{},
 		"check --as": foreignResult{}, "matrix": report.Matrix{}, "matrix --target": table.Table{},
 		"bisect": fixed.Found{}, "findings run": findingsResult{}, "contract": experiment.Risks{}, "cluster": testcluster.Reply{},
 		"contract --bootstrap": target.Audit{}, "service": report.Service{}, "hunt": hunt.Result{}, "hunt runs.jsonl": hunt.Record{},

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // Limits on the search for runs.
@@ -138,6 +139,19 @@ func (r runFiles) readRecords() (*recorded.Run, error) {
 		return nil, fmt.Errorf("%s: %w", histories.EventsFile, err)
 	}
 	return run.WithNodeLog(log), nil
+}
+
+// readDiskTrace returns the trace of the run's disks, or one that says why there is none.
+func (r runFiles) readDiskTrace() *disktrace.Trace {
+	f, err := r.Open(r.recordedName(disktrace.FileName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return disktrace.Unavailable("the run has no " + disktrace.FileName)
+	}
+	if err != nil {
+		return disktrace.Unavailable(err.Error())
+	}
+	defer f.Close()
+	return disktrace.Read(f)
 }
 
 // findRuns returns the runs below root, newest first, and whether the search stayed within its

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/report/topology"
 )
@@ -45,6 +46,7 @@ func (s *runSite) load(files runFiles) (*loadedRun, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading the history: %w", err)
 		}
+		disktrace.Attach(run, files.readDiskTrace())
 		s.loaded = &loadedRun{current, run, report.NewRecording(nil, run, files)}
 	}
 	return s.loaded, nil

@@ -71,7 +71,7 @@ func (a *app) showCommand() *cobra.Command {
 	fl.StringVar(&f.anomaly, "anomaly", "", "show anomaly number `N` of the report, or the first anomaly of a class")
 	fl.BoolVar(&f.topology, "topology", false, "show each partition's leader changes and final replica contents")
 	fl.StringVar(&f.store, "store", a.catalog.Default().Store, "without RUN: directory of saved runs")
-	fl.BoolVar(&f.json, "json", false, "print a window or an incident as JSON")
+	fl.BoolVar(&f.json, "json", false, "print a window, an incident or a message as JSON")
 	f.window.bind(fl)
 	a.bindAssume(cmd, &f.assume)
 	return cmd
@@ -94,8 +94,8 @@ func (f *showFlags) validate(hasRun bool) error {
 		return errors.New("show takes only one of --incident N, --message VALUE, --anomaly N or --topology (see assay show --help)")
 	case len(views) == 1 && views[0] != "incident" && len(filters) > 0:
 		return fmt.Errorf("--%s applies to a window or to --incident, not to --%s", filters[0], views[0])
-	case f.json && !f.wantsWindow():
-		return errors.New("--json needs --incident, or a window such as --from 2s --to 4s; for the verdict, use assay check --json")
+	case f.json && !f.wantsWindow() && !f.isSet("message"):
+		return errors.New("--json needs --incident, --message, or a window such as --from 2s --to 4s; for the verdict, use assay check --json")
 	case hasRun && f.isSet("store"):
 		return errors.New("show takes either a run or --store, in which it finds the latest run")
 	}
@@ -106,6 +106,9 @@ func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 	if service.IsRun(path) {
 		if f.wantsWindow() {
 			return a.showServiceWindow(ctx, path, f)
+		}
+		if f.json {
+			return errors.New("for a service test, --json needs --incident, or a window such as --from 2s --to 4s")
 		}
 		return a.showService(ctx, path, f.isSet, f.message, f.anomaly)
 	}
@@ -127,7 +130,7 @@ func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 	case f.isSet("anomaly"):
 		return a.showAnomaly(ctx, path, f.anomaly, assumed)
 	case f.isSet("message"):
-		return a.showMessage(ctx, path, f.message, assumed)
+		return a.showMessage(ctx, path, f, assumed)
 	}
 	return a.showRun(ctx, path, assumed)
 }
@@ -194,15 +197,15 @@ func (a *app) readRecording(path string, d *report.Document) (*report.Recording,
 	return recording, nil
 }
 
-func (a *app) showMessage(ctx context.Context, path string, value int64, assume map[string]string) error {
-	trace, err := a.catalog.ReadMessage(ctx, path, value, experiment.JudgeOptions{Assume: assume})
+func (a *app) showMessage(ctx context.Context, path string, f *showFlags, assume map[string]string) error {
+	trace, err := a.catalog.ReadMessage(ctx, path, f.message, experiment.JudgeOptions{Assume: assume})
 	if trace == nil {
 		return err
 	}
 	if err != nil {
 		fmt.Fprintf(a.stderr, "warning: %s\n", oneLine(err))
 	}
-	return trace.Text(a.stdout, a.term)
+	return a.printResult(f.json, trace.View(), 0, func() error { return trace.Text(a.stdout, a.term) })
 }
 
 // showRun prints the details of a run with its stored verdict. A run without one is checked first.

@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/report"
 )
 
@@ -21,11 +23,11 @@ func (c Catalog) ReadMessage(ctx context.Context, path string, value int64, opts
 	var stored report.Document
 	hasVerdict := dir != nil && dir.ReadJSON(histories.VerdictFile, &stored) == nil
 	if hasVerdict && len(stored.Summary.Anomalies) == 0 {
-		return readTrace(path, value)
+		return readTrace(dir, path, value)
 	}
 	res, checkErr := c.Judge(ctx, path, opts)
 	if checkErr != nil {
-		trace, err := readTrace(path, value)
+		trace, err := readTrace(dir, path, value)
 		if err != nil {
 			return nil, err
 		}
@@ -62,12 +64,24 @@ func otherIncidents(d *report.Document, trace *report.MessageLife) (others []*ju
 	return slices.Compact(others)
 }
 
-func readTrace(path string, value int64) (*report.MessageLife, error) {
+func readTrace(dir *histories.Run, path string, value int64) (*report.MessageLife, error) {
 	run, err := ReadRecorded(path)
 	if err != nil {
 		return nil, err
 	}
+	attachDiskTrace(run, dir)
 	return report.Life(run, value)
+}
+
+// attachDiskTrace reads the disk trace of a run that is shown without a new check. dir is nil for a
+// bare history.
+func attachDiskTrace(run *recorded.Run, dir *histories.Run) {
+	if dir == nil {
+		return
+	}
+	if m, err := readManifest(dir); err == nil && m != nil {
+		disktrace.Attach(run, readDiskTrace(dir, m))
+	}
 }
 
 // storedIncident returns a message's incident in the stored verdict, whose numbers and rulings `assay

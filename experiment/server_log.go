@@ -82,5 +82,6 @@ func ReadRecording(path string, d *report.Document) (*report.Recording, error) {
 	if dir != nil {
 		files = os.DirFS(dir.Dir())
 	}
+	attachDiskTrace(r.run, dir)
 	return report.NewRecording(d, r.run, files), r.eventsErr
 }

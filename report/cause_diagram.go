@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/report/topology"
 )
 
@@ -32,6 +33,7 @@ type causeDiagram struct {
 	values        []int64
 	sends         []opPair         // in the order of values; a batch appears once
 	messages      []locatedMessage // the values whose offsets are known
+	traced        []tracedMessage  // the values whose writes and syncs are shown
 	faults        []citedFault
 	leaders       []topology.Leadership
 	nodes         []string
@@ -85,12 +87,19 @@ func (p *page) buildDiagram(c *judge.Cause, incident int) *causeDiagram {
 		return d
 	}
 	d.steps = append(d.steps, diagramStep{at: p.run.End(), title: "final state", isFinal: true})
-	if id, ok := p.findLogID(d); ok {
+	id, hasEventLogs := p.findLogID(d)
+	disks, acks := disktrace.Of(p.run.Whole()), &p.Summary.Acknowledgements
+	// Event logs show flushes too, but a node that acknowledges early may log one that never happened.
+	if !hasEventLogs || acks.Early+acks.EarlyReads > 0 {
+		d.addNodes(d.findTracedMessages(disks))
+	}
+	if hasEventLogs {
 		d.fromEventLogs = true
 		p.fillFromEventLogs(d, id)
 	} else {
 		d.fillFromHistory(p.run)
 	}
+	d.fillFromDisks(disks, p.run.Timeline)
 	return d
 }
 
@@ -257,9 +266,18 @@ func (d *causeDiagram) chooseNodes() {
 			all = append(all, step.node)
 		}
 	}
-	slices.SortFunc(all, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
-	all = slices.Compact(all)
-	d.nodes = all[:min(len(all), maxDiagramNodes)]
+	d.addNodes(all)
+}
+
+// addNodes adds nodes while the diagram has space for them.
+func (d *causeDiagram) addNodes(nodes []string) {
+	byNumber := func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
+	for _, node := range slices.SortedFunc(slices.Values(nodes), byNumber) {
+		if len(d.nodes) < maxDiagramNodes && !slices.Contains(d.nodes, node) {
+			d.nodes = append(d.nodes, node)
+		}
+	}
+	slices.SortFunc(d.nodes, byNumber)
 }
 
 func (d *causeDiagram) sortSteps() {

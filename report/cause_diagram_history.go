@@ -35,6 +35,7 @@ const (
 type replicaState struct {
 	text     string
 	messages []messageState // parallel to causeDiagram.messages
+	disk     []diskState    // parallel to causeDiagram.traced; nil if the disk was not traced
 	down     bool           // the node has not restarted since a fault that destroys data
 }
 

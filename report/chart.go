@@ -128,11 +128,9 @@ func latencyAxisRange(st *Stats) (lo, hi time.Duration) {
 }
 
 // scatterPaths returns an SVG path for each outcome, with a dot for each completed operation of the
-// load phase. Coinciding dots are drawn once, and vertically adjacent dots become one stroke, so
-// the size of the paths is bounded for a history of any length.
+// load phase.
 func scatterPaths(run *recorded.Run, opCount int, scale latencyScale) map[histories.Type][]byte {
-	type bitmap [chartWidth + 1][chartHeight + 1]bool
-	bitmaps, paths := make(map[histories.Type]*bitmap), make(map[histories.Type][]byte)
+	bitmaps, paths := make(map[histories.Type]*dotBitmap), make(map[histories.Type][]byte)
 	resolution := 1
 	if opCount > maxUnsampledOps {
 		resolution = 3 // the size of a dot; a finer plot takes a browser a second to render
@@ -142,26 +140,36 @@ func scatterPaths(run *recorded.Run, opCount int, scale latencyScale) map[histor
 			continue
 		}
 		if bitmaps[op.done.Type] == nil {
-			bitmaps[op.done.Type] = new(bitmap)
+			bitmaps[op.done.Type] = new(dotBitmap)
 		}
 		x, y := scale.point(op)
 		bitmaps[op.done.Type][x-x%resolution][y-y%resolution] = true
 	}
 	for t, d := range bitmaps {
-		for x := range d {
-			for y := 0; y <= chartHeight; y++ {
-				if !d[x][y] {
-					continue
-				}
-				from := y
-				for y+resolution <= chartHeight && d[x][y+resolution] {
-					y += resolution
-				}
-				paths[t] = fmt.Appendf(paths[t], "M%d %dv%d", x, from, y-from)
-			}
-		}
+		paths[t] = d.path(resolution)
 	}
 	return paths
+}
+
+// dotBitmap marks the dots of a chart.
+type dotBitmap [chartWidth + 1][chartHeight + 1]bool
+
+// path returns an SVG path for dots whose rows are multiples of resolution. Coinciding dots are drawn
+// once, and vertically adjacent dots become one stroke, so its size is bounded for any history.
+func (d *dotBitmap) path(resolution int) (path []byte) {
+	for x := range d {
+		for y := 0; y <= chartHeight; y++ {
+			if !d[x][y] {
+				continue
+			}
+			from := y
+			for y+resolution <= chartHeight && d[x][y+resolution] {
+				y += resolution
+			}
+			path = fmt.Appendf(path, "M%d %dv%d", x, from, y-from)
+		}
+	}
+	return path
 }
 
 // functionClass returns the CSS class of the i-th entry of loadFunctions. It cycles through four

@@ -86,6 +86,7 @@ func (r *Recording) evidence(findings []*Finding, keys, txns []int64) []evidence
 		}
 		concernsGroup = concernsGroup || f.Class == checker.StuckGroup
 	}
+	sections = append(sections, r.earlyAckEvidence(findings)...)
 	sections = append(sections, r.missingMessageEvidence(findings)...)
 	sections = append(sections, r.conflictEvidence(findings)...)
 	for _, key := range firstSubjects(ownKeys, keys) {

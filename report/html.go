@@ -112,6 +112,7 @@ func (p *page) render(scriptJSON []byte) g.Node {
 	}
 	strength := g.Group{
 		g.If(s.Strength.Acknowledged > 0, h.P(g.Text(strengthText(s)))),
+		p.measurementSentence(),
 		g.If(s.Linearizability.Result != "", h.P(g.Text(linearizabilityText(&s.Linearizability)))),
 	}
 	facts := definitionList("facts", runFacts(s, p.Stats.probes))
@@ -137,6 +138,7 @@ func (p *page) render(scriptJSON []byte) g.Node {
 			g.Iff(p.incidentCount == 0, p.linearizabilitySection),
 			h.Div(h.Class("viewer"), p.incidentList(),
 				h.Div(g.Map(p.panels, p.renderPanel), g.Iff(p.hasCharts(), p.chartSection))),
+			g.Iff(s.Acknowledgements.Measured > 0, p.copiesSection),
 			g.If(!isInconclusive, p.noteSection()),
 			g.If(p.incidentCount > 0, section("Run details", facts)),
 			g.If(!s.Start.IsZero(), section("Cluster", g.Map(clusterFacts(s), func(f Setting) g.Node {

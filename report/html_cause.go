@@ -70,13 +70,14 @@ func (p *page) diagramCaption(d *causeDiagram) string {
 			names[i] = fmt.Sprintf("message %d at offset %d", slot.value, slot.Offset)
 		}
 		text = fmt.Sprintf("Each box is one offset of partition %d: %s. ", d.Part, strings.Join(names, ", "))
-		if !d.fromEventLogs {
+		if !d.fromEventLogs && len(d.traced) == 0 {
 			text += "Without node event logs, the replica contents between these steps are unknown. "
 		}
 		if d.realTime {
 			text += "The nodes recorded their events in real time, so a killed node's last ones may be missing. "
 		}
 	}
+	text += d.diskCaption()
 	if len(d.leaders) > 0 && !p.Topology.ByNodes {
 		text += leaderSourceNote(p.Topology) + " "
 	}
@@ -129,14 +130,15 @@ func (d *causeDiagram) renderCell(i, n int) g.Node {
 			h.Aria("label", label), h.Title(label), g.Textf("%d", d.messages[j].Offset)))
 	}
 	class, text := "cell", replica.text
-	if text == "" && len(d.messages) > 0 {
+	disk := d.renderDisk(node, replica.disk)
+	if text == "" && len(d.messages) > 0 && disk == nil {
 		text = messageStateStyles[messageUnknown].text
 	}
 	if step.node == node || step.fault != nil && slices.Contains(step.fault.Nodes, node) {
 		class += " acts"
 	}
 	return h.Div(h.Class(class), bar("leads", role, oldRole), bar("hit", faults, oldFaults),
-		h.Div(h.Class("boxes"), boxes), h.Small(g.Text(text)))
+		disk, g.If(len(boxes) > 0 || disk == nil, h.Div(h.Class("boxes"), boxes)), h.Small(g.Text(text)))
 }
 
 // barLabels returns the role of node n at step i, and the names of the cause's faults that affect
@@ -173,5 +175,5 @@ func (d *causeDiagram) legend() g.Node {
 		entries = append(entries, g.If(used[state] && messageState(state) != messageUnknown,
 			h.Div(h.B(h.Class("box "+stateStyle.class)), g.Text(stateStyle.text))))
 	}
-	return h.Div(h.Class("key boxkey"), entries)
+	return h.Div(h.Class("key boxkey"), d.diskLegend(), entries)
 }

@@ -37,9 +37,7 @@ func (p *page) chartSection() g.Node {
 	}
 	lanes, marks := faultLanes(p.Summary.Faults, st.End), p.incidentMarks()
 	bands := slices.Concat(lanes...)
-	shades := g.Map(bands, func(b faultBand) g.Node {
-		return h.I(h.Class("shade "+withNumber("h", b.Hue)), h.Style(spanStyle(b.Began, b.Ended)))
-	})
+	shades := faultShades(bands)
 	leaders, nodeLegend := p.leaderRows(g.If(len(bands) <= crowdedFaultCount, shades)) // limited, because zooming repositions every shade
 	return section("Timeline", h.ID("charts"),
 		p.toolbar(),
@@ -53,14 +51,24 @@ func (p *page) chartSection() g.Node {
 				h.Style(fmt.Sprintf("height:%dpx;", len(lanes)*laneHeight)), g.Map(bands, renderFaultBand))),
 			leaders,
 			g.Iff(len(marks) > 0, func() g.Node { return incidentRow(marks) }),
-			chartRow("", "xaxis", g.Map(timeTicks(st.End), func(t tick) g.Node {
-				return h.Span(h.Style(percentStyle("left", t.At)), g.Text(t.Label))
-			}))),
+			timeAxis(st.End)),
 		windowView(),
 		h.P(h.ID("keys"), h.Class("key js"),
 			g.Text("Select a period: drag, or s for the visible one. Zoom: wheel, + - 0, or z to the period. Pan: Shift-drag, ← →. "+
 				"Operations: click, n p. Incidents: [ ]. Filter: f. Find a message: /.")),
 		h.Div(h.ID("tip"), g.Attr("hidden")))
+}
+
+func faultShades(bands []faultBand) g.Node {
+	return g.Map(bands, func(b faultBand) g.Node {
+		return h.I(h.Class("shade "+withNumber("h", b.Hue)), h.Style(spanStyle(b.Began, b.Ended)))
+	})
+}
+
+func timeAxis(end time.Duration) g.Node {
+	return chartRow("", "xaxis", g.Map(timeTicks(end), func(t tick) g.Node {
+		return h.Span(h.Style(percentStyle("left", t.At)), g.Text(t.Label))
+	}))
 }
 
 // toolbar returns the zoom and search controls. They are hidden if JavaScript is disabled.

@@ -273,11 +273,13 @@ func MessageJSON(w io.Writer, h histories.Reader, value int64) error {
 		}
 	}
 	var resp struct {
-		Fate string  `json:"fate"`
-		Ops  []opRow `json:"ops"`
-		More int     `json:"more"` // number of omitted lines
+		Fate  string   `json:"fate"`
+		Ops   []opRow  `json:"ops"`
+		More  int      `json:"more"`  // number of omitted lines
+		Disks []string `json:"disks"` // sentences about its writes and syncs
 	}
 	resp.Fate = messageTrace.Judgement
+	resp.Disks = messageTrace.describeCopies()
 	faults := 0
 	for i := range messageTrace.Lines {
 		line := &messageTrace.Lines[i]

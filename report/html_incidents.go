@@ -199,7 +199,7 @@ func (p *page) panelDetails(panel *incidentPanel) g.Node {
 		parts = append(parts, disclosure("Affected transaction", true, txns))
 	}
 	evidence := p.recording.incidentEvidence(panel.Incident)
-	parts = append(parts, p.renderDiagram(panel.diagram), renderEvidence(evidence, needsEvidence))
+	parts = append(parts, p.renderDiagram(panel.diagram), renderEvidence(evidence, needsEvidence || panel.Class == checker.EarlyAck))
 	if c.Location != nil {
 		repeatsEvidence := panel.Class == checker.Invariant && len(evidence) > 0
 		parts = append(parts, disclosure(locationTitle(c.Location), needsEvidence && !repeatsEvidence, p.locationDiagram(c.Location)))

@@ -47,6 +47,7 @@ type MessageLife struct {
 	key, keySequence int64
 	// storeOp is the operation that wrote the value to a queue or a register, or nil.
 	storeOp *histories.Op
+	copies  messageCopies
 }
 
 // LifeLine is one operation in a message trace.
@@ -96,6 +97,11 @@ func Life(h histories.Reader, value int64) (*MessageLife, error) {
 	}
 	l.Judgement = cmp.Or(l.summarizeQueueOrRegister(run), l.summarizeLogMessage(judge.FateOf(run, l.Part, value))) +
 		describeMessageTxn(run, value)
+	var sent int64
+	if op := l.sendOp(histories.Invoke); op != nil {
+		sent = op.Time
+	}
+	l.copies = readCopies(run, value, sent)
 	return l, nil
 }
 
@@ -281,8 +287,26 @@ func (l *MessageLife) describeResends() string {
 }
 
 // hasSendOp reports whether a send of the message has an invocation or completion of type t.
-func (l *MessageLife) hasSendOp(t histories.Type) bool {
-	return slices.ContainsFunc(l.Lines, func(line LifeLine) bool { return line.Sent && line.Op.Type == t })
+func (l *MessageLife) hasSendOp(t histories.Type) bool { return l.sendOp(t) != nil }
+
+// sendOp returns the first invocation or completion of type t among the message's sends, or nil.
+func (l *MessageLife) sendOp(t histories.Type) *histories.Op {
+	i := slices.IndexFunc(l.Lines, func(line LifeLine) bool { return line.Sent && line.Op.Type == t })
+	if i < 0 {
+		return nil
+	}
+	return &l.Lines[i].Op
+}
+
+// describeCopies says when each disk wrote and synced the message.
+func (l *MessageLife) describeCopies() []string { return l.copies.describe(l.sendOp(histories.OK)) }
+
+// annotation returns what follows the description of a line's operation, or "".
+func (l *MessageLife) annotation(line *LifeLine) string {
+	if line.Missed {
+		return " - message missing" + l.describeReplacement(&line.Op)
+	}
+	return clause(line.Again, " - the same message")
 }
 
 // sendOutcome describes the result of the send.
@@ -305,6 +329,9 @@ func (l *MessageLife) Text(w io.Writer, term Terminal) error {
 	p := newPrinter(term)
 	p.printFate(l)
 	p.printTrace(l)
+	if facts := l.describeCopies(); len(facts) > 0 {
+		p.printEvidence([]evidenceSection{{Title: "Writes and syncs", Facts: facts}})
+	}
 	return p.flush(w)
 }
 
@@ -345,14 +372,12 @@ func (p *printer) printTrace(l *MessageLife) {
 	focus := focusMessage{l.Value, l.Offset}
 	for i := range l.Lines {
 		line := &l.Lines[i]
-		text := describeOp(&line.Op, focus)
+		text := describeOp(&line.Op, focus) + l.annotation(line)
 		switch {
 		case line.Fault:
 			p.opLine(&line.Op, text, p.style.yellow)
 		case line.Missed:
-			p.opLine(&line.Op, text+" - message missing"+l.describeReplacement(&line.Op), p.style.red)
-		case line.Again:
-			p.opLine(&line.Op, text+" - the same message", nil)
+			p.opLine(&line.Op, text, p.style.red)
 		default:
 			p.opLine(&line.Op, text, nil)
 		}

@@ -30,7 +30,7 @@ const findInFile = (value) => {
   }
   const [fate, count, , ...indexes] = carried.messages[value];
   const part = count > indexes.length ? `These are the first two and the last of ${number(count)} operations that include it. ` : "";
-  tell(value, fate && `${fate}.`, indexes.map((i) => byIndex.get(i)), note(`${part}For the full trace, including the reads that missed it: `, command(value)));
+  tell(value, fate && `${fate}.`, indexes.map((i) => byIndex.get(i)), note(`${part}For the full trace, with its writes and syncs and the reads that missed it: `, command(value)));
 };
 
 let searches = 0;
@@ -50,7 +50,8 @@ async function find(text) {
     if (response.status === 204) return found.replaceChildren(make("p", "", `No operation of this run sent or read message ${value}.`));
     if (!response.ok) throw new Error(body);
     const life = JSON.parse(body);
-    tell(value, life.fate, life.ops.map(opOf), ...(life.more ? [note(`${number(life.more)} more lines: `, command(value))] : []));
+    const disks = (life.disks ?? []).map((fact) => make("p", "", fact));
+    tell(value, life.fate, life.ops.map(opOf), ...(life.more ? [note(`${number(life.more)} more lines: `, command(value))] : []), ...disks);
   } catch (err) {
     waiting.textContent = `The server could not search the history: ${err.message}`;
   }
