@@ -59,7 +59,7 @@ func describeScenario(f *planfile.File) string {
 // harness.Strike.Scenario.
 func Scenes() []string {
 	var texts []string
-	for _, f := range scenarios.All() {
+	for _, f := range slices.Concat(scenarios.ByFile()...) {
 		texts = append(texts, describeScenario(f))
 	}
 	return distinct(texts)

@@ -2,7 +2,8 @@
 // Each YAML document is one scenario in the plan format of docs/faults.md.
 //
 // Swarm assigns scenarios to seeds by position. Adding, removing or reordering a scenario, or
-// changing its weight, therefore changes the plans of most seeds. Renaming one does not.
+// changing its weight, therefore changes the plans of most seeds. Renaming one does not. Swarm does not
+// use the scenarios in the standalone directory.
 //
 // A time is relative only where the scenario waits for a timeout to expire. Races, restarts and
 // operator commands have absolute times. A step that follows a wait includes the whole wait in its
@@ -22,12 +23,16 @@ import (
 	"github.com/assay-project/assay/nemesis/planfile"
 )
 
-//go:embed *.yaml
+//go:embed *.yaml standalone/*.yaml
 var files embed.FS
 
-// ByFile returns the scenarios of each file, in order. Callers must not modify them.
-var ByFile = sync.OnceValue(func() (all [][]*planfile.File) {
-	names, _ := fs.Glob(files, "*.yaml") // only a bad pattern is an error
+// ByFile returns swarm's scenarios of each file, in order. Callers must not modify them.
+var ByFile = sync.OnceValue(func() (all [][]*planfile.File) { return parseFiles("*.yaml") })
+
+var standaloneOnly = sync.OnceValue(func() []*planfile.File { return slices.Concat(parseFiles("standalone/*.yaml")...) })
+
+func parseFiles(pattern string) (all [][]*planfile.File) {
+	names, _ := fs.Glob(files, pattern) // only a bad pattern is an error
 	for _, name := range names {
 		b, _ := files.ReadFile(name) // an embedded file is always readable
 		parsed, err := planfile.ParseAll(b)
@@ -37,10 +42,10 @@ var ByFile = sync.OnceValue(func() (all [][]*planfile.File) {
 		all = append(all, parsed)
 	}
 	return all
-})
+}
 
 // All returns all scenarios in order. Callers must not modify them.
-func All() []*planfile.File { return slices.Concat(ByFile()...) }
+func All() []*planfile.File { return append(slices.Concat(ByFile()...), standaloneOnly()...) }
 
 // Names returns the names of all scenarios in order.
 func Names() (names []string) {

@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,9 +22,10 @@ func TestScenariosAreComplete(t *testing.T) {
 		require.NotContains(t, taken, s.Name)
 		taken = append(taken, s.Name)
 		require.True(t, strings.HasSuffix(s.Why, "."), s.Name)
-		steps := s.Plan(harness.Timeouts{}).Strikes
-		require.NotEmpty(t, steps, s.Name)
-		for i, step := range steps {
+		require.NotEmpty(t, s.Plan(harness.Timeouts{}).Strikes, s.Name)
+	}
+	for _, s := range slices.Concat(scenarios.ByFile()...) {
+		for i, step := range s.Plan(harness.Timeouts{}).Strikes {
 			want := harness.Strike{ID: i + 1, Fault: step.Fault, At: step.At, For: step.For, Scenario: s.Name}
 			require.Equal(t, want, step, "swarm reads only fault, at and for")
 		}
