@@ -50,8 +50,8 @@ const StoreEnv = "ASSAY_STORE"
 const ReplayEnv = "ASSAY_REPLAY"
 
 // Run runs an experiment, checks its history and returns the result. A pass logs the acknowledged and
-// lost messages, the faults, linearizability, and the copies that each acknowledgement had. Notes
-// follow, such as on a part of the plan that the environment could not run.
+// lost messages, the faults, linearizability, the copies that each acknowledgement had, and the promises
+// that were not tested. Notes follow, such as on a part of the plan that the environment could not run.
 //
 // The test fails if the harness fails, the run is inconclusive, or it has anomalies that no option
 // accepts. The failure message has the cause, the report's path and a command to rerun the test.

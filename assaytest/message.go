@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/reprocmd"
 	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/untested"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
@@ -83,6 +84,7 @@ func (m *message) addLine(label, value string) { *m = append(*m, label+": "+valu
 // passMessage describes a result that passes the test.
 func passMessage(s *judge.Summary) string {
 	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
+	m = append(m, untested.Lines(s.Untested, untested.Fields)...)
 	return strings.Join(m, "\n")
 }
 
@@ -99,6 +101,9 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 	m.addLine("assay", fmt.Sprintf("%s (exit %d), %s", s.Verdict, s.Exit, totals(s)))
 	if s.Acknowledgements.Total > 0 {
 		m = append(m, s.Acknowledgements.String())
+	}
+	if o.requireTested {
+		m = append(m, untested.Lines(s.Untested, untested.Fields)...)
 	}
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))
@@ -120,7 +125,7 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m.addText("A rerun may diverge. A replay retries until it gets the same failure:")
 		m.addLine("replay", fmt.Sprintf("%s=%s go test -v %s", ReplayEnv, text.ShellWord(run), reprocmd.Flags(t)))
 	}
-	if s.Exit == judge.ExitPermitted && !o.expectLoss && !o.expectsInvalid() {
+	if s.Exit == judge.ExitPermitted && !slices.Contains(o.acceptedExits, s.Exit) && !o.expectsInvalid() {
 		m.addText("The configuration allows these anomalies. To accept them, pass assaytest.AllowPermitted().")
 	}
 	return strings.Join(m, "\n")
@@ -177,6 +182,8 @@ func unmetExpectation(o *options, s *judge.Summary) string {
 		return "no acknowledged message was lost, but the test has assaytest.ExpectLoss"
 	case o.expectsInvalid() && s.Exit != judge.ExitInvalid:
 		return "no guarantee was violated, but the test has assaytest.ExpectInvalid"
+	case o.requireTested && len(s.Untested) > 0:
+		return "a promise was neither measured nor attacked, but the test has assaytest.RequireTested"
 	}
 	return ""
 }

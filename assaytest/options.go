@@ -16,6 +16,7 @@ type options struct {
 	acceptedExits       []int
 	expectLoss          bool
 	requireLinearizable bool
+	requireTested       bool
 }
 
 func newOptions(opts []Option) *options {
@@ -56,6 +57,10 @@ func ExpectLoss() Option { return func(o *options) { o.expectLoss = true } }
 // linearizable invalid, so [AllowPermitted] does not accept that run, and [ExpectInvalid] does.
 func RequireLinearizable() Option { return func(o *options) { o.requireLinearizable = true } }
 
+// RequireTested fails the test if a promise of the guarantee, such as fsync, was neither measured nor
+// attacked. It does not change the verdict.
+func RequireTested() Option { return func(o *options) { o.requireTested = true } }
+
 // addConditions returns the gate with the conditions of the options.
 func (o *options) addConditions(gate experiment.Gate) experiment.Gate {
 	if o.requireLinearizable {
@@ -69,5 +74,6 @@ func (o *options) expectsInvalid() bool { return slices.Contains(o.acceptedExits
 // accepts reports whether a run passes the test.
 func (o *options) accepts(s *judge.Summary) bool {
 	lossMissing := o.expectLoss && lostMessages(s) == 0
-	return slices.Contains(o.acceptedExits, s.Exit) && !lossMissing
+	testedTooLittle := o.requireTested && len(s.Untested) > 0
+	return slices.Contains(o.acceptedExits, s.Exit) && !lossMissing && !testedTooLittle
 }

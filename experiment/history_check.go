@@ -133,6 +133,9 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		c.withholdGuessedRisks(res, m)
 		res.addTmpfsRisk()
 	}
+	if in.manifest != nil {
+		c.suggestTests(res, in.manifest, &input.Promise)
+	}
 	if input.Swarm {
 		res.Summary.Covered = coverageOf(in.manifest, run)
 		res.Summary.Covered.Events = c.serverEvents(&in)

@@ -126,6 +126,9 @@ func (p *resolvedSpec) resolveGivenPlan() (harness.Plan, error) {
 	if p.Plan.Scenario != "" {
 		plan = scenarios.Standalone(file, timeouts, p.Seed)
 	}
+	if p.Plan.Scenario == delayedSyncs {
+		plan.Strikes = p.fitDelayedSyncs(plan.Strikes)
+	}
 	triggered := slices.ContainsFunc(plan.Strikes, func(s harness.Strike) bool { return hasTrigger(p.faults, &s) })
 	if p.Plan.Scenario != "" && p.usesEpisodes() && !triggered {
 		for i := range plan.Strikes {

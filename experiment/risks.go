@@ -216,12 +216,7 @@ func (c Catalog) canInject(m *harness.Manifest, fault, plan string) bool {
 	if m.Env == EnvSim || m.Env == EnvExternal { // validation would connect to an external cluster
 		return m.Env == EnvSim
 	}
-	s := c.Default()
-	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
-	if targetFilePath(m.Target) != "" {
-		s.TargetFile = recordedTarget(m).TargetFile
-	}
-	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
+	s := c.faultlessSpec(m)
 	var err error
 	if fault != "" {
 		s.Nemesis = []string{fault}

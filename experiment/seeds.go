@@ -179,6 +179,7 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 		add(&sum.Incomplete, s.Seed, s.Incomplete...)
 	}
 	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
+	sum.Tested, sum.Untested = summaries.MergePromises(all)
 	worsenVerdict(&sum, sum.Exit, nil, undecided...)
 	sum.Acknowledgements = summaries.MergeAcknowledgements(all)
 	sum.Causes, sum.Incidents = firstCause(all, sum.Exit), mergeIncidents(all)

@@ -17,6 +17,9 @@ func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided
 	if judge.WorseExit(s.Exit, exit) != s.Exit {
 		s.Exit, s.Reasons, s.NotPromised = exit, nil, nil
 	}
+	if s.Exit != judge.ExitValid && s.Exit != judge.ExitPermitted {
+		s.Tested, s.Untested = nil, nil
+	}
 	s.Verdict = judge.VerdictName(s.Exit)
 	for _, r := range reasons {
 		if s.Exit == exit && !slices.Contains(s.Reasons, r) {

@@ -6,6 +6,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/internal/untested"
 )
 
 // printScope prints the lines above the verdict, which say how much it proves.
@@ -15,8 +16,13 @@ func (p *printer) printScope(s *judge.Summary) {
 		p.item(0, s.Acknowledgements.String())
 	}
 	p.paragraph(0, strengthText(s))
+	for _, line := range untestedLines(s) {
+		p.item(0, line)
+	}
 	p.paragraph(0, linearizabilityText(&s.Linearizability))
 }
+
+func untestedLines(s *judge.Summary) []string { return untested.Lines(s.Untested, untested.Flags) }
 
 // strengthText describes the strength of the verdict: how many of the acknowledged messages were
 // protected, meaning that their loss would have violated a guarantee. A pass proves little if the

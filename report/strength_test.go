@@ -1,13 +1,29 @@
 package report
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
 )
+
+func TestPassNamesUntestedPromises(t *testing.T) {
+	disk := judge.SpecChange{Disk: "ext4"}
+	d := &Document{Summary: judge.Summary{Verdict: "valid", Untested: []judge.Untested{
+		{Promise: judge.PromiseFsync, Change: disk}, {Promise: judge.PromiseCrash}, {Promise: judge.PromiseReplication, Change: disk},
+	}}}
+	var terminal, page strings.Builder
+	require.NoError(t, Text(&terminal, d, &Stats{}, Terminal{}))
+	require.NoError(t, HTML(&page, d, histories.History{}, Figures{}))
+	for _, out := range []string{terminal.String(), page.String()} {
+		require.Contains(t, out, "not tested: fsync and replication (try --set disk=ext4)")
+		require.Contains(t, out, "not tested: surviving a crash")
+	}
+}
 
 func TestVerdictCountsWritesToRegisters(t *testing.T) {
 	for workload, noun := range map[string]string{"register": "writes", "queue": "messages"} {

@@ -110,6 +110,9 @@ type Judgement struct {
 
 	waitingFor string // the event that an interrupted run was waiting for
 
+	tested   []Promise
+	untested []Untested
+
 	sends           histories.OpCounts // workload sends, except those with acks=0
 	facts           *runFacts
 	links           []Link // in the order of Report.All
@@ -159,6 +162,7 @@ func (j *Judgement) Fill(s *Summary) {
 	}
 	s.WaitingFor, s.Linearizability = j.waitingFor, j.Linearizability
 	s.Acknowledgements = j.measuredCopies()
+	s.Tested, s.Untested = slices.Clone(j.tested), slices.Clone(j.untested)
 	s.Rules, s.Transactions, s.Exemptions = nil, j.txns, j.exemptions
 	if j.facts != nil {
 		s.Losses, s.LossesOmitted = lossRecords(j.facts.losses)
@@ -262,6 +266,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 	j.Gaps, j.sends = ev.reasons, ev.sendsWithAcks
 	j.waitingFor = waitingFor(run.Events)
 	j.Linearizability = j.stateLinearizability()
+	j.tested, j.untested = j.classifyPromises(&in)
 	j.CheckTime = time.Since(start)
 	return j
 }

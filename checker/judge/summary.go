@@ -198,6 +198,11 @@ type Summary struct {
 	// value in a verdict that an older version stored.
 	Acknowledgements checker.Acknowledgements `json:"acknowledgements,omitzero"`
 
+	// Tested lists the promises of the guarantee that the run measured or attacked, and Untested the
+	// others. They are set only for a valid or permitted run.
+	Tested   []Promise  `json:"tested,omitempty"`
+	Untested []Untested `json:"untested,omitempty"`
+
 	Losses        []LossRecord   `json:"losses,omitempty"`         // the first 100, forbidden ones first
 	LossesOmitted int            `json:"losses_omitted,omitempty"` // the number of losses not listed
 	Exemptions    []ExemptionUse `json:"exemptions,omitempty"`     // by name
@@ -255,6 +260,7 @@ func (s *Summary) Fail(err error) {
 	}
 	s.Exit, s.Verdict, s.Error, s.Reasons = ExitError, VerdictName(ExitError), OneLine(err), reasonsOf(err)
 	s.Unknown, s.Incomplete = []string{}, append(append([]string{}, s.Unknown...), s.Incomplete...)
+	s.Tested, s.Untested = nil, nil
 	if s.Linearizability.Result == "" {
 		s.Linearizability = uncheckedAfterError()
 	}

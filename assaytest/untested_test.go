@@ -1,0 +1,68 @@
+package assaytest_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/assaytest"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+// The disks are encrypted, so that only a fault can test a promise.
+func TestFaultsTestOnlyWhatTheyPutAtRisk(t *testing.T) {
+	for fault, want := range map[string][]judge.Promise{
+		"kill:follower":            nil,
+		"restart:leader":           nil,
+		"slowdisk:leader":          nil,
+		"partition:follower/alone": nil,
+		"wipe:all":                 nil, // the guarantee allows the loss
+		"kill:all":                 {judge.PromiseCrash},
+		"power:leader":             {judge.PromiseCrash},
+		"power:all":                {judge.PromiseFsync, judge.PromiseCrash},
+		"slowdisk:all":             {judge.PromiseFsync},
+		"wipe:leader":              {judge.PromiseReplication, judge.PromiseCrash},
+		"partition:leader/alone":   {judge.PromiseReplication, judge.PromiseFreshReads},
+	} {
+		t.Run(fault, func(t *testing.T) {
+			plan := harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: time.Second, For: 5 * time.Second}}}
+			spec := experiment.Spec{
+				Mode: "dledger", Plan: experiment.PlanFile{Plan: &plan}, Time: 9 * time.Second, Rate: 20, Clients: 20, Seed: 1,
+			}
+			s := assaytest.Run(t, spec, withEncryptedDisks(time.Hour), assaytest.AllowPermitted()).Summary
+			require.Equal(t, want, s.Tested)
+			require.Len(t, s.Untested, 4-len(want))
+		})
+	}
+}
+
+func TestSuggestionsTestTheirPromises(t *testing.T) {
+	for mode, options := range map[string]map[string]string{
+		"dledger":      nil,
+		"isr":          {"min.insync.replicas": "2"},
+		"master-slave": {"replication": "sync", "flush": "leader"},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			if mode != "master-slave" {
+				trials.Integration(t, "runs a simulation for each promise")
+			}
+			spec := experiment.Spec{Mode: mode, Options: options, Time: 2 * time.Second, Rate: 20, Seed: 1}
+			require.Contains(t, assaytest.Run(t, spec).Summary.Tested, judge.PromiseReplication, "plain messages are measured")
+			encrypted := withEncryptedDisks(time.Hour)
+			untested := assaytest.Run(t, spec, encrypted).Summary.Untested
+			require.GreaterOrEqual(t, len(untested), 3)
+			for _, u := range untested {
+				changed := spec
+				changed.Plan.Scenario = u.Change.Scenario
+				if u.Change.Nemesis != "" {
+					changed.Nemesis, changed.Time = []string{u.Change.Nemesis}, time.Duration(u.Change.Seconds)*time.Second
+				}
+				require.Contains(t, assaytest.Run(t, changed, encrypted, assaytest.AllowPermitted()).Summary.Tested, u.Promise, u.Try)
+			}
+		})
+	}
+}

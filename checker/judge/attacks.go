@@ -1,0 +1,236 @@
+package judge
+
+// This file decides whether a fault attacked a promise: whether it could have turned a broken promise
+// into a violation.
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
+)
+
+// atRiskFor is how long (ns) after its request a write is at risk. After that, background flushes and
+// replication hide an early acknowledgement.
+const atRiskFor = int64(time.Second)
+
+// attacks relates the faults of a run to its writes.
+type attacks struct {
+	*runFacts
+	members    []string // of every replication group that the history does not describe
+	copies     int
+	acked      contract.Durability
+	unverified bool           // see Input.UnverifiedFaults
+	writes     []writeAttempt // in order of invocation; collected on demand
+}
+
+// writeAttempt is a write that requested the configured acknowledgement. Its times are in ns.
+type writeAttempt struct {
+	call, value int64
+	ackedAt     int64 // histories.Never if it was not acknowledged
+	part        int32
+	node        string // empty if it is unknown
+}
+
+// attack is a fault that had its effect, and a write that was invoked shortly before it or during it.
+type attack struct {
+	*attacks
+	fault *histories.Strike
+	write writeAttempt
+	group []string // the members of the write's replication group
+
+	leaders map[int32]string // caches leaderBefore for the fault
+}
+
+// include reports whether any attack of the run passes a test.
+func (as *attacks) include(test func(*attack) bool) bool {
+	groups := as.run.Events.Groups()
+	for fault := range as.run.Timeline.All(timeline.Ever(), (*histories.Strike).Felt) {
+		a := &attack{attacks: as, fault: fault, leaders: make(map[int32]string)}
+		for _, w := range as.writesBetween(fault.From-atRiskFor, fault.To) {
+			a.write, a.group = w, groups[histories.GroupOf(w.part, len(groups))]
+			if a.group == nil {
+				a.group = as.members
+			}
+			if test(a) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (as *attacks) writesBetween(from, to int64) []writeAttempt {
+	if as.writes == nil {
+		as.collectWrites()
+	}
+	later := as.writes[sort.Search(len(as.writes), func(i int) bool { return as.writes[i].call >= from }):]
+	return later[:sort.Search(len(later), func(i int) bool { return later[i].call > to })]
+}
+
+func (as *attacks) collectWrites() {
+	as.writes = []writeAttempt{}
+	for invoke, done := range as.run.Whole().Walk() {
+		op := cmp.Or(done, invoke)
+		isWrite := invoke.F == histories.Send || losses.IsWrite(invoke)
+		if !isWrite || contract.AckOf(invoke.Acks) != contract.AckFull {
+			continue
+		}
+		w := writeAttempt{call: invoke.Time, value: invoke.Value, ackedAt: histories.Never, part: op.Part, node: op.Node}
+		if len(op.Msgs) > 0 {
+			w.value = op.Msgs[0].Value
+		}
+		if op.Type == histories.OK {
+			w.ackedAt = op.Time
+		}
+		as.writes = append(as.writes, w)
+	}
+	slices.SortStableFunc(as.writes, func(a, b writeAttempt) int { return cmp.Compare(a.call, b.call) })
+}
+
+// testsFsync requires that no replica kept its page cache, or that the write had to wait for a slow sync.
+func (a *attack) testsFsync() bool {
+	dropsCache := func(s *histories.Strike) bool { return s.Harm.DestroysData() }
+	return a.hitsEveryReplica(dropsCache) || a.delaysRequiredSync()
+}
+
+func (a *attack) testsWrite() bool { return a.hitsEveryReplica(crashes) }
+
+// testsReplication requires that the leader lost its copy, or got a write that it could not replicate.
+func (a *attack) testsReplication() bool {
+	if a.fault.Harm == histories.HarmDisk && a.hitsLeader() && a.followsProtectedAck() {
+		return true
+	}
+	if a.unverified { // isolation then proves nothing, but a failover loses what was not replicated
+		return a.fault.Has(histories.CutsNetwork) && a.replacedLeader()
+	}
+	return a.fault.Apart != nil && slices.ContainsFunc(a.group, func(node string) bool {
+		mayHaveReceived := a.write.node == "" || a.write.node == node
+		return mayHaveReceived && a.lacksQuorum(node) && a.wasLeader(node)
+	})
+}
+
+func (a *attack) testsCrash() bool {
+	return crashes(a.fault) && a.hitsLeader() && a.followsProtectedAck()
+}
+
+func (a *attack) testsFreshReads() bool {
+	return a.fault.Has(histories.CutsNetwork|histories.Freezes) && a.replacedLeader()
+}
+
+func crashes(s *histories.Strike) bool {
+	return s.Has(histories.Crashes) && !s.Has(histories.StopsCleanly)
+}
+
+// followsProtectedAck reports whether the write was acknowledged before the fault, and had to survive.
+func (a *attack) followsProtectedAck() bool {
+	w := &a.write
+	if w.ackedAt > a.fault.From {
+		return false
+	}
+	c := contract.Case{Began: w.call, Acked: w.ackedAt, Seen: a.writes[len(a.writes)-1].call, Ack: contract.AckFull}
+	send := a.run.SendOf(w.value)
+	if send >= 0 {
+		c = a.lossCase(&a.run.Sends[send])
+	}
+	return a.losses.Protected(send, c)
+}
+
+// hitsEveryReplica reports whether faults of one kind left no replica to restore an acknowledged write.
+func (a *attack) hitsEveryReplica(kind timeline.Filter) bool {
+	return kind(a.fault) && a.countSpared(a.group, a.fault.From, kind) == 0 && a.followsProtectedAck()
+}
+
+// countSpared counts the nodes that had no effective fault of a kind at a time.
+func (a *attack) countSpared(nodes []string, at int64, kind timeline.Filter) (spared int) {
+	for _, node := range nodes {
+		if !a.run.Timeline.Any(timeline.At(at), kind, timeline.On(node), (*histories.Strike).Felt) {
+			spared++
+		}
+	}
+	return spared
+}
+
+// delaysRequiredSync reports whether too few disks were fast for the write, and the trace would show an
+// acknowledgement that did not wait.
+func (a *attack) delaysRequiredSync() bool {
+	const delays = histories.DelaysDisk | histories.HangsDisk
+	if !a.fault.Has(delays) {
+		return false
+	}
+	trace := disktrace.Of(a.run.Whole())
+	var holders []string
+	for _, d := range trace.Disks {
+		if a.acked.Auxiliary || slices.Contains(a.group, d.Node) {
+			holders = append(holders, d.Node)
+		}
+	}
+	isTraced := len(holders) >= len(a.group) && trace.ShowsSyncsAt(a.write.call)
+	return isTraced && a.countSpared(holders, a.write.call, timeline.With(delays)) < a.acked.Synced
+}
+
+// lacksQuorum reports whether a node was running, but reached too few members to acknowledge the write.
+func (a *attack) lacksQuorum(node string) bool {
+	now, reachable := timeline.At(a.write.call), 0
+	for _, member := range a.group {
+		if member == node || !a.run.Timeline.Separated(node, member, now) {
+			reachable++
+		}
+	}
+	const stops = histories.Crashes | histories.StopsCleanly | histories.Freezes
+	return reachable < a.copies && !a.run.Timeline.Any(now, timeline.On(node), timeline.With(stops))
+}
+
+// replacedLeader reports whether the fault hit the leader, and another node acknowledged the write meanwhile.
+func (a *attack) replacedLeader() bool {
+	from, to := a.fault.From, a.fault.To
+	if apart := a.fault.Apart; apart != nil {
+		from, to = apart.From, apart.To
+	}
+	during := from < a.write.call && a.write.ackedAt < to
+	return during && !slices.Contains(a.fault.Nodes, a.write.node) && a.hitsLeader()
+}
+
+func (a *attack) hitsLeader() bool { return slices.ContainsFunc(a.fault.Nodes, a.wasLeader) }
+
+// wasLeader reports whether a node led the write's partition when the fault began. If the history does
+// not name that leader, the fault's role decides.
+func (a *attack) wasLeader(node string) bool {
+	leader, cached := a.leaders[a.write.part]
+	if !cached {
+		leader = a.leaderBefore(a.write.part, a.fault.From)
+		a.leaders[a.write.part] = leader
+	}
+	if leader != "" {
+		return node == leader
+	}
+	hitsAll := !slices.ContainsFunc(a.group, func(node string) bool { return !slices.Contains(a.fault.Nodes, node) })
+	includesLeader := hitsAll || a.fault.Has(histories.TargetsLeader)
+	return includesLeader && slices.Contains(a.fault.Nodes, node) && slices.Contains(a.group, node)
+}
+
+// leaderBefore returns the last sampled leader of a partition, or else the only node that had recently
+// acknowledged its writes, or "".
+func (as *attacks) leaderBefore(part int32, at int64) (leader string) {
+	samples := as.run.Events.Observations[part]
+	next := sort.Search(len(samples), func(i int) bool { return samples[i].Asked >= at })
+	if next > 0 && samples[next-1].Leader != "" {
+		return samples[next-1].Leader
+	}
+	for _, w := range as.writesBetween(at-atRiskFor, at) {
+		if w.part != part || w.ackedAt > at {
+			continue
+		}
+		if leader != "" && w.node != leader { // followers may forward writes
+			return ""
+		}
+		leader = w.node
+	}
+	return leader
+}

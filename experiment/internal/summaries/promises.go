@@ -1,0 +1,28 @@
+package summaries
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+// MergePromises returns the promises that any of several runs tested, and those that none did.
+func MergePromises(runs []judge.Summary) (tested []judge.Promise, untested []judge.Untested) {
+	listed := make(map[judge.Promise]bool)
+	for i := range runs {
+		for _, p := range runs[i].Tested {
+			if !slices.Contains(tested, p) {
+				tested = append(tested, p)
+			}
+		}
+	}
+	for i := range runs {
+		for _, u := range runs[i].Untested {
+			if !listed[u.Promise] && !slices.Contains(tested, u.Promise) {
+				listed[u.Promise] = true
+				untested = append(untested, u)
+			}
+		}
+	}
+	return tested, untested
+}

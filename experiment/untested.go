@@ -1,0 +1,136 @@
+// Suggests how to test the promises that a passing run left untested.
+
+package experiment
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
+	"github.com/assay-project/assay/internal/untested"
+)
+
+// delayedSyncs is the scenario that tests fsync if the messages cannot be recognized on the disks.
+const delayedSyncs = "delayed-syncs"
+
+// minAttackSeconds is a duration of the load that has room for a fault and the election that it causes.
+const minAttackSeconds = 30
+
+// suggestTests gives each untested promise the first change that the run's target supports.
+func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contract.Promise) {
+	// A fault could harm an existing cluster, and no change helps a workload without known writes.
+	if m.Env == EnvExternal || res.Summary.Acknowledgements.Total == 0 {
+		return
+	}
+	showsSyncs := disktrace.Of(res.run).ShowsSyncsAt(res.run.LoadFrom)
+	for i := range res.Summary.Untested {
+		u := &res.Summary.Untested[i]
+		for _, change := range c.waysToTest(u.Promise, m, guarantee, showsSyncs) {
+			if change.Nemesis != "" && m.Load.Time < minAttackSeconds*time.Second {
+				change.Seconds = minAttackSeconds
+			}
+			if c.Validate(withChange(c.faultlessSpec(m), change)) == nil {
+				u.Change, u.Try = change, untested.Flags(change)
+				break
+			}
+		}
+	}
+}
+
+// waysToTest returns the changes that test a promise, best first. A measurement covers every message,
+// so it is better than a fault.
+func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *contract.Promise, showsSyncs bool) []judge.SpecChange {
+	inject := func(before []judge.SpecChange, faults ...string) []judge.SpecChange {
+		return append(before, mapSlice(faults, func(f string) judge.SpecChange { return judge.SpecChange{Nemesis: f} })...)
+	}
+	measure, kill := waysToMeasure(m), c.crashFault(histories.HarmNone)
+	switch p {
+	case judge.PromiseFsync:
+		if showsSyncs {
+			measure = []judge.SpecChange{{Scenario: delayedSyncs}}
+		}
+		return inject(measure, c.crashFault(histories.HarmUnsynced)+":all")
+	case judge.PromiseWrite:
+		return inject(measure, kill+":all")
+	case judge.PromiseReplication:
+		if mayBeInMemory := guarantee.Acked == nil || guarantee.Acked.Written < guarantee.Copies; mayBeInMemory {
+			measure = nil
+		}
+		env := replacementOfLocal(m)
+		return append(measure,
+			judge.SpecChange{Env: env, Nemesis: "partition:leader/alone"}, judge.SpecChange{Env: env, Nemesis: "partition:all/alone"})
+	case judge.PromiseCrash:
+		return inject(nil, kill+":leader", kill+":all")
+	case judge.PromiseFreshReads:
+		return inject(nil, "partition:leader/alone", "pause:leader")
+	}
+	return nil
+}
+
+// waysToMeasure returns the changes that put the nodes on assay's disk, if they were not on it.
+func waysToMeasure(m *harness.Manifest) []judge.SpecChange {
+	switch env := replacementOfLocal(m); {
+	case env == EnvLinux:
+		return []judge.SpecChange{{Env: env}}
+	case env == EnvDocker, m.Env == EnvDocker && m.Options[optDisk] == "":
+		return []judge.SpecChange{{Env: env, Disk: diskExt4}}
+	}
+	return nil
+}
+
+// replacementOfLocal returns an environment with assay's disk and network for a run of local processes,
+// and "" for other runs.
+func replacementOfLocal(m *harness.Manifest) string {
+	switch {
+	case m.Env != EnvLocal:
+		return ""
+	case strings.HasPrefix(m.Versions.OS, "linux/"):
+		return EnvLinux
+	}
+	return EnvDocker
+}
+
+// faultlessSpec returns the configuration of a run, with the default load and without faults.
+func (c Catalog) faultlessSpec(m *harness.Manifest) Spec {
+	s := c.Default()
+	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
+	if targetFilePath(m.Target) != "" {
+		s.TargetFile = recordedTarget(m).TargetFile
+	}
+	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
+	return s
+}
+
+func withChange(s Spec, change judge.SpecChange) Spec {
+	s.Env = cmp.Or(change.Env, s.Env)
+	s.Time = cmp.Or(time.Duration(change.Seconds)*time.Second, s.Time)
+	if change.Disk != "" {
+		s.Options = withOption(s.Options, optDisk, change.Disk)
+	}
+	if change.Nemesis != "" {
+		s.Nemesis, s.Plan = []string{change.Nemesis}, PlanFile{}
+	}
+	if change.Scenario != "" {
+		s.Nemesis, s.Plan = nil, PlanFile{Scenario: change.Scenario}
+	}
+	return s
+}
+
+// fitDelayedSyncs omits the scenario's steps for the leader and the followers if a cluster lacks those roles.
+func (p *resolvedSpec) fitDelayedSyncs(steps []harness.Strike) []harness.Strike {
+	c, err := p.idleCluster()
+	if err != nil {
+		return steps // adaptToCluster reports it
+	}
+	_, reportsLeaders := harness.Can[harness.Groups](c)
+	if hasFollowers := p.Nodes > max(1, p.guarantee.Groups); reportsLeaders && hasFollowers {
+		return steps
+	}
+	return steps[:1]
+}
