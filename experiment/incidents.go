@@ -27,6 +27,21 @@ func (r *Result) explain(ctx context.Context, j *judge.Judgement, system cause.S
 	r.analysis = cause.Analyze(ctx, r.run, j, system)
 	r.Summary.Incidents, r.Summary.Causes = r.analysis.Incidents, r.analysis.Causes
 	r.Findings = collectFindings(r.run, j, &r.analysis)
+	if byEvent := r.analysis.ByEvent; byEvent != nil {
+		r.findingsByEvent = collectFindings(r.run, j, byEvent)
+	}
+}
+
+// ByEvent returns the result with the incidents, causes and findings of cause.Analysis.ByEvent, or r
+// itself if the run has no early-ack. Its IncidentOf knows no message.
+func (r *Result) ByEvent() *Result {
+	if r.analysis.ByEvent == nil {
+		return r
+	}
+	view := *r
+	view.analysis, view.Findings = *r.analysis.ByEvent, r.findingsByEvent
+	view.Summary.Incidents, view.Summary.Causes = view.analysis.Incidents, view.analysis.Causes
+	return &view
 }
 
 // IncidentOf returns the incident that concerns a message, or nil if no anomaly names the message. It

@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/earlyack"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/report/topology"
 )
@@ -35,6 +36,8 @@ type Result struct {
 
 	run      *recorded.Run // the indexed history, with the node events
 	analysis cause.Analysis
+	// findingsByEvent are the findings of analysis.ByEvent.
+	findingsByEvent []report.Finding
 
 	// These fields are the evidence for --fail-on and --max-unavailable; see Gate.
 	gaps         []judge.Reason          // reasons why the evidence is incomplete
@@ -140,6 +143,7 @@ func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.A
 		kind              checker.Kind
 		form, rule, cause string
 		isConsequence     bool
+		earlyAck          earlyack.Link
 	}
 	listed, position := make(map[kind]int), 0
 	hasExample := make(map[violation]bool)
@@ -148,11 +152,12 @@ func collectFindings(run histories.Reader, j *judge.Judgement, analysis *cause.A
 		e := entry{Finding: report.Finding{Anomaly: *a}}
 		e.Incident, e.namesIncident = analysis.IncidentOf(position)
 		e.CauseName = analysis.CauseOf(position)
+		e.EarlyAck = analysis.EarlyAckOf(position)
 		e.IsConsequence = j.LinkOf(position).Follows != nil
 		position++
 		e.Exemption, e.Permitted, e.Doubtful = j.Exemption(a)
 		k := kind{a.Class, e.Permitted, e.Doubtful}
-		v := violation{e.Incident, a.Class, a.Part, a.Kind, judge.FormOf(run, a), a.Rule, e.CauseName, e.IsConsequence}
+		v := violation{e.Incident, a.Class, a.Part, a.Kind, judge.FormOf(run, a), a.Rule, e.CauseName, e.IsConsequence, e.EarlyAck}
 		isFirstExample := !e.Permitted && !hasExample[v]
 		if isFirstExample {
 			hasExample[v] = true

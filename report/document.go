@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/earlyack"
 )
 
 // Document is the complete result of a checked run, without its history. It is stored in
@@ -59,6 +60,8 @@ type Finding struct {
 	CauseName string `json:"-"`
 	// IsConsequence means that a more serious anomaly accounts for this one; see judge.Link.
 	IsConsequence bool `json:"-"`
+	// EarlyAck is set for an early-ack, and for the damage that one caused.
+	EarlyAck earlyack.Link `json:"-"`
 }
 
 // belongsTo reports whether the finding is one of the anomalies that a summarizes.

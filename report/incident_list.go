@@ -55,7 +55,7 @@ func (k incidentKind) String() string {
 	switch {
 	case k.rule != "":
 		return string(k.class) + " " + k.rule
-	case k.cause == "" || k.cause == cause.NotKnown:
+	case k.cause == "" || k.cause == cause.NotKnown || k.cause == string(k.class):
 		return string(k.class)
 	}
 	return string(k.class) + ", " + k.cause

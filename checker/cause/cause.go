@@ -9,7 +9,7 @@
 // The analysis has three steps:
 //
 //	diagnosis.go  finds the facts about each anomaly, and the event that they point to
-//	grouping.go   groups the anomalies into incidents
+//	grouping.go   groups the anomalies into incidents; attribution.go moves some to early acknowledgements
 //	incident.go   summarizes each incident; summary.go summarizes the run by cause
 //
 // Only the last step has sentences written, by package wording.
@@ -19,6 +19,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -28,6 +29,7 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/earlyack"
 	"github.com/assay-project/assay/internal/serverlog"
 )
 
@@ -71,6 +73,9 @@ type Analysis struct {
 	Incidents []judge.Incident
 	// Causes summarizes the same anomalies by cause, as Of does.
 	Causes []judge.Cause
+	// ByEvent is the analysis in which early acknowledgements explain nothing else: each loss has the
+	// incident and the cause of the event that destroyed it. It is nil if the run has no early-ack.
+	ByEvent *Analysis
 
 	diagnoses []diagnosis          // in the order of checker.Report.All
 	messages  map[int64]*diagnosis // by value; see grouping.messages
@@ -98,8 +103,15 @@ func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system 
 	}
 	if an.diagnose(all) {
 		g := an.group(all)
+		early := g.linkEarlyAcks(all)
 		result = Analysis{Incidents: g.describeIncidents(), diagnoses: all, messages: g.messages}
-		result.Causes = an.summarizeByCause(all)
+		result.Causes = an.summarizeByCause(all, false)
+		if early != nil && !an.outOfTime() {
+			result.ByEvent = &Analysis{Incidents: result.Incidents, Causes: result.Causes, diagnoses: slices.Clone(all)}
+			early.regroup()
+			result.Incidents = g.describeIncidents()
+			result.Causes = an.summarizeByCause(all, true)
+		}
 	}
 	if an.gaveUp {
 		return unanalyzed(j, all, "the time limit (--check-timeout) ended the search for the cause")
@@ -111,8 +123,11 @@ func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system 
 // whether the incident is named after that anomaly.
 func (a *Analysis) IncidentOf(i int) (number int, namesIt bool) {
 	d := &a.diagnoses[i]
-	return d.incident.number, d.incident.namesake == d
+	return d.incident.number, d.incident.namesake.Anomaly == d.Anomaly
 }
+
+// EarlyAckOf says whether the i-th anomaly of checker.Report.All is an early-ack, or was caused by one.
+func (a *Analysis) EarlyAckOf(i int) earlyack.Link { return a.diagnoses[i].early }
 
 // CauseOf returns the name of the cause of the i-th anomaly of checker.Report.All, or NotKnown.
 func (a *Analysis) CauseOf(i int) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/earlyack"
 )
 
 // diagnosis is what is known about one anomaly.
@@ -27,6 +28,7 @@ type diagnosis struct {
 	particulars
 	// name is the name of the cause. A loss without an account may have that of its rollback.
 	name     string
+	early    earlyack.Link
 	incident *incident
 }
 
@@ -149,6 +151,9 @@ func toleratedLosses(all []diagnosis) map[int64]bool {
 
 // explain returns the explanation of one anomaly, or nil if the evidence supports none.
 func (an *analyzer) explain(d *diagnosis) (ex *explanation) {
+	if isEarlyAck(d.Anomaly) {
+		return an.explainEarlyAck(d)
+	}
 	if len(d.Txns) > 0 {
 		return an.explainTransaction(d)
 	}

@@ -116,8 +116,12 @@ func (an *analyzer) group(all []diagnosis) *grouping {
 		lostRuns:    make(map[lostRun]*incident), recurrences: make(map[recurrence]*diagnosis),
 	}
 	var byRole [roleStall + 1][]*diagnosis
+	var earlyAcks []*diagnosis
 	for i := range all {
-		if r := roleOf(&all[i]); all[i].seenAs == nil {
+		switch r := roleOf(&all[i]); {
+		case isEarlyAck(all[i].Anomaly):
+			earlyAcks = append(earlyAcks, &all[i])
+		case all[i].seenAs == nil:
 			byRole[r] = append(byRole[r], &all[i])
 		}
 	}
@@ -136,7 +140,25 @@ func (an *analyzer) group(all []diagnosis) *grouping {
 			d.incident.members = append(d.incident.members, d)
 		}
 	}
+	g.placeEarlyAcks(earlyAcks) // last, because they can name every message and span the whole run
 	return g
+}
+
+// newIncident adds an incident for an anomaly, which is not yet a member.
+func (g *grouping) newIncident(d *diagnosis) *incident {
+	inc := &incident{ruling: d.ruling, from: d.at, to: d.at, began: histories.Never, unlisted: make(map[kind]int64)}
+	g.incidents = append(g.incidents, inc)
+	return inc
+}
+
+func (inc *incident) addMember(d *diagnosis) {
+	d.incident, inc.members = inc, append(inc.members, d)
+	if d.ruling.Compare(inc.ruling) < 0 {
+		inc.ruling = d.ruling
+	}
+	if d.Part >= 0 {
+		inc.parts = appendNew(inc.parts, d.Part)
+	}
 }
 
 // place adds an anomaly to the incident that the strongest evidence points to, or to a new one.
@@ -151,16 +173,9 @@ func (g *grouping) place(d *diagnosis) {
 		inc = g.recurring(d)
 	}
 	if inc == nil {
-		inc = &incident{ruling: d.ruling, from: d.at, to: d.at, began: histories.Never, unlisted: make(map[kind]int64)}
-		g.incidents = append(g.incidents, inc)
+		inc = g.newIncident(d)
 	}
-	d.incident, inc.members = inc, append(inc.members, d)
-	if d.ruling.Compare(inc.ruling) < 0 {
-		inc.ruling = d.ruling
-	}
-	if d.Part >= 0 {
-		inc.parts = appendNew(inc.parts, d.Part)
-	}
+	inc.addMember(d)
 	if o != nil || !isConsequence || roleOf(d) == roleViolation {
 		g.extend(inc, d, o)
 	}

@@ -135,6 +135,9 @@ func (an *analyzer) addFirstEvidence(inc *incident, l *judge.Location) {
 // earliestViolation returns the anomaly after which an incident is named. Among those with the
 // incident's ruling, it prefers the ones that can cause others, and then the earliest.
 func (an *analyzer) earliestViolation(inc *incident) (first *diagnosis) {
+	if acks := inc.earlyAcks(); len(acks) > 0 {
+		return firstViolation(acks)
+	}
 	var firstRank role
 	var firstAt int64
 	for _, d := range inc.members {
@@ -160,6 +163,9 @@ func (an *analyzer) earliestViolation(inc *incident) (first *diagnosis) {
 // causeOfIncident explains the anomalies that an incident is named after. A violated invariant is told
 // together with the loss that it led to, if that is explained.
 func (an *analyzer) causeOfIncident(inc *incident, candidates int) judge.Cause {
+	if isEarlyAck(inc.namesake.Anomaly) {
+		return an.causeOfEarlyIncident(inc, candidates > 0)
+	}
 	ofClass := func(class checker.Class) (all []*diagnosis) {
 		for _, d := range inc.members {
 			if d.kind() == (kind{class, inc.ruling}) && d.seenAs == nil {

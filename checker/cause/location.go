@@ -56,6 +56,7 @@ type onset struct {
 	nodes              []string          // all affected nodes, if there may be several
 	related            []sighting        // other observations of the same data
 	activeFault        *histories.Strike // the fault that firstBad.text mentions, or nil
+	onlyCitedFaults    bool              // the cause cites every fault that matters
 	summary            string            // extra text for the anomaly's explanation
 }
 
@@ -102,6 +103,8 @@ func (an *analyzer) findOnset(a *checker.Anomaly) (o *onset) {
 		o = an.duplicateOnset(a)
 	case checker.Stall, checker.StuckGroup:
 		o = an.stallOnset(a)
+	case checker.EarlyAck:
+		o = an.earlyAckOnset(a)
 	case checker.Invariant:
 		o = an.violationOnset(a)
 	}

@@ -27,6 +27,9 @@ const (
 // the damage was seen. It selects the faults that were active during the onset, the faults that the
 // cause cites, and the last fault on the affected node.
 func (an *analyzer) faultsBefore(o *onset, cited []int) []int {
+	if o.onlyCitedFaults {
+		return sorted(cited)
+	}
 	found, lastOnNode := []int{}, -1
 	unrelated := an.nodesWithoutReplica(o.part)
 	for i := range an.run.Events.Strikes {

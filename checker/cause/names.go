@@ -12,6 +12,7 @@ const (
 	TopicGone             = "topic-gone"
 	RemovedByRetention    = "removed-by-retention"
 	AnsweredBeforeStored  = "answered-before-stored"
+	EarlyAck              = "early-ack"
 	SkippedByReader       = "skipped-by-reader"
 	SentAgain             = "sent-again"
 	FormerLeader          = "former-leader"
@@ -37,6 +38,7 @@ func Meanings() []Meaning {
 		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
+		{EarlyAck, "A node acknowledged or served messages before they had the guaranteed copies."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},
 		{SentAgain, "A producer retried a send, and both attempts were stored."},
 		{FormerLeader, "A former leader served a consumer after a new leader had taken over."},

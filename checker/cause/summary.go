@@ -48,6 +48,9 @@ func countByName(list []*diagnosis) map[string]int {
 // of causes, it leaves the sentence without its period.
 func accountCause(examples []*diagnosis, subject wording.Anomalies) judge.Cause {
 	first, ex := examples[0], examples[0].account
+	if isEarlyAck(first.Anomaly) {
+		return earlyAckCause(examples)
+	}
 	e := wording.Explained{Anomalies: subject, Account: &ex.Account, Examples: int64(len(examples)), From: first.at, Survivors: first.survivors}
 	until := ex.lastEvent()
 	for _, d := range examples {
@@ -97,13 +100,15 @@ func (an *analyzer) explainedCause(examples []*diagnosis, subject wording.Anomal
 
 // summarizeByCause adds up the anomalies of all incidents by cause, the most serious ruling first. Only
 // causes of lost writes appear more than once.
-func (an *analyzer) summarizeByCause(all []diagnosis) (causes []judge.Cause) {
+func (an *analyzer) summarizeByCause(all []diagnosis, withEarlyAcks bool) (causes []judge.Cause) {
 	if an.outOfTime() {
 		return nil
 	}
 	s := causeSummary{analyzer: an, byKind: make(map[kind][]*diagnosis)}
 	for i := range all {
-		s.byKind[all[i].kind()] = append(s.byKind[all[i].kind()], &all[i])
+		if withEarlyAcks || !isEarlyAck(all[i].Anomaly) {
+			s.byKind[all[i].kind()] = append(s.byKind[all[i].kind()], &all[i])
+		}
 	}
 	for _, ruling := range []judge.Ruling{judge.Forbidden, judge.Unspecified, judge.Allowed} {
 		for _, c := range s.causesWith(ruling) {
@@ -132,7 +137,8 @@ func (s *causeSummary) causesWith(ruling judge.Ruling) (causes []judge.Cause) {
 	var unexplained *judge.AnomalySummary
 	for i := range s.judgement.Anomalies {
 		a := &s.judgement.Anomalies[i]
-		if kindOf(a).ruling != ruling || a.Class == checker.Invariant || s.lossReported && followsLoss(a.Class) {
+		isIncluded := kindOf(a).ruling == ruling && len(s.byKind[kindOf(a)]) > 0
+		if !isIncluded || a.Class == checker.Invariant || s.lossReported && followsLoss(a.Class) {
 			continue
 		}
 		found := s.causesOf(a)
@@ -171,6 +177,11 @@ func (s *causeSummary) causesOf(a *judge.AnomalySummary) (causes []judge.Cause) 
 	subject := wording.Anomalies{Class: a.Class, AtLeast: a.Count > int64(len(list))}
 	if a.Class != checker.LostWrite {
 		list = slices.DeleteFunc(list, func(d *diagnosis) bool { return !d.isExplained() || d.account.Loss && s.lossReported })
+	}
+	if a.Class == checker.EarlyAck && len(list) > 0 {
+		c := earlyAckCause(list)
+		s.locate(&c, s.onsetOf(firstViolation(list).Anomaly))
+		return []judge.Cause{c}
 	}
 	totals := countByName(list)
 	var unproven []*diagnosis

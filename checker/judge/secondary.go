@@ -47,9 +47,14 @@ func (j *Judgement) linkAnomalies() {
 	for i, a := range all {
 		r := j.RulingOn(a)
 		j.links[i] = Link{Loss: withBranches.lossBehind(a, r), ruling: r}
-		index.add(a, &j.links[i])
+		if a.Class != checker.EarlyAck { // it can name every message, and accounts for no wrong response
+			index.add(a, &j.links[i])
+		}
 	}
 	for i, a := range all {
+		if a.Class == checker.EarlyAck { // it precedes whatever else happened to its message
+			continue
+		}
 		link := &j.links[i]
 		if len(j.facts.run.Sends) == 0 && slices.Contains(j.facts.lossConsequences, a.Class) {
 			link.Loss = index.lossOfWrite(a)

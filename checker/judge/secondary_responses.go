@@ -25,7 +25,8 @@ func (j *Judgement) linkWrongResponses(all []*checker.Anomaly) {
 	unreadable := make(map[int64]*checker.Anomaly) // by value; only the first read of each is a witness
 	for i, a := range all {
 		isLiveness := a.Class == checker.Stall || a.Class == checker.StuckGroup
-		if j.links[i].scope() != ofOtherDamage || isLiveness || a.Class.Weight() >= checker.Invariant.Weight() {
+		isAboutContents := !isLiveness && a.Class != checker.EarlyAck
+		if j.links[i].scope() != ofOtherDamage || !isAboutContents || a.Class.Weight() >= checker.Invariant.Weight() {
 			continue
 		}
 		for _, w := range a.Witnesses {

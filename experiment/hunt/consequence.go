@@ -39,6 +39,9 @@ func (gr *grouping) causeAmong(res *experiment.Result, c chain, others []*failur
 	if gr.hasEventLog {
 		return gr.causeInEventLog(c, others)
 	}
+	if ack := earlyAckBefore(c[0], others); ack != nil {
+		return ack
+	}
 	if firstViolation(c) != nil {
 		return nil
 	}

@@ -8,12 +8,15 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/internal/earlyack"
 )
 
 // Kinds that are not implied by a failure's class, because they have other causes than the rest of it.
 const (
 	retentionLoss      = "retention-loss"      // a lost write that retention removed
 	displacedDuplicate = "displaced-duplicate" // a duplicate whose first copy may have been read and then truncated
+	unsyncedAck        = "unsynced-ack"        // an early-ack that lacked only syncs
+	earlyRead          = "early-read"          // an early-ack that a consumer got
 )
 
 // Sets of kinds, separated by spaces.
@@ -32,6 +35,7 @@ const (
 	lostData = incompleteReplicas + rolledBackReads + staleReads + misplacedConsumers + brokenTransactions +
 		" lost-write weak-ack-lie replica-divergence high-watermark-monotonic sequence-gap-justified "
 	earlyCommits    = " commit-quorum replica-ack-truthful maximal-isr "
+	earlyAcks       = " early-ack " + unsyncedAck + " " + earlyRead + " "
 	conflictingLogs = " log-matching contiguous-offsets truncate-only-divergent replica-divergence "
 	twoLeaders      = " election-safety epoch-starts-once only-leader-writes "
 	wrongReads      = rolledBackReads + staleReads + brokenTransactions + " consistent-response phantom uncommitted-read replica-divergence "
@@ -53,6 +57,10 @@ var effects = [...]struct{ of, are string }{
 	{"election-quorum one-vote-per-term", "election-restriction" + outages}, // a node that lost its vote cannot rejoin
 	{"election-restriction safe-promotion", "promotion-takes-effect" + lostData},
 	{"one-vote-per-term election-quorum single-membership-change epoch-monotonic restarted-leader-checks-epoch", twoLeaders + lostData},
+
+	// Early acknowledgements. joinEarlyAcks links them to their own losses and violations, on evidence.
+	{"early-ack", rolledBackReads + staleReads},
+	{twoLeaders + conflictingLogs + "log-recovery fail-stop response-matches-log", earlyAcks},
 
 	// Damaged replicas.
 	{
@@ -103,6 +111,10 @@ func (s Symptom) kind() string {
 	case s.Class == checker.Invariant:
 		rule, _, _ := strings.Cut(s.Detail, ":") // a panic's message follows
 		return rule
+	case s.Class == checker.EarlyAck && s.Detail == string(earlyack.Unsynced):
+		return unsyncedAck
+	case s.Class == checker.EarlyAck && s.Detail == string(earlyack.Read):
+		return earlyRead
 	case s.Class == checker.LostWrite && s.Cause == cause.RemovedByRetention:
 		return retentionLoss
 	case s.Detail == string(checker.WithinResponse) && s.Class != checker.UncommittedRead:

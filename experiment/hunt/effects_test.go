@@ -14,7 +14,7 @@ import (
 )
 
 func TestEffectsCoverEveryRuleAndClass(t *testing.T) {
-	want := append(checker.Classes(), retentionLoss, displacedDuplicate,
+	want := append(checker.Classes(), retentionLoss, displacedDuplicate, unsyncedAck, earlyRead,
 		// These rules need no event log, and are not in the catalog.
 		"no-panic", "consistent-response", "storage-error-justified", "retry-recognized", "sequence-gap-justified",
 		"latest-offset-complete", "end-offset-from-leader", "offset-in-range", "log-start-monotonic",

@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/earlyack"
 	"github.com/assay-project/assay/internal/serverlog"
 	"github.com/assay-project/assay/report"
 )
@@ -108,19 +109,22 @@ func independentFailures(res *experiment.Result) []failure {
 
 // allFailures returns a failure for each class, detail, cause and partition of each incident's violations,
 // the most serious class first. An incident can have several, so that accepting a divergence does not
-// accept the loss that followed it.
+// accept the loss that followed it. A loss has the same symptom whether or not a run proves that it
+// was acknowledged early.
 func allFailures(res *experiment.Result) (all []failure) {
+	res = res.ByEvent()
 	type key struct {
 		Symptom
 		incident      int
 		part          int32
 		cause         string
 		isConsequence bool
+		earlyAck      earlyack.Link
 	}
 	seen := make(map[key]bool)
 	add := func(a *report.Finding) {
 		f := newFailure(res, a)
-		if k := (key{f.Symptom, a.Incident, a.Part, a.CauseName, a.IsConsequence}); !seen[k] {
+		if k := (key{f.Symptom, a.Incident, a.Part, a.CauseName, a.IsConsequence, a.EarlyAck}); !seen[k] {
 			seen[k] = true
 			all = append(all, f.withOwnCause(res))
 		}
@@ -206,6 +210,9 @@ func (f *failure) explainedBy(res *experiment.Result, c *judge.Cause) failure {
 	s, a := &res.Summary, &f.anomaly
 	out := failure{incident: f.incident, anomaly: *a, cause: c}
 	out.Symptom = Symptom{Target: filepath.Base(s.Target), Mode: s.Mode, Class: f.Class, Detail: f.Detail}
+	if f.isEarlyAck() { // a workload or a fault only reveals it
+		return out
+	}
 	if len(res.Recorded().Sends) == 0 && a.Class != checker.Stall && a.Rule == "" {
 		out.Workload = s.Workload
 	}
@@ -234,6 +241,8 @@ func symptomDetail(res *experiment.Result, a *report.Finding) string {
 		return detailNoRecovery
 	case a.Class == checker.Stall:
 		return detailUnavailable
+	case a.Class == checker.EarlyAck: // its kind only says how it was proven
+		return string(a.EarlyAck.Form)
 	case a.Class == checker.ReplicaDivergence: // its kind only says which scan saw it
 		return judge.FormOf(run, &a.Anomaly)
 	}

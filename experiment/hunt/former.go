@@ -18,6 +18,7 @@ import (
 // formerly returns the ways in which earlier releases reported the incidents that have f's symptom.
 // Each is a list of symptoms that must all be accepted.
 func (f *failure) formerly(res *experiment.Result) (ways [][]failure) {
+	res = res.ByEvent()
 	hasSymptom := make(map[*judge.Incident]bool)
 	current := allFailures(res)
 	for i := range current {

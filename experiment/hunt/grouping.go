@@ -59,6 +59,7 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 	if gr.hasEventLog {
 		chains = splitIntoChains(failures)
 	}
+	chains = joinEarlyAcks(chains)
 	symptoms, groupOf, originOf := symptomsByIncident(res), make(map[*failure]*Group), make(origins)
 	var consequences []chain
 	for _, c := range chains {
@@ -73,7 +74,11 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 			continue
 		}
 		isForeign := func(s Symptom) bool { return gr.hasEventLog && !c.covers(s) }
-		own := slices.DeleteFunc(slices.Clone(symptoms[lead.incident]), isForeign)
+		var own []Symptom
+		for _, incident := range splitByIncident(c) {
+			own = append(own, symptoms[incident[0].incident]...)
+		}
+		own = slices.DeleteFunc(own, isForeign)
 		groupOf[lead] = gr.assign(c, g)
 		groupOf[lead].addRelated(own)
 		if sameID := gr.withSameID(lead); sameID != nil {
@@ -103,6 +108,10 @@ func (gr *grouping) explaining(incident []*failure) *Group {
 	return gr.find(func(g *Group) bool {
 		if g.Accepted || g.Symptom.Mode != lead.Mode {
 			return false
+		}
+		// Faults decide which of a bug's early acknowledgements and losses a run can prove.
+		if lead.isEarlyAck() && slices.ContainsFunc(incident, func(f *failure) bool { return f.isSameEarlyAckBug(g) }) {
+			return true
 		}
 		if gr.isIndependent(violation, g) {
 			return false
@@ -168,10 +177,11 @@ func (g *Group) addRelated(symptoms []Symptom) {
 const farLargerFactor, minFarLargerSize = 10, 50
 
 // isFarLarger compares a failure with the group's first one of its class. How often an invariant is
-// violated says nothing about the damage.
+// violated, or a write acknowledged early, says nothing about the damage.
 func (g *Group) isFarLarger(f *failure) bool {
 	first := g.firstSizes[f.Class]
-	return f.Class != checker.Invariant && first > 0 && f.size >= max(farLargerFactor*first, minFarLargerSize)
+	countsDamage := !f.isViolation() && !f.isEarlyAck()
+	return countsDamage && first > 0 && f.size >= max(farLargerFactor*first, minFarLargerSize)
 }
 
 // largest returns the largest failure of the most serious class.

@@ -73,14 +73,21 @@ func KnownFindings(ctx context.Context, catalog experiment.Catalog, run string) 
 }
 
 func (k *knownFailures) recognizeAll(res *experiment.Result) (names []string) {
+	var a acceptance
 	for _, f := range independentFailures(res) {
 		resembled := k.resemblances(res, &f)
 		if len(resembled) == 0 {
-			return nil
+			a.open = append(a.open, &f)
+			continue
 		}
+		a.accepted = append(a.accepted, &f)
 		for _, r := range resembled {
 			names = append(names, r.Name)
 		}
+	}
+	a.dropCoveredByEarlyAcks()
+	if len(a.open) > 0 {
+		return nil
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -123,6 +130,7 @@ func (k *knownFailures) accept(res *experiment.Result, failures []failure) accep
 		}
 	}
 	a.accepted = slices.DeleteFunc(a.accepted, func(f *failure) bool { return !a.bySymptom[f.Symptom].Accepted })
+	a.dropCoveredByEarlyAcks()
 	return a
 }
 

@@ -102,7 +102,7 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
 	var m markdown
 	m.linef("\n## Expected result\n\n%s", expectedBehavior(f, h.Meanings[string(f.Class)]))
-	m.writeActualResult(&res.Summary, f)
+	m.writeActualResult(&res.ByEvent().Summary, f)
 	m.linef("\n## Steps\n\n1. Start %s with the settings below.", text.Count(spec.Nodes, "node"))
 	for i := range h.catalog.Workloads {
 		if w := &h.catalog.Workloads[i]; w.Name == spec.Workload {

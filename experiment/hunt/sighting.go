@@ -95,7 +95,7 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 	o := &h.result.Observation
 	origin, related := a.origin(run.Result)
 	s := newSighting(origin, a.group)
-	if run.problem != nil && origin.isRecurrenceOf(run.problem.Plan.Symptom) {
+	if run.problem != nil && a.repeats(origin, run.problem.Plan.Symptom) {
 		s.Of = run.problem.ID
 	}
 	i := indexOfSighting(o.Sightings, &s, run.kind)
@@ -120,6 +120,13 @@ func (h *hunter) addSighting(a *assignment, run *completedRun) error {
 		counted.Plan = savedPlan(&spec, origin)
 	}
 	return err
+}
+
+// repeats reports whether an assignment with an origin has the symptom of a saved plan. A plan may have
+// been saved for a loss whose early acknowledgement was not proven then.
+func (a *assignment) repeats(origin Symptom, id string) bool {
+	isSavedLoss := func(f *failure) bool { return f.followsEarlyAck() && f.isRecurrenceOf(id) }
+	return origin.isRecurrenceOf(id) || origin.Class == checker.EarlyAck && slices.ContainsFunc(a.members, isSavedLoss)
 }
 
 // indexOfSighting returns the sighting for which s counts, or -1. In a rerun, other damage in the same

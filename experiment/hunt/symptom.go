@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/earlyack"
 )
 
 // Symptom is the key by which failures are grouped. It has no seed, version, node or time, so that
@@ -19,7 +20,7 @@ import (
 type Symptom struct {
 	Target string `json:"target"`
 	Mode   string `json:"mode"`
-	// Workload is empty for stalls, for invariants and for the workloads that write to a log, because
+	// Workload is empty for stalls, invariants, early-acks and the workloads that write to a log, because
 	// workloads share those failures.
 	Workload string        `json:"workload,omitempty"`
 	Class    checker.Class `json:"class"`
@@ -55,6 +56,10 @@ func (s Symptom) title() string {
 		detailNoRecovery:   "the cluster does not recover",
 		detailUnavailable:  "the cluster is unavailable for too long",
 		detailOverlapping:  "two consumers receive the same message",
+
+		string(earlyack.TooFewCopies): "writes are acknowledged with too few copies",
+		string(earlyack.Unsynced):     "writes are acknowledged before they are synced",
+		string(earlyack.Read):         "messages are read before they have the guaranteed copies",
 	}[s.Detail]
 	classTitle := map[checker.Class]string{
 		checker.LostWrite: "acknowledged writes are lost", checker.ReplicaDivergence: "replicas hold different messages",

@@ -6,6 +6,7 @@ package fact
 import (
 	"strings"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -19,6 +20,7 @@ type Account struct {
 	Outcome []Fact // what followed, in the order in which to state it
 
 	Loss        bool // a log has lost the messages
+	Register    bool // the writes were to registers, so they are not messages
 	Transaction bool // the anomaly is the wrong outcome of a transaction
 }
 
@@ -27,8 +29,9 @@ type Account struct {
 type Fact struct {
 	Kind     Kind
 	Election Election
-	OneCopy  bool // no other node had the messages yet
-	Sampled  bool // At is the time of a sample, and so only an upper bound
+	OneCopy  bool         // no other node had the messages yet
+	Sampled  bool         // At is the time of a sample, and so only an upper bound
+	Early    checker.Kind // how a response was proven to be an early-ack, if it is one
 	At       int64
 	Nodes    Nodes
 	Fault    *histories.Strike
@@ -45,10 +48,10 @@ type Kind uint8
 
 // The kinds of Account.Opening.
 const (
-	Acknowledged      Kind = iota // Nodes, OneCopy, Reason
+	Acknowledged      Kind = iota // Nodes, OneCopy, Early, Reason
 	AcknowledgedByAll             // by the leaders of several terms
 	Stored                        // Nodes
-	Served                        // Nodes, OneCopy, Reason: to a consumer
+	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
 	ServedWhenDeposed             // Nodes, Reason
 	Omitted                       // Nodes: from a response, although the final log has the messages
 	CommittedPast                 // Reason: a consumer group committed offsets past the messages
@@ -87,26 +90,27 @@ const (
 
 // The kinds of Account.Outcome.
 const (
-	HadTruncated     Kind = iota + ElectedWhileBehind + 1 // At: before the acknowledgement
-	GaveOlderOffsets                                      // it never wrote the messages
-	HadNoEntry                                            // at the acknowledged position
-	TookForRetry                                          // of another producer with the same epoch
-	StoredRetry                                           // Nodes, Reason: it had no sequence number
-	IgnoredSequence                                       // Nodes: stored a retry with the same sequence number
-	TakenOver                                             // Nodes, At
-	DeposedBy                                             // Fault, Nodes, At
-	ContinuedFrom                                         // Offset
-	ArrivedLate                                           // At
-	CommittedLate                                         // At, Txn
-	AbortedLate                                           // At, Txn
-	TailLostIn                                            // Fault, Nodes, At
-	MarkerMissing                                         // Txn
-	TxnStateOutdated                                      // Txn
-	GroupOutdated                                         // Txn
-	FaultActive                                           // Fault, Nodes, At
-	MoreFaults                                            // Count
-	NoFaultActive                                         // At: when the last one was healed, or 0
-	TopicDenied                                           // Nodes, At
+	HadTruncated      Kind = iota + ElectedWhileBehind + 1 // At: before the acknowledgement
+	GaveOlderOffsets                                       // it never wrote the messages
+	HadNoEntry                                             // at the acknowledged position
+	TookForRetry                                           // of another producer with the same epoch
+	StoredRetry                                            // Nodes, Reason: it had no sequence number
+	IgnoredSequence                                        // Nodes: stored a retry with the same sequence number
+	TakenOver                                              // Nodes, At
+	DeposedBy                                              // Fault, Nodes, At
+	ContinuedFrom                                          // Offset
+	ArrivedLate                                            // At
+	CommittedLate                                          // At, Txn
+	AbortedLate                                            // At, Txn
+	TailLostIn                                             // Fault, Nodes, At
+	MarkerMissing                                          // Txn
+	TxnStateOutdated                                       // Txn
+	GroupOutdated                                          // Txn
+	FaultActive                                            // Fault, Nodes, At
+	MoreFaults                                             // Count
+	NoFaultActive                                          // At: when the last one was healed, or 0
+	TopicDenied                                            // Nodes, At
+	DestructionUnseen                                      // no record shows how the copies were lost
 )
 
 // Election says how a leader was chosen.

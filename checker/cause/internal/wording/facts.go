@@ -51,7 +51,7 @@ func subjectOf(f *fact.Fact) string { return recorded.OrSystem(text.And(f.Nodes.
 // ending.
 func (p pronouns) opening(f *fact.Fact) (c clause, ending string) {
 	const unprocessed = ", although the log has %s and no member had processed %[1]s"
-	node, reason := subjectOf(f), describeReason(f.Reason)
+	node, reason := subjectOf(f), shortfall(f)+describeReason(f.Reason)
 	switch f.Kind {
 	case fact.Acknowledged:
 		return clausef(node, "acknowledged %s%s%s", p.them, onlyIf(f.OneCopy, " with one copy"), reason), ""
@@ -185,6 +185,8 @@ func (p pronouns) outcome(f *fact.Fact) string {
 		return ", " + text.Count(f.Count, "more fault") + " followed"
 	case fact.NoFaultActive:
 		return ", no fault was active" + onlyIf(f.At > 0, " after "+at)
+	case fact.DestructionUnseen:
+		return "; the event that destroyed " + p.them + " was not observed"
 	case fact.TopicDenied:
 		return ", and " + topicDenied(f)
 	}

@@ -106,7 +106,7 @@ func (a Anomalies) subject(account *fact.Account) (s string, counted bool) {
 	switch {
 	case account.Transaction:
 		return transactionSubject(a.Class), false
-	case a.Class == checker.LostWrite && a.Register:
+	case a.Class == checker.LostWrite && (a.Register || account.Register):
 		return count("write", "lost")
 	case a.Class == checker.LostWrite:
 		return count("message", "lost")

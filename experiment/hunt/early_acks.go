@@ -1,0 +1,85 @@
+// Relates early acknowledgements to the other failures of their run. They appear in most runs of a bug,
+// whereas its losses depend on the faults, so they name its group.
+
+package hunt
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/internal/earlyack"
+)
+
+func (f *failure) isEarlyAck() bool { return f.Class == checker.EarlyAck }
+
+func (f *failure) form() earlyack.Form { return f.anomaly.EarlyAck.Form }
+
+// followsEarlyAck reports whether f is a loss, or a missing copy, that an early acknowledgement caused.
+func (f *failure) followsEarlyAck() bool { return !f.isEarlyAck() && f.form() != "" }
+
+// isViewOf reports whether f is the violation that event logs show for an early acknowledgement.
+func (f *failure) isViewOf(ack *failure) bool {
+	return f.isViolation() && ack.form().IsSeenAs(f.Detail)
+}
+
+// dropCoveredByEarlyAcks removes the open failures that are another view of an accepted one:
+//
+//   - the damage that an accepted early-ack caused;
+//   - an early-ack that event logs show as an accepted violation;
+//   - the early-ack of a message whose resulting loss is accepted, but not that of any other message.
+func (a *acceptance) dropCoveredByEarlyAcks() {
+	a.open = slices.DeleteFunc(a.open, func(f *failure) bool {
+		isOwnAck := func(ack *failure) bool { return ack.isEarlyAck() && ack.form() == f.form() }
+		return f.followsEarlyAck() && slices.ContainsFunc(a.accepted, isOwnAck)
+	})
+	isDamageAccepted := slices.ContainsFunc(a.accepted, (*failure).followsEarlyAck) && !slices.ContainsFunc(a.open, (*failure).followsEarlyAck)
+	a.open = slices.DeleteFunc(a.open, func(f *failure) bool {
+		isViewAccepted := slices.ContainsFunc(a.accepted, func(violation *failure) bool { return violation.isViewOf(f) })
+		return f.isEarlyAck() && (isViewAccepted || isDamageAccepted && f.anomaly.EarlyAck.Damaged)
+	})
+}
+
+// joinEarlyAcks puts the chains of early acknowledgements first, and appends to each the chains with its
+// damage or its violations.
+func joinEarlyAcks(chains []chain) []chain {
+	var early, others []chain
+	order := []earlyack.Form{earlyack.TooFewCopies, earlyack.Unsynced, earlyack.Read} // each can cause the later ones
+	for _, c := range chains {
+		if c[0].isEarlyAck() {
+			slices.SortStableFunc(c, func(a, b *failure) int { return slices.Index(order, a.form()) - slices.Index(order, b.form()) })
+			early = append(early, c)
+		}
+	}
+	for _, c := range chains {
+		accountsFor := func(ack *failure) bool {
+			isOwnDamage := func(f *failure) bool { return f.followsEarlyAck() && f.form() == ack.form() }
+			return ack.isEarlyAck() && (c.head().isViewOf(ack) || slices.ContainsFunc(c, isOwnDamage))
+		}
+		switch i := slices.IndexFunc(early, func(e chain) bool { return slices.ContainsFunc(e, accountsFor) }); {
+		case c[0].isEarlyAck():
+		case i >= 0:
+			early[i] = append(early[i], c...)
+		default:
+			others = append(others, c)
+		}
+	}
+	return append(early, others...)
+}
+
+// earlyAckBefore returns an early acknowledgement that can have caused a later failure, or nil.
+func earlyAckBefore(effect *failure, others []*failure) *failure {
+	for _, f := range others {
+		if f.isEarlyAck() && f.canCause(effect.Symptom) && f.incident.FromMS <= effect.incident.ToMS {
+			return f
+		}
+	}
+	return nil
+}
+
+// isSameEarlyAckBug reports whether f is an early-ack that g's incidents had too, or its damage names g.
+func (f *failure) isSameEarlyAckBug(g *Group) bool {
+	if f.isEarlyAck() && f.form() != earlyack.Read { // different bugs have early reads in common
+		return slices.Contains(g.related, f.Symptom)
+	}
+	return f.form() != "" && f.Symptom == g.Symptom
+}
