@@ -112,6 +112,10 @@ func buildGlossary(catalog *experiment.Catalog) ([]glossaryEntry, error) {
 		})
 	}
 	for _, m := range cause.Meanings() {
+		if i := slices.IndexFunc(entries, func(e glossaryEntry) bool { return e.id == m.Name }); i >= 0 {
+			entries[i].details = []string{"It is also the cause of a later loss of such a message."}
+			continue
+		}
 		entries = append(entries, glossaryEntry{id: m.Name, kind: "a cause", text: m.Text})
 	}
 	entries = append(entries, explainExemptions(catalog)...)

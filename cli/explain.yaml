@@ -16,6 +16,7 @@ classes:
   nonlinearizable: No order of the operations is consistent with both real time and their results. This usually follows from another anomaly.
   wrong-list-offset: An offset lookup (earliest, latest or by timestamp) contradicts acknowledged messages.
   replica-divergence: A replica's final log differs from its leader's.
+  early-ack: A message was acknowledged, or served to a consumer, before it had the copies that the configuration guarantees.
   weak-ack-lie: At the end of the run, an acknowledged message is on fewer replicas than the configuration guarantees.
   stall: The cluster was unavailable for longer than the injected faults explain.
   invariant: A node panicked, sent an impossible response, or violated a replication rule. Clients may not have been affected.

@@ -19,6 +19,7 @@ shows: [lost-write]
 symptom: writes lost
 signatures:
   - {class: lost-write, set: {nodes: "1"}, needs: [crash]}
+  - {class: early-ack, set: {nodes: "1"}, needs: [syncs-promptly]}
 bad: {target: etcd@3.5.4, seen: 9/10}
 fixed: {target: etcd@3.5.5, seen: 0/10}
 affects:

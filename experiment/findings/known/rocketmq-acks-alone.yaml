@@ -11,6 +11,12 @@ shows: [lost-write]
 symptom: messages lost
 signatures:
   - {class: lost-write, cause: cut-off, after: [restart], mode: controller, log: Error happen when change SyncStateSet}
+  # With minInSyncReplicas=2, the smaller set releases the sends that were already waiting.
+  - class: early-ack
+    detail: [too-few-copies]
+    mode: controller
+    log: Error happen when change SyncStateSet
+    log_during: Notify the syncStateSet has been changed
 bad: {target: rocketmq@5.5.0, seen: 10/10}
 fixed: {target: rocketmq@5.3.3, seen: 0/10}
 affects:

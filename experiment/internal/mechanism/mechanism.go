@@ -32,6 +32,7 @@ func steps() map[string]func(*Failure) bool {
 		"concurrent-cas":    (*Failure).hasConcurrentCAS,
 		"rejected-write":    (*Failure).followsRejectedWrite,
 		"uncommitted-entry": (*Failure).hasUncommittedEntry,
+		"syncs-promptly":    (*Failure).syncsPromptly,
 		"wrong-partition":   (*Failure).isInWrongPartition,
 	}
 }

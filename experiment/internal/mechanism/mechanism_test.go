@@ -1,6 +1,7 @@
 package mechanism
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 func TestEachStepNeedsItsEvidence(t *testing.T) {
@@ -58,6 +60,9 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 		"wrong-partition":   {readFrom(1), readFrom(0)},
 	}
 	for _, name := range Names() {
+		if name == "syncs-promptly" { // its evidence is not in the history; see below
+			continue
+		}
 		for want, build := range map[bool]history{true: cases[name].with, false: cases[name].without} {
 			b := histtest.New()
 			build(b)
@@ -66,5 +71,22 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 			f := Failure{Run: run, Anomaly: a, Faults: run.Events.Struck(), Nodes: 2, MinISR: 2}
 			require.Equal(t, want, f.Shows([]string{name}), name)
 		}
+	}
+}
+
+func TestPeriodicSyncIsNotPrompt(t *testing.T) {
+	for syncedAt, want := range map[int64]bool{1.1e9: true, 5e9: false} {
+		var file bytes.Buffer
+		w := disktrace.NewWriter(&file, 0)
+		w.Add(&disktrace.Record{Node: "n1", Kind: disktrace.KindOpen})
+		w.Add(&disktrace.Record{Node: "n1", Kind: disktrace.KindFile, File: 1, Text: "log"})
+		w.Add(&disktrace.Record{Time: 1e9, Node: "n1", Kind: disktrace.KindWrite, File: 1, Numbers: []int64{7}})
+		w.Add(&disktrace.Record{Time: syncedAt, Node: "n1", Kind: disktrace.KindSync, File: 1})
+		require.NoError(t, w.Close())
+		b := histtest.New()
+		b.Send(0, 0, 7).OK(0)
+		f := Failure{Run: recorded.Of(b.History())}
+		disktrace.Attach(f.Run, disktrace.Read(&file))
+		require.Equal(t, want, f.Shows([]string{"syncs-promptly"}))
 	}
 }
