@@ -212,19 +212,24 @@ func (a *attribution) explainByEarlyAck(loss, ack *diagnosis) *explanation {
 	}
 	ex.Context = ack.account.Context
 	ex.add(ack.account.citations)
+	lostBy := int64(histories.Never)
 	if end := loss.event.rollback; end != nil && !loss.event.inDoubt {
-		ex.Events = []fact.Fact{{Kind: fact.LedWithout, Nodes: fact.On(end.Leader), At: end.To, Sampled: true}}
+		takeover := fact.Fact{Kind: fact.LedWithout, Nodes: fact.On(end.Leader), At: end.To, Sampled: true}
+		if end.Leader == ack.Node {
+			takeover.Kind = fact.LedAgainWithout
+		}
+		ex.Events, lostBy = []fact.Fact{takeover}, end.To
 		ex.addNodes(end.Leader)
-		return ex
+	} else {
+		ex.Outcome = []fact.Fact{{Kind: fact.DestructionUnseen}}
 	}
-	ex.Outcome = []fact.Fact{{Kind: fact.DestructionUnseen}}
-	if fault := a.nextThreat(ack); fault != nil {
-		ex.Events = []fact.Fact{a.cite(ex, fact.Injected, fault)}
+	if fault := a.nextThreat(ack); fault != nil && fault.From < lostBy {
+		ex.Events = append(ex.Events, a.cite(ex, fact.Injected, fault))
 	}
 	return ex
 }
 
-// nextThreat returns the first fault since a request that can have destroyed an unwritten or unsynced
+// nextThreat returns the first fault since a response that can have destroyed an unwritten or unsynced
 // copy on the responding node, or nil.
 func (an *analyzer) nextThreat(ack *diagnosis) *histories.Strike {
 	return an.run.Timeline.First(timeline.Between(ack.at, histories.Never), func(fault *histories.Strike) bool {

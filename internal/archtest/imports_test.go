@@ -61,6 +61,7 @@ var layers = []layer{
 	{root: "internal/yamlfile", allowed: nil, reason: "it only reads YAML", thirdParty: true},
 	{root: "internal/usertemplate", allowed: nil, reason: "it only expands templates"},
 	{root: "internal/wallclock", allowed: nil, reason: "it only shifts clocks"},
+	{root: "internal/earlyack", allowed: nil, reason: "it only defines terms"},
 	{root: "internal/serverlog", allowed: nil, reason: "it only reads log lines"},
 	{root: "internal/proctree", allowed: []string{"internal/osproc"}, reason: "it only signals processes"},
 	{root: "internal/rows", allowed: nil, reason: "it only stores numbers"},
@@ -193,7 +194,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/disktrace", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}
