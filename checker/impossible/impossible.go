@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
@@ -34,6 +35,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	cs := &checkState{
 		run:       recorded.Of(h),
 		logStarts: make(map[replica][]reportedStart),
+		epochs:    make(map[int32]*epochs.History),
 		maxAcked:  make(map[*recorded.Part][]int64),
 	}
 	cs.firstStorageError = make(map[replica]int64)
@@ -70,6 +72,7 @@ type checkState struct {
 	findings          finding.Set
 	logStarts         map[replica][]reportedStart
 	maxAcked          map[*recorded.Part][]int64 // cache of maxAckedOffsets
+	epochs            map[int32]*epochs.History  // cache of epochsOf
 	firstStorageError map[replica]int64          // time of the first unexplained error, in ns
 	logs              *eventLogs                 // cache of replayedLogs
 }
@@ -93,6 +96,9 @@ func (cs *checkState) checkError(inv, done *histories.Op) {
 	}
 }
 
+// maxLogReopenTime is how long, in ns, a log may be unavailable while it is closed or truncated.
+const maxLogReopenTime = int64(300e6)
+
 // checkStorageError reports repeated storage errors from an intact disk. Disks are known to be intact
 // only in a simulation, which has complete event logs. A single error proves nothing: the request
 // may have met a log that was being closed or truncated.
@@ -105,7 +111,7 @@ func (cs *checkState) checkStorageError(inv, done *histories.Op) {
 	switch first := cs.firstStorageError[key]; {
 	case first == 0 || done.Time-first > checker.Fenced:
 		cs.firstStorageError[key] = done.Time
-	case inv.Time > first+minReelectionTime:
+	case inv.Time > first+maxLogReopenTime:
 		cs.report(violation{storageErrorJustified, inv.Part, done.Node, first}, []int64{inv.Index, done.Index},
 			"%s returned repeated storage errors for partition %d, the last at %s: %s",
 			recorded.OrSystem(done.Node), inv.Part, histories.Seconds(done.Time), done.Err)

@@ -7,23 +7,17 @@ package impossible
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sort"
 
-	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
-const (
-	// dedupWindow is the number of a producer's latest batches that a partition must recognize.
-	dedupWindow = 5
-	// minReelectionTime is a lower bound, in ns, on the time that a deposed leader needs to step
-	// down, catch up and become leader again.
-	minReelectionTime = int64(300e6)
-)
+// dedupWindow is the number of a producer's latest batches that a partition must recognize.
+const dedupWindow = 5
 
 // exposedMessage is a message that a node acknowledged to a producer or served to a consumer.
 // knownAt is the history index of the response that proves this.
@@ -43,50 +37,6 @@ func (cs *checkState) survivedFullAck(i int32) bool {
 	return cs.survived(i) && cs.run.Whole().Sends[i].Full()
 }
 
-// mayBeLostUnnoticed reports whether a node may have lost a message by some time, although no
-// response shows it. That takes a fault, and the removal of the offset before the node served it again.
-func (cs *checkState) mayBeLostUnnoticed(node string, s *recorded.Send, at int64) bool {
-	if !s.Removed || !cs.run.Timeline.Any(timeline.Between(s.Call-checker.Fenced, at)) {
-		return false
-	}
-	poll := evidence.Of(cs.run, s.Part).LastPollOf(node, s.Value)
-	return poll == nil || poll.Call < at
-}
-
-// provablyHad reports whether a node certainly had a message at a time, and knew that it was
-// committed. That holds if the node exposed the message itself, and no fault has affected its disk
-// since. It also holds if the node acknowledged the next message of the final log, and cannot have
-// been a deposed leader until then.
-func (cs *checkState) provablyHad(node string, m exposedMessage, at int64) bool {
-	if cs.mayBeLostUnnoticed(node, m.Send, at) {
-		return false
-	}
-	diskFault := cs.run.Timeline.Any(timeline.Between(m.Call, at), func(s *histories.Strike) bool {
-		// After a disk error, a node reopens its log with an older high watermark.
-		forgets := s.Harm.DestroysData() || s.RemovesReplica() || s.Harm == histories.HarmWrites
-		return forgets && slices.Contains(s.Nodes, node)
-	})
-	if node == "" || m.exposedBy == node && !diskFault {
-		return node != ""
-	}
-	for _, i := range cs.run.Part(m.Part).Sends {
-		if s := &cs.run.Sends[i]; s.Offset > m.Offset && s.Return >= at && cs.survivedFullAck(i) {
-			return s.Node == node && (s.Return <= at+minReelectionTime || cs.knewItWasFollower(node, m))
-		}
-	}
-	return false
-}
-
-// knewItWasFollower reports whether a node must have known that it was not the leader when another
-// node exposed a message: no fault at that time can have hidden the other leader from it. If the
-// node acts as leader later, it is therefore a successor, and not a deposed leader.
-func (cs *checkState) knewItWasFollower(node string, m exposedMessage) bool {
-	during := timeline.Between(m.Call-checker.Fenced, cs.run.Op(m.knownAt).Time)
-	return m.exposedBy != node && m.exposedBy == m.Node && !cs.run.Timeline.Any(during, func(s *histories.Strike) bool {
-		return !s.Stops() || slices.Contains(s.Nodes, node)
-	})
-}
-
 // checkRejectedRetry checks an indeterminate send whose last attempt was rejected with
 // OUT_OF_ORDER_SEQUENCE_NUMBER. If the log has the batch, the leader had to recognize the retry,
 // unless it lacked the producer's previous batch, or the batch had left the deduplication window.
@@ -101,7 +51,7 @@ func (cs *checkState) checkRejectedRetry(i int32) {
 	}
 	// A batch that was acknowledged after the rejection may have been stored after it, too.
 	if b := &cs.run.Sends[before]; b.Full() && b.Done < s.Done &&
-		cs.provablyHad(s.Node, exposedMessage{b, b.Node, b.Done}, s.Return) {
+		cs.provablyHad(s.Node, exposedMessage{b, b.Node, b.Done}, timeline.Between(max(s.Call, b.Return), s.Return)) {
 		cs.report(violation{retryRecognized, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
 			"%s rejected message %d of partition %d as out of order, "+
 				"although the log has it, and its producer's previous batch was acknowledged at offset %d",
@@ -126,8 +76,8 @@ func (cs *checkState) checkSequenceGap(i int32) {
 			continue
 		}
 		m := exposedMessage{b, b.Node, b.Done}
-		if b.Seq == s.Seq-1 && b.Full() && cs.survived(before) && cs.provablyHad(s.Node, m, s.Call) &&
-			cs.provablyHad(s.Node, m, s.Return) {
+		if b.Seq == s.Seq-1 && b.Full() && cs.survived(before) && cs.provablyHad(s.Node, m, timeline.At(s.Call)) &&
+			cs.provablyHad(s.Node, m, timeline.Between(s.Call, s.Return)) {
 			cs.report(violation{sequenceGapJustified, s.Part, s.Node, s.Return}, []int64{b.Invoke, b.Done, s.Invoke, s.Done},
 				"%s rejected message %d of partition %d as out of order, "+
 					"although its producer's previous batch was acknowledged at offset %d",
@@ -184,8 +134,14 @@ func (cs *checkState) checkLatestOffsets(p *recorded.Part, acksShown bool) {
 				top = all[0]
 			}
 		}
-		for _, m := range []exposedMessage{highest[l.Node], top} {
-			if m.Send != nil && l.Offset <= m.Offset && cs.provablyHad(l.Node, m, l.Return) {
+		hidden := []exposedMessage{highest[l.Node], top}
+		if top.Send != nil && l.Offset <= top.Offset { // even a deposed leader has its predecessors' messages
+			for _, node := range slices.Sorted(maps.Keys(highest)) {
+				hidden = append(hidden, highest[node])
+			}
+		}
+		for _, m := range hidden {
+			if m.Send != nil && l.Offset <= m.Offset && cs.provablyHad(l.Node, m, timeline.Between(l.Call, l.Return)) {
 				cs.report(violation{latestOffsetComplete, p.ID, l.Node, l.Return}, []int64{m.Invoke, m.knownAt, l.Invoke, l.Done},
 					"%s reported %d as the end offset of partition %d, "+
 						"although it had message %d at offset %d, which %s had acknowledged or served before",

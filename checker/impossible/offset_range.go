@@ -15,8 +15,8 @@ import (
 
 // checkOffsetOutOfRange checks a poll that a node rejected as past the end of the partition. Only a
 // leader may respond that way, and a leader has every acknowledged message that was not lost. A
-// deposed leader may lack some, so a message counts only if it was sent at least one fencing grace
-// period (checker.Fenced) after the last fault.
+// deposed leader may lack some, so a message counts only if the epochs show that the node still
+// led, or if it was sent at least one fencing grace period (checker.Fenced) after the last fault.
 func (cs *checkState) checkOffsetOutOfRange(inv, done *histories.Op) {
 	if cs.isAfterTopicDeletion(done) {
 		return
@@ -38,12 +38,18 @@ func (cs *checkState) checkOffsetOutOfRange(inv, done *histories.Op) {
 		quietSince = max(quietSince, min(fault.To, done.Time)+checker.Fenced)
 	}
 	first, _ := slices.BinarySearch(cs.maxAckedOffsets(p), inv.From-1)
+	mayStillLead := cs.epochsOf(p.ID).WasElected(done.Node, inv.Time) // polls also go to followers
 	for _, i := range p.Sends[first:] {
 		s := &cs.run.Sends[i]
 		if s.Done >= inv.Index {
 			return
 		}
-		if s.Offset < inv.From-1 || s.Call < quietSince || !cs.survivedFullAck(i) {
+		if s.Offset < inv.From-1 || !cs.survivedFullAck(i) {
+			continue
+		}
+		mayStillLead = mayStillLead && !cs.mayBeLostUnnoticed(done.Node, s, done.Time) &&
+			cs.ledUntilLaterAck(done.Node, s, timeline.Between(inv.Time, done.Time))
+		if !mayStillLead && s.Call < quietSince {
 			continue
 		}
 		cs.report(violation{offsetInRange, p.ID, done.Node, done.Time}, []int64{s.Invoke, s.Done, inv.Index, done.Index},

@@ -13,13 +13,14 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
-// minReelectionTime is the shortest pause, in ns, in which a node may have followed another leader.
-// If two nodes alternate faster than that, one of them is a deposed leader.
-const minReelectionTime = int64(1e9)
+// maxAlternationGap is a pause, in ns, between a node's acknowledgements. If two nodes alternate
+// faster than that, and their epochs were not observed, one of them is taken for a deposed leader.
+const maxAlternationGap = int64(1e9)
 
 // branch is a sequence of acknowledgements by one node, with no sign that its log was truncated
 // between them. Its times are history indexes.
@@ -46,6 +47,7 @@ type sighting struct {
 // branchSearch is the state of followSurvivingBranch.
 type branchSearch struct {
 	*lastLog
+	epochs        *epochs.History
 	byNode        map[string][]*branch // in order of time
 	byFirstOffset map[int64][]*branch
 	strays        Grid[bool]  // by history index; see dropStray
@@ -56,6 +58,7 @@ type branchSearch struct {
 // finds the doubtful offsets.
 func (l *lastLog) followSurvivingBranch(firstContested int64) {
 	bs := &branchSearch{lastLog: l, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
+	bs.epochs = epochs.Of(l.run.Events.Observations[l.part.ID], l.run.Timeline)
 	bs.findBranches()
 	var all, winners []sighting
 	for offset, o := range l.sightings() {
@@ -127,17 +130,27 @@ func (bs *branchSearch) continuedBy(s *Send) *branch {
 	if earlier > 0 && s.Offset <= b.peaks[earlier-1].Offset {
 		return nil
 	}
-	if s.Return-b.top().Return < minReelectionTime {
-		return b
-	}
 	for _, branches := range bs.byNode {
 		other := branches[len(branches)-1]
 		ledMeanwhile := other.to > b.to || other.from > b.from && s.Offset != b.top().Offset+1
-		if ledMeanwhile {
+		if ledMeanwhile && bs.mayBeReelected(b.top(), s) {
 			return nil
 		}
 	}
 	return b
+}
+
+// mayBeReelected reports whether a node may have followed another leader between two of its
+// acknowledgements.
+func (bs *branchSearch) mayBeReelected(earlier, later *Send) bool {
+	led := bs.epochs.Leadership(later.Node, timeline.Between(earlier.Call, later.Return))
+	switch {
+	case led.IsUnbroken():
+		return false
+	case led.ShowsReelection() && later.Offset > earlier.Offset+1: // it has replicated the records in between
+		return true
+	}
+	return later.Return-earlier.Return >= maxAlternationGap
 }
 
 // branchOf returns the branch that a node was extending when it showed an occupant, or nil.

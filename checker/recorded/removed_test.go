@@ -95,3 +95,26 @@ func TestSkipInALostLogProvesNoLoss(t *testing.T) {
 		require.Equal(t, isLost, run.Lost(run.SendOf(10)), "the poll ends with message %d", last)
 	}
 }
+
+// n1 acknowledges offset 0, n2 replaces it, and n1 continues n2's log a few milliseconds later.
+func TestObservedReelectionEndsABranch(t *testing.T) {
+	b := histtest.New()
+	lead := func(node string, epoch int64) {
+		now := b.History()[len(b.History())-1].Time
+		o := histories.Observation{Asked: now, Answered: now, Leader: node, Epoch: &epoch}
+		o.Logs = []histories.ReplicaLog{{Node: node, Epoch: &epoch}}
+		b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+	}
+	b.Send(1, 0, 10).On("n1").OK(0)
+	lead("n1", 1)
+	b.Send(1, 0, 20).On("n2").OK(0)
+	b.Send(1, 0, 21).On("n2").OK(1)
+	lead("n2", 2)
+	b.Send(1, 0, 32).On("n1").OK(2)
+	b.Send(1, 0, 33).On("n1").OK(3)
+	lead("n1", 3)
+	b.Final(5, 0, 0).From(9).OK(9)
+	run := Of(b.History()).Retained()
+	require.True(t, run.Lost(run.SendOf(10)))
+	require.False(t, run.Lost(run.SendOf(20)))
+}

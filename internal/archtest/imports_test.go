@@ -32,7 +32,7 @@ var layers = []layer{
 	{root: "histories/jepsen", allowed: []string{"=histories"}, reason: "it reads and writes a format, and checks nothing"},
 	{root: "histories", allowed: nil, reason: "histories import the standard library only"},
 
-	{root: "checker/recorded", allowed: []string{"histories", "checker/timeline", "internal/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
+	{root: "checker/recorded", allowed: []string{"histories", "checker/internal/epochs", "checker/timeline", "internal/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
 	{root: "checker/timeline", allowed: []string{"histories", "checker/internal/intervals"}, reason: "the timeline describes faults, and checks nothing"},
 	{root: "checker/replay", allowed: []string{"histories", "checker/recorded", "checker/timeline", "internal/rows"}, reason: "the replay derives state, and checks nothing", thirdParty: true},
 	{root: "checker/contract", allowed: []string{"=checker", "checker/recorded", "checker/timeline", "histories"}, reason: "a guarantee is data about anomalies and events", thirdParty: true},
