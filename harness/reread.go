@@ -23,6 +23,7 @@ const (
 	rereadOverlap      = 2000
 	concurrentRereads  = 8
 	firstRereadProcess = (firstScanProcess + firstActorProcess) / 2
+	firstExtraProcess  = (firstRereadProcess + firstActorProcess) / 2 // see package extraops
 )
 
 // rereader implements Stage.Reread and Stage.DeleteRecords.

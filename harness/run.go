@@ -1,11 +1,13 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/assay-project/assay/harness/internal/extraops"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/waits"
 )
@@ -68,9 +70,11 @@ func (r *run) execute(ctx context.Context) error {
 		return err
 	}
 	r.sampler = newSampler(r.test)
-	return r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
+	ctx, extra := extraops.New(ctx, r.test.Recorder, firstExtraProcess)
+	err := r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
 		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks)
 	})
+	return cmp.Or(err, extra.Close())
 }
 
 // runPhases runs phases in order, until one fails or the run is interrupted.

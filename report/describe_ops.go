@@ -54,7 +54,7 @@ func describeOp(op *histories.Op, focus focusMessage) string {
 		return sanitize(b.String())
 	}
 	b.WriteString(": " + op.Type.String() + describeGroupDetails(op))
-	if op.F == histories.Send || op.F == histories.List || isKeyWrite(op) {
+	if op.F == histories.Send || op.F == histories.Retry || op.F == histories.List || isKeyWrite(op) {
 		b.WriteString(describeAckedOffsets(op))
 		if op.Acks == histories.AcksAlone {
 			b.WriteString(", on the leader only")
@@ -120,6 +120,8 @@ func describeRequest(op *histories.Op) string {
 			text += fmt.Sprintf(", at most %d bytes", op.Bytes)
 		}
 		return text
+	case histories.Retry:
+		return fmt.Sprintf("retry %d to %s, acknowledged before at offset %d", op.Value, partition, op.From)
 	case histories.List:
 		query := map[int64]string{histories.Latest: "latest offset", histories.Earliest: "earliest offset"}[op.Stamp]
 		return fmt.Sprintf("list %s, %s", partition, cmp.Or(query, fmt.Sprintf("timestamp %d", op.Stamp)))

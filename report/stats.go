@@ -301,7 +301,7 @@ func newLatencies() *hdrhistogram.Histogram {
 func isInfrequent(f string) bool {
 	return slices.Contains([]string{
 		histories.List, histories.Create, histories.Delete, histories.Trim, histories.Join, histories.Leave,
-		histories.InitTxn, histories.AbortTxn,
+		histories.InitTxn, histories.AbortTxn, histories.Retry,
 	}, f)
 }
 

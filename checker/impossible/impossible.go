@@ -52,6 +52,8 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	for inv, done := range cs.run.Walk() {
 		switch {
 		case done == nil, inv.IsInterimScan(): // a replica that is read directly mid-run may be catching up
+		case inv.F == histories.Retry && done.ErrorCode() != histories.CodeContradiction:
+			cs.checkRetry(inv, done)
 		case done.Type == histories.OK:
 			cs.checkLogStartMonotonic(inv, done)
 			cs.checkEndOffsetFromLeader(inv, done)

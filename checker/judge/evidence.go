@@ -51,7 +51,7 @@ func collectEvidence(run *recorded.Run, required Evidence) evidence {
 	}
 	isWorkloadOp := func(f string) bool { return slices.Contains(required.Load, f) }
 	if required.Load == nil {
-		isWorkloadOp = func(f string) bool { return f != histories.Final && f != histories.Scan }
+		isWorkloadOp = func(f string) bool { return f != histories.Final && f != histories.Scan && f != histories.Retry }
 	}
 	workloadEnd := run.Events.LoadOver()
 	workload := &workloadOps{end: workloadEnd, invoked: make([]int64, 0, run.Len()/2), acked: make([]completion, 0, run.Len()/2)}

@@ -124,6 +124,7 @@ func (p *partition) add(inv, done *histories.Op) error {
 		if !inv.IsInterimScan() {
 			p.scans[inv.Node] = ok
 		}
+	case histories.Retry: // it writes nothing new
 	default:
 		return fmt.Errorf("op %d is a %s, which the compacted workload does not support", inv.Index, inv.F)
 	}

@@ -66,6 +66,8 @@ type pendingRequest struct {
 	resp kmsg.Response
 	err  error
 	done chan struct{} // closed by complete
+	// onComplete, if set, receives resp and err before done is closed.
+	onComplete func(kmsg.Response, error)
 }
 
 func newPendingRequest(req kmsg.Request) *pendingRequest {
@@ -74,6 +76,9 @@ func newPendingRequest(req kmsg.Request) *pendingRequest {
 
 func (r *pendingRequest) complete(err error) {
 	r.err = err
+	if r.onComplete != nil {
+		r.onComplete(r.resp, err)
+	}
 	close(r.done)
 }
 

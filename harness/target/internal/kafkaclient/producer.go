@@ -87,6 +87,8 @@ func newProducer(o Options, number int) *producer {
 
 // outgoingBatch is a batch to be sent. encode builds it once its sequence numbers are assigned.
 type outgoingBatch struct {
+	topic       string // as in histories.Op
+	firstValue  int64
 	part        int32
 	recordCount int32
 	timeout     time.Duration // the timeout field of the Produce request
@@ -155,7 +157,7 @@ func (p *producer) sendOnce(ctx context.Context, c *Client, b *pendingBatch) (er
 		return errResponseMismatch
 	}
 	if part.ErrorCode == 0 && p.varietyOn && p.idempotent {
-		p.onAcknowledged(ctx, b, r)
+		p.onAcknowledged(ctx, c, b, r, part.BaseOffset)
 	}
 	result.baseOffset, result.logAppendTime = part.BaseOffset, part.LogAppendTime
 	result.degraded = c.cfg.Dialect.Weak && part.ErrorCode == 0 && part.ErrorMessage != nil

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file resends acknowledged batches to test idempotence. The responses are ignored: a broker
-// may acknowledge or reject a duplicate, and consumers notice if it appends one.
+// This file resends acknowledged batches to test idempotence. Each is recorded as a
+// histories.Retry, and its response does not affect the producer.
 //
 // A batch is resent only on a connection that has just acknowledged a later batch of the same
 // producer epoch. That broker knows the producer's sequence number, so it must detect the
@@ -24,10 +24,11 @@ const (
 // duplicate is an acknowledged batch that may be resent.
 type duplicate struct {
 	outgoingBatch
-	route     route
-	sendOrder int64
-	seq       batchSequence
-	expiresAt time.Time
+	route      route
+	baseOffset int64
+	sendOrder  int64
+	seq        batchSequence
+	expiresAt  time.Time
 }
 
 func (d *duplicate) request(acks int16) *kmsg.ProduceRequest {
@@ -37,8 +38,8 @@ func (d *duplicate) request(acks int16) *kmsg.ProduceRequest {
 // onAcknowledged records an acknowledgement. It resends the partition's previous batch if that was
 // the last one before a leader change, and also once per standaloneDuplicateEvery batches, starting
 // with the first.
-func (p *producer) onAcknowledged(ctx context.Context, b *pendingBatch, r route) {
-	latest := &duplicate{outgoingBatch: b.outgoingBatch, route: r, sendOrder: b.sendOrder, seq: b.sequence()}
+func (p *producer) onAcknowledged(ctx context.Context, c *Client, b *pendingBatch, r route, baseOffset int64) {
+	latest := &duplicate{outgoingBatch: b.outgoingBatch, route: r, baseOffset: baseOffset, sendOrder: b.sendOrder, seq: b.sequence()}
 	p.mu.Lock()
 	q := p.queueFor(b.part)
 	previous := q.lastAcked
@@ -55,19 +56,25 @@ func (p *producer) onAcknowledged(ctx context.Context, b *pendingBatch, r route)
 		return // waiting would delay the acknowledgement
 	}
 	previous.expiresAt = time.Now().Add(duplicateMaxAge)
+	leaderChanged := previous.route.leader != r.leader
+	previous.route.leader = r.leader
 	b.conn.duplicate = previous
-	if (previous.sendOrder%standaloneDuplicateEvery == 1 || previous.route.leader != r.leader) && p.inDedupWindow(previous) {
-		_, _ = b.conn.write(ctx, previous.request(p.acks)) // the next send notices a broken connection
+	if (previous.sendOrder%standaloneDuplicateEvery == 1 || leaderChanged) && p.inDedupWindow(previous) {
+		pending := newPendingRequest(previous.request(p.acks))
+		pending.onComplete = c.recordRetry(ctx, previous, previous.route)
+		_, _ = b.conn.writePending(ctx, pending) // the next send notices a broken connection
 	}
 }
 
 // maybeAddDuplicate sometimes adds an acknowledged batch of another partition to the request for b.
-// The caller holds sendLock.
-func (p *producer) maybeAddDuplicate(req *kmsg.ProduceRequest, b *pendingBatch) {
+// It returns that batch, or nil. The caller holds sendLock.
+func (p *producer) maybeAddDuplicate(req *kmsg.ProduceRequest, b *pendingBatch) *duplicate {
 	if d := b.conn.duplicate; d != nil && d.part != b.part && b.sendOrder%piggybackDuplicateEvery == 0 && p.inDedupWindow(d) {
 		tryAddBatch(req, &d.request(p.acks).Topics[0])
 		b.conn.duplicate = nil
+		return d
 	}
+	return nil
 }
 
 // inDedupWindow reports whether the broker should still recognize d as a duplicate. Kafka logs an

@@ -20,8 +20,11 @@ func (p *producer) writeOrLinger(ctx context.Context, c *Client, b *pendingBatch
 		linger = busyLinger
 	}
 	if linger == 0 || p.acks == 0 || !conn.isOpen() || ctx.Err() != nil {
-		p.maybeAddDuplicate(req, b)
-		return conn.write(ctx, req)
+		pending := newPendingRequest(req)
+		if d := p.maybeAddDuplicate(req, b); d != nil {
+			pending.onComplete = c.recordRetry(ctx, d, d.route)
+		}
+		return conn.writePending(ctx, pending)
 	}
 	if conn.lingering != nil && tryAddBatch(conn.lingering.req.(*kmsg.ProduceRequest), &req.Topics[0]) {
 		return conn.lingering, nil

@@ -15,8 +15,7 @@ import (
 
 // This file retries the last batch that each idempotent producer sent to each partition, as that
 // producer would if the response had been lost. Unlike the duplicates of producer_duplicate.go, the
-// batch may predate a fault, so it tests the producer state that a replica has rebuilt. Consumers
-// notice if the leader appends it again.
+// batch may predate a fault, so it tests the producer state that a replica has rebuilt.
 
 const (
 	// maxRetryAge is the default of delivery.timeout.ms, after which a producer stops retrying.
@@ -35,7 +34,6 @@ type RecentBatches struct {
 type recentBatch struct {
 	duplicate
 	producer *producer
-	first    histories.Message
 }
 
 func (r *RecentBatches) add(b *recentBatch) {
@@ -61,14 +59,16 @@ func (r *RecentBatches) sample() (chosen []*recentBatch) {
 }
 
 // rememberBatch adds an acknowledged batch to Config.Recent.
-func (c *Client) rememberBatch(p *producer, o outgoingBatch, result sendResult, firstValue int64) {
+func (c *Client) rememberBatch(p *producer, o outgoingBatch, result sendResult) {
 	if c.cfg.Recent == nil || !p.idempotent || result.baseOffset < 0 {
 		return
 	}
 	c.cfg.Recent.add(&recentBatch{
-		duplicate: duplicate{outgoingBatch: o, sendOrder: result.sendOrder, seq: result.seq, expiresAt: time.Now().Add(maxRetryAge)},
-		producer:  p,
-		first:     histories.Message{Offset: result.baseOffset, Value: firstValue},
+		duplicate: duplicate{
+			outgoingBatch: o, baseOffset: result.baseOffset, sendOrder: result.sendOrder, seq: result.seq,
+			expiresAt: time.Now().Add(maxRetryAge),
+		},
+		producer: p,
 	})
 }
 
@@ -81,7 +81,7 @@ func (c *Client) RetryRecent(ctx context.Context, n harness.NodeID) harness.Effe
 			skipped++
 		case resp.ErrorCode != 0:
 			rejected++
-		case resp.BaseOffset == b.first.Offset:
+		case resp.BaseOffset == b.baseOffset:
 			deduplicated++
 		default:
 			misplaced++
@@ -97,22 +97,18 @@ func (c *Client) RetryRecent(ctx context.Context, n harness.NodeID) harness.Effe
 // retryBatch returns nil if it sent no retry or got no response. It first reads the batch from n: a
 // leader need not recognize a batch that was deleted, and appending a lost one would mask the loss.
 func (c *Client) retryBatch(ctx context.Context, n harness.NodeID, b *recentBatch) *kmsg.ProduceResponseTopicPartition {
-	read := histories.New(histories.Invoke, 0, histories.Poll)
-	read.Node = string(n)
-	read.Part = b.part
-	read.From = b.first.Offset
-	read.Bytes = 1
-	read, err := c.Invoke(ctx, read)
-	stored := err == nil && slices.Contains(read.Msgs, b.first)
-	if !stored || !b.producer.inDedupWindow(&b.duplicate) {
-		return nil
-	}
 	r, err := c.findLeader(ctx, b.part)
 	if err != nil || NodeName(r.leader) != n {
 		c.markMetadataStale(b.part)
 		return nil
 	}
+	stored := slices.Contains(c.recordPoll(ctx, &b.duplicate, n), histories.Message{Offset: b.baseOffset, Value: b.firstValue})
+	if !stored || !b.producer.inDedupWindow(&b.duplicate) {
+		return nil
+	}
+	complete := c.recordRetry(ctx, &b.duplicate, r)
 	resp, err := c.roundTrip(ctx, r.addr, produceRequest(r, b.producer.acks, b.timeout, b.encode(b.seq)), c.requestTimeout())
+	complete(resp, err)
 	if err != nil {
 		return nil
 	}

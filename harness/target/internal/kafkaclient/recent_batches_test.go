@@ -1,6 +1,9 @@
 package kafkaclient
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/broker/kafka/kafkafake"
+	"github.com/assay-project/assay/harness/internal/extraops"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -26,8 +30,10 @@ func TestRetryExposesLostProducerState(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.EqualValues(t, 2, env.cluster.End("t", 0))
+		ctx, history := recordExtraOps(t)
 		require.Equal(t, "retries: 0 deduplicated, 0 rejected, 1 at another offset, 0 skipped or timed out",
-			c.RetryRecent(t.Context(), "n1").Text)
+			c.RetryRecent(ctx, "n1").Text)
+		require.Equal(t, []string{"ok poll at n1 from 1: value -1, offset -1", "ok retry at n1 from 1: value 8, offset 2"}, history())
 		require.Equal(t, batches[1], batches[2], "a retry is byte-identical")
 		read, err := c.testRead(t, histories.Final, "", 0, 0)
 		require.NoError(t, err)
@@ -42,7 +48,7 @@ func TestNoRetryThatACorrectBrokerCouldAppend(t *testing.T) {
 	}{
 		"no idempotence":  {Options{Acks: -1}, func(*Client) {}},
 		"too old":         {idempotentOptions(), func(*Client) { time.Sleep(maxRetryAge) }},
-		"not in the log":  {idempotentOptions(), func(c *Client) { c.cfg.Recent.batches[0].first.Value++ }},
+		"not in the log":  {idempotentOptions(), func(c *Client) { c.cfg.Recent.batches[0].firstValue++ }},
 		"a bumped epoch":  {idempotentOptions(), func(c *Client) { c.ownProducer.current = c.ownProducer.current.bumped() }},
 		"five later ones": {idempotentOptions(), func(c *Client) { c.ownProducer.queues[0].sent += duplicateWindow }},
 	} {
@@ -55,5 +61,39 @@ func TestNoRetryThatACorrectBrokerCouldAppend(t *testing.T) {
 			require.Zero(t, client.RetryRecent(t.Context(), "n1").Count, name)
 			require.EqualValues(t, 1, env.cluster.End("t", 0), name)
 		})
+	}
+}
+
+func TestDuplicatesAreRecorded(t *testing.T) {
+	runWithCluster(t, 4, func(t *testing.T, env *testEnv) {
+		options := idempotentOptions()
+		options.Variety.On = true
+		c := env.newClient(options)
+		ctx, history := recordExtraOps(t)
+		for value, part := range []int32{3, 0, 0, 3} { // n1 leads both
+			op := histories.New(histories.Invoke, 0, histories.Send)
+			op.Part, op.Value = part, int64(value)
+			_, err := c.Invoke(ctx, op)
+			require.NoError(t, err)
+			time.Sleep(time.Second) // virtual time, in which the duplicate gets its response
+		}
+		require.Equal(t, []string{
+			"ok retry at n1 from 0: value 1, offset 2",
+			"ok retry at n1 from 0: value 1, offset 3", // part of the last send's request
+			"ok retry at n1 from 0: value 0, offset 2",
+		}, history())
+	})
+}
+
+// recordExtraOps returns a context with a recorder, and a function that describes its operations.
+func recordExtraOps(t *testing.T) (context.Context, func() []string) {
+	history := histories.NewRecorder(io.Discard, func() time.Duration { return 0 }).Keep()
+	ctx, recorder := extraops.New(t.Context(), history, 100)
+	return ctx, func() (all []string) {
+		require.NoError(t, recorder.Close())
+		for _, op := range histories.Pairs(history.History()) {
+			all = append(all, fmt.Sprintf("%s %s at %s from %d: value %d, offset %d", op.Type, op.F, op.Node, op.From, op.Value, op.Offset))
+		}
+		return all
 	}
 }

@@ -79,12 +79,13 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	values, size, timestamp := op.Sent(), valueBytes(&op), op.Stamp
 	p := c.producerFor(&op)
 	batch := outgoingBatch{
+		topic: op.Topic, firstValue: values[0],
 		part: op.Part, recordCount: int32(len(values)), timeout: c.brokerTimeout(ctx),
 		encode: func(seq batchSequence) []byte { return c.cfg.encode(values, size, seq, timestamp) },
 	}
 	result, err := p.send(ctx, c, batch)
 	if err == nil {
-		c.rememberBatch(p, batch, result, values[0])
+		c.rememberBatch(p, batch, result)
 	}
 	c.cfg.dropRejectedCodec(values[0], err)
 	if p != c.ownProducer || op.Producer == 0 { // a private producer's send order does not apply to op.Producer
