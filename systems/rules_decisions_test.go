@@ -31,6 +31,7 @@ var decisions = map[string][]decision{
 			basis: "A deposed leader or coordinator may respond around faults, and after 3 minutes, when Kafka may rebalance leaders."},
 		{fields: "Replaces Restarts NeedsHelpers", status: used,
 			basis: "A failover may take the session or lag timeout plus 5 s, and needs the controllers. A restart may take 30 s."},
+		{fields: "Offsets.Checkpoints", status: notApplicable, basis: "Offsets are in a replicated log."},
 		{fields: "Offsets.InLog Offsets.Log TxnLog", status: used, basis: "The internal topics have the exemptions of `acks=all`."},
 		{fields: "NoAcks Transactional", status: used, with: "kraft acks=0", without: "kraft",
 			basis: "They follow `acks`. Transactions always use `acks=all`."},
@@ -67,7 +68,9 @@ var decisions = map[string][]decision{
 		{fields: "Promoted Unflushed", status: used, with: "master-slave", without: "dledger",
 			basis: "Failover is manual in `master-slave`. Outside `dledger`, a broker flushes at least every 10 s."},
 		{fields: "Offsets.InLog Offsets.Log Offsets.Retention", status: notApplicable,
-			basis: "Offsets are not in the log, and `rocketmq/unfenced-offsets` always lets them go back."},
+			basis: "Offsets are not in the log."},
+		{fields: "Offsets.Checkpoints", status: used,
+			basis: "The [flush and replication intervals](#consumer-groups) limit `rocketmq/unfenced-offsets`."},
 		{fields: "Groups TwoLeaders Resends Holes Unsafe Restarts SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention,
 	},
@@ -144,7 +147,7 @@ var (
 		basis: "assay's client always waits for an acknowledgement, and has no `txn` or `compacted` workload."}
 	noRetention = decision{fields: "Retention.Removes Retention.Bytes Retention.Age Retention.Repeats", status: notApplicable,
 		basis: "No message may be removed."}
-	noConsumerGroups = decision{fields: "Offsets.Silences Offsets.InLog Offsets.Log Offsets.Retention", status: notApplicable,
+	noConsumerGroups = decision{fields: "Offsets.Silences Offsets.InLog Offsets.Log Offsets.Retention Offsets.Checkpoints", status: notApplicable,
 		basis: "The target has no `group` workload."}
 )
 

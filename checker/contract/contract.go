@@ -135,6 +135,9 @@ type Offsets struct {
 	// Moves, with Beside, means that leaders may change even without a fault. Offsets may then go back
 	// whenever the coordinator changes.
 	Moves bool
+	// Checkpoints, if not nil, limits the exemptions for offset-regress to a competing commit, and to
+	// commits that were not yet due to be flushed or replicated.
+	Checkpoints *OffsetCheckpoints
 	// Retention is how long the offsets of an empty consumer group are kept. 0 means longer than
 	// any run.
 	Retention time.Duration

@@ -39,6 +39,10 @@ func (a anomaly) decideConsumerGroup(c contract.Case) ruling {
 	if a.guarantee.Offsets.Beside {
 		r = losses.MostLenient(r, a.decideExternalOffsets(class, inAnyGroup))
 	}
+	if class == checker.OffsetRegress {
+		unspecified := policy.Decide(class, c, func(p *contract.Permit) bool { return p.Doubtful })
+		return losses.MostLenient(a.limitToCheckpoints(r), unspecified)
+	}
 	return r
 }
 

@@ -173,9 +173,10 @@ var (
 		Unspecified: true,
 	}
 	unfencedOffsets = contract.Definition{
-		Name:      "rocketmq/unfenced-offsets",
-		Classes:   []checker.Class{checker.OffsetRegress},
-		Condition: "always",
+		Name:    "rocketmq/unfenced-offsets",
+		Classes: []checker.Class{checker.OffsetRegress},
+		Condition: "a commit of the older offset may have arrived last, a restart or failover precedes the periodic " +
+			"flush or replication of offsets, or a fault damages their file",
 		Reason: "a master accepts offset commits from a queue's former owner, and flushes and replicates offsets " +
 			"asynchronously",
 		Source: "RocketMQ's ConsumerOffsetManager.commitOffset and SlaveSynchronize",

@@ -99,6 +99,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	}
 	p.Promoted = c.Mode == modeMasterSlave
 	p.AckersServe = c.Mode != modeMasterSlave // see unreadableQueueRule
+	p.Offsets.Checkpoints = offsetCheckpoints(c)
 	if c.Mode == modeDLedger {
 		p.StepsDown = maxStepDownTime
 		p.CommittedScans = true // DLedgerCommitLog.getData stops at the committed position
@@ -152,10 +153,11 @@ func restrictToBrokers(rules ...contract.Rule) contract.Rule {
 	}
 }
 
-// consumerOffsetRule always allows committed offsets to regress, because consumer groups are
+// consumerOffsetRule allows committed offsets to regress, because consumer groups are
 // guaranteed only at-least-once delivery:
 // https://github.com/apache/rocketmq/blob/develop/docs/en/Operations_Consumer.md. Even without a
-// fault, two members own a queue until both have rebalanced, and the last commit wins.
+// fault, two members own a queue until both have rebalanced, and the last commit wins. offsetCheckpoints
+// limits which commits may be lost.
 func consumerOffsetRule(contract.Facts) []contract.Permit {
 	return unfencedOffsets.Permits(contract.Always())
 }

@@ -65,12 +65,16 @@ func TestNoRetryThatACorrectBrokerCouldAppend(t *testing.T) {
 }
 
 func TestDuplicatesAreRecorded(t *testing.T) {
-	runWithCluster(t, 4, func(t *testing.T, env *testEnv) {
+	runWithCluster(t, 1, func(t *testing.T, env *testEnv) {
 		options := idempotentOptions()
 		options.Variety.On = true
 		c := env.newClient(options)
+		create := histories.New(histories.Invoke, 0, histories.Create)
+		create.Topic, create.Part, create.Value = "u", 1, 1
+		_, err := c.Invoke(t.Context(), create)
+		require.NoError(t, err)
 		ctx, history := recordExtraOps(t)
-		for value, part := range []int32{3, 0, 0, 3} { // n1 leads both
+		for value, part := range []int32{1, 0, 0, 1} {
 			op := histories.New(histories.Invoke, 0, histories.Send)
 			op.Part, op.Value = part, int64(value)
 			_, err := c.Invoke(ctx, op)
