@@ -37,6 +37,9 @@ func (cs *checkState) checkOffsetOutOfRange(inv, done *histories.Op) {
 	for fault := range cs.run.Timeline.All(timeline.Until(done.Time)) {
 		quietSince = max(quietSince, min(fault.To, done.Time)+checker.Fenced)
 	}
+	if cs.epochsOf(p.ID).MayBeUnfenced(done.Node, inv.Time) { // rejoining can take longer than the grace period
+		quietSince = histories.Never
+	}
 	first, _ := slices.BinarySearch(cs.maxAckedOffsets(p), inv.From-1)
 	mayStillLead := cs.epochsOf(p.ID).WasElected(done.Node, inv.Time) // polls also go to followers
 	for _, i := range p.Sends[first:] {

@@ -54,7 +54,7 @@ func (cs *checkState) ledUntilLaterAck(node string, m *recorded.Send, request ti
 // the final log, and either cannot have been a deposed leader, or had no time to be elected again.
 func (cs *checkState) ackedNextAsSuccessor(node string, m exposedMessage, request timeline.Interval) bool {
 	next := cs.nextAck(m.Send, request.To, func(*recorded.Send) bool { return true })
-	if next == nil || next.Node != node {
+	if next == nil || next.Node != node || cs.epochsOf(m.Part).MayBeUnfenced(node, request.From) {
 		return false
 	}
 	reelected := cs.epochsOf(m.Part).Leadership(node, timeline.Between(request.From, next.Return)).ShowsReelection()

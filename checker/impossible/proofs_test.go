@@ -92,3 +92,25 @@ func TestResponsesAreJudgedByLeaderEpochs(t *testing.T) {
 		}
 	}
 }
+
+// Long after a partition has healed, n1 acknowledges offset 0. The former leader n2 denies it.
+func TestDeposedLeaderMayBeStaleUntilItIsSeenInTheNewEpoch(t *testing.T) {
+	for samples, text := range map[string]string{"0 n2 n2, 1 n1 n1": "", "0 n2 n2, 1 n1 n1+n2": "n2 re"} {
+		for _, f := range []string{histories.List, histories.Poll} {
+			b := histtest.New()
+			b.Did(histories.NewInject("partition", histories.Event{Strike: 1}, "n2"))
+			b.Did(histories.NewHeal("partition", 1, "n2"))
+			b.At(5*time.Second).Send(1, 0, 10).On("n1").OK(0)
+			sample(t, b, samples)
+			if f == histories.List {
+				b.List(2, 0, histories.Latest).On("n2").OK(0)
+			} else {
+				b.Poll(2, 0, 1).On("n2").Fail()
+				b.History()[len(b.History())-1].Code = histories.CodePastEnd
+			}
+			b.At(9*time.Second).Send(3, 0, 11).On("n2").OK(1)
+			b.Whole(0, 10, 11)
+			requireResult(t, impossible.Checker{AcksShown: true}, b.History(), text, samples+": "+f)
+		}
+	}
+}

@@ -31,15 +31,16 @@ type bound struct{ asked, answered, epoch int64 }
 
 // History holds the leader epochs of one partition.
 type History struct {
-	faults timeline.Timeline
-	epochs []epoch // in ascending order, without gaps
+	samples []histories.Observation
+	faults  timeline.Timeline
+	epochs  []epoch // in ascending order, without gaps
 	// The bounds of each node, in order of time.
 	lower, upper map[string][]bound
 }
 
 // Of indexes the samples of a partition.
 func Of(samples []histories.Observation, faults timeline.Timeline) *History {
-	h := &History{faults: faults, lower: make(map[string][]bound), upper: make(map[string][]bound)}
+	h := &History{samples: samples, faults: faults, lower: make(map[string][]bound), upper: make(map[string][]bound)}
 	newest := int64(0)
 	for _, o := range samples {
 		if o.Epoch == nil {
@@ -137,6 +138,18 @@ func (h *History) WasElected(node string, at int64) bool {
 	number := h.reached(node, at)
 	e := &h.epochs[h.position(number)]
 	return e.first == number && e.isKnown && e.leader == node
+}
+
+// MayBeUnfenced reports whether a former leader may not have known of its successor at some time: it
+// had not been seen in a later epoch, and the last sample found another leader but not this node.
+func (h *History) MayBeUnfenced(node string, at int64) bool {
+	before := h.samples[:sort.Search(len(h.samples), func(i int) bool { return h.samples[i].Answered >= at })]
+	for _, o := range slices.Backward(before) {
+		if len(o.Logs) > 0 {
+			return o.Leader != node && o.Log(node) == nil && h.WasElected(node, at)
+		}
+	}
+	return false
 }
 
 // Leadership is the range of epochs from the first to the last in which a node may have acted as the
