@@ -39,6 +39,9 @@ type Cell struct {
 	// Linearizable is the run's checker.Linearizability.Result. The cells of a row need not agree on
 	// it, because a stale read depends on timing.
 	Linearizable string `json:"linearizable,omitempty"`
+	// Acknowledgements has the copies that the run's messages had when they were acknowledged. The
+	// cells of a row need not agree on it, because a copy that no node waits for may still be in time.
+	Acknowledgements checker.Acknowledgements `json:"acknowledgements,omitzero"`
 
 	Verdict   string          `json:"verdict"`
 	Anomalies []checker.Class `json:"anomalies,omitempty"`
@@ -117,6 +120,7 @@ func (c *Cell) fillFromResult(res *experiment.Result, measure measureFunc) {
 	s := &res.Summary
 	c.Version, c.Verdict, c.Seed, c.Run = s.Version, s.Verdict, s.Seed, s.Run
 	c.Linearizable = s.Linearizability.Result
+	c.Acknowledgements = s.Acknowledgements
 	lost := int64(0)
 	for _, a := range s.Anomalies {
 		if !slices.Contains(c.Anomalies, a.Class) {

@@ -71,18 +71,41 @@ func (p *pageRenderer) render() string {
 				"| Acknowledgement level | Fault | %s | Reference broker, `%s` mode | Agreement |\n", "| 确认级别 | 故障 | %s | 参考 Broker，`%s` 模式 | 是否一致 |\n",
 				r.pair.What[p.language], r.pair.Reference.Mode) + "|---|---|---|---|---|\n"
 		}
-		if r.fault.ID == "load" && got.Status == Agree { // the pages omit timings
+		if (r.fault.ID == "load" || r.fault.Copies) && got.Status == Agree { // the pages omit timings, and list copies separately
 			continue
 		}
 		out += fmt.Sprintf("| %s | %s | %s | %s | %s |\n",
 			p.renderAckLevel(r), r.fault.What[p.language], p.renderCell(&got.Cells[0]), p.renderCell(&got.Cells[1]), p.renderStatus(r, got))
 	}
-	out += p.renderLinearizability()
+	out += p.renderCopies() + p.renderLinearizability()
 	if len(p.notes) > 0 {
 		out += p.localize("\n## Where the reference broker differs\n\n", "\n## 参考 Broker 的不同之处\n\n")
 	}
 	for i, l := range p.notes {
 		out += fmt.Sprintf("%d. %s\n", i+1, l.Why[p.language])
+	}
+	return out
+}
+
+// renderCopies shows the fewest copies that a message had when it was acknowledged.
+func (p *pageRenderer) renderCopies() string {
+	out := p.localize("\n## Copies at the acknowledgement\n\n| System | Acknowledgement level | Real system | Reference broker |\n",
+		"\n## 确认时的副本数\n\n| 系统 | 确认级别 | 真实系统 | 参考 Broker |\n") + "|---|---|---|---|\n"
+	label := func(a checker.Acknowledgements) string {
+		if a.MinSynced == nil {
+			return p.localize("not measured", "未测量")
+		}
+		written := p.localize("writes not measured", "写入未测量")
+		if a.MinWritten != nil {
+			written = p.localize("%d written", "已写入 %d 份", *a.MinWritten)
+		}
+		return written + p.localize(", %d synced (%d of %d messages)", "，已刷盘 %d 份（测得 %d 条，共 %d 条）", *a.MinSynced, a.Measured, a.Total)
+	}
+	for i := range p.rows {
+		if r, cells := &p.rows[i], p.results[i].Cells; r.fault.Copies {
+			out += fmt.Sprintf("| %s | %s | %s | %s |\n",
+				r.pair.What[p.language], p.renderAckLevel(r), label(cells[0].Acknowledgements), label(cells[1].Acknowledgements))
+		}
 	}
 	return out
 }

@@ -49,6 +49,26 @@ func measureThroughput(run *recorded.Run) (Service, Figures, error) {
 	return ServesOn, Figures{CalmUS: medianLatency(acks), PerSecond: int64(len(acks)) * int64(time.Second) / half}, nil
 }
 
+// measureSlowDisks measures the latency before and during the fault of a row that counts copies.
+func measureSlowDisks(run *recorded.Run) (Service, Figures, error) {
+	_, from, to, err := faultTimes(run)
+	if err != nil {
+		return NotMeasured, Figures{}, err
+	}
+	var before, during []ack
+	for _, a := range collectAcks(run) {
+		if sent := a.at - a.latency; from <= sent && sent < to {
+			during = append(during, a)
+		} else if a.at < from {
+			before = append(before, a)
+		}
+	}
+	if len(during) == 0 {
+		return NotMeasured, Figures{}, errors.New("no send during the fault was acknowledged")
+	}
+	return ServesOn, Figures{CalmUS: medianLatency(before), FaultUS: medianLatency(during)}, nil
+}
+
 // measureFault measures how a run's last fault injection affected writes. It returns the
 // availability class (Service), such as FailsOver, and the latencies and outage times (Figures).
 func measureFault(run *recorded.Run) (Service, Figures, error) {

@@ -41,11 +41,13 @@ type Row struct {
 	Cells  []Cell `json:"cells"`            // the real system's cell comes first
 	// Predicted is set in a row of Predictions, which has a cell for each seed.
 	Predicted *contract.Risk `json:"predicted,omitempty"`
+
+	showsCopies bool // Text prints each cell's Acknowledgements
 }
 
 // compare compares the cells of a row, and returns the result with its status.
 func (r *rowSpec) compare(cells []Cell) Row {
-	out := Row{ID: r.id, Cells: cells}
+	out := Row{ID: r.id, Cells: cells, showsCopies: r.fault.Copies}
 	known, unexplained := r.classifyDifferences(cells)
 	for i := range cells {
 		if c := &cells[i]; c.Service == NotMeasured && out.Status != Error {

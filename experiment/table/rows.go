@@ -48,6 +48,7 @@ type faultScenario struct {
 	Tries   int // seeds to try for a loss that no plan can force; 0 means 1
 	Rate    int // operations per second; 0 means the file's rate
 	Strikes []injection
+	Copies  bool // the row measures the copies of acknowledged messages, and not availability
 }
 
 type injection struct {

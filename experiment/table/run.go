@@ -88,11 +88,11 @@ func (s *Sheet) measureRow(ctx context.Context, r *rowSpec, o *Options) Row {
 		c := &cells[i]
 		*c = unmeasuredCell(&specs[i], "interrupted")
 		for ctx.Err() == nil && (c.Seeds < max(1, o.Seeds) || c.Seeds < r.fault.Tries && c.Lost == 0) {
-			s.runNextSeed(ctx, specs[i], c, o)
+			s.runNextSeed(ctx, r, specs[i], c, o)
 		}
 	}
 	for i := r.undecidedCell(cells); i >= 0 && ctx.Err() == nil; i = r.undecidedCell(cells) {
-		s.runNextSeed(ctx, specs[i], &cells[i], o)
+		s.runNextSeed(ctx, r, specs[i], &cells[i], o)
 	}
 	out := r.compare(cells)
 	if out.Status == Agree || out.Status == Alone {
@@ -118,9 +118,11 @@ func (r *rowSpec) undecidedCell(cells []Cell) int {
 }
 
 // runNextSeed runs one more seed of a cell, and keeps the worse result in worst.
-func (s *Sheet) runNextSeed(ctx context.Context, spec experiment.Spec, worst *Cell, o *Options) {
+func (s *Sheet) runNextSeed(ctx context.Context, r *rowSpec, spec experiment.Spec, worst *Cell, o *Options) {
 	measure := measureFault
-	if spec.Plan.Plan == nil {
+	if r.fault.Copies {
+		measure = measureSlowDisks
+	} else if spec.Plan.Plan == nil {
 		measure = measureThroughput
 	}
 	n := worst.Seeds

@@ -41,6 +41,12 @@ faults:
       - {fault: "slow:follower", at: 10s, for: 5s}
   - id: load # no faults; measures throughput
     what: [none; full load, 无故障，满负载]
+  - id: acks
+    what: [slow disks, 磁盘变慢]
+    copies: true
+    rate: 200
+    strikes: # otherwise a sync that no node waits for can always be in time, on a busy machine
+      - {fault: "slowdisk:all", at: 4s, for: 5s, pick: 3}
 
 pairs:
   - id: isr

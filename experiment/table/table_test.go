@@ -118,6 +118,17 @@ func TestThroughput(t *testing.T) {
 	require.InEpsilon(t, leaderOnly.Acked/2, leaderOnly.PerSecond, 0.2, "it sends for two seconds")
 }
 
+func TestCopiesAreMeasuredAtEachLevel(t *testing.T) {
+	s, err := Choose(experiment.Standard(), Choice{Targets: []string{"reference"}, Env: "sim", Rows: "isr-[af]*-acks"})
+	require.NoError(t, err)
+	rows := s.Run(t.Context(), Options{Seed: 1, Store: t.TempDir()}).Rows
+	for i, want := range []string{"at least 1 node and synced on at least 0", "at least 3 nodes and synced on at least 3"} {
+		var text strings.Builder
+		require.NoError(t, rows[i].Text(&text))
+		require.Contains(t, strings.Join(strings.Fields(text.String()), " "), want)
+	}
+}
+
 func TestInterruptedCellsAreNotMeasured(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -160,8 +171,8 @@ func TestChoose(t *testing.T) {
 		require.NoError(t, err)
 		return s.Len()
 	}
-	require.Equal(t, 49, countRows(Choice{Targets: []string{"reference"}}))
-	require.Equal(t, 21, countRows(Choice{Targets: []string{"kafka", "reference"}}))
+	require.Equal(t, 56, countRows(Choice{Targets: []string{"reference"}}))
+	require.Equal(t, 24, countRows(Choice{Targets: []string{"kafka", "reference"}}))
 	require.Equal(t, 2, countRows(Choice{Targets: []string{"rocketmq"}, Rows: "*-power", Shard: series.Shard{Index: 2, Count: 2}}))
 	for want, c := range map[string]Choice{
 		`no target "nats" (want kafka, rocketmq or reference)`: {Targets: []string{"nats"}},

@@ -55,8 +55,13 @@ func (r *Row) Text(w io.Writer) error {
 			b.WriteString("    " + c.Target + " was not linearizable\n")
 		}
 	}
+	for i := range r.Cells {
+		if c := &r.Cells[i]; r.showsCopies && c.Service != NotMeasured {
+			b.WriteString(formatRemark(c.Target + ": " + c.Acknowledgements.String()))
+		}
+	}
 	if r.Reason != "" {
-		b.WriteString("    " + strings.Join(report.Wrap(r.Reason, 76), "\n    ") + "\n")
+		b.WriteString(formatRemark(r.Reason))
 	}
 	for i := range r.Cells {
 		if run := r.Cells[i].Run; run != "" {
@@ -65,6 +70,11 @@ func (r *Row) Text(w io.Writer) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// formatRemark wraps and indents a text below a row.
+func formatRemark(text string) string {
+	return "    " + strings.Join(report.Wrap(text, 76), "\n    ") + "\n"
 }
 
 // formatMillis formats a latency, given in µs, as milliseconds with about two significant digits.
