@@ -112,7 +112,7 @@ func (p *page) render(scriptJSON []byte) g.Node {
 	}
 	strength := g.Group{
 		g.If(s.Strength.Acknowledged > 0, h.P(g.Text(strengthText(s)))),
-		p.measurementSentence(),
+		g.If(!failedBeforeCheck(s), p.measurementSentence()),
 		g.Map(untestedLines(s), func(line string) g.Node { return h.P(g.Text(line)) }),
 		g.If(s.Linearizability.Result != "", h.P(g.Text(linearizabilityText(&s.Linearizability)))),
 	}

@@ -12,7 +12,7 @@ import (
 // printScope prints the lines above the verdict, which say how much it proves.
 func (p *printer) printScope(s *judge.Summary) {
 	p.paragraph(0, lossRisksText(s))
-	if failedBeforeCheck := s.Error != "" && s.Acknowledgements.Total == 0; !failedBeforeCheck {
+	if !failedBeforeCheck(s) {
 		p.item(0, s.Acknowledgements.String())
 	}
 	p.paragraph(0, strengthText(s))
@@ -21,6 +21,8 @@ func (p *printer) printScope(s *judge.Summary) {
 	}
 	p.paragraph(0, linearizabilityText(&s.Linearizability))
 }
+
+func failedBeforeCheck(s *judge.Summary) bool { return s.Error != "" && s.Acknowledgements.Total == 0 }
 
 func untestedLines(s *judge.Summary) []string { return untested.Lines(s.Untested, untested.Flags) }
 
