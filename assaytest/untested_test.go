@@ -66,3 +66,10 @@ func TestSuggestionsTestTheirPromises(t *testing.T) {
 		})
 	}
 }
+
+// The default configuration derives copies=1, which is not valid as an option.
+func TestDerivedOptionsDoNotPreventSuggestions(t *testing.T) {
+	untested := assaytest.Run(t, experiment.Spec{Time: time.Second, Seed: 1}).Summary.Untested
+	require.Len(t, untested, 1)
+	require.Equal(t, "--nemesis kill:leader --time 30s", untested[0].Try)
+}

@@ -4,7 +4,9 @@ package experiment
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,9 +59,16 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 		}
 		return inject(measure, c.crashFault(histories.HarmUnsynced)+":all")
 	case judge.PromiseWrite:
+		crashMayLose := slices.ContainsFunc(guarantee.Risks(m.Nodes), func(r contract.Risk) bool {
+			return r.Accident == contract.LeaderDies && r.Size != contract.SizeNone
+		})
+		if crashMayLose {
+			return measure
+		}
 		return inject(measure, kill+":all")
 	case judge.PromiseReplication:
-		if mayBeInMemory := guarantee.Acked == nil || guarantee.Acked.Written < guarantee.Copies; mayBeInMemory {
+		acked := guarantee.Acked
+		if mayBeInMemory := acked == nil || acked.OrInMemory || acked.Written < guarantee.Copies; mayBeInMemory {
 			measure = nil
 		}
 		env := replacementOfLocal(m)
@@ -104,6 +113,10 @@ func (c Catalog) faultlessSpec(m *harness.Manifest) Spec {
 		s.TargetFile = recordedTarget(m).TargetFile
 	}
 	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
+	var requested *Spec
+	if json.Unmarshal(m.Recording.Spec, &requested) == nil && requested != nil {
+		s.Options = explicitSpec(*requested, m).Options // a derived value need not be valid as input
+	}
 	return s
 }
 

@@ -50,6 +50,9 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		return nil, nil
 	}
 	copies, acked := in.Promise.WhenAcked(members)
+	if acked.OrInMemory {
+		acked.Written = acked.Synced
+	}
 	measured := j.measuredCopies()
 	written, synced := confirmedCopies(measured)
 	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
