@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/reprocmd"
 	"github.com/assay-project/assay/internal/text"
-	"github.com/assay-project/assay/internal/untested"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/report"
 )
@@ -84,8 +83,29 @@ func (m *message) addLine(label, value string) { *m = append(*m, label+": "+valu
 // passMessage describes a result that passes the test.
 func passMessage(s *judge.Summary) string {
 	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
-	m = append(m, untested.Lines(s.Untested, untested.Fields)...)
+	m = append(m, s.UntestedLines(specFields)...)
 	return strings.Join(m, "\n")
+}
+
+// specFields returns a change as fields of an experiment.Spec.
+func specFields(c judge.SpecChange) string {
+	var fields []string
+	if c.Env != "" {
+		fields = append(fields, fmt.Sprintf("Env: %q", c.Env))
+	}
+	if c.Disk != "" {
+		fields = append(fields, fmt.Sprintf(`Options: map[string]string{"disk": %q}`, c.Disk))
+	}
+	if c.Nemesis != "" {
+		fields = append(fields, fmt.Sprintf("Nemesis: []string{%q}", c.Nemesis))
+	}
+	if c.Scenario != "" {
+		fields = append(fields, fmt.Sprintf("Plan: experiment.PlanFile{Scenario: %q}", c.Scenario))
+	}
+	if c.Seconds != 0 {
+		fields = append(fields, fmt.Sprintf("Time: %d * time.Second", c.Seconds))
+	}
+	return strings.Join(fields, ", ")
 }
 
 // failureMessage explains why a result fails the test, and how to rerun it.
@@ -103,7 +123,7 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m = append(m, s.Acknowledgements.String())
 	}
 	if o.requireTested {
-		m = append(m, untested.Lines(s.Untested, untested.Fields)...)
+		m = append(m, s.UntestedLines(specFields)...)
 	}
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))

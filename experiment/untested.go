@@ -15,7 +15,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/disktrace"
-	"github.com/assay-project/assay/internal/untested"
 )
 
 // delayedSyncs is the scenario that tests fsync if the messages cannot be recognized on the disks.
@@ -38,7 +37,7 @@ func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contr
 				change.Seconds = minAttackSeconds
 			}
 			if c.Validate(withChange(c.faultlessSpec(m), change)) == nil {
-				u.Change, u.Try = change, untested.Flags(change)
+				u.Change, u.Try = change, change.Flags()
 				break
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/text"
-	"github.com/assay-project/assay/internal/untested"
 )
 
 // printScope prints the lines above the verdict, which say how much it proves.
@@ -24,7 +23,7 @@ func (p *printer) printScope(s *judge.Summary) {
 
 func failedBeforeCheck(s *judge.Summary) bool { return s.Error != "" && s.Acknowledgements.Total == 0 }
 
-func untestedLines(s *judge.Summary) []string { return untested.Lines(s.Untested, untested.Flags) }
+func untestedLines(s *judge.Summary) []string { return s.UntestedLines(judge.SpecChange.Flags) }
 
 // strengthText describes the strength of the verdict: how many of the acknowledged messages were
 // protected, meaning that their loss would have violated a guarantee. A pass proves little if the

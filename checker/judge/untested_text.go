@@ -1,0 +1,61 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/internal/text"
+)
+
+// UntestedLines returns a line for each suggested change, with the promises that it would test. format
+// describes a change, as SpecChange.Flags does.
+func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string) {
+	var changes []SpecChange
+	promises := make(map[SpecChange][]string)
+	for _, u := range s.Untested {
+		if !slices.Contains(changes, u.Change) {
+			changes = append(changes, u.Change)
+		}
+		promises[u.Change] = append(promises[u.Change], describePromise(u.Promise))
+	}
+	for _, change := range changes {
+		line := "not tested: " + text.And(promises[change])
+		if try := format(change); try != "" {
+			line += " (try " + try + ")"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func describePromise(p Promise) string {
+	phrases := map[Promise]string{
+		PromiseWrite:      "writing before the acknowledgement",
+		PromiseCrash:      "surviving a crash",
+		PromiseFreshReads: "fresh reads",
+	}
+	return cmp.Or(phrases[p], string(p))
+}
+
+// Flags returns the change as flags of `assay run`.
+func (c SpecChange) Flags() string {
+	var flags []string
+	if c.Env != "" {
+		flags = append(flags, "--env "+c.Env)
+	}
+	if c.Disk != "" {
+		flags = append(flags, "--set disk="+c.Disk)
+	}
+	if c.Nemesis != "" {
+		flags = append(flags, "--nemesis "+c.Nemesis)
+	}
+	if c.Scenario != "" {
+		flags = append(flags, "--plan "+c.Scenario)
+	}
+	if c.Seconds != 0 {
+		flags = append(flags, fmt.Sprintf("--time %ds", c.Seconds))
+	}
+	return strings.Join(flags, " ")
+}
