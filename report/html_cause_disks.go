@@ -20,7 +20,7 @@ var diskStateStyles = [...]struct{ class, label, legend string }{
 	diskUnsyncedAtFault: {"unflushed endangered", "unsynced at the fault", "no sync seen before a fault that can drop it"},
 	diskSyncedAtFault:   {"present endangered", "synced, may be destroyed", "synced before a fault that can destroy it"},
 	diskWritten:         {"unflushed", "written only", "written, no sync seen so far"},
-	diskSynced:          {"present", "synced", "written and synced"},
+	diskSynced:          {"present", "was synced", "written and synced"},
 }
 
 // boxLabel returns the offset of the i-th traced message, or else a letter.
