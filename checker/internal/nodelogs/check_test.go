@@ -294,3 +294,17 @@ func TestUnusableEventLogs(t *testing.T) {
 	c.Events[0].RealTime = true
 	require.Nil(t, nodelogs.Of(c.Run()))
 }
+
+func TestLogThatIsEmptiedDuringARequestIsAVersion(t *testing.T) {
+	c := nodelogstest.New()
+	c.Produce("n1", 7)
+	c.Lead("n1")
+	c.Poll(2, 0, 0).On("n1").OK(1, histtest.Msgs(0, 7)...)
+	before := int64(c.Len() - 1)
+	poll := c.Poll(2, 0, 0).On("n1")
+	c.Replicate("n2", "n1")
+	poll.OK(0)
+	after := int64(c.Len() - 1)
+	versions := nodelogs.Of(c.Run()).BehindResponses(nodelogs.Partition, 0, before, after)
+	require.True(t, versions.Fork(nodelogs.Entries{Until: histories.Never}))
+}

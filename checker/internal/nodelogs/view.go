@@ -47,6 +47,7 @@ func (s series[T]) during(from, to int64) iter.Seq[T] {
 type view struct {
 	first, last *batch
 	committed   int64 // the offset below which the node had committed everything throughout, as leader
+	truncated   bool  // the view began with a truncation
 }
 
 // versions iterates over the non-empty versions of the log, newest first.
@@ -81,12 +82,12 @@ func (l *Logs) viewsOf(node string, ids []replay.LogID, from, to int64) (views [
 				continue
 			}
 			committed := tip.prefix(func(x *batch) bool { return x.End <= position })
-			views = append(views, view{tip, tip, committed.endOffset()})
+			views = append(views, view{tip, tip, committed.endOffset(), len(views) > start})
 		}
 	}
 	// A node has only one of a topic's incarnations. The others just look like empty logs.
 	if slices.ContainsFunc(views, func(v view) bool { return v.first != nil }) && l.hasContents {
-		views = slices.DeleteFunc(views, func(v view) bool { return v.last == nil })
+		views = slices.DeleteFunc(views, func(v view) bool { return v.last == nil && !v.truncated })
 	}
 	return views, len(ids) > 0
 }
