@@ -43,13 +43,25 @@ func (p Promise) WhenAcked(members []string) (copies int, d Durability) {
 	case p.Acked != nil:
 		d = *p.Acked
 	case len(members) > 0:
-		copies = p.copiesInRules(members)
-		if len(p.lossPermits(members, histories.HarmUnsynced)) == 0 {
-			d = Flushed.On(copies)
-		}
-		d.OfVoters = copies == len(members)/2+1
+		copies, d = p.statedByRules(members)
 	}
 	return max(1, copies, p.Copies, d.Written, d.Synced), d
+}
+
+// statedByRules evaluates the exemptions for synthetic faults. A rule that was written only for the
+// facts of real runs may panic on those, and then states nothing.
+func (p Promise) statedByRules(members []string) (copies int, d Durability) {
+	defer func() {
+		if recover() != nil {
+			copies, d = 0, Durability{}
+		}
+	}()
+	copies = p.copiesInRules(members)
+	if len(p.lossPermits(members, histories.HarmUnsynced)) == 0 {
+		d = Flushed.On(copies)
+	}
+	d.OfVoters = copies == len(members)/2+1
+	return copies, d
 }
 
 // copiesInRules returns the fewest copies that a built-in rule states. It is 0 if none does, or if a

@@ -15,14 +15,17 @@ func TestWhenAckedFollowsFromTheRules(t *testing.T) {
 		promise        contract.Promise
 		copies, synced int
 	}{
-		"no rule":                 {contract.Promise{}, 1, 0},
-		"one copy":                {rules(contract.OneCopy(flushed)), 1, 1},
-		"majority":                {rules(contract.Majority(flushed), contract.WipedVoters(flushed)), 3, 3},
-		"renamed":                 {rules(contract.Copies(2, flushed).Named(contract.Exemptions()[0])), 2, 2},
-		"cached majority":         {rules(contract.Majority(cached)), 3, 0},
-		"power loss is exempt":    {rules(contract.Majority(flushed), contract.WipedVoters(cached)), 3, 0},
-		"any failover is exempt":  {rules(contract.Majority(flushed), contract.OnFailover(contract.AckFull)), 1, 0},
-		"only acks=1 is exempt":   {rules(contract.Majority(flushed), contract.OnFailover(contract.AckLeader)), 3, 3},
+		"no rule":                {contract.Promise{}, 1, 0},
+		"one copy":               {rules(contract.OneCopy(flushed)), 1, 1},
+		"majority":               {rules(contract.Majority(flushed), contract.WipedVoters(flushed)), 3, 3},
+		"renamed":                {rules(contract.Copies(2, flushed).Named(contract.Exemptions()[0])), 2, 2},
+		"cached majority":        {rules(contract.Majority(cached)), 3, 0},
+		"power loss is exempt":   {rules(contract.Majority(flushed), contract.WipedVoters(cached)), 3, 0},
+		"any failover is exempt": {rules(contract.Majority(flushed), contract.OnFailover(contract.AckFull)), 1, 0},
+		"only acks=1 is exempt":  {rules(contract.Majority(flushed), contract.OnFailover(contract.AckLeader)), 3, 3},
+		"a rule that needs a real run": {rules(func(f contract.Facts) []contract.Permit {
+			return []contract.Permit{{From: f.Promotions[0].From}}
+		}), 1, 0},
 		"stated":                  {contract.Promise{Copies: 2, Acked: &contract.Durability{}, Permitted: contract.OneCopy(flushed)}, 2, 0},
 		"nothing is acknowledged": {contract.Promise{NoAcks: true, Acked: new(flushed.On(2))}, 0, 0},
 	} {

@@ -37,7 +37,7 @@ func TestParallelCheckersSurviveCrashesAndTimeouts(t *testing.T) {
 		j := judge.Judge(ctx, judge.Input{History: validHistory().h, Rules: logRules(reportsValid, crashes, reportsDuplicate, slow, slow), Together: true})
 		require.Equal(t, judge.ExitInvalid, j.Exit, "%d processors: %q", processors, j.Unknown)
 		var verdicts []checker.Verdict
-		for _, r := range j.Report.Results {
+		for _, r := range j.Report.Results[:5] { // the judge adds its own after them
 			verdicts = append(verdicts, r.Result.Verdict)
 		}
 		require.Equal(t, []checker.Verdict{checker.Valid, checker.Unknown, checker.Invalid, checker.Unknown, checker.Unknown}, verdicts)
