@@ -25,6 +25,9 @@ type Acknowledgements struct {
 	Total    int64  `json:"total"`
 	Measured int64  `json:"measured"`
 	Reason   string `json:"reason,omitempty"`
+	// Unconfirmed counts the unmeasured messages that were recognized, but with too few copies. Only a
+	// write in another form can have supplied the rest, and a missing sync looks the same.
+	Unconfirmed int64 `json:"unconfirmed,omitempty"`
 	// MinWritten and MinSynced are the fewest nodes that had written and synced a measured message when
 	// it was acknowledged. They are nil if none was measured. MinWritten is also nil if the messages
 	// are in mapped files.

@@ -29,7 +29,8 @@ func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contr
 	if m.Env == EnvExternal || res.Summary.Acknowledgements.Total == 0 {
 		return
 	}
-	showsSyncs := disktrace.Of(res.run).ShowsSyncsAt(res.run.LoadFrom)
+	// A delay cannot tell a sync of the wrong file from that of a compressed log.
+	showsSyncs := disktrace.Of(res.run).ShowsSyncsAt(res.run.LoadFrom) && res.Summary.Acknowledgements.Unconfirmed == 0
 	for i := range res.Summary.Untested {
 		u := &res.Summary.Untested[i]
 		for _, change := range c.waysToTest(u.Promise, m, guarantee, showsSyncs) {
@@ -67,7 +68,7 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 		return inject(measure, kill+":all")
 	case judge.PromiseReplication:
 		acked := guarantee.Acked
-		if mayBeInMemory := acked == nil || acked.OrInMemory || acked.Written < guarantee.Copies; mayBeInMemory {
+		if mayBeInMemory := acked == nil || acked.Written < guarantee.Copies; mayBeInMemory {
 			measure = nil
 		}
 		env := replacementOfLocal(m)

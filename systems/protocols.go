@@ -23,11 +23,11 @@ func protocols() targetfile.Protocols {
 		"amqp": {Target: rabbitmq.Compatible(), Port: "amqp"},
 		"etcd": {Target: etcd.Target(), Options: []string{"consistency"}},
 		"kafka": {
-			Target: kafka.Compatible(), Port: "kafka",
+			Target: kafka.Compatible(), Port: "kafka", LeaderResponds: true,
 			Options: []string{"enable.idempotence", "first.broker.id", "linger.ms", "replication.factor", "vary"},
 		},
 		"nats":     {Target: nats.Target(), Options: []string{"put"}},
-		"redis":    {Target: redis.Target(), Port: "redis", Options: []string{"wait", "waitaof"}},
-		"rocketmq": {Target: remoting, Port: "broker"},
+		"redis":    {Target: redis.Target(), Port: "redis", LeaderResponds: true, Options: []string{"wait", "waitaof"}},
+		"rocketmq": {Target: remoting, Port: "broker", LeaderResponds: true},
 	}
 }

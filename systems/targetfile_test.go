@@ -93,6 +93,33 @@ func TestTargetFileRendersTemplates(t *testing.T) {
 	require.Equal(t, []string{"A=2 host-n1,host-n2, 5432 n1 abc"}, process.Env)
 }
 
+func TestTargetFileStatesWhichDisksHaveAMessage(t *testing.T) {
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(withDatabase)}, true)
+	require.NoError(t, err)
+	for name, want := range map[string]contract.Durability{
+		"leader-flushed":    {Written: 1, Synced: 1, OnLeader: true},
+		"majority-written":  {Written: 2, OfVoters: true},
+		"all-cached":        {},
+		"auxiliary-flushed": {Written: 1, Synced: 1, Auxiliary: true},
+	} {
+		p, err := parsed.Promise(target.Config{Mode: "replication", Nodes: 3, Options: map[string]string{"guarantee": name}})
+		require.NoError(t, err)
+		require.Equal(t, want, *p.Acked, name)
+	}
+}
+
+func TestTargetFileCountsOnlyAssignedReplicas(t *testing.T) {
+	const file = "protocol: kafka\nguarantee: majority-flushed\ncommand: broker {{.data}}\n"
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(file)}, true)
+	require.NoError(t, err)
+	for factor, want := range map[string]int{"auto": 3, "3": 2} {
+		options := map[string]string{"guarantee": "majority-flushed", "replication.factor": factor}
+		p, err := parsed.Promise(target.Config{Mode: parsed.Modes[0].Name, Nodes: 5, Options: options})
+		require.NoError(t, err)
+		require.Equal(t, want, p.Acked.Synced, factor)
+	}
+}
+
 func TestTargetFileGuarantees(t *testing.T) {
 	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(withDatabase)}, true)
 	require.NoError(t, err)

@@ -75,21 +75,24 @@ func (a *attribution) contributedTo(ack, damage *diagnosis) bool {
 	written, synced := a.copiesBefore(ack.Values[0], sent, lostBy)
 	stayedUnwritten := ack.Kind != checker.NotSynced && written < max(need.Copies, 1)
 	neededSync := a.run.Timeline.Any(timeline.Between(sent, lostBy), dropsUnsynced)
-	return stayedUnwritten || neededSync && synced < need.Synced
+	lackedLeader := a.guarantee.OnLeader && need.Synced > 0 && !slices.Contains(synced, ack.Node)
+	stayedUnsynced := len(synced) < need.Synced || lackedLeader
+	return stayedUnwritten || neededSync && stayedUnsynced
 }
 
 func dropsUnsynced(fault *histories.Strike) bool {
 	return fault.Harm == histories.HarmUnsynced || fault.Harm == histories.HarmWrites
 }
 
-// copiesBefore counts the disks that had certainly written and synced a message before a time.
-func (an *analyzer) copiesBefore(value, sent, before int64) (written, synced int) {
+// copiesBefore counts the disks that had certainly written a message before a time, and lists those that
+// had synced it.
+func (an *analyzer) copiesBefore(value, sent, before int64) (written int, synced []string) {
 	for _, c := range disktrace.Of(an.run.Whole()).Copies(value, sent) {
 		if c.Written < before {
 			written++
 		}
 		if c.Synced < before {
-			synced++
+			synced = append(synced, c.Node)
 		}
 	}
 	return written, synced

@@ -23,7 +23,8 @@ type Promise struct {
 	// acknowledged with ok. Both 0 and 1 mean only the leader.
 	Copies int
 	// Acked says on how many disks a message is at that time. With fewer, the acknowledgement is an
-	// early-ack. If it is nil, it is derived from Permitted: see WhenAcked.
+	// early-ack. If it is nil, it is derived from Permitted: see WhenAcked. A target that sets it must
+	// record the node that responded in Op.Node, or none.
 	Acked *Durability
 	// Visible says on how many disks a message is when a consumer can read it.
 	Visible Durability

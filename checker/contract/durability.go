@@ -13,11 +13,10 @@ import (
 type Durability struct {
 	Written int // nodes that have written it to a file, at least into the page cache
 	Synced  int // nodes that have also synced it
-	// Auxiliary means that nodes outside the replication group count too, such as a database.
+	// Auxiliary means that those nodes are outside the replication group, such as a database.
 	Auxiliary bool
-	// OrInMemory means that an unsynced copy may be in the memory of a process instead. Written then
-	// applies only to a system that was never seen to acknowledge a message before its first write.
-	OrInMemory bool
+	// OnLeader means that the node that responds is one of those that have synced it.
+	OnLeader bool
 	// OfVoters means that the counts are a majority of the voters. A node that has lost data need not be
 	// a voter until it has caught up, and a forced promotion leaves only one.
 	OfVoters bool

@@ -23,11 +23,12 @@ const atRiskFor = int64(time.Second)
 // attacks relates the faults of a run to its writes.
 type attacks struct {
 	*runFacts
-	members    []string // of every replication group that the history does not describe
-	copies     int
-	acked      contract.Durability
-	unverified bool           // see Input.UnverifiedFaults
-	writes     []writeAttempt // in order of invocation; collected on demand
+	members     []string // of every replication group that the history does not describe
+	copies      int
+	acked       contract.Durability
+	unverified  bool           // see Input.UnverifiedFaults
+	unconfirmed bool           // the syncs that some writes waited for may have been of the wrong file
+	writes      []writeAttempt // in order of invocation; collected on demand
 }
 
 // writeAttempt is a write that requested the configured acknowledgement. Its times are in ns.
@@ -161,7 +162,7 @@ func (a *attack) countSpared(nodes []string, at int64, kind timeline.Filter) (sp
 // acknowledgement that did not wait.
 func (a *attack) delaysRequiredSync() bool {
 	const delays = histories.DelaysDisk | histories.HangsDisk
-	if !a.fault.Has(delays) {
+	if !a.fault.Has(delays) || a.unconfirmed {
 		return false
 	}
 	trace := disktrace.Of(a.run.Whole())

@@ -18,7 +18,8 @@ func (in *Input) copiesChecker(run *recorded.Run, facts *contract.Facts) checker
 		Visible:      copies.Requirement{Copies: visible.Written, Written: visible.Written, Synced: visible.Synced},
 		Auxiliary:    acked.Auxiliary,
 		NoAcks:       in.Promise.NoAcks,
-		OrInMemory:   acked.OrInMemory,
+		OnLeader:     acked.OnLeader,
+		MayRedirect:  in.Promise.Acked == nil,
 		Removals:     removalsFromQuorum(run.Events, facts, acked),
 		IgnoreFaults: in.UnverifiedFaults || len(facts.Assumed) > 0,
 	}

@@ -50,14 +50,12 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		return nil, nil
 	}
 	copies, acked := in.Promise.WhenAcked(members)
-	if acked.OrInMemory {
-		acked.Written = acked.Synced
-	}
 	measured := j.measuredCopies()
 	written, synced := confirmedCopies(measured)
 	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
 	replicasMeasured := written >= copies && (acked.Written >= copies || measured.Measured == measured.Total)
 	faults := attacks{runFacts: j.facts, members: members, copies: copies, acked: acked, unverified: in.UnverifiedFaults}
+	faults.unconfirmed = measured.Unconfirmed > 0
 	for _, p := range []struct {
 		name           Promise
 		made, measured bool
@@ -94,14 +92,13 @@ func (f *runFacts) groupMembers(planned *Expected) []string {
 	return members
 }
 
-// minMeasuredPercent is high because the measured messages are no random sample: one with too few
-// copies is left out if there is any doubt. It is below 100 because faults leave a few in doubt.
+// minMeasuredPercent is below 100 because faults, and the end of the trace, leave a few messages in doubt.
 const minMeasuredPercent = 99
 
 // confirmedCopies returns the copies that a measurement confirms for the run as a whole.
 func confirmedCopies(a checker.Acknowledgements) (written, synced int) {
 	switch {
-	case a.MinSynced == nil || 100*a.Measured < minMeasuredPercent*a.Total:
+	case a.MinSynced == nil || a.Unconfirmed > 0 || 100*a.Measured < minMeasuredPercent*a.Total:
 		return 0, 0
 	case a.MinWritten == nil: // a write to a mapped file is seen only when it is synced
 		return *a.MinSynced, *a.MinSynced

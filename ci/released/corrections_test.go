@@ -34,6 +34,8 @@ const (
 )
 
 var corrections = []correction{
+	{"a plan that works was not suggested, because a derived option was validated as input", "4f99b478",
+		[]string{"4f99b478-local-group"}, map[string]string{"not_promised[leader-alone].try": `"--plan leader-alone-of-3"`}},
 	{faultsOmitted, "5185948e", []string{"5d45ace9-keyed"}, map[string]string{"causes[nonmonotonic-key].faults": "[1]"}},
 	{faultsOmitted, "5185948e", []string{"164e3d2d-master-slave"}, map[string]string{"causes[two-owners].faults": "[0]"}},
 	{faultsOmitted, "5185948e", []string{"5185948e-hunt-queue-register"}, map[string]string{

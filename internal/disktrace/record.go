@@ -43,7 +43,7 @@ const (
 	// latest writes came too late for it.
 	KindSync
 	KindSyncFailed // like KindSync, but no later sync need make those writes durable
-	KindSyncDir    // a directory was synced
+	KindSyncDir    // a change to a directory became durable
 )
 
 var kindNames = [...]string{

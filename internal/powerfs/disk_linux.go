@@ -106,6 +106,7 @@ func (d *Disk) tick(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if age := d.opts.Writeback; age > 0 && !d.isPoweredOff() {
+		defer d.traceCommittedNames(d.uncommittedNames())
 		for n := range d.dirtyFiles {
 			if now.Sub(n.dirtySince) >= age {
 				d.writeBack(n)
@@ -193,6 +194,7 @@ func (d *Disk) flush(n *inode, dataOnly bool) error {
 	if d.isPoweredOff() {
 		return syscall.EIO
 	}
+	defer d.traceCommittedNames(d.uncommittedNames())
 	flushFile := d.writeBack
 	if d.faults.FailSync {
 		flushFile = d.failPages
@@ -214,9 +216,6 @@ func (d *Disk) flush(n *inode, dataOnly bool) error {
 		for _, e := range n.pending {
 			e.commit()
 		}
-	}
-	if n == nil || n.hasType(syscall.S_IFDIR) {
-		d.trace.SyncedDir()
 	}
 	return nil
 }

@@ -71,3 +71,21 @@ func (d *Disk) traceSync(n *inode, ok bool) {
 		d.trace.Synced(n.traceID, 0, ok)
 	}
 }
+
+// uncommittedNames counts the journal entries that can make data durable without a sync of its file: a
+// name, or the contents of a file that replaces another. The caller holds d.mu.
+func (d *Disk) uncommittedNames() (count int) {
+	for _, e := range d.journal {
+		if !e.isCommitted() && (e.dirents != nil || e.ordered != nil) {
+			count++
+		}
+	}
+	return count
+}
+
+// traceCommittedNames records it if any such entry was committed since they were counted.
+func (d *Disk) traceCommittedNames(before int) {
+	if d.uncommittedNames() < before {
+		d.trace.SyncedDir()
+	}
+}

@@ -31,6 +31,9 @@ func TestTraceSeesEveryWayToWriteAndSync(t *testing.T) {
 		pages := mmapFile(t, openFile(t, "msync", 0), 2*pageSize)
 		copy(pages[acrossPages:], message(4))
 		require.NoError(t, unix.Msync(pages, unix.MS_SYNC))
+		for range 10 {
+			syncDir(t, ".")
+		}
 		return
 	}
 	dir := t.TempDir()
@@ -44,6 +47,7 @@ func TestTraceSeesEveryWayToWriteAndSync(t *testing.T) {
 	require.Len(t, names, 1)
 	lines, err := os.ReadFile(names[0])
 	require.NoError(t, err)
+	require.Equal(t, 2, bytes.Count(lines, []byte("sync-dir")), "only the syncs that commit new names count")
 	var stored bytes.Buffer
 	w := disktrace.NewWriter(&stored, 0)
 	require.NoError(t, w.Import(bytes.NewReader(lines), "n1", 0))

@@ -233,11 +233,11 @@ func (d *Disk) SyncDir() error {
 		d.counters.FailedSyncs++
 		return pathError("sync", ".", ErrSync)
 	}
-	if d.tracer != nil && !d.detached {
-		d.tracer.SyncedDir()
-	}
 	if seq <= d.firstSeq {
 		return nil // a concurrent SyncDir has covered these changes
+	}
+	if d.tracer != nil && !d.detached {
+		d.tracer.SyncedDir()
 	}
 	done := int(seq - d.firstSeq)
 	for _, e := range d.dirChanges[:done] {

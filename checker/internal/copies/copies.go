@@ -8,7 +8,6 @@ package copies
 
 import (
 	"context"
-	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -34,11 +33,13 @@ type Removal struct {
 type Checker struct {
 	Acked     Requirement // when a write is acknowledged
 	Visible   Requirement // when a consumer gets it
-	Auxiliary bool        // nodes outside the replication group store messages
+	Auxiliary bool        // only nodes outside the replication group store messages
 	NoAcks    bool        // producers use acks=0
 	Removals  []Removal
-	// OrInMemory waives Acked.Written for a system that buffers its writes.
-	OrInMemory bool
+	// OnLeader requires a synced copy on the node that acknowledges.
+	OnLeader bool
+	// MayRedirect means that an op may name the first node that its client tried, not the one that responded.
+	MayRedirect bool
 	// IgnoreFaults disables the proof by isolation, for a run whose faults or settings are not certain.
 	IgnoreFaults bool
 }
@@ -52,11 +53,8 @@ func (Checker) Name() string { return "copies" }
 // inconclusive: Result.Acknowledgements says so instead.
 func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run := recorded.Of(h).Whole()
-	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, c.Auxiliary)}
 	writes := collectWrites(run)
-	if c.OrInMemory && s.buffersWrites(writes) {
-		s.Acked.Written = 0
-	}
+	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, writes, c.Auxiliary)}
 	for w := range finding.UntilCanceled(ctx, &s.findings, writes) {
 		if !s.checkAck(&w) {
 			s.checkFirstRead(&w)
@@ -81,8 +79,9 @@ type check struct {
 type claim struct {
 	*write
 	response
-	members []string // of the write's replication group; nil if they are unknown
-	need    Requirement
+	members  []string // of the write's replication group; nil if they are unknown
+	need     Requirement
+	onLeader bool // the responding node must have a synced copy
 }
 
 // shortfall is the proof that a claim was false.
@@ -90,19 +89,7 @@ type shortfall struct {
 	kind     checker.Kind
 	required int
 	nodes    []string // those that can have had a copy
-}
-
-// buffersWrites reports whether the system evidently counts copies in memory: it acknowledged a message
-// before any node wrote it, or has a member that writes none.
-func (s *check) buffersWrites(writes []write) bool {
-	return slices.ContainsFunc(writes, func(w write) bool {
-		if !w.ack.happened() {
-			return false
-		}
-		c := s.newClaim(&w, w.ack, s.Acked)
-		seen := s.disks.recognized(&c)
-		return seen.anywhere && seen.written == 0 || s.disks.hasDisklessMember(&c)
-	})
+	leader   string   // set instead of the two above, if only this node's copy was missing
 }
 
 func (s *check) checkAck(w *write) (early bool) {
@@ -110,6 +97,7 @@ func (s *check) checkAck(w *write) (early bool) {
 		return false
 	}
 	c := s.newClaim(w, w.ack, s.Acked)
+	c.onLeader = s.OnLeader && c.need.Synced > 0
 	seen := s.disks.recognized(&c)
 	proof, doubt := s.disprove(&c, seen)
 	s.tally.add(seen, doubt)
@@ -134,7 +122,10 @@ func (s *check) checkFirstRead(w *write) {
 func (s *check) newClaim(w *write, r response, need Requirement) claim {
 	c := claim{write: w, response: r, members: s.groups[histories.GroupOf(w.part, len(s.groups))], need: need}
 	if remaining := s.remainingMembers(&c); remaining < len(c.members) {
-		c.need = need.limitedTo(remaining/2 + 1)
+		c.need = need.limitedTo(remaining)
+		if isMajority := need.Copies == len(c.members)/2+1; isMajority {
+			c.need = need.limitedTo(remaining/2 + 1)
+		}
 	}
 	return c
 }
@@ -158,7 +149,7 @@ func (s *check) remainingMembers(c *claim) int {
 func (s *check) disprove(c *claim, seen count) (*shortfall, doubt) {
 	proof, why := s.disks.disprove(c, seen)
 	if seen.written < c.need.Copies && !s.IgnoreFaults {
-		if isolated := disproveByIsolation(s.run.Timeline, c); isolated != nil {
+		if isolated := s.disproveByIsolation(c); isolated != nil {
 			proof = isolated
 		}
 	}

@@ -36,6 +36,7 @@ const (
 type scene struct {
 	Checker
 	n1, n2     string // "" leaves the node out of the trace
+	db         string // an auxiliary node
 	clockError time.Duration
 	ops        func(b *histtest.Builder)
 }
@@ -55,7 +56,7 @@ func (s scene) check(t *testing.T) checker.Result {
 	}
 	var stored bytes.Buffer
 	w := disktrace.NewWriter(&stored, int64(s.clockError))
-	for node, records := range map[string]string{"n1": s.n1, "n2": s.n2} {
+	for node, records := range map[string]string{"n1": s.n1, "n2": s.n2, "db": s.db} {
 		if records == "" {
 			continue
 		}
@@ -93,10 +94,11 @@ func TestMeasures(t *testing.T) {
 func put(b *histtest.Builder) { ack(b, b.At(10*sec).Put(0, 1, 7)) }
 
 func TestProvesEarlyAcks(t *testing.T) {
-	orInMemory := Checker{Acked: twoWritten.Acked, OrInMemory: true}
 	for kind, scenes := range map[checker.Kind]map[string]scene{
 		checker.NotSynced: {
 			"a late sync":                 {Checker: twoSynced, n1: inTime, n2: lateSync},
+			"only the follower synced":    {Checker: Checker{Acked: Requirement{1, 1, 1}, OnLeader: true}, n1: lateSync, n2: inTime},
+			"only the brokers synced":     {Checker: Checker{Acked: Requirement{1, 1, 1}, Auxiliary: true}, n1: inTime, n2: inTime, db: lateSync},
 			"a failed sync":               {Checker: twoSynced, n1: inTime, n2: "11 write 1 7; 12 sync-failed 1"},
 			"a sync of the previous one":  {Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 write 1 7; 13 sync 1 1"},
 			"a sync of older data":        {Checker: twoSynced, n1: inTime, n2: "9 write 2; 11 write 1 7; 12 sync 2"},
@@ -105,10 +107,9 @@ func TestProvesEarlyAcks(t *testing.T) {
 			"beyond the clock error":      {Checker: twoSynced, n1: inTime, n2: lateSync, clockError: sec},
 		},
 		checker.NotWritten: {
-			"a late write":             {Checker: twoWritten, n1: inTime, n2: late},
-			"after other messages":     {Checker: twoWritten, n1: inTime, n2: "11 write 1 6; " + late, ops: put},
-			"only an index is mapped":  {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 3"},
-			"no evidence of buffering": {Checker: orInMemory, n1: inTime, n2: late},
+			"a late write":            {Checker: twoWritten, n1: inTime, n2: late},
+			"after other messages":    {Checker: twoWritten, n1: inTime, n2: "11 write 1 6; " + late, ops: put},
+			"only an index is mapped": {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 3"},
 		},
 	} {
 		for name, s := range scenes {
@@ -122,19 +123,23 @@ func TestProvesEarlyAcks(t *testing.T) {
 }
 
 func TestAccusesOnlyOnProof(t *testing.T) {
-	orInMemory := Checker{Acked: twoWritten.Acked, OrInMemory: true}
 	for why, scenes := range map[doubt]map[string]scene{
 		mappedFile: {"a mapped, compressed log": {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 2"}},
 		inMemory: {
 			"replication into memory": {Checker: twoCopies, n1: inTime, n2: late},
-			"buffered writes":         {Checker: orInMemory, n1: late, n2: late},
-			"a diskless replica":      {Checker: orInMemory, n1: inTime, n2: "1 write 2"},
 		},
 		otherEncoding: {
 			"a compressed log beside a plain store": {Checker: twoSynced, n1: inTime, n2: "11 write 2; 12 sync 2; " + late},
 			"a partly compressed log":               {Checker: twoSynced, n1: inTime, n2: "11 write 2 6; 12 sync 2; " + late},
 			"both in one file":                      {Checker: twoSynced, n1: inTime, n2: "11 write 1; 12 sync 1; " + late},
 			"a message in a file's name":            {Checker: twoSynced, n1: inTime, n2: "12 sync-dir 0; " + late},
+			"a split message returns in a page image": {
+				Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 sync 1; 21 write 1 8; " + late,
+				ops: func(b *histtest.Builder) {
+					put(b)
+					b.Put(0, 1, 8).Info()
+				},
+			},
 			"a later request quotes the value": {
 				Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 sync 1; " + late,
 				ops: func(b *histtest.Builder) {
@@ -156,7 +161,11 @@ func TestAccusesOnlyOnProof(t *testing.T) {
 		for name, s := range scenes {
 			r := s.check(t)
 			require.Equal(t, checker.Valid, r.Verdict, name)
-			require.Equal(t, checker.Acknowledgements{Total: 1, Reason: doubtTexts[why]}, r.Acknowledgements, name)
+			want := checker.Acknowledgements{Total: 1, Reason: doubtTexts[why]}
+			if why == otherEncoding {
+				want.Unconfirmed = 1
+			}
+			require.Equal(t, want, r.Acknowledgements, name)
 		}
 	}
 }
@@ -234,5 +243,16 @@ func TestIsolation(t *testing.T) {
 		r := Checker{Acked: twoCopies.Acked, IgnoreFaults: tt.ignore}.Check(t.Context(), b.History())
 		require.Equal(t, tt.early, len(r.Anomalies) == 1 && r.Anomalies[0].Kind == checker.NotReplicated, name)
 		require.Zero(t, r.Acknowledgements.Measured, name)
+		if name == "an isolated leader" {
+			requireRedirectNeedsAnotherLeader(t, b.History())
+		}
+	}
+}
+
+func requireRedirectNeedsAnotherLeader(t *testing.T, isolated histories.History) {
+	for leader, early := range map[string]int{"n1": 1, "n2": 0} {
+		run := recorded.Of(isolated)
+		run.Events.Observations = map[int32][]histories.Observation{0: {{Asked: int64(21 * sec), Leader: leader}}}
+		require.Len(t, Checker{Acked: twoCopies.Acked, MayRedirect: true}.Check(t.Context(), run).Anomalies, early, leader)
 	}
 }

@@ -3,6 +3,7 @@ package copies
 import (
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -41,10 +42,11 @@ type disks struct {
 
 type disk struct {
 	*disktrace.Disk
-	mapsData bool // a mapped file may hold messages
+	mapsData bool           // a mapped file may hold messages
+	newest   func() []int64 // see newestRequests
 }
 
-func newDisks(run *recorded.Run, auxiliary bool) *disks {
+func newDisks(run *recorded.Run, writes []write, auxiliary bool) *disks {
 	trace := disktrace.Of(run)
 	if trace.Problem != "" {
 		return &disks{problem: trace.Problem}
@@ -59,20 +61,38 @@ func newDisks(run *recorded.Run, auxiliary bool) *disks {
 	ds := &disks{clockError: trace.ClockError, auxiliary: auxiliary}
 	for _, d := range trace.Disks {
 		mapsData := slices.ContainsFunc(d.Files, func(f disktrace.File) bool { return f.Mapped && !kafkaIndex.MatchString(f.Path) })
-		ds.all = append(ds.all, disk{d, mapsData})
+		ds.all = append(ds.all, disk{d, mapsData, sync.OnceValue(func() []int64 { return newestRequests(d, writes) })})
 	}
 	return ds
 }
 
-func (ds *disks) hasDisklessMember(c *claim) bool {
-	return !ds.auxiliary && slices.ContainsFunc(ds.all, func(d disk) bool {
-		return !d.HasMessages() && slices.Contains(c.members, d.Node)
-	})
+// newestRequests returns, for each write to a disk, when the newest message in it was first sent.
+func newestRequests(d *disktrace.Disk, writes []write) []int64 {
+	newest := make([]int64, len(d.Writes))
+	for i := range writes {
+		for _, s := range d.Sightings(writes[i].value) {
+			newest[s.Write] = max(newest[s.Write], writes[i].sent)
+		}
+	}
+	return newest
+}
+
+// counts reports whether the guarantee counts a node's copy.
+func (ds *disks) counts(node string, c *claim) bool {
+	if c.members == nil {
+		return true
+	}
+	isMember, hasOthers := slices.Contains(c.members, node), len(ds.all) > len(c.members)
+	if ds.auxiliary && hasOthers {
+		return !isMember
+	}
+	return isMember
 }
 
 // count holds the copies of a message that were recognized by the time of a response.
 type count struct {
 	written, synced int
+	responderSynced bool
 	anywhere        bool // some disk had it at some time
 	mapped          bool // written is too low, because a copy is in a mapped file
 }
@@ -80,7 +100,7 @@ type count struct {
 func (ds *disks) recognized(c *claim) (n count) {
 	for _, d := range ds.all {
 		stored, ok := d.Copy(c.value, c.sent-ds.clockError)
-		if !ok {
+		if !ok || !ds.counts(d.Node, c) {
 			continue
 		}
 		n.anywhere = true
@@ -90,6 +110,7 @@ func (ds *disks) recognized(c *claim) (n count) {
 		}
 		if stored.Synced <= c.at-ds.clockError {
 			n.synced++
+			n.responderSynced = n.responderSynced || d.Node == c.node
 		}
 	}
 	return n
@@ -113,11 +134,16 @@ func (ds *disks) disprove(c *claim, seen count) (*shortfall, doubt) {
 	if seen.mapped { // only its syncs are reported
 		why = noDoubt
 	}
-	if seen.synced < c.need.Synced {
-		var nodes []string
-		if nodes, why = ds.possibleHolders(c, ds.mayHaveSynced); len(nodes) < c.need.Synced {
-			return &shortfall{kind: checker.NotSynced, required: c.need.Synced, nodes: nodes}, noDoubt
-		}
+	lacksLeader := c.onLeader && !seen.responderSynced && slices.Contains(c.members, c.node)
+	if seen.synced >= c.need.Synced && !lacksLeader {
+		return nil, why
+	}
+	nodes, why := ds.possibleHolders(c, ds.mayHaveSynced)
+	switch {
+	case len(nodes) < c.need.Synced:
+		return &shortfall{kind: checker.NotSynced, required: c.need.Synced, nodes: nodes}, noDoubt
+	case lacksLeader && !slices.Contains(nodes, c.node):
+		return &shortfall{kind: checker.NotSynced, leader: c.node}, noDoubt
 	}
 	return nil, why
 }
@@ -136,8 +162,8 @@ func (ds *disks) possibleHolders(c *claim, mayHold func(disk, *claim) (bool, dou
 		return len(sightings) > 0 && d.Writes[sightings[0].Write].At < c.sent-ds.clockError
 	})
 	for _, d := range ds.all {
-		mayBeReplica := ds.auxiliary || c.members == nil || slices.Contains(c.members, d.Node)
-		if !mayBeReplica && len(d.Sightings(c.value)) == 0 {
+		mayHaveJoined := !ds.auxiliary && len(d.Sightings(c.value)) > 0
+		if !ds.counts(d.Node, c) && !mayHaveJoined {
 			continue
 		}
 		possible, reason := mayHold(d, c)
@@ -177,7 +203,7 @@ func (ds *disks) mayHaveSynced(d disk, c *claim) (bool, doubt) {
 // mayHaveStored reports whether a write that can contain a message was done by the time of the response.
 //
 // Any write since the request can contain it, compressed or encrypted. The exception is a write of
-// other recognized messages to a file in which this message is recognized later.
+// other recognized messages to a file in which this message is recognized later, in its proper order.
 func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) int64) (bool, doubt) {
 	earliest, latest := c.at-ds.clockError, c.at+ds.clockError
 	var plainFiles []int32
@@ -189,7 +215,7 @@ func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) i
 			return true, maybeLost
 		case doneAt(w) <= latest:
 			return true, noDoubt
-		case w.At+ds.clockError < c.quoted: // a later write may be that of the quoting request
+		case !ds.mayBeRepeated(d, s, c):
 			plainFiles = append(plainFiles, w.File)
 		}
 	}
@@ -197,4 +223,20 @@ func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) i
 		holdsOnlyOthers := w.HasMessages && slices.Contains(plainFiles, w.File)
 		return doneAt(&w) <= latest && !holdsOnlyOthers
 	}), otherEncoding
+}
+
+// mayBeRepeated reports whether a sighting may be a file's second copy of a message, after one that was
+// not recognized. Another request may have quoted the message, or the server may have logged a whole page
+// again. A first copy precedes the messages that were sent after its acknowledgement.
+func (ds *disks) mayBeRepeated(d disk, s disktrace.Sighting, c *claim) bool {
+	seen := &d.Writes[s.Write]
+	if seen.At+ds.clockError >= c.quoted {
+		return true
+	}
+	for i := s.Write; i >= 0 && d.Writes[i].At > c.at; i-- {
+		if d.Writes[i].File == seen.File && d.newest()[i] > c.at {
+			return true
+		}
+	}
+	return false
 }

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/timeline"
@@ -11,15 +12,13 @@ import (
 // disproveByIsolation returns a proof if the responding node could reach too few members from the
 // request until the response. No third node can relay between two that a fault separates, because it
 // is on one of their sides.
-func disproveByIsolation(faults timeline.Timeline, c *claim) *shortfall {
-	during := timeline.Between(c.sent, c.at)
+func (s *check) disproveByIsolation(c *claim) *shortfall {
+	faults, during := s.run.Timeline, timeline.Between(c.sent, c.at)
 	if c.need.Copies < 2 || len(c.members) < c.need.Copies || !faults.Any(during) {
 		return nil
 	}
-	// A stopped node does not respond, so its client must have tried another.
-	wasStopped := faults.Any(during, timeline.On(c.node), timeline.With(histories.Crashes|histories.Freezes))
 	responders := c.members
-	if slices.Contains(c.members, c.node) && !wasStopped {
+	if s.namesResponder(c) {
 		responders = []string{c.node}
 	}
 	var most []string
@@ -35,4 +34,20 @@ func disproveByIsolation(faults timeline.Timeline, c *claim) *shortfall {
 		return nil
 	}
 	return &shortfall{kind: checker.NotReplicated, required: c.need.Copies, nodes: most}
+}
+
+// namesResponder reports whether the node of a claim is certainly the one that responded.
+func (s *check) namesResponder(c *claim) bool {
+	const stops = histories.Crashes | histories.Freezes
+	wasStopped := s.run.Timeline.Any(timeline.Between(c.sent, c.at), timeline.On(c.node), timeline.With(stops))
+	if wasStopped || !slices.Contains(c.members, c.node) {
+		return false
+	}
+	if !s.MayRedirect {
+		return true
+	}
+	// The client had no other leader to turn to, if the node still led afterwards.
+	samples := s.run.Events.Observations[c.part]
+	next := sort.Search(len(samples), func(i int) bool { return samples[i].Asked >= c.at })
+	return next < len(samples) && samples[next].Leader == c.node
 }

@@ -32,6 +32,7 @@ func (t *tally) add(seen count, why doubt) {
 // summary returns the result. problem says why the trace could not be used, if so.
 func (t *tally) summary(problem string) checker.Acknowledgements {
 	a := t.Acknowledgements
+	a.Unconfirmed = t.unmeasured[otherEncoding]
 	if a.Measured > 0 {
 		a.MinSynced = new(t.fewest.synced)
 		if !t.fewest.mapped {

@@ -42,6 +42,9 @@ func newAnomaly(c *claim, proof *shortfall, verb string) checker.Anomaly {
 }
 
 func (s *shortfall) describe() string {
+	if s.leader != "" {
+		return s.leader + " itself had not synced it; the guarantee requires the leader's copy"
+	}
 	required := fmt.Sprintf("; the guarantee requires %d", s.required)
 	if s.kind == checker.NotReplicated {
 		return "faults had confined it to " + text.Count(len(s.nodes), "node") + " since its request" + required

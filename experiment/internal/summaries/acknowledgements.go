@@ -23,6 +23,7 @@ func MergeAcknowledgements(runs []judge.Summary) checker.Acknowledgements {
 		}
 		sum.Total += a.Total
 		sum.Measured += a.Measured
+		sum.Unconfirmed += a.Unconfirmed
 		sum.Early += a.Early
 		sum.EarlyReads += a.EarlyReads
 	}

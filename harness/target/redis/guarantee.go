@@ -40,7 +40,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 		Unflushed: unflushed, SnapshotsOnly: c.Options[optAppendOnly] != "yes",
 		Groups: 1, Copies: int(max(wait+1, waitAOF)), Permitted: contract.All(rules...),
 		Silences:    func(o contract.Outage) bool { return needsReplicas || o.Led || !o.Strike.Stops() },
-		Acked:       new(contract.Flushed.On(synced)),
+		Acked:       &contract.Durability{Written: synced, Synced: synced, OnLeader: true},
 		AckersServe: true,
 		Promoted:    true,
 		Resends:     true, // if an LREM is lost, its message is redelivered

@@ -95,7 +95,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	}
 	p.Acked = &contract.Durability{} // with transientStorePoolEnable, an unflushed copy is only in memory
 	if a.masterStorage == contract.Flushed && c.Mode != modeDLedger {
-		p.Acked = new(contract.Flushed.On(1))
+		p.Acked = &contract.Durability{Written: 1, Synced: 1, OnLeader: true}
 	}
 	p.Promoted = c.Mode == modeMasterSlave
 	p.AckersServe = c.Mode != modeMasterSlave // see unreadableQueueRule

@@ -2,6 +2,7 @@ package targetfile
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/assay-project/assay/checker/contract"
@@ -12,7 +13,7 @@ import (
 )
 
 // A guarantee has a name such as "majority-flushed". The first half says which nodes have an
-// acknowledged message, and the second whether it is on disk or only in the page cache. With
+// acknowledged message, and the second whether it is on disk, in a file, or perhaps only in memory. With
 // "leader" and "async", only the leader has it, but "async" also allows its loss in any failover.
 // An auxiliary node is one that is not a broker, such as a database.
 const (
@@ -23,12 +24,18 @@ const (
 	ackAuxiliary = "auxiliary"
 )
 
+const (
+	storageFlushed = "flushed"
+	storageWritten = "written"
+	storageCached  = "cached"
+)
+
 // guaranteeNames returns the valid guarantee names. auxiliary is true if the file has auxiliary
 // nodes.
 func guaranteeNames(auxiliary bool) (names []string) {
 	for _, ackLevel := range []string{ackLeader, ackAsync, ackMajority, ackAll, ackAuxiliary} {
 		if ackLevel != ackAuxiliary || auxiliary {
-			names = append(names, ackLevel+"-flushed", ackLevel+"-cached")
+			names = append(names, ackLevel+"-"+storageFlushed, ackLevel+"-"+storageCached, ackLevel+"-"+storageWritten)
 		}
 	}
 	return names
@@ -51,13 +58,20 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	ackLevel, durability, _ := strings.Cut(name, "-")
 	storage := contract.Flushed
-	if durability == "cached" {
+	if durability != storageFlushed {
 		storage = contract.Cached
 	}
-	p.Copies = max(1, map[string]int{ackMajority: c.Nodes/2 + 1, ackAll: c.Nodes}[ackLevel])
-	p.Acked, p.Visible = new(storage.On(p.Copies)), contract.Durability{}
+	replicas := c.Nodes
+	if factor, err := strconv.Atoi(clients.Options["replication.factor"]); err == nil && factor > 0 {
+		replicas = min(replicas, factor)
+	}
+	p.Copies = max(1, map[string]int{ackMajority: replicas/2 + 1, ackAll: replicas}[ackLevel])
+	p.Acked, p.Visible = &contract.Durability{}, contract.Durability{}
+	if durability != storageCached {
+		*p.Acked = storage.On(p.Copies)
+	}
 	p.Acked.Auxiliary, p.Acked.OfVoters = ackLevel == ackAuxiliary, ackLevel == ackMajority
-	p.Acked.OrInMemory = storage == contract.Cached // no name states a weaker guarantee
+	p.Acked.OnLeader = d.protocol.LeaderResponds && (ackLevel == ackLeader || ackLevel == ackAsync)
 	brokerRule := exempt.WithMechanism(contract.Copies(p.Copies, storage).Named(replicasDamaged))
 	auxiliaryRule := contract.Doubtful(exempt.WithMechanism(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
 	switch {

@@ -31,6 +31,8 @@ type Protocol struct {
 	Target  *target.Target
 	Port    string   // the target's name for the port that files call "client"
 	Options []string // the target's options that take effect through its clients
+	// LeaderResponds means that clients write to the leader itself. Otherwise any node may forward a write.
+	LeaderResponds bool
 }
 
 // Protocols maps the values of a file's protocol key to their clients.

@@ -86,7 +86,7 @@ func (r *Recorder) Synced(file int32, laterWrites int, ok bool) {
 	r.add(record)
 }
 
-// SyncedDir records a successful sync of a directory.
+// SyncedDir records that a change to a directory became durable.
 func (r *Recorder) SyncedDir() { r.Note(disktrace.KindSyncDir, "") }
 
 // Reset records a power loss or a wipe.

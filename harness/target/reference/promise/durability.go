@@ -26,7 +26,7 @@ func (c *Config) storedOn(replicas int) contract.Durability {
 	case Sync:
 		return contract.Flushed.On(replicas)
 	case Leader:
-		return contract.Durability{Written: replicas, Synced: 1}
+		return contract.Durability{Written: replicas, Synced: 1, OnLeader: true}
 	}
 	return contract.Cached.On(replicas)
 }
