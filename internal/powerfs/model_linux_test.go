@@ -23,6 +23,7 @@ import (
 func openWithoutTicker(t require.TestingT, dir string, o Options) *Disk {
 	d := &Disk{dir: dir, opts: o, maxDirtyPages: defaultMaxDirtyPages, poweredOff: make(chan struct{})}
 	require.NoError(t, d.load())
+	require.NoError(t, d.openTrace())
 	return d
 }
 
