@@ -17,20 +17,26 @@ import (
 )
 
 // testEarlyAcksWithoutEventLogs requires that the disks alone prove an early acknowledgement, in real
-// time. A slow disk makes the last case independent of the machine's speed.
+// time. Delayed syncs make the mutants that only win a race independent of the machine's speed.
 func testEarlyAcksWithoutEventLogs(t *testing.T, shared sharedBinary) {
 	const (
 		raft       = "--mode dledger"
 		isr        = "--mode isr --set min.insync.replicas=2 --set flush.messages=1"
 		replicated = "--set replication=sync --set copies=2"
-		slowLeader = " --nemesis slowdisk:leader --interval 2s"
+		brief      = " --time 4s --rate 400 --clients 20"
+		delayed    = " --plan delayed-syncs --rate 400 --clients 20"
+		readme     = raft + " --nemesis kill:leader,partition:leader --time 30s"
 	)
 	for _, c := range []struct{ env, id, flags string }{
-		{"linux", "plain-never-syncs", raft},
-		{"docker", "plain-never-syncs", raft},
-		{"linux", "plain-quorum-of-one", raft},
-		{"linux", "plain-acks-at-append", isr},
-		{"linux", "held-out-quorum-omits-leader-flush", replicated + " --set flush=leader" + slowLeader},
+		{"linux", "plain-never-syncs", raft + brief},
+		{"linux", "plain-quorum-of-one", raft + brief},
+		{"linux", "plain-acks-at-append", isr + brief},
+		{"linux", "RF-13", raft + delayed},
+		{"linux", "held-out-leader-awaits-previous-entry", raft + delayed},
+		{"linux", "held-out-pull-reports-end-as-flushed", replicated + " --set flush=sync" + delayed},
+		{"linux", "held-out-quorum-omits-leader-flush", replicated + " --set flush=leader" + delayed},
+		{"docker", "plain-never-syncs", readme},
+		{"docker", "plain-quorum-of-one", readme},
 	} {
 		t.Run(c.env+"/"+c.id, func(t *testing.T) {
 			if c.env == "docker" {
@@ -44,9 +50,10 @@ func testEarlyAcksWithoutEventLogs(t *testing.T, shared sharedBinary) {
 				cmd.Env = append(os.Environ(), mutantEnvVar+"="+c.id)
 				out, _ := cmd.Output() // the exit code is the verdict
 				require.NoError(t, json.Unmarshal(out, &s))
+				require.NotEmpty(t, s.Run, "%s", out)
 				return s
 			}
-			args := strings.Fields("run --set disk=ext4 --time 4s --rate 400 --clients 20 --seed 1 --keep always " + c.flags)
+			args := strings.Fields("run --set disk=ext4 --seed 1 --keep always " + c.flags)
 			run := assay(append(args, "--env", c.env, "--store", t.TempDir())...).Run
 			require.NoError(t, os.Remove(filepath.Join(run, histories.EventsFile)))
 			s := assay("check", run)
