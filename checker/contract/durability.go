@@ -55,21 +55,24 @@ func (p Promise) statedByRules(members []string) (copies int, d Durability) {
 			copies, d = 0, Durability{}
 		}
 	}()
-	copies = p.copiesInRules(members)
-	if len(p.lossPermits(members, histories.HarmUnsynced)) == 0 {
+	afterCrash := p.lossPermits(members, histories.HarmNone)
+	copies = fewestAckCopies(p.lossPermits(members, histories.HarmDisk))
+	if len(afterCrash) > 0 { // a failover may lose what only the leader has
+		copies = min(copies, 1)
+	}
+	needsPowerLoss := func(permit Permit) bool {
+		return !slices.ContainsFunc(afterCrash, func(other Permit) bool { return other.Reason == permit.Reason })
+	}
+	if !slices.ContainsFunc(p.lossPermits(members, histories.HarmUnsynced), needsPowerLoss) {
 		d = Flushed.On(copies)
 	}
 	d.OfVoters = copies == len(members)/2+1
 	return copies, d
 }
 
-// copiesInRules returns the fewest copies that a built-in rule states. It is 0 if none does, or if a
-// crash alone may lose messages.
-func (p Promise) copiesInRules(members []string) (copies int) {
-	if len(p.lossPermits(members, histories.HarmNone)) > 0 {
-		return 0
-	}
-	for _, permit := range p.lossPermits(members, histories.HarmDisk) {
+// fewestAckCopies returns the fewest copies that a built-in rule states, or 0 if none does.
+func fewestAckCopies(permits []Permit) (copies int) {
+	for _, permit := range permits {
 		if permit.ackCopies > 0 {
 			copies = min(permit.ackCopies, cmp.Or(copies, permit.ackCopies))
 		}

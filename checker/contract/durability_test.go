@@ -21,7 +21,8 @@ func TestWhenAckedFollowsFromTheRules(t *testing.T) {
 		"renamed":                {rules(contract.Copies(2, flushed).Named(contract.Exemptions()[0])), 2, 2},
 		"cached majority":        {rules(contract.Majority(cached)), 3, 0},
 		"power loss is exempt":   {rules(contract.Majority(flushed), contract.WipedVoters(cached)), 3, 0},
-		"any failover is exempt": {rules(contract.Majority(flushed), contract.OnFailover(contract.AckFull)), 1, 0},
+		"any failover is exempt": {rules(contract.Majority(flushed), contract.OnFailover(contract.AckFull)), 1, 1},
+		"a cached leader":        {rules(contract.OneCopy(cached), contract.OnFailover(contract.AckFull)), 1, 0},
 		"only acks=1 is exempt":  {rules(contract.Majority(flushed), contract.OnFailover(contract.AckLeader)), 3, 3},
 		"a rule that needs a real run": {rules(func(f contract.Facts) []contract.Permit {
 			return []contract.Permit{{From: f.Promotions[0].From}}

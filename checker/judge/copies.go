@@ -11,10 +11,20 @@ import (
 
 // copiesChecker returns the checker that compares each acknowledgement with the guarantee.
 func (in *Input) copiesChecker(run *recorded.Run, facts *contract.Facts) checker.Checker {
-	replicas, acked := in.Promise.WhenAcked(firstGroup(run))
+	whenAcked := func(members []string) (copies.Requirement, contract.Durability) {
+		replicas, d := in.Promise.WhenAcked(members)
+		return copies.Requirement{Copies: replicas, Written: d.Written, Synced: d.Synced}, d
+	}
+	need, acked := whenAcked(firstGroup(run))
+	byGroup := make(map[int]copies.Requirement)
+	for group, members := range run.Events.Groups() {
+		byGroup[group], _ = whenAcked(members)
+	}
 	visible := in.Promise.Visible
 	return copies.Checker{
-		Acked:        copies.Requirement{Copies: replicas, Written: acked.Written, Synced: acked.Synced},
+		Acked:        need,
+		AckedIn:      byGroup,
+		OfVoters:     acked.OfVoters,
 		Visible:      copies.Requirement{Copies: visible.Written, Written: visible.Written, Synced: visible.Synced},
 		Auxiliary:    acked.Auxiliary,
 		NoAcks:       in.Promise.NoAcks,

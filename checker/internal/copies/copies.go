@@ -31,11 +31,14 @@ type Removal struct {
 
 // Checker holds the guarantee to check. It implements checker.Checker.
 type Checker struct {
-	Acked     Requirement // when a write is acknowledged
-	Visible   Requirement // when a consumer gets it
-	Auxiliary bool        // only nodes outside the replication group store messages
-	NoAcks    bool        // producers use acks=0
+	Acked     Requirement         // when a write is acknowledged
+	AckedIn   map[int]Requirement // replaces Acked in these replication groups, which may differ in size
+	Visible   Requirement         // when a consumer gets it
+	Auxiliary bool                // only nodes outside the replication group store messages
+	NoAcks    bool                // producers use acks=0
 	Removals  []Removal
+	// OfVoters means that the requirements are a majority of the members, and shrink with them.
+	OfVoters bool
 	// OnLeader requires a synced copy on the node that acknowledges.
 	OnLeader bool
 	// MayRedirect means that an op may name the first node that its client tried, not the one that responded.
@@ -45,6 +48,14 @@ type Checker struct {
 }
 
 var _ checker.Checker = Checker{}
+
+// WhenAcked returns the requirement for an acknowledgement in a replication group.
+func (c Checker) WhenAcked(group int) Requirement {
+	if need, ok := c.AckedIn[group]; ok {
+		return need
+	}
+	return c.Acked
+}
 
 // Name implements checker.Checker.
 func (Checker) Name() string { return "copies" }
@@ -96,7 +107,7 @@ func (s *check) checkAck(w *write) (early bool) {
 	if !w.ack.happened() || s.NoAcks {
 		return false
 	}
-	c := s.newClaim(w, w.ack, s.Acked)
+	c := s.newClaim(w, w.ack, s.WhenAcked(s.groupOf(w)))
 	c.onLeader = s.OnLeader && c.need.Synced > 0
 	seen := s.disks.recognized(&c)
 	proof, doubt := s.disprove(&c, seen)
@@ -120,15 +131,18 @@ func (s *check) checkFirstRead(w *write) {
 }
 
 func (s *check) newClaim(w *write, r response, need Requirement) claim {
-	c := claim{write: w, response: r, members: s.groups[histories.GroupOf(w.part, len(s.groups))], need: need}
-	if remaining := s.remainingMembers(&c); remaining < len(c.members) {
+	c := claim{write: w, response: r, members: s.groups[s.groupOf(w)], need: need}
+	switch remaining := s.remainingMembers(&c); {
+	case c.members == nil:
+	case s.OfVoters && remaining < len(c.members):
+		c.need = need.limitedTo(remaining/2 + 1)
+	default:
 		c.need = need.limitedTo(remaining)
-		if isMajority := need.Copies == len(c.members)/2+1; isMajority {
-			c.need = need.limitedTo(remaining/2 + 1)
-		}
 	}
 	return c
 }
+
+func (s *check) groupOf(w *write) int { return histories.GroupOf(w.part, len(s.groups)) }
 
 // remainingMembers counts the members that no fault removed between a request and its response.
 func (s *check) remainingMembers(c *claim) int {
@@ -158,6 +172,8 @@ func (s *check) disprove(c *claim, seen count) (*shortfall, doubt) {
 		return proof, unrecognized
 	case proof != nil:
 		return proof, noDoubt
+	case seen.destroyed && (seen.written < c.need.Copies || seen.synced < c.need.Synced):
+		return nil, max(why, maybeLost)
 	}
 	return nil, why
 }

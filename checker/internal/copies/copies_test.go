@@ -35,8 +35,9 @@ const (
 // scene is a run of two nodes. By default, message 7 is sent at 10 s, and n1 acknowledges it at 20 s.
 type scene struct {
 	Checker
-	n1, n2     string // "" leaves the node out of the trace
-	db         string // an auxiliary node
+	n1, n2     string   // "" leaves the node out of the trace
+	db         string   // an auxiliary node
+	removed    []string // further nodes, whose disks stay idle
 	clockError time.Duration
 	ops        func(b *histtest.Builder)
 }
@@ -56,7 +57,11 @@ func (s scene) check(t *testing.T) checker.Result {
 	}
 	var stored bytes.Buffer
 	w := disktrace.NewWriter(&stored, int64(s.clockError))
-	for node, records := range map[string]string{"n1": s.n1, "n2": s.n2, "db": s.db} {
+	byNode := map[string]string{"n1": s.n1, "n2": s.n2, "db": s.db}
+	for _, node := range s.removed {
+		byNode[node] = "11 alive 0"
+	}
+	for node, records := range byNode {
 		if records == "" {
 			continue
 		}
@@ -74,6 +79,49 @@ func (s scene) check(t *testing.T) checker.Result {
 	run := recorded.Of(b.History())
 	disktrace.Attach(run, trace)
 	return s.Check(t.Context(), run)
+}
+
+// faultOnN2 injects and heals a fault at 15 s, between the request and its response.
+func faultOnN2(harm histories.Harm) func(*histtest.Builder) {
+	return func(b *histtest.Builder) {
+		send := b.At(10*sec).Send(0, 0, 7)
+		b.At(15 * sec).Did(histories.NewInject("f", histories.Event{Strike: 1, Harm: harm, Traits: histories.Crashes}, "n2"))
+		heal := histories.NewHeal("f", 1, "n2")
+		heal.Effect = "seen"
+		b.Did(heal)
+		ack(b, send)
+	}
+}
+
+func TestCountsTheCopiesThatOutliveAFault(t *testing.T) {
+	for name, s := range map[string]scene{
+		"synced before a power loss": {n2: inTime + "; 15 reset 0", ops: faultOnN2(histories.HarmUnsynced)},
+		"copied again after a wipe":  {n2: inTime + "; 15 reset 0; 16 write 1 7; 17 sync 1", ops: faultOnN2(histories.HarmDisk)},
+	} {
+		s.Checker, s.n1 = twoSynced, inTime
+		want := checker.Acknowledgements{Total: 1, Measured: 1, MinWritten: new(2), MinSynced: new(2)}
+		require.Equal(t, want, s.check(t).Acknowledgements, name)
+	}
+}
+
+func TestRequirementFitsTheGroup(t *testing.T) {
+	larger := scene{Checker: Checker{Acked: Requirement{1, 1, 1}, AckedIn: map[int]Requirement{0: {2, 2, 2}}}, n1: inTime, n2: late}
+	require.Len(t, larger.check(t).Anomalies, 1)
+	smaller := scene{Checker: Checker{Acked: Requirement{3, 3, 3}}, n1: inTime, n2: inTime}
+	require.Empty(t, smaller.check(t).Anomalies)
+}
+
+func TestOnlyAMajorityShrinksBelowTheRemainingMembers(t *testing.T) {
+	for ofVoters, early := range map[bool]int64{true: 0, false: 1} {
+		s := scene{Checker: Checker{Acked: Requirement{3, 3, 3}, OfVoters: ofVoters}, n1: inTime, n2: inTime, db: late}
+		s.Removals = []Removal{{Node: "n4", Until: histories.Never}, {Node: "n5", Until: histories.Never}}
+		s.ops = func(b *histtest.Builder) {
+			b.Did(histories.NewGroupNote(0, "n1", "n2", "db", "n4", "n5"))
+			ack(b, b.At(10*sec).Send(0, 0, 7))
+		}
+		s.removed = []string{"n4", "n5"}
+		require.Equal(t, early, s.check(t).Acknowledgements.Early)
+	}
 }
 
 func TestMeasures(t *testing.T) {
@@ -124,7 +172,11 @@ func TestProvesEarlyAcks(t *testing.T) {
 
 func TestAccusesOnlyOnProof(t *testing.T) {
 	for why, scenes := range map[doubt]map[string]scene{
-		mappedFile: {"a mapped, compressed log": {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 2"}},
+		mappedFile: {
+			"a mapped, compressed log":        {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 2"},
+			"a replica that never wrote back": {Checker: twoWritten, n1: inTime + "; 23 mapped 2", n2: "11 alive 0"},
+		},
+		onNonMember: {"a node that may have joined": {Checker: twoSynced, n1: inTime, n2: late, db: inTime}},
 		inMemory: {
 			"replication into memory": {Checker: twoCopies, n1: inTime, n2: late},
 		},
@@ -148,8 +200,12 @@ func TestAccusesOnlyOnProof(t *testing.T) {
 				},
 			},
 		},
-		storedEarlier:  {"an unrecorded first attempt": {Checker: twoSynced, n1: "1 write 1 7; 2 sync 1; " + late, n2: "1 write 2; 2 sync 2"}},
-		maybeLost:      {"a power loss": {Checker: twoSynced, n1: inTime, n2: "11 write 1 7; 12 reset 0"}},
+		storedEarlier: {"an unrecorded first attempt": {Checker: twoSynced, n1: "1 write 1 7; 2 sync 1; " + late, n2: "1 write 2; 2 sync 2"}},
+		maybeLost: {
+			"a power loss":           {Checker: twoSynced, n1: inTime, n2: "11 write 1 7; 12 reset 0"},
+			"an unsynced, lost copy": {Checker: twoWritten, n1: inTime, n2: "11 write 1 7; 15 reset 0", ops: faultOnN2(histories.HarmUnsynced)},
+			"a wiped copy":           {Checker: twoSynced, n1: inTime, n2: inTime + "; 15 reset 0", ops: faultOnN2(histories.HarmDisk)},
+		},
 		uncertainClock: {"a remote engine": {Checker: twoSynced, n1: inTime, n2: lateSync, clockError: 3 * sec}},
 		missedSyncs:    {"syncfs": {Checker: twoSynced, n1: inTime, n2: `1 blind 0 "no seccomp"; ` + lateSync}},
 		traceGap: {

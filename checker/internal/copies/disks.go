@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/disktrace"
 )
@@ -18,6 +19,7 @@ type doubt uint8
 const (
 	noDoubt        doubt = iota
 	otherEncoding        // another write may have contained the message
+	onNonMember          // a node that may have joined the group had the message
 	maybeLost            // the copy may or may not have survived a fault
 	inMemory             // the node need not write its copy
 	mappedFile           // writes through mmap are seen late
@@ -36,6 +38,7 @@ var kafkaIndex = regexp.MustCompile(`(^|/)\d{20}\.(time)?index(\.[a-z]+)?$`)
 type disks struct {
 	all        []disk
 	problem    string // why there are none
+	faults     timeline.Timeline
 	clockError int64
 	auxiliary  bool
 }
@@ -58,7 +61,7 @@ func newDisks(run *recorded.Run, writes []write, auxiliary bool) *disks {
 	if notedUnused || !wasWritten {
 		return &disks{problem: disksUnused}
 	}
-	ds := &disks{clockError: trace.ClockError, auxiliary: auxiliary}
+	ds := &disks{faults: run.Timeline, clockError: trace.ClockError, auxiliary: auxiliary}
 	for _, d := range trace.Disks {
 		mapsData := slices.ContainsFunc(d.Files, func(f disktrace.File) bool { return f.Mapped && !kafkaIndex.MatchString(f.Path) })
 		ds.all = append(ds.all, disk{d, mapsData, sync.OnceValue(func() []int64 { return newestRequests(d, writes) })})
@@ -95,6 +98,7 @@ type count struct {
 	responderSynced bool
 	anywhere        bool // some disk had it at some time
 	mapped          bool // written is too low, because a copy is in a mapped file
+	destroyed       bool // the counts leave out a copy that a fault may have destroyed before the response
 }
 
 func (ds *disks) recognized(c *claim) (n count) {
@@ -105,6 +109,12 @@ func (ds *disks) recognized(c *claim) (n count) {
 		}
 		n.anywhere = true
 		n.mapped = n.mapped || stored.Mapped
+		if fault := ds.lastDestruction(&stored, c); fault != nil {
+			n.destroyed = true
+			if stored, ok = d.Copy(c.value, fault.To); !ok {
+				continue
+			}
+		}
 		if stored.Written <= c.at-ds.clockError {
 			n.written++
 		}
@@ -114,6 +124,18 @@ func (ds *disks) recognized(c *claim) (n count) {
 		}
 	}
 	return n
+}
+
+// lastDestruction returns the last fault that may have destroyed a copy before a response, or nil.
+func (ds *disks) lastDestruction(stored *disktrace.Copy, c *claim) *histories.Strike {
+	if stored.Written > c.at {
+		return nil
+	}
+	return ds.faults.Last(timeline.Between(stored.Written, c.at), timeline.On(stored.Node), func(fault *histories.Strike) bool {
+		wasUnsynced := stored.Synced > fault.From
+		destroys := fault.Harm == histories.HarmDisk || fault.Harm == histories.HarmUnsynced && wasUnsynced
+		return destroys && stored.Written <= fault.From
+	})
 }
 
 // disprove returns the proof that too few disks can have had a message. Without one, the doubt says why
@@ -167,6 +189,9 @@ func (ds *disks) possibleHolders(c *claim, mayHold func(disk, *claim) (bool, dou
 			continue
 		}
 		possible, reason := mayHold(d, c)
+		if !ds.counts(d.Node, c) {
+			reason = max(reason, onNonMember)
+		}
 		if !d.Covers(c.sent-ds.clockError, c.at+ds.clockError) {
 			possible, reason = true, traceGap
 		} else if predatesRequest {
@@ -181,10 +206,12 @@ func (ds *disks) possibleHolders(c *claim, mayHold func(disk, *claim) (bool, dou
 
 func (ds *disks) mayHaveWritten(d disk, c *claim) (bool, doubt) {
 	possible, why := ds.mayHaveStored(d, c, func(w *disktrace.Write) int64 { return w.At })
+	// A disk notices a mapped file only at its first writeback, so one replica speaks for the others.
+	peerMapsData := slices.ContainsFunc(ds.all, func(peer disk) bool { return peer.mapsData && ds.counts(peer.Node, c) })
 	switch {
 	case possible:
 		return true, why
-	case d.mapsData:
+	case d.mapsData || peerMapsData:
 		return true, mappedFile
 	}
 	storesMessages := slices.ContainsFunc(ds.all, disk.HasMessages)

@@ -17,7 +17,8 @@ const (
 
 var doubtTexts = [doubtCount]string{
 	otherEncoding:  "another write, such as to a compressed write-ahead log, may have held a copy",
-	maybeLost:      "an unsynced copy may have survived a fault",
+	onNonMember:    "a node outside the replication group had a copy",
+	maybeLost:      "a fault may have destroyed a copy before the response",
 	inMemory:       "a node may have held its copy in memory",
 	mappedFile:     "a mapped file may have held a copy",
 	uncertainClock: "the nodes' clock is too uncertain",
