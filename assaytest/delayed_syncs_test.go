@@ -2,6 +2,7 @@ package assaytest_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -61,6 +62,11 @@ func (f encryptedFile) Sync() error {
 
 // withEncryptedDisks runs the reference broker on an encryptedFS.
 func withEncryptedDisks(syncTimeout time.Duration) assaytest.Option {
+	return assaytest.With(catalogWithDisks(func(fs target.FS) target.FS { return encryptedFS{fs, syncTimeout} }))
+}
+
+// catalogWithDisks returns a catalog whose only target is the reference broker, with wrapped disks.
+func catalogWithDisks(wrap func(target.FS) target.FS) experiment.Catalog {
 	c := experiment.Standard()
 	original := c.Targets[0]
 	changed := *original
@@ -71,13 +77,48 @@ func withEncryptedDisks(syncTimeout time.Duration) assaytest.Option {
 		}
 		start := s.Sim.Start
 		s.Sim.Start = func(ctx context.Context, w target.World) (target.Node, error) {
-			w.FS = encryptedFS{w.FS, syncTimeout}
+			w.FS = wrap(w.FS)
 			return start(ctx, w)
 		}
 		return s, nil
 	}
 	c.Targets = []*target.Target{&changed}
-	return assaytest.With(c)
+	return c
+}
+
+// wrongSyncFS syncs another file in place of each one that is open.
+type wrongSyncFS struct{ target.FS }
+
+func (fs wrongSyncFS) Open(name string, create bool) (target.File, error) {
+	f, err := fs.FS.Open(name, create)
+	return wrongSyncFile{f, fs.FS}, err
+}
+
+type wrongSyncFile struct {
+	target.File
+	fs target.FS
+}
+
+func (f wrongSyncFile) Sync() error {
+	other, err := f.fs.Open("other", true)
+	if err != nil {
+		return err
+	}
+	_, err = other.WriteAt([]byte{1}, 0)
+	return errors.Join(err, other.Sync(), other.Close())
+}
+
+func (f wrongSyncFile) Close() error { return errors.Join(f.File.Sync(), f.File.Close()) }
+
+func TestDelayedSyncsOfTheWrongFileTestNothing(t *testing.T) {
+	wrong := assaytest.With(catalogWithDisks(func(fs target.FS) target.FS { return encryptedFS{wrongSyncFS{fs}, time.Hour} }))
+	for _, scenario := range []string{"", "delayed-syncs"} {
+		spec := experiment.Spec{Mode: "dledger", Time: 6 * time.Second, Rate: 50, Clients: 20, Seed: 1}
+		spec.Plan.Scenario = scenario
+		fsync := assaytest.Run(t, spec, wrong).Summary.Untested[0]
+		require.Equal(t, judge.PromiseFsync, fsync.Promise, scenario)
+		require.Equal(t, "power:all", fsync.Change.Nemesis, scenario)
+	}
 }
 
 func TestDelayedSyncsExposeEarlyAcksOfEncryptedMessages(t *testing.T) {

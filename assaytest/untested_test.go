@@ -7,9 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/assaytest"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -72,4 +74,34 @@ func TestDerivedOptionsDoNotPreventSuggestions(t *testing.T) {
 	untested := assaytest.Run(t, experiment.Spec{Time: time.Second, Seed: 1}).Summary.Untested
 	require.Len(t, untested, 1)
 	require.Equal(t, "--nemesis kill:leader --time 30s", untested[0].Try)
+}
+
+func untestedPromises(s *judge.Summary) (all []judge.Promise) {
+	for _, u := range s.Untested {
+		all = append(all, u.Promise)
+	}
+	return all
+}
+
+// It forbids every loss, but states no copies that an acknowledgement could be held against.
+func TestGuaranteeWithoutExemptionsPromisesFsyncAndReplication(t *testing.T) {
+	c := catalogWithDisks(func(fs target.FS) target.FS { return fs })
+	c.Targets[0].Promise = func(target.Config) (contract.Promise, error) { return contract.Promise{}, nil }
+	spec := experiment.Spec{Options: map[string]string{"replication": "async", "flush": "async"}, Time: 2 * time.Second, Seed: 1}
+	s := assaytest.Run(t, spec, assaytest.With(c)).Summary
+	require.Equal(t, []judge.Promise{judge.PromiseFsync, judge.PromiseReplication, judge.PromiseCrash}, untestedPromises(&s))
+	require.Equal(t, "power:all", s.Untested[0].Change.Nemesis)
+	require.Equal(t, "wipe:leader", s.Untested[1].Change.Nemesis)
+}
+
+func TestMeasuredMessagesSayNothingOfCommits(t *testing.T) {
+	for _, workload := range []string{"group", "txn"} {
+		spec := experiment.Spec{Mode: "dledger", Workload: workload, Time: 30 * time.Second, Rate: 20, Seed: 1}
+		spec.Nemesis = []string{"kill:all"}
+		s := assaytest.Run(t, spec).Summary
+		require.Contains(t, s.Tested, judge.PromiseFsync, workload)
+		require.Equal(t, judge.PromiseCommits, s.Untested[0].Promise, workload)
+		spec.Nemesis = []string{s.Untested[0].Change.Nemesis}
+		require.Contains(t, assaytest.Run(t, spec).Summary.Tested, judge.PromiseCommits, workload)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/disktrace"
 )
@@ -29,8 +30,11 @@ func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contr
 	if m.Env == EnvExternal || res.Summary.Acknowledgements.Total == 0 {
 		return
 	}
-	// A delay cannot tell a sync of the wrong file from that of a compressed log.
-	showsSyncs := disktrace.Of(res.run).ShowsSyncsAt(res.run.LoadFrom) && res.Summary.Acknowledgements.Unconfirmed == 0
+	// A delay cannot tell a sync of the wrong file from that of a compressed log. It adds nothing to a
+	// measurement that found too few syncs.
+	trace, measured := disktrace.Of(res.run), &res.Summary.Acknowledgements
+	mayMissLog := measured.Unconfirmed > 0 || !trace.SyncsEveryFile(res.run.LoadFrom)
+	showsSyncs := trace.ShowsSyncsAt(res.run.LoadFrom) && !mayMissLog && measured.Measured < measured.Total
 	for i := range res.Summary.Untested {
 		u := &res.Summary.Untested[i]
 		for _, change := range c.waysToTest(u.Promise, m, guarantee, showsSyncs) {
@@ -72,10 +76,19 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 			measure = nil
 		}
 		env := replacementOfLocal(m)
+		members := mapSlice(target.NodeNames(m.Nodes), func(n harness.NodeID) string { return string(n) })
+		if copies, _ := guarantee.WhenAcked(members); copies < 2 { // an isolation would prove nothing
+			return inject(nil, c.crashFault(histories.HarmDisk)+":leader")
+		}
 		return append(measure,
 			judge.SpecChange{Env: env, Nemesis: "partition:leader/alone"}, judge.SpecChange{Env: env, Nemesis: "partition:all/alone"})
 	case judge.PromiseCrash:
 		return inject(nil, kill+":leader", kill+":all")
+	case judge.PromiseCommits:
+		if guarantee.Acked != nil && guarantee.Acked.Synced > 0 {
+			return inject(nil, c.crashFault(histories.HarmUnsynced)+":all")
+		}
+		return inject(nil, kill+":all")
 	case judge.PromiseFreshReads:
 		return inject(nil, "partition:leader/alone", "pause:leader")
 	}

@@ -23,12 +23,21 @@ const atRiskFor = int64(time.Second)
 // attacks relates the faults of a run to its writes.
 type attacks struct {
 	*runFacts
-	members     []string // of every replication group that the history does not describe
-	copies      int
-	acked       contract.Durability
-	unverified  bool           // see Input.UnverifiedFaults
-	unconfirmed bool           // the syncs that some writes waited for may have been of the wrong file
-	writes      []writeAttempt // in order of invocation; collected on demand
+	members    []string // of every replication group that the history does not describe
+	copies     int
+	acked      contract.Durability
+	unverified bool // see Input.UnverifiedFaults
+	mayMissLog bool // the syncs that writes waited for may have been of the wrong file
+	// The operations of the run are collected on demand.
+	writes         []writeAttempt // in order of invocation
+	reads, commits []request      // in order of completion
+}
+
+// request is a completed operation. Its times are in ns.
+type request struct {
+	call, done int64
+	node       string
+	ok         bool
 }
 
 // writeAttempt is a write that requested the configured acknowledgement. Its times are in ns.
@@ -69,16 +78,23 @@ func (as *attacks) include(test func(*attack) bool) bool {
 
 func (as *attacks) writesBetween(from, to int64) []writeAttempt {
 	if as.writes == nil {
-		as.collectWrites()
+		as.collectOps()
 	}
 	later := as.writes[sort.Search(len(as.writes), func(i int) bool { return as.writes[i].call >= from }):]
 	return later[:sort.Search(len(later), func(i int) bool { return later[i].call > to })]
 }
 
-func (as *attacks) collectWrites() {
+func (as *attacks) collectOps() {
 	as.writes = []writeAttempt{}
 	for invoke, done := range as.run.Whole().Walk() {
 		op := cmp.Or(done, invoke)
+		r := request{call: invoke.Time, done: op.Time, node: op.Node, ok: op.Type == histories.OK}
+		switch invoke.F {
+		case histories.Poll, histories.Get, histories.List:
+			as.reads = append(as.reads, r)
+		case histories.Commit, histories.CommitTxn:
+			as.commits = append(as.commits, r)
+		}
 		isWrite := invoke.F == histories.Send || losses.IsWrite(invoke)
 		if !isWrite || contract.AckOf(invoke.Acks) != contract.AckFull {
 			continue
@@ -93,13 +109,23 @@ func (as *attacks) collectWrites() {
 		as.writes = append(as.writes, w)
 	}
 	slices.SortStableFunc(as.writes, func(a, b writeAttempt) int { return cmp.Compare(a.call, b.call) })
+	for _, requests := range [][]request{as.reads, as.commits} {
+		slices.SortStableFunc(requests, func(a, b request) int { return cmp.Compare(a.done, b.done) })
+	}
+}
+
+// completedBetween returns the requests that completed in a period.
+func completedBetween(all []request, from, to int64) []request {
+	later := all[sort.Search(len(all), func(i int) bool { return all[i].done >= from }):]
+	return later[:sort.Search(len(later), func(i int) bool { return later[i].done > to })]
 }
 
 // testsFsync requires that no replica kept its page cache, or that the write had to wait for a slow sync.
 func (a *attack) testsFsync() bool {
-	dropsCache := func(s *histories.Strike) bool { return s.Harm.DestroysData() }
 	return a.hitsEveryReplica(dropsCache) || a.delaysRequiredSync()
 }
+
+func dropsCache(s *histories.Strike) bool { return s.Harm.DestroysData() }
 
 func (a *attack) testsWrite() bool { return a.hitsEveryReplica(crashes) }
 
@@ -121,8 +147,28 @@ func (a *attack) testsCrash() bool {
 	return crashes(a.fault) && a.hitsLeader() && a.followsProtectedAck()
 }
 
+// testsCommits requires that a coordinator crashed just after a commit. The disks cannot recognize
+// commits, so a promise to sync them needs a power loss of every replica.
+func (a *attack) testsCommits() bool {
+	sparesACache := !dropsCache(a.fault) || a.countSpared(a.group, a.fault.From, dropsCache) > 0
+	if !crashes(a.fault) || a.acked.Synced > 0 && sparesACache {
+		return false
+	}
+	hitsAll := a.countSpared(a.group, a.fault.From, crashes) == 0
+	return slices.ContainsFunc(completedBetween(a.commits, a.fault.From-atRiskFor, a.fault.From), func(commit request) bool {
+		return commit.ok && (hitsAll || slices.Contains(a.fault.Nodes, commit.node))
+	})
+}
+
+// testsFreshReads requires a read that the replaced leader refused, or that it got after its successor's write.
 func (a *attack) testsFreshReads() bool {
-	return a.fault.Has(histories.CutsNetwork|histories.Freezes) && a.replacedLeader()
+	if !a.fault.Has(histories.CutsNetwork|histories.Freezes) || !a.replacedLeader() {
+		return false
+	}
+	return slices.ContainsFunc(completedBetween(a.reads, a.fault.From, a.fault.To+atRiskFor), func(read request) bool {
+		mayBeOnOldLeader := read.node == "" || slices.Contains(a.fault.Nodes, read.node)
+		return mayBeOnOldLeader && read.call < a.fault.To && (!read.ok || read.call > a.write.ackedAt)
+	})
 }
 
 func crashes(s *histories.Strike) bool {
@@ -162,7 +208,7 @@ func (a *attack) countSpared(nodes []string, at int64, kind timeline.Filter) (sp
 // acknowledgement that did not wait.
 func (a *attack) delaysRequiredSync() bool {
 	const delays = histories.DelaysDisk | histories.HangsDisk
-	if !a.fault.Has(delays) || a.unconfirmed {
+	if !a.fault.Has(delays) || a.mayMissLog {
 		return false
 	}
 	trace := disktrace.Of(a.run.Whole())

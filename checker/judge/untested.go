@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // Promise names a part of a guarantee that a run can pass without testing.
@@ -21,6 +22,7 @@ const (
 	PromiseWrite       Promise = "write"       // replicas that need not sync it have written it to a file
 	PromiseReplication Promise = "replication" // several nodes have it
 	PromiseCrash       Promise = "crash"       // it survives a crash of its leader
+	PromiseCommits     Promise = "commits"     // the same holds for the commit of an offset or a transaction
 	PromiseFreshReads  Promise = "fresh-reads" // a leader that has been replaced serves no stale reads
 )
 
@@ -50,12 +52,23 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		return nil, nil
 	}
 	copies, acked := in.Promise.WhenAcked(members)
+	survives := survivedAccidents(&in.Promise, members)
+	faults := attacks{runFacts: j.facts, members: members, copies: copies, acked: acked, unverified: in.UnverifiedFaults}
+	// Rules that allow no loss in an accident imply copies, although they give none to hold against an
+	// acknowledgement. Only a measurement or a loss can test those.
+	if in.Promise.Acked == nil {
+		if survives[contract.AllLosePower] {
+			acked.Synced = max(acked.Synced, 1)
+		}
+		if survives[contract.LeaderLosesDisk] && len(members) > 1 {
+			copies = max(copies, 2)
+		}
+	}
 	measured := j.measuredCopies()
 	written, synced := confirmedCopies(measured)
 	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
 	replicasMeasured := written >= copies && (acked.Written >= copies || measured.Measured == measured.Total)
-	faults := attacks{runFacts: j.facts, members: members, copies: copies, acked: acked, unverified: in.UnverifiedFaults}
-	faults.unconfirmed = measured.Unconfirmed > 0
+	faults.mayMissLog = measured.Unconfirmed > 0 || !disktrace.Of(j.facts.run.Whole()).SyncsEveryFile(j.facts.run.LoadFrom)
 	for _, p := range []struct {
 		name           Promise
 		made, measured bool
@@ -64,7 +77,8 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		{PromiseFsync, acked.Synced > 0, synced >= acked.Synced, (*attack).testsFsync},
 		{PromiseWrite, acked.Written > acked.Synced, written >= acked.Written, (*attack).testsWrite},
 		{PromiseReplication, copies > 1, replicasMeasured, (*attack).testsReplication},
-		{PromiseCrash, survivesCrash(&in.Promise, members), false, (*attack).testsCrash},
+		{PromiseCrash, survives[contract.LeaderDies], false, (*attack).testsCrash},
+		{PromiseCommits, j.facts.promisesDurableCommits(survives), false, (*attack).testsCommits},
 		{PromiseFreshReads, j.facts.promisesFreshReads(members), false, (*attack).testsFreshReads},
 	} {
 		switch {
@@ -106,10 +120,29 @@ func confirmedCopies(a checker.Acknowledgements) (written, synced int) {
 	return *a.MinWritten, *a.MinSynced
 }
 
-func survivesCrash(p *contract.Promise, members []string) bool {
-	return slices.ContainsFunc(p.Risks(len(members)*max(1, p.Groups)), func(r contract.Risk) bool {
-		return r.Accident == contract.LeaderDies && r.Size == contract.SizeNone
-	})
+// survivedAccidents returns the names of the failure scenarios in which no message may be lost.
+func survivedAccidents(p *contract.Promise, members []string) map[string]bool {
+	survives := make(map[string]bool)
+	for _, r := range p.Risks(len(members) * max(1, p.Groups)) {
+		survives[r.Accident] = r.Size == contract.SizeNone
+	}
+	return survives
+}
+
+// promisesDurableCommits reports whether the workload commits offsets or transactions to a log that must
+// survive a crash.
+func (f *runFacts) promisesDurableCommits(survives map[string]bool) bool {
+	isLogged := !f.guarantee.Offsets.Beside && f.guarantee.Offsets.Checkpoints == nil
+	return isLogged && survives[contract.LeaderDies] && f.invokes(histories.Commit, histories.CommitTxn)
+}
+
+func (f *runFacts) invokes(functions ...string) bool {
+	for invoke := range f.run.Walk() {
+		if slices.Contains(functions, invoke.F) {
+			return true
+		}
+	}
+	return false
 }
 
 // promisesFreshReads reports whether the workload reads, and its reads must stay linearizable while an
@@ -120,13 +153,5 @@ func (f *runFacts) promisesFreshReads(members []string) bool {
 		Strikes: []contract.Strike{{From: 10e9, Until: 20e9, Nodes: members[:1], Spares: true, Led: true}},
 	})
 	canElect := len(members) >= 3 && !f.guarantee.Promoted
-	if !canElect || !terms.LinearReads || len(terms.TwoLeaders) > 0 {
-		return false
-	}
-	for invoke := range f.run.Walk() {
-		if invoke.F == histories.Poll || invoke.F == histories.Get {
-			return true
-		}
-	}
-	return false
+	return canElect && terms.LinearReads && len(terms.TwoLeaders) == 0 && f.invokes(histories.Poll, histories.Get)
 }

@@ -34,6 +34,7 @@ func describePromise(p Promise) string {
 	phrases := map[Promise]string{
 		PromiseWrite:      "writing before the acknowledgement",
 		PromiseCrash:      "surviving a crash",
+		PromiseCommits:    "durable commits",
 		PromiseFreshReads: "fresh reads",
 	}
 	return cmp.Or(phrases[p], string(p))
