@@ -106,10 +106,20 @@ func (r *offsetRegression) appliedBy(commit *recorded.GroupOffset) int64 {
 	}
 	for _, o := range r.requests {
 		if o.F == histories.Committed && o.Type == histories.OK && o.Offset == commit.Offset && o.Done > commit.Invoke {
+			if r.mayShowAnotherCommit(o, commit) {
+				break
+			}
 			return o.Done
 		}
 	}
 	return histories.Never
+}
+
+// mayShowAnotherCommit reports whether a fetch may have returned its offset from a duplicate of a commit.
+func (r *offsetRegression) mayShowAnotherCommit(fetch, commit *recorded.GroupOffset) bool {
+	return slices.ContainsFunc(r.requests, func(o *recorded.GroupOffset) bool {
+		return o != commit && o.F == histories.Commit && o.Offset == commit.Offset && o.Invoke < fetch.Done
+	})
 }
 
 // hadToSurvive reports whether the fetch had to reflect the offset in an earlier response.

@@ -50,9 +50,12 @@ func TestCheckpointsLimitOffsetRegressions(t *testing.T) {
 		node    string
 		allowed bool
 	}{
-		"no cause":                           {nil, "n1", false},
-		"a competing commit":                 {[]step{commit(30, 2)}, "n1", true},
-		"an indeterminate competing commit":  {[]step{request(30, histories.Commit, "n1", 2, histories.Info), commit(31, 5)}, "n1", true},
+		"no cause":                          {nil, "n1", false},
+		"a competing commit":                {[]step{commit(30, 2)}, "n1", true},
+		"an indeterminate competing commit": {[]step{request(30, histories.Commit, "n1", 2, histories.Info), commit(31, 5)}, "n1", true},
+		"a delayed duplicate of a commit": {[]step{
+			commit(30, 2), request(31, histories.Commit, "n1", 2, histories.Info), request(32, histories.Committed, "n1", 2, histories.OK), commit(33, 5),
+		}, "n1", true},
 		"a rejected competing commit":        {[]step{request(30, histories.Commit, "n1", 2, histories.Fail)}, "n1", false},
 		"an overwritten competing commit":    {[]step{commit(30, 2), commit(31, 5)}, "n1", false},
 		"a restart before the flush":         {[]step{kill(24, "n1")}, "n1", true},
