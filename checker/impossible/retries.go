@@ -3,8 +3,6 @@
 package impossible
 
 import (
-	"slices"
-
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -27,23 +25,41 @@ func (cs *checkState) checkRetry(inv, done *histories.Op) {
 	case isMisplaced:
 		cs.report(where, witnesses, "%s acknowledged a retry of message %d of partition %d at offset %d, although the log has it at offset %d",
 			done.Node, s.Value, s.Part, done.Offset, s.Offset)
-	case isRejected && cs.isLastBatch(s, done.Index) &&
-		cs.provablyHad(done.Node, exposedMessage{s, s.Node, s.Done}, timeline.Between(inv.Time, done.Time)):
+	case !isRejected || !cs.provablyHad(done.Node, exposedMessage{s, s.Node, s.Done}, timeline.Between(inv.Time, done.Time)):
+	case cs.countLaterBatches(s, done.Index) == 0:
 		cs.report(where, witnesses, "%s rejected a retry of message %d of partition %d as out of order, "+
 			"although it is its producer's last batch, and the log has it at offset %d",
 			done.Node, s.Value, s.Part, s.Offset)
+	case cs.keptProducerState(s, done) && cs.countLaterBatches(s, done.Index) < rememberedBatches:
+		cs.report(where, witnesses, "%s rejected a retry of message %d of partition %d as out of order, "+
+			"although it had just acknowledged it at offset %d, and must remember a producer's last %d batches",
+			done.Node, s.Value, s.Part, s.Offset, rememberedBatches)
 	}
 }
 
-// isLastBatch reports whether no later batch of a send's producer can have been stored before an op.
-// A leader may have forgotten the earlier batches: Kafka's producer snapshots hold only the last one.
-func (cs *checkState) isLastBatch(s *recorded.Send, index int64) bool {
-	return !slices.ContainsFunc(cs.run.Part(s.Part).Sends, func(i int32) bool {
+// rememberedBatches is how many batches of a producer a leader must recognize: the requests that an
+// idempotent producer may have in flight.
+const rememberedBatches = 5
+
+// keptProducerState reports whether the node that acknowledged a send cannot have rebuilt its producer
+// state before a response. It may then forget all batches but the last, as Kafka's snapshots do.
+func (cs *checkState) keptProducerState(s *recorded.Send, done *histories.Op) bool {
+	tooSoonForAFailover := done.Time-s.Call < minReelectionTime
+	return s.Node == done.Node && tooSoonForAFailover && !cs.run.Timeline.Any(timeline.Between(s.Call, done.Time))
+}
+
+// countLaterBatches counts the later batches of a send's producer that can have been stored before an op.
+func (cs *checkState) countLaterBatches(s *recorded.Send, index int64) int {
+	later := make(map[int64]bool) // by the index of their invocation
+	for _, i := range cs.run.Part(s.Part).Sends {
 		other := &cs.run.Sends[i]
 		// With retries enabled, each process has its own producer, whatever Producer says.
 		sameProducer := other.Proc == s.Proc || s.Producer != 0 && other.Producer == s.Producer
 		isEarlier := other.Return < s.Call || other.Offset != histories.Unset && other.Offset < s.Offset
 		mayBeStored := other.Type != histories.Fail && other.Invoke < index
-		return sameProducer && other.Invoke != s.Invoke && !isEarlier && mayBeStored
-	})
+		if sameProducer && other.Invoke != s.Invoke && !isEarlier && mayBeStored {
+			later[other.Invoke] = true
+		}
+	}
+	return len(later)
 }
