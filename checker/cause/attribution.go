@@ -5,6 +5,7 @@ package cause
 
 import (
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
@@ -68,16 +69,32 @@ func (a *attribution) contributedTo(ack, damage *diagnosis) bool {
 	if ackedInTime || exceededGuarantee || a.byRetention[damage.Anomaly] {
 		return false
 	}
-	need, sent := a.guarantee.Acked, a.witnessSpan(ack.Anomaly).at
+	need, sent := a.guarantee.WhenAcked(histories.GroupOf(ack.Part, len(a.groups))), a.witnessSpan(ack.Anomaly).at
 	if ack.early.Form == earlyack.Read {
 		need = a.guarantee.Visible
 	}
 	written, synced := a.copiesBefore(ack.Values[0], sent, lostBy)
-	stayedUnwritten := ack.Kind != checker.NotSynced && written < max(need.Copies, 1)
+	isReplicated := written >= max(need.Copies, 1)
+	if len(disktrace.Of(a.run.Whole()).Copies(ack.Values[0], sent)) == 0 { // no disk recognized the message
+		isReplicated = damage.Class == checker.LostWrite && a.outlivedRecovery(ack, damage)
+		synced = disktrace.Of(a.run.Whole()).SyncedAll(sent, ack.at+lateWriteWindow, lostBy)
+	}
+	stayedUnwritten := ack.Kind != checker.NotSynced && !isReplicated
 	neededSync := a.run.Timeline.Any(timeline.Between(sent, lostBy), dropsUnsynced)
 	lackedLeader := a.guarantee.OnLeader && need.Synced > 0 && !slices.Contains(synced, ack.Node)
 	stayedUnsynced := len(synced) < need.Synced || lackedLeader
 	return stayedUnwritten || neededSync && stayedUnsynced
+}
+
+// lateWriteWindow is how long (ns) after an early acknowledgement its message is taken to be written.
+const lateWriteWindow = int64(time.Second)
+
+// outlivedRecovery reports whether a message still existed after all replicas had caught up with it.
+func (a *attribution) outlivedRecovery(ack, damage *diagnosis) bool {
+	o := a.occurrences[damage.event]
+	return o != nil && slices.ContainsFunc(a.run.Events.Notes, func(n histories.Noted) bool {
+		return n.Note == histories.NoteWell && ack.at < n.Time && n.Time < o.earliest
+	})
 }
 
 func dropsUnsynced(fault *histories.Strike) bool {

@@ -29,6 +29,9 @@ func (an *analyzer) explainEarlyAck(d *diagnosis) *explanation {
 	if d.Kind == checker.NotSynced {
 		d.early.Form = earlyack.Unsynced
 	}
+	if fault := an.run.Timeline.Last(timeline.Until(d.At)); fault != nil {
+		d.early.AfterFault = fault.From
+	}
 	if response := an.run.Op(slices.Max(d.Witnesses)); response != nil {
 		ex.Register = response.F == histories.Put || response.F == histories.CAS || response.F == histories.Get
 		if response.F == histories.Poll || response.F == histories.Get || response.F == histories.Dequeue {

@@ -106,14 +106,33 @@ func TestLostRegisterWriteNamesTheNextFault(t *testing.T) {
 	require.Regexp(t, "^1 write was lost: n1 acknowledged it with too few copies at 2.0 s, .* at 3.0 s", analysis.Causes[0].Text)
 }
 
-// traceOfMessage returns a trace in which n1 writes message 7 in time, and syncs it late or never.
-func traceOfMessage(t *testing.T, syncs bool) *disktrace.Trace {
+func TestLossAfterARecoveryIsNotBlamedOnAnEarlyAck(t *testing.T) {
+	for recovers, want := range map[bool]string{false: "1 lost-write, 1 early-ack", true: "1 early-ack"} {
+		run, j := twoFailovers(func(s *scenario) {
+			s.Send(0, 0, 10).On("n2").OK(2)
+			s.reportLastOp(checker.EarlyAck, checker.NotReplicated, 10)
+			if recovers {
+				s.At(5 * time.Second).Did(histories.NewNote(histories.NoteWell))
+			}
+			epoch, at := int64(2), int64(5500*time.Millisecond)
+			s.At(time.Duration(at)).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{
+				Asked: at, Answered: at, Leader: "n2", Epoch: &epoch, Logs: []histories.ReplicaLog{{Node: "n2", End: 3}},
+			}}}))
+		}).finishAndCheck(t)
+		_, lines := outline(t, run, j)
+		require.Contains(t, lines, "forbidden early-ack (early-ack): "+want)
+	}
+}
+
+// traceOfMessage returns a trace in which n1 writes in time, and syncs late or never. The write has the
+// recognized values.
+func traceOfMessage(t *testing.T, syncs bool, recognized []int64) *disktrace.Trace {
 	var file bytes.Buffer
 	w := disktrace.NewWriter(&file, 0)
 	w.Add(&disktrace.Record{Node: "n1", Kind: disktrace.KindOpen})
 	w.Add(&disktrace.Record{Node: "n2", Kind: disktrace.KindOpen})
 	w.Add(&disktrace.Record{Node: "n1", Kind: disktrace.KindFile, File: 1, Text: "log"})
-	w.Add(&disktrace.Record{Time: 1e9, Node: "n1", Kind: disktrace.KindWrite, File: 1, Numbers: []int64{7}})
+	w.Add(&disktrace.Record{Time: 1e9, Node: "n1", Kind: disktrace.KindWrite, File: 1, Numbers: recognized})
 	if syncs {
 		w.Add(&disktrace.Record{Time: 1.1e9, Node: "n1", Kind: disktrace.KindSync, File: 1})
 	}
@@ -125,13 +144,16 @@ func traceOfMessage(t *testing.T, syncs bool) *disktrace.Trace {
 
 func TestLossThatASyncWouldNotHavePreventedKeepsItsCause(t *testing.T) {
 	for name, c := range map[string]struct {
-		syncs bool
-		harm  histories.Harm
-		want  bool
+		syncs      bool
+		recognized []int64
+		harm       histories.Harm
+		want       bool
 	}{
-		"unsynced at a power loss":     {false, histories.HarmUnsynced, true},
-		"synced before the power loss": {true, histories.HarmUnsynced, false},
-		"wiped":                        {false, histories.HarmDisk, false},
+		"unsynced at a power loss":     {false, []int64{7}, histories.HarmUnsynced, true},
+		"synced before the power loss": {true, []int64{7}, histories.HarmUnsynced, false},
+		"wiped":                        {false, []int64{7}, histories.HarmDisk, false},
+		"encrypted and unsynced":       {false, nil, histories.HarmUnsynced, true},
+		"encrypted and synced":         {true, nil, histories.HarmUnsynced, false},
 	} {
 		s := newScenario()
 		s.appendMessage(1, "n1")
@@ -140,7 +162,7 @@ func TestLossThatASyncWouldNotHavePreventedKeepsItsCause(t *testing.T) {
 		s.becomeLeader(3, "n1")
 		s.At(9 * time.Second).Whole(0)
 		run := recorded.Of(s.History()).WithNodes(s.events)
-		disktrace.Attach(run, traceOfMessage(t, c.syncs))
+		disktrace.Attach(run, traceOfMessage(t, c.syncs, c.recognized))
 		j := judge.Judge(t.Context(), judge.Input{
 			History: run, Promise: contract.Promise{Acked: new(contract.Flushed.On(1))},
 			Rules: func(contract.Terms) judge.Rules { return judge.Rules{Checkers: []checker.Checker{delivery.New()}} },

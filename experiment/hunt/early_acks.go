@@ -24,12 +24,15 @@ func (f *failure) isViewOf(ack *failure) bool {
 
 // dropCoveredByEarlyAcks removes the open failures that are another view of an accepted one:
 //
-//   - the damage that an accepted early-ack caused;
+//   - the damage that an early-ack caused, if a finding's signature accepts it. Its ID alone does not,
+//     because every bug that acknowledges with too few copies has the same one;
 //   - an early-ack that event logs show as an accepted violation;
 //   - the early-ack of a message whose resulting loss is accepted, but not that of any other message.
 func (a *acceptance) dropCoveredByEarlyAcks() {
 	a.open = slices.DeleteFunc(a.open, func(f *failure) bool {
-		isOwnAck := func(ack *failure) bool { return ack.isEarlyAck() && ack.form() == f.form() }
+		isOwnAck := func(ack *failure) bool {
+			return ack.isEarlyAck() && ack.anomaly.EarlyAck == f.anomaly.EarlyAck && a.hasSignature(ack)
+		}
 		return f.followsEarlyAck() && slices.ContainsFunc(a.accepted, isOwnAck)
 	})
 	isDamageAccepted := slices.ContainsFunc(a.accepted, (*failure).followsEarlyAck) && !slices.ContainsFunc(a.open, (*failure).followsEarlyAck)
@@ -37,6 +40,12 @@ func (a *acceptance) dropCoveredByEarlyAcks() {
 		isViewAccepted := slices.ContainsFunc(a.accepted, func(violation *failure) bool { return violation.isViewOf(f) })
 		return f.isEarlyAck() && (isViewAccepted || isDamageAccepted && f.anomaly.EarlyAck.Damaged)
 	})
+}
+
+// hasSignature reports whether a failure was accepted on its evidence, and not only by its symptom's ID.
+func (a *acceptance) hasSignature(f *failure) bool {
+	g := a.bySymptom[f.Symptom]
+	return g == nil || g.needsSignature
 }
 
 // joinEarlyAcks puts the chains of early acknowledgements first, and appends to each the chains with its

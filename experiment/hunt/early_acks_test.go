@@ -57,18 +57,39 @@ func TestAcceptanceCoversOnlyViewsOfTheSameEarlyAck(t *testing.T) {
 		run      []report.Finding
 		open     int
 	}{
-		"a released loss ID":    {otherLoss, []report.Finding{loss, lostAck}, 0},
-		"a surviving message":   {otherLoss, []report.Finding{loss, lostAck, ack}, 1},
-		"an unrelated loss":     {otherLoss, []report.Finding{otherLoss, ack}, 1},
-		"its violation":         {violation("commit-quorum"), []report.Finding{violation("commit-quorum"), ack}, 0},
-		"another violation":     {violation("no-dirty-reads"), []report.Finding{violation("no-dirty-reads"), ack}, 1},
-		"its loss":              {ack, []report.Finding{lostAck, loss}, 0},
-		"a properly acked loss": {ack, []report.Finding{lostAck, loss, otherLoss}, 1},
-		"another form":          {ack, []report.Finding{ack, linkedFinding(checker.EarlyAck, earlyack.TooFewCopies, false)}, 1},
+		"a released loss ID":  {otherLoss, []report.Finding{loss, lostAck}, 0},
+		"a surviving message": {otherLoss, []report.Finding{loss, lostAck, ack}, 1},
+		"an unrelated loss":   {otherLoss, []report.Finding{otherLoss, ack}, 1},
+		"its violation":       {violation("commit-quorum"), []report.Finding{violation("commit-quorum"), ack}, 0},
+		"another violation":   {violation("no-dirty-reads"), []report.Finding{violation("no-dirty-reads"), ack}, 1},
+		"its loss":            {ack, []report.Finding{lostAck, loss}, 1},
+		"another form":        {ack, []report.Finding{ack, linkedFinding(checker.EarlyAck, earlyack.TooFewCopies, false)}, 1},
 	} {
 		known, err := newKnownFailures([]string{allFailures(runWithIncidents(c.accepted))[0].id()})
 		require.NoError(t, err)
 		res := runWithIncidents(c.run...)
 		require.Len(t, known.accept(res, independentFailures(res)).open, c.open, name)
 	}
+}
+
+func TestSignatureCoversOnlyTheLossesAfterTheSameFault(t *testing.T) {
+	ack, loss := linkedFinding(checker.EarlyAck, earlyack.Unsynced, true), linkedFinding(checker.LostWrite, earlyack.Unsynced, true)
+	laterAck, laterLoss := ack, loss
+	laterAck.EarlyAck.AfterFault, laterLoss.EarlyAck.AfterFault = 50e9, 50e9
+	res := runWithIncidents(ack, loss, laterLoss, newFinding(checker.LostWrite, 10, 0))
+	var a acceptance
+	for _, f := range allFailures(res) {
+		if f.isEarlyAck() {
+			a.accepted = append(a.accepted, &f)
+		} else {
+			a.open = append(a.open, &f)
+		}
+	}
+	a.dropCoveredByEarlyAcks()
+	require.Len(t, a.open, 2)
+
+	laterAck.Incident = 1
+	res = runWithIncidents(ack)
+	res.Findings = append(res.Findings, laterAck)
+	require.Len(t, allFailures(res), 2, "a signature must match an acknowledgement after each fault")
 }

@@ -31,6 +31,9 @@ func (f Form) IsSeenAs(rule string) bool {
 // Link is shared by an early-ack and the anomalies that it caused. It is zero for all others.
 type Link struct {
 	Form Form
+	// AfterFault is when (ns) the last fault before the response began, or 0. The responses after different
+	// faults may be different bugs, so a hunt examines one of each.
+	AfterFault int64
 	// Damaged means that the message was lost as a result, or still lacked copies after the run.
 	Damaged bool
 }
