@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // A partition is stored as one key for its end offset, plus one key per message:
@@ -79,7 +80,7 @@ var errCASMismatch = errors.New("the register has a different value")
 
 func (c *client) execute(ctx context.Context, op *histories.Op) error {
 	register := "register/" + strconv.FormatInt(op.Key, 10)
-	write := txnRequest{success: []jsonObject{opPut(register, wire.EncodePayload(op.Value, 0))}}
+	write := txnRequest{success: []jsonObject{opPut(register, payload.Encode(op.Value, 0))}}
 	switch op.F {
 	case histories.Send:
 		if c.useWatch {
@@ -100,11 +101,11 @@ func (c *client) execute(ctx context.Context, op *histories.Op) error {
 		})
 		op.Value = histories.Unset
 		if err == nil && len(resp.Responses[0].Range.Kvs) > 0 {
-			op.Value = wire.DecodePayload(resp.Responses[0].Range.Kvs[0].Value)
+			op.Value = payload.Decode(resp.Responses[0].Range.Kvs[0].Value)
 		}
 		return err
 	case histories.CAS:
-		write.compare = []jsonObject{compareValue(register, wire.EncodePayload(op.From, 0))}
+		write.compare = []jsonObject{compareValue(register, payload.Encode(op.From, 0))}
 		fallthrough
 	case histories.Put:
 		resp, err := c.conn.txn(ctx, write)
@@ -125,14 +126,14 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 		next := end + int64(len(values))
 		txn := txnRequest{
 			compare: []jsonObject{compareValue(key, nil)},
-			success: []jsonObject{opPut(key, wire.EncodePayload(next, 0))},
+			success: []jsonObject{opPut(key, payload.Encode(next, 0))},
 			failure: []jsonObject{opGet(key, "", false)},
 		}
 		if end > 0 {
-			txn.compare[0] = compareValue(key, wire.EncodePayload(end, 0))
+			txn.compare[0] = compareValue(key, payload.Encode(end, 0))
 		}
 		for i, value := range values {
-			txn.success = append(txn.success, opPut(messageKey(op.Part, end+int64(i)), wire.EncodePayload(value, op.Bytes)))
+			txn.success = append(txn.success, opPut(messageKey(op.Part, end+int64(i)), payload.Encode(value, op.Bytes)))
 		}
 		resp, err := c.conn.txn(ctx, txn)
 		if err != nil {
@@ -155,7 +156,7 @@ func parseEndOffset(kvs []keyValue) (int64, error) {
 	if len(kvs) == 0 {
 		return 0, nil
 	}
-	if end := wire.DecodePayload(kvs[0].Value); end != wire.CorruptValue {
+	if end := payload.Decode(kvs[0].Value); end != payload.Corrupt {
 		return end, nil
 	}
 	return 0, fmt.Errorf("%s is corrupt: %q", kvs[0].Key, kvs[0].Value)
@@ -171,7 +172,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, limit int64, serial
 		return err
 	}
 	for _, kv := range resp.Responses[1].Range.Kvs {
-		m := histories.Message{Value: wire.DecodePayload(kv.Value)}
+		m := histories.Message{Value: payload.Decode(kv.Value)}
 		if _, err := fmt.Sscanf(string(kv.Key), "log/%d/%d", new(int32), &m.Offset); err != nil {
 			return fmt.Errorf("the key %q is corrupt", kv.Key)
 		}

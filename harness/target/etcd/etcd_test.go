@@ -20,8 +20,8 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/etcd"
 	"github.com/assay-project/assay/harness/target/internal/targettest"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // newFakeCluster returns a system whose members reply with the JSON that respond returns. An empty
@@ -52,7 +52,7 @@ func newFakeCluster(t *testing.T, options map[string]string, respond func(path, 
 func encodeBase64(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
 func rangeResponse(key string, value int64) string {
-	return fmt.Sprintf(`{"response_range":{"kvs":[{"key":%q,"value":%q}]}}`, encodeBase64(key), encodeBase64(string(wire.EncodePayload(value, 0))))
+	return fmt.Sprintf(`{"response_range":{"kvs":[{"key":%q,"value":%q}]}}`, encodeBase64(key), encodeBase64(string(payload.Encode(value, 0))))
 }
 
 func TestWriteResponseClassification(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // With consistency=watch, a message's offset is the revision that wrote it, like a resource version
@@ -26,7 +27,7 @@ const watchTimeout = time.Second
 func (c *client) sendByRevision(ctx context.Context, op *histories.Op) error {
 	for i, value := range op.Sent() {
 		resp, err := c.conn.txn(ctx, txnRequest{success: []jsonObject{
-			opPut(messageKey(op.Part, value), wire.EncodePayload(value, op.Bytes)), opPut(endOffsetKey(op.Part), nil),
+			opPut(messageKey(op.Part, value), payload.Encode(value, op.Bytes)), opPut(endOffsetKey(op.Part), nil),
 		}})
 		switch {
 		case err != nil && i > 0: // not wrapped, because a rejection does not undo the earlier messages
@@ -58,7 +59,7 @@ func (c *client) readByRevision(ctx context.Context, op *histories.Op, serializa
 		op.HW = kv.Revision + 1
 	}
 	for _, kv := range resp.Responses[1].Range.Kvs {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: kv.Revision, Value: wire.DecodePayload(kv.Value)})
+		op.Msgs = append(op.Msgs, histories.Message{Offset: kv.Revision, Value: payload.Decode(kv.Value)})
 	}
 	return nil
 }
@@ -103,7 +104,7 @@ func (c *client) watch(ctx context.Context, op *histories.Op) error {
 			}
 			created = created || w.Result.Created
 			for _, e := range w.Result.Events {
-				op.Msgs = append(op.Msgs, histories.Message{Offset: e.Kv.Revision, Value: wire.DecodePayload(e.Kv.Value)})
+				op.Msgs = append(op.Msgs, histories.Message{Offset: e.Kv.Revision, Value: payload.Decode(e.Kv.Value)})
 			}
 		}
 		return nil

@@ -11,14 +11,14 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/etcd"
 	"github.com/assay-project/assay/harness/target/internal/targettest"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 func watchOptions() map[string]string { return map[string]string{"consistency": "watch"} }
 
 func keyValueJSON(revision, value int64) string {
-	return fmt.Sprintf(`{"mod_revision":"%d","value":%q}`, revision, encodeBase64(string(wire.EncodePayload(value, 0))))
+	return fmt.Sprintf(`{"mod_revision":"%d","value":%q}`, revision, encodeBase64(string(payload.Encode(value, 0))))
 }
 
 func TestWatchReturnsEventsUnfiltered(t *testing.T) {

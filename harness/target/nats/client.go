@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // recheckDelay is how long a stream or message must remain missing before it counts as lost.
@@ -148,7 +149,7 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 	if len(op.Msgs) > 0 {
 		return wire.NotApplied(errors.New("a publish must have exactly one message"))
 	}
-	r := request{subject: c.streamName(op.Part), data: wire.EncodePayload(op.Value, op.Bytes)}
+	r := request{subject: c.streamName(op.Part), data: payload.Encode(op.Value, op.Bytes)}
 	if op.F == histories.Send {
 		r.header = headersOf(op.Value)
 	}
@@ -171,7 +172,7 @@ func (m *storedMsg) value() int64 {
 	if m.Seq == 0 {
 		return histories.Unset
 	}
-	return wire.DecodePayload(m.Data)
+	return payload.Decode(m.Data)
 }
 
 // dequeue pulls a message, acknowledges it, and waits for the server to confirm the acknowledgment.
@@ -185,7 +186,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 		op.Value = histories.Unset
 		return nil
 	}
-	op.Value = wire.DecodePayload(got[0].data)
+	op.Value = payload.Decode(got[0].data)
 	if err := wire.HandleDelivery(ctx, op); err != nil {
 		return err
 	}
@@ -232,7 +233,7 @@ func (c *client) put(ctx context.Context, op *histories.Op) error {
 			return err
 		}
 	}
-	_, err := c.publishAndAwaitAck(ctx, request{subject: c.registerSubject(op), data: wire.EncodePayload(op.Value, op.Bytes)})
+	_, err := c.publishAndAwaitAck(ctx, request{subject: c.registerSubject(op), data: payload.Encode(op.Value, op.Bytes)})
 	return err
 }
 
@@ -243,7 +244,7 @@ func (c *client) putIfLastSeq(ctx context.Context, op *histories.Op, lastSeq int
 	_, err := c.publishAndAwaitAck(ctx, request{
 		subject: c.registerSubject(op),
 		header:  expected,
-		data:    wire.EncodePayload(op.Value, op.Bytes),
+		data:    payload.Encode(op.Value, op.Bytes),
 	})
 	return err
 }

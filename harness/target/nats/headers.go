@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/assay-project/assay/harness/target/internal/wire"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // This file adds headers and message ids to the log workload, and tests deduplication.
@@ -34,12 +34,12 @@ func headersOf(value int64) string {
 	return ""
 }
 
-// verifiedValue returns the number that identifies a message, or wire.CorruptValue if its payload
+// verifiedValue returns the number that identifies a message, or payload.Corrupt if its payload
 // or headers have changed. A server may add headers of its own.
 func verifiedValue(header, data []byte) int64 {
-	value := wire.DecodePayload(data)
+	value := payload.Decode(data)
 	if want := headersOf(value); want != "" && !bytes.Contains(header, []byte("\r\n"+want+"\r\n")) {
-		return wire.CorruptValue
+		return payload.Corrupt
 	}
 	return value
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness/target/internal/targettest"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // headerBlock returns the headers with which a value is published.
@@ -20,7 +20,7 @@ func headerBlock(value int64) string {
 }
 
 func storedMessage(seq, value int64, header string) string {
-	return fmt.Sprintf(`{"message":{"seq":%d,"hdrs":%s,"data":%s}}`, seq, base64JSON([]byte(header)), base64JSON(wire.EncodePayload(value, 0)))
+	return fmt.Sprintf(`{"message":{"seq":%d,"hdrs":%s,"data":%s}}`, seq, base64JSON([]byte(header)), base64JSON(payload.Encode(value, 0)))
 }
 
 func TestOnlyStoredMessagesAreResent(t *testing.T) {
@@ -38,13 +38,13 @@ func TestOnlyStoredMessagesAreResent(t *testing.T) {
 		require.EqualValues(t, 4, got.Offset)
 		require.Len(t, published, len(want))
 		for _, value := range want {
-			require.Equal(t, headerBlock(value)+string(wire.EncodePayload(value, 0)), <-published)
+			require.Equal(t, headerBlock(value)+string(payload.Encode(value, 0)), <-published)
 		}
 	}
 }
 
 func TestChangedHeadersAreDetected(t *testing.T) {
-	for header, want := range map[string]int64{headerBlock(9): 9, headerBlock(99): wire.CorruptValue, "": wire.CorruptValue} {
+	for header, want := range map[string]int64{headerBlock(9): 9, headerBlock(99): payload.Corrupt, "": payload.Corrupt} {
 		op := targettest.NewOp(histories.Poll)
 		op.From = 0
 		got, err := newFakeClient(t, func(subject, reply, _ string) string {

@@ -18,9 +18,9 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/targettest"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/harness/target/nats"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // requestHandler returns the frames with which a fake server responds to a request. An empty string
@@ -72,7 +72,7 @@ func apiErrorJSON(code int) string {
 
 // deliveryFrame returns the frame in which a consumer delivers message seq, whose value is 100+seq.
 func deliveryFrame(consumer string, seq, pending int64) string {
-	header, data := headerBlock(100+seq), wire.EncodePayload(100+seq, 0)
+	header, data := headerBlock(100+seq), payload.Encode(100+seq, 0)
 	return fmt.Sprintf("HMSG assay-0 1 $JS.ACK.assay-0.%s.1.%d.1.99.%d %d %d\r\n%s%s\r\n",
 		consumer, seq, pending, len(header), len(header)+len(data), header, data)
 }
@@ -252,7 +252,7 @@ func TestCASAndUpdateSendExpectedSequence(t *testing.T) {
 		_, client := targettest.NewFakeSystem(t, nats.Target(), map[string]string{"put": "update"}, fakeServer(func(subject, reply, body string) string {
 			switch {
 			case strings.Contains(subject, "MSG.GET"):
-				return msgFrame(reply, fmt.Sprintf(`{"message":{"seq":42,"data":%s}}`, base64JSON(wire.EncodePayload(5, 0))))
+				return msgFrame(reply, fmt.Sprintf(`{"message":{"seq":42,"data":%s}}`, base64JSON(payload.Encode(5, 0))))
 			case strings.Contains(body, "Nats-Expected-Last-Subject-Sequence: 42\r\n"):
 				return msgFrame(reply, `{"seq":43}`)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 const (
@@ -128,7 +129,7 @@ func (c *client) publish(ctx context.Context, op *histories.Op) error {
 	}
 	const mandatory = true // otherwise an unroutable message is silently confirmed
 	confirm, err := c.ch.PublishWithDeferredConfirm("", queueName, mandatory, false, amqp.Publishing{
-		DeliveryMode: amqp.Persistent, Body: wire.EncodePayload(op.Value, op.Bytes),
+		DeliveryMode: amqp.Persistent, Body: payload.Encode(op.Value, op.Bytes),
 	})
 	if err != nil {
 		return err
@@ -156,7 +157,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 		return wire.NotApplied(err)
 	}
 	if ok {
-		op.Value = wire.DecodePayload(m.Body)
+		op.Value = payload.Decode(m.Body)
 		if m.Redelivered {
 			op.Seq = 2
 		}
@@ -210,7 +211,7 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 			if err := c.recordDelivery(op, offset); err != nil {
 				return err
 			}
-			op.Msgs = append(op.Msgs, histories.Message{Offset: offset, Value: wire.DecodePayload(m.Body)})
+			op.Msgs = append(op.Msgs, histories.Message{Offset: offset, Value: payload.Decode(m.Body)})
 			if offset+1 == op.HW {
 				return nil
 			}

@@ -15,12 +15,12 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/harness/target/rabbitmq"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
-func payload(value int64) string { return string(wire.EncodePayload(value, 0)) }
+func encoded(value int64) string { return string(payload.Encode(value, 0)) }
 
 // invoke executes one operation with a new client, and returns it with Type set to ok, fail or
 // info.
@@ -52,7 +52,7 @@ func TestPublishResponseClassification(t *testing.T) {
 		"ack":  {histories.OK, func(sc *serverConn) { sc.writeMethod(basicAck + firstDeliveryTag + "\x00") }},
 		"nack": {histories.Info, func(sc *serverConn) { sc.writeMethod(basicNack + firstDeliveryTag + "\x00") }},
 		"return": {histories.Fail, func(sc *serverConn) {
-			sc.writeContent(basicReturn+"\x01\x38\x08NO_ROUTE\x00\x00", -1, payload(7))
+			sc.writeContent(basicReturn+"\x01\x38\x08NO_ROUTE\x00\x00", -1, encoded(7))
 			sc.writeMethod(basicAck + firstDeliveryTag + "\x00")
 		}},
 		"channel error": {histories.Info, func(sc *serverConn) { sc.writeMethod(channelClose + "\x02\x1d\x00" + basicPublish) }},
@@ -67,7 +67,7 @@ func TestPublishResponseClassification(t *testing.T) {
 // The node starts every consumer at offset 5. That counts as a skip only if the requested offset is
 // known to have existed.
 func TestPollBeyondEndIsNotReportedAsSkip(t *testing.T) {
-	s, dial := newFakeCluster(t, []string{"0 leader 1 6"}, deliverMessagesFrom(5, payload(7)))
+	s, dial := newFakeCluster(t, []string{"0 leader 1 6"}, deliverMessagesFrom(5, encoded(7)))
 	c, err := s.Open(t.Context(), 0, dial)
 	require.NoError(t, err)
 	defer c.Close()
@@ -108,9 +108,9 @@ func TestGetResponseClassification(t *testing.T) {
 		value, seq int64
 		handle     func(sc *serverConn)
 	}{
-		"message":     {histories.OK, 7, 0, message("\x00", payload(7))},
-		"redelivered": {histories.OK, 7, 2, message("\x01", payload(7))},
-		"damaged":     {histories.OK, -2, 0, message("\x00", "6"+payload(7)[1:])},
+		"message":     {histories.OK, 7, 0, message("\x00", encoded(7))},
+		"redelivered": {histories.OK, 7, 2, message("\x01", encoded(7))},
+		"damaged":     {histories.OK, -2, 0, message("\x00", "6"+encoded(7)[1:])},
 		"empty":       {histories.OK, histories.Unset, 0, func(sc *serverConn) { sc.writeMethod(basicGetEmpty + "\x00") }},
 		"crash":       {histories.Fail, histories.Unset, 0, func(sc *serverConn) { _ = sc.Close() }},
 	} {
@@ -122,11 +122,11 @@ func TestGetResponseClassification(t *testing.T) {
 func TestFinalReadReachesLeaderEndOffset(t *testing.T) {
 	op := histories.New(histories.Invoke, 0, histories.Final)
 	op.From = 0
-	got := invoke(t.Context(), t, op, []string{"0 leader 1 1", "0 leader 2 2", ""}, deliverMessages(payload(7), payload(8), payload(9)))
+	got := invoke(t.Context(), t, op, []string{"0 leader 1 1", "0 leader 2 2", ""}, deliverMessages(encoded(7), encoded(8), encoded(9)))
 	require.Equal(t, []any{histories.OK, "n2", int64(2)}, []any{got.Type, got.Node, got.HW})
 	require.Equal(t, []histories.Message{{Offset: 0, Value: 7}, {Offset: 1, Value: 8}}, got.Msgs)
 
-	closeEarly := func(sc *serverConn) { deliverMessages(payload(7))(sc); _ = sc.Close() }
+	closeEarly := func(sc *serverConn) { deliverMessages(encoded(7))(sc); _ = sc.Close() }
 	require.NotEqual(t, histories.OK, invoke(t.Context(), t, op, []string{"0 leader 1 2"}, closeEarly).Type)
 	require.NotEqual(t, histories.OK, invoke(t.Context(), t, op, []string{"0 follower 1 0"}, nil).Type)
 }
@@ -136,7 +136,7 @@ func TestPollWithoutOffsetStartsAtBeginning(t *testing.T) {
 	requests := make(chan string, 1)
 	got := invoke(t.Context(), t, histories.New(histories.Invoke, 0, histories.Poll), []string{"0 leader 1 1"}, func(sc *serverConn) {
 		requests <- sc.requestArgs
-		deliverMessages(payload(7))(sc)
+		deliverMessages(encoded(7))(sc)
 	})
 	require.Equal(t, histories.OK, got.Type)
 	require.Contains(t, <-requests, "x-stream-offsetl"+encodeUint64(0))
@@ -237,7 +237,7 @@ func TestPollWaitsLongerForSlowNode(t *testing.T) {
 	op.From = 0
 	got := invoke(t.Context(), t, op, []string{"0 leader 1 1"}, func(sc *serverConn) {
 		sc.sendDelay = 200 * time.Millisecond
-		deliverMessages(payload(7))(sc)
+		deliverMessages(encoded(7))(sc)
 		sc.sendDelay = 0
 	})
 	require.Len(t, got.Msgs, 1)

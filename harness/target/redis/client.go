@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // The maximum number of messages per poll, and per request of a final read or replica scan. A final
@@ -84,7 +85,7 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 			args = []any{"EVAL", addScript, 1, list}
 		}
 		for _, value := range op.Sent() {
-			args = append(args, wire.EncodePayload(value, op.Bytes))
+			args = append(args, payload.Encode(value, op.Bytes))
 		}
 		if r, err = c.conn.do(ctx, args...); err == nil && op.F == histories.Send {
 			op.StoredAt(r.number - int64(len(op.Sent())))
@@ -92,9 +93,9 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 	case histories.Dequeue:
 		return c.dequeue(ctx, op, list)
 	case histories.Put:
-		_, err = c.conn.do(ctx, "SET", register, wire.EncodePayload(op.Value, 0))
+		_, err = c.conn.do(ctx, "SET", register, payload.Encode(op.Value, 0))
 	case histories.CAS:
-		if r, err = c.conn.do(ctx, "EVAL", casScript, 1, register, wire.EncodePayload(op.From, 0), wire.EncodePayload(op.Value, 0)); err == nil && r.number == 0 {
+		if r, err = c.conn.do(ctx, "EVAL", casScript, 1, register, payload.Encode(op.From, 0), payload.Encode(op.Value, 0)); err == nil && r.number == 0 {
 			return wire.NotApplied(errCASMismatch)
 		}
 	default:
@@ -138,7 +139,7 @@ func valueOf(r reply) int64 {
 	if r.text == nil {
 		return histories.Unset
 	}
-	return wire.DecodePayload(r.text)
+	return payload.Decode(r.text)
 }
 
 // awaitDurability waits until the last write is replicated and fsynced as the wait and waitaof
@@ -180,7 +181,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, list string, limit 
 	}
 	op.HW = r.list[0].number
 	for i, item := range r.list[1].list {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: wire.DecodePayload(item.text)})
+		op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: payload.Decode(item.text)})
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // In stream mode, a partition is a stream with one consumer group. The message at offset n has the
@@ -42,7 +42,7 @@ func (c *client) readStream(ctx context.Context, op *histories.Op, key string, l
 		if err != nil {
 			return err
 		}
-		op.Msgs = append(op.Msgs, histories.Message{Offset: n - 1, Value: wire.DecodePayload(entry.list[1].list[1].text)})
+		op.Msgs = append(op.Msgs, histories.Message{Offset: n - 1, Value: payload.Decode(entry.list[1].list[1].text)})
 	}
 	if op.F != histories.Poll || op.HW == 0 {
 		return nil

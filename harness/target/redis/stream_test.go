@@ -8,9 +8,9 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/internal/targettest"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/harness/target/redis"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // The stream has 5 messages, and its consumer group has read 3.
@@ -32,7 +32,7 @@ func TestPollChecksConsumerGroupLag(t *testing.T) {
 				return "*-1"
 			}
 			return strings.Join([]string{
-				"*3", ":5", "*1", "*2", "+0-1", "*2", "+v", bulkString(string(wire.EncodePayload(7, 0))),
+				"*3", ":5", "*1", "*2", "+0-1", "*2", "+v", bulkString(string(payload.Encode(7, 0))),
 				"*4", "+last-delivered-id", "+0-3", "+lag", c.lag,
 			}, "\r\n")
 		})

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // pullBatchSize is the maximum number of messages that a broker returns per pull by default.
@@ -97,11 +97,11 @@ func (c *client) call(ctx context.Context, node string, req command) (*command, 
 }
 
 func (c *client) send(ctx context.Context, q queue, op *histories.Op) error {
-	request := remoting.Send(q.topic, q.id, wire.EncodePayload(op.Value, op.Bytes))
+	request := remoting.Send(q.topic, q.id, payload.Encode(op.Value, op.Bytes))
 	if len(op.Msgs) > 0 {
 		var bodies [][]byte
 		for _, value := range op.Sent() {
-			bodies = append(bodies, wire.EncodePayload(value, op.Bytes))
+			bodies = append(bodies, payload.Encode(value, op.Bytes))
 		}
 		request = remoting.SendBatch(q.topic, q.id, bodies)
 	}

@@ -7,14 +7,14 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // This file encodes and decodes messages, as MessageDecoder.java does.
 
 // invalidValue is the value of a message that is corrupt, or that assay did not send.
-const invalidValue = wire.CorruptValue
+const invalidValue = payload.Corrupt
 
 // decodeBody returns the value in the body of a message. A topic may also hold the messages of an older
 // assay, whose bodies are the value in decimal, padded with spaces.
@@ -22,7 +22,7 @@ func decodeBody(body []byte) int64 {
 	if value, err := strconv.ParseInt(string(bytes.TrimRight(body, " ")), 10, 64); err == nil {
 		return value
 	}
-	return wire.DecodePayload(body)
+	return payload.Decode(body)
 }
 
 // Byte positions of the fields in a stored message. "Born" refers to the producer, and "store" to

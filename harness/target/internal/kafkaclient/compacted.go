@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/kafkacodec"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // Compacted is a client for a compacted topic, in which keys repeat and offsets have gaps.
@@ -100,7 +100,7 @@ const keyWriteFormat = "%d %d %t"
 
 func (w keyWrite) record() kmsg.Record {
 	header := fmt.Appendf(nil, keyWriteFormat+" ", w.key, w.value, w.tombstone)
-	header = append(header, wire.EncodePayload(w.value, 0)...) // the disks recognize this form
+	header = append(header, payload.Encode(w.value, 0)...) // the disks recognize this form
 	r := kmsg.Record{
 		Key:     fmt.Appendf(nil, "key-%d", w.key),
 		Headers: []kmsg.Header{{Key: clientID, Value: header}},

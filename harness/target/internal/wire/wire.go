@@ -1,17 +1,14 @@
-// Package wire provides context-aware connections, and payloads in which corruption is detectable,
-// for the targets' clients. It is protocol-independent and never retries.
+// Package wire provides context-aware connections for the targets' clients. It is
+// protocol-independent and never retries.
 package wire
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"hash/crc32"
 	"net"
-	"strconv"
 
 	"github.com/assay-project/assay/harness"
 )
@@ -39,28 +36,6 @@ func (c *Conn) Exchange(ctx context.Context, roundTrip func() error) error {
 
 // NotApplied marks err as a definite failure: the operation has not taken effect, and never will.
 func NotApplied(err error) error { return fmt.Errorf("%w: %w", harness.ErrNotApplied, err) }
-
-// CorruptValue is the decoded value of a payload that EncodePayload did not produce. Checkers
-// report it as a phantom.
-const CorruptValue = -2
-
-// EncodePayload encodes a value as text: the number, its checksum, and dots as padding up to size
-// bytes.
-func EncodePayload(value, size int64) []byte {
-	text := strconv.AppendInt(nil, value, 10)
-	text = fmt.Appendf(text, " %08x", crc32.ChecksumIEEE(text))
-	return append(text, bytes.Repeat([]byte{'.'}, max(0, int(size)-len(text)))...)
-}
-
-// DecodePayload returns the value in a payload, or CorruptValue.
-func DecodePayload(payload []byte) int64 {
-	number, _, _ := bytes.Cut(payload, []byte{' '})
-	value, err := strconv.ParseInt(string(number), 10, 64)
-	if err != nil || value < 0 || !bytes.Equal(payload, EncodePayload(value, int64(len(payload)))) {
-		return CorruptValue
-	}
-	return value
-}
 
 // VerifyChainOnly returns a VerifyConnection callback that verifies the server's certificate chain,
 // but not its host name.
