@@ -54,9 +54,9 @@ func (r *run) recordGroups(ctx context.Context) error {
 		return nil
 	}
 	for i, members := range g.Groups() {
-		states, err := States(ctx, g, i, members)
+		states, err := r.awaitFirstLeader(ctx, g, i, members)
 		if err != nil {
-			return fmt.Errorf("asking for the leader of group %d: %w", i, err)
+			return err
 		}
 		leader, ok := LeaderOf(states)
 		var names []string

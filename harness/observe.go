@@ -2,12 +2,14 @@ package harness
 
 import (
 	"context"
+	"slices"
 
 	"github.com/assay-project/assay/histories"
 )
 
 // PartitionObserver is a cluster whose partitions can be observed from outside. A target's admin client
-// may implement it. The harness calls it in all environments that run in real time.
+// may implement it. The harness calls it in all environments that run in real time. Without it, the
+// harness samples only the leaders, from Groups.
 type PartitionObserver interface {
 	// ObservePartitions returns each node's view of the run's partitions. It must query the nodes
 	// in parallel and without caching, skip the unresponsive ones that Silent(ctx) lists, and
@@ -22,4 +24,51 @@ type PartitionObserver interface {
 type SettingsObserver interface {
 	// ObserveSettings is called once before the load, when the topics exist.
 	ObserveSettings(ctx context.Context) []histories.EffectiveSetting
+}
+
+// leaderObserver derives the leader of each partition from the states of its replication group.
+type leaderObserver struct {
+	groups     Groups
+	partitions func() []int32
+}
+
+// ObservePartitions implements PartitionObserver.
+func (o leaderObserver) ObservePartitions(ctx context.Context) (all []histories.Observation) {
+	groups, partitions := o.groups.Groups(), o.partitions()
+	for group, members := range groups {
+		responsive := slices.DeleteFunc(slices.Clone(members), func(n NodeID) bool { return slices.Contains(Silent(ctx), n) })
+		states, err := States(ctx, o.groups, group, responsive)
+		if err != nil {
+			continue // the recovery reports it
+		}
+		observation := observationOf(states)
+		for _, part := range partitions {
+			if histories.GroupOf(part, len(groups)) == group {
+				observation.Part = part
+				all = append(all, observation)
+			}
+		}
+	}
+	return all
+}
+
+// observationOf lists deposed leaders in Logs, with an unknown log end. Without epochs, it cannot tell
+// which of several leaders is the current one.
+func observationOf(states []NodeState) (o histories.Observation) {
+	leader, _ := LeaderOf(states)
+	isAmbiguous := false
+	for _, s := range states {
+		if s.Up && s.Role == RoleLeader && s.Node != leader.Node {
+			o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(s.Node), AtLeast: true, Leads: true})
+			isAmbiguous = isAmbiguous || s.Epoch == leader.Epoch
+		}
+	}
+	if isAmbiguous {
+		return histories.Observation{}
+	}
+	o.Leader = string(leader.Node)
+	if leader.Epoch != 0 {
+		o.Epoch = &leader.Epoch
+	}
+	return o
 }

@@ -59,6 +59,9 @@ func (r *run) awaitHealthy(ctx context.Context, m *healthMonitor) error {
 	if err != nil || r.interrupted(ctx) {
 		return err
 	}
+	if err := r.checkCatchUpIsReported(m); err != nil {
+		return err
+	}
 	first := !r.result.Recovered
 	for _, p := range m.problems {
 		if err := r.recordNote(p.toNote()); err != nil {

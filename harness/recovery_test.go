@@ -47,7 +47,7 @@ func TestFailedRecoveryIsRecorded(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := fakecluster.New(fakecluster.Options{Unwell: overrideState}, 3)
+			c := fakecluster.New(fakecluster.Options{Unwell: afterStart(overrideState)}, 3)
 			r := run(t.Context(), t, c, "none", func(x *harness.Test) { x.Recovery = 7 * time.Second })
 			require.NoError(t, r.err)
 			require.False(t, r.ex.Recovered)

@@ -61,6 +61,7 @@ type run struct {
 	actors        *actorGroup         // nil: the workload has none
 	sampler       *sampler            // nil: the cluster is not observed
 	functions     map[string]Function // the workload's functions, by name
+	sawCatchUp    bool                // the target has reported a follower as caught up
 	startupFailed bool                // starting the cluster or setting it up returned an error
 }
 

@@ -42,15 +42,32 @@ type sampler struct {
 // newSampler returns nil if the cluster should not be sampled. Simulations are never sampled,
 // because the extra requests would change the run that a seed produces.
 func newSampler(t *Test) *sampler {
-	observer, ok := Can[PartitionObserver](t.Cluster)
-	if _, simulated := Can[Simulator](t.Cluster); !ok || simulated {
+	if _, simulated := Can[Simulator](t.Cluster); simulated {
 		return nil
 	}
 	_, external := Can[Witness](t.Cluster)
-	return &sampler{
-		observer: observer, recorder: t.Recorder, externalCluster: external, wake: make(chan struct{}, 1),
+	s := &sampler{
+		recorder: t.Recorder, externalCluster: external, wake: make(chan struct{}, 1),
 		filter: newSampleFilter(), faults: make(map[int][]NodeID), used: make(map[int32]bool),
 	}
+	observer, observes := Can[PartitionObserver](t.Cluster)
+	groups, hasGroups := Can[Groups](t.Cluster)
+	_, leadsByPartition := Can[Partitioned](t.Cluster)
+	switch {
+	case observes:
+		s.observer = observer
+	case hasGroups && !leadsByPartition && !external:
+		s.observer = leaderObserver{groups, s.usedPartitions}
+	default:
+		return nil
+	}
+	return s
+}
+
+func (s *sampler) usedPartitions() []int32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.used))
 }
 
 // recordSettings records the effective settings, if the cluster knows them.
