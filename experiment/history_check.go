@@ -97,6 +97,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	if err != nil {
 		return nil, err
 	}
+	input.Promise = input.Promise.WithCopies(run.Events.Groups())
 	input.History, input.NodeEvents, input.Err, input.Interrupted = run, run.Nodes, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)

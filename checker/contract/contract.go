@@ -20,7 +20,7 @@ type Promise struct {
 	// mod Groups.
 	Groups int
 	// Copies is the number of replicas, including the leader, that have a message when it is
-	// acknowledged with ok. Both 0 and 1 mean only the leader.
+	// acknowledged with ok. 1 means only the leader. If it is 0, it follows from Acked or Permitted.
 	Copies int
 	// Acked says on how many disks a message is at that time. With fewer, the acknowledgement is an
 	// early-ack. If it is nil, it is derived from Permitted: see WhenAcked. A target that sets it must

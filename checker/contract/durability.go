@@ -47,6 +47,20 @@ func (p Promise) WhenAcked(members []string) (copies int, d Durability) {
 	return max(1, copies, p.Copies, d.Written, d.Synced), d
 }
 
+// WithCopies returns p with Copies derived from Acked or Permitted, unless it is set. groups lists the
+// members of each replication group.
+func (p Promise) WithCopies(groups map[int][]string) Promise {
+	if p.Copies != 0 || p.Acked != nil && p.Acked.Auxiliary {
+		return p
+	}
+	derived := p
+	for _, members := range groups {
+		copies, _ := p.WhenAcked(members)
+		derived.Copies = min(copies, cmp.Or(derived.Copies, copies))
+	}
+	return derived
+}
+
 // statedByRules evaluates the exemptions for synthetic faults. A rule that was written only for the
 // facts of real runs may panic on those, and then states nothing.
 func (p Promise) statedByRules(members []string) (copies int, d Durability) {

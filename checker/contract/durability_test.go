@@ -34,3 +34,12 @@ func TestWhenAckedFollowsFromTheRules(t *testing.T) {
 		require.Equal(t, []int{tt.copies, tt.synced, tt.synced}, []int{copies, d.Written, d.Synced}, name)
 	}
 }
+
+func TestCopiesNeedNotBeStatedTwice(t *testing.T) {
+	groups := map[int][]string{0: {"n1", "n2", "n3", "n4", "n5"}, 1: {"n1", "n2", "n3"}}
+	majority := contract.Majority(contract.Flushed)
+	require.Equal(t, 2, contract.Promise{Permitted: majority}.WithCopies(groups).Copies, "the smallest group")
+	require.Equal(t, 3, contract.Promise{Acked: new(contract.Cached.On(3))}.WithCopies(groups).Copies)
+	require.Equal(t, 1, contract.Promise{Copies: 1, Permitted: majority}.WithCopies(groups).Copies)
+	require.Zero(t, contract.Promise{Permitted: majority}.WithCopies(nil).Copies)
+}
