@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/harness/target/redis"
 	"github.com/assay-project/assay/harness/target/rocketmq"
 	"github.com/assay-project/assay/harness/target/targetfile"
+	"github.com/assay-project/assay/systems/internal/ownclient"
 )
 
 // protocols returns the clients that target files can use.
@@ -20,6 +21,8 @@ func protocols() targetfile.Protocols {
 	// starts.
 	remoting.Modes = slices.DeleteFunc(remoting.Modes, func(m target.Mode) bool { return m.Name == "controller" })
 	return targetfile.Protocols{
+		targetfile.AnyProtocol: ownclient.Unknown(),
+
 		"amqp": {Target: rabbitmq.Compatible(), Port: "amqp"},
 		"etcd": {Target: etcd.Target(), Options: []string{"consistency"}},
 		"kafka": {

@@ -191,6 +191,9 @@ func (s *System) PortsOf(n harness.NodeID) []Port {
 	return s.Ports
 }
 
+// ErrNeverReady is returned (wrapped) by System.Ready to end the wait for the cluster.
+var ErrNeverReady = errors.New("the cluster did not become ready")
+
 // Await waits until the system is ready, checking once per poll interval. Its error includes the
 // last error from Ready that was not caused by ctx being done.
 func (s *System) Await(ctx context.Context, poll time.Duration) error {
@@ -208,8 +211,8 @@ func (s *System) Await(ctx context.Context, poll time.Duration) error {
 	var lastErr error
 	for {
 		err := s.Ready(ctx)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, ErrNeverReady) {
+			return err
 		}
 		// A connection may see the deadline a moment before ctx does.
 		deadline, hasDeadline := ctx.Deadline()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/usage"
 )
 
@@ -56,7 +57,8 @@ type Target struct {
 	// other is rejected before the run. If Functions is nil, no workload is rejected.
 	Functions []string
 	// NoScans means that clients cannot read the log of an individual replica. The run then skips
-	// its replica scans, which read and compare the replicas' logs.
+	// its replica scans, which read and compare the replicas' logs. It is implied if Functions has
+	// send but not scan.
 	NoScans bool
 	// Partial reports whether each member of a replication group stores only some of the group's
 	// partitions in a configuration. If so, replica scans are skipped. If Partial is nil, every
@@ -178,7 +180,11 @@ type Config struct {
 }
 
 // Scans reports whether the replicas of a configuration are scanned at the end of a run.
-func (t *Target) Scans(c Config) bool { return !t.NoScans && (t.Partial == nil || !t.Partial(c)) }
+func (t *Target) Scans(c Config) bool {
+	functions := t.FunctionsIn(c.Mode)
+	lacksScan := slices.Contains(functions, histories.Send) && !slices.Contains(functions, histories.Scan)
+	return !t.NoScans && !lacksScan && (t.Partial == nil || !t.Partial(c))
+}
 
 // CheckMode returns an error, with the valid modes, if the target has no mode of that name.
 func (t *Target) CheckMode(name string) error {

@@ -62,6 +62,7 @@ var layers = []layer{
 	{root: "internal/usertemplate", allowed: nil, reason: "it only expands templates"},
 	{root: "internal/wallclock", allowed: nil, reason: "it only shifts clocks"},
 	{root: "internal/earlyack", allowed: nil, reason: "it only defines terms"},
+	{root: "internal/payload", allowed: nil, reason: "it only encodes values"},
 	{root: "internal/serverlog", allowed: nil, reason: "it only reads log lines"},
 	{root: "internal/proctree", allowed: []string{"internal/osproc"}, reason: "it only signals processes"},
 	{root: "internal/rows", allowed: nil, reason: "it only stores numbers"},
@@ -110,6 +111,7 @@ var layers = []layer{
 	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/disktrace", "internal/eventlog", "internal/filelock", "internal/markup", "internal/memory", "internal/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
 	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness/cluster/docker", "histories", "=report", "internal/owner", "internal/reprocmd"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
+	{root: "systems/internal/ownclient", allowed: []string{"checker/contract", "=harness", "=harness/target", "harness/target/targetfile", "histories"}, reason: "a target must not depend on an environment"},
 	{root: "systems", allowed: []string{"=experiment", "=harness", "harness/target", "workloads"}, reason: "it only lists targets and workloads", thirdParty: true},
 	{root: "cmd", allowed: []string{"cli", "systems"}, reason: "a main package only calls cli", thirdParty: true},
 	{root: "ci/bench/large", allowed: []string{"=harness", "histories"}, reason: "it rewrites the files of a run, and times the binary"},
@@ -195,7 +197,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/payload", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}

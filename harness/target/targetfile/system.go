@@ -20,6 +20,9 @@ import (
 // configDir holds the rendered files in a container.
 const configDir = "/etc/assay"
 
+// customReadyTimeout is how long listening nodes may take to serve a user's own client.
+const customReadyTimeout = 30 * time.Second
+
 // cluster is one cluster created from a target file.
 type cluster struct {
 	*definition
@@ -29,6 +32,8 @@ type cluster struct {
 	// brokers are the nodes that are not auxiliary.
 	brokers []harness.NodeID
 	secret  string
+	// listeningSince is when every node first passed the file's readiness check.
+	listeningSince time.Time
 }
 
 // newSystem describes a cluster whose nodes run as processes or containers, depending on what the
@@ -197,7 +202,15 @@ func (c *cluster) ready(ctx context.Context, base *target.System) error {
 	if base.Ready == nil {
 		return nil
 	}
-	return base.Ready(ctx)
+	if c.listeningSince.IsZero() {
+		c.listeningSince = time.Now()
+	}
+	err := base.Ready(ctx)
+	timeout := max(customReadyTimeout, c.startTimeout)
+	if err != nil && c.protocol.Custom && time.Since(c.listeningSince) > timeout {
+		return fmt.Errorf("%w within %v of listening (ready.timeout allows more): %w", target.ErrNeverReady, timeout, err)
+	}
+	return err
 }
 
 func (c *cluster) probe(ctx context.Context, id harness.NodeID) error {

@@ -33,10 +33,17 @@ type Protocol struct {
 	Options []string // the target's options that take effect through its clients
 	// LeaderResponds means that clients write to the leader itself. Otherwise any node may forward a write.
 	LeaderResponds bool
+	// Custom means that a user wrote the client. A file must then give the port named "client", and a run
+	// does not wait long for a cluster whose nodes listen, but which that client does not find ready.
+	Custom bool
 }
 
 // Protocols maps the values of a file's protocol key to their clients.
 type Protocols map[string]Protocol
+
+// AnyProtocol is the key of the entry that stands in for an unknown protocol, in a file that was saved
+// with a run.
+const AnyProtocol = "*"
 
 // definition is a validated file.
 type definition struct {
@@ -58,7 +65,7 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 	if d.file, err = yamlfile.Decode[file](d.source); err != nil {
 		return nil, fmt.Errorf("%w (see docs/target-file.md)", err)
 	}
-	if err = d.chooseProtocol(p); err != nil {
+	if err = d.chooseProtocol(p, !verify); err != nil {
 		return nil, err
 	}
 	if err = cmp.Or(d.readCluster(), d.checkVersion(), d.readOptions()); err != nil {
@@ -84,9 +91,18 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-func (d *definition) chooseProtocol(all Protocols) error {
-	if d.protocol = all[d.Protocol.text]; d.protocol.Target == nil {
-		return d.Protocol.unknownValueError("protocol", sortedKeys(all))
+func (d *definition) chooseProtocol(all Protocols, isSaved bool) error {
+	known := slices.DeleteFunc(sortedKeys(all), func(name string) bool { return name == AnyProtocol })
+	switch {
+	case slices.Contains(known, d.Protocol.text):
+		d.protocol = all[d.Protocol.text]
+	case isSaved && d.Protocol.text != "" && all[AnyProtocol].Target != nil:
+		d.protocol = all[AnyProtocol]
+	default:
+		return fmt.Errorf("%w; a Go test or program can add its own (docs/new-target.md)", d.Protocol.unknownValueError("protocol", known))
+	}
+	if _, hasPort := d.Broker.Ports[portClient]; d.protocol.Custom && !hasPort {
+		return d.Protocol.errorf("protocol %s has no default port: add `ports: {client: NUMBER}`", d.Protocol.text)
 	}
 	var names []string
 	for _, m := range d.protocol.Target.Modes {

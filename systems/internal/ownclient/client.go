@@ -1,0 +1,147 @@
+package ownclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/payload"
+)
+
+var errCASMismatch = errors.New("the register has a different value")
+
+// cluster is the state that the clients of one run share.
+type cluster struct {
+	Protocol
+	nodes []harness.NodeID
+	place target.Place
+
+	opened     atomic.Int64 // counts the clients, to spread them over the nodes
+	lastWriter atomic.Int64 // the index of the node that last acknowledged a write
+}
+
+func newSessions[M any](c *cluster, connect Connector[M], dial target.DialFunc) []session[M] {
+	all := make([]session[M], len(c.nodes))
+	for i, n := range c.nodes {
+		all[i] = session[M]{connect: connect, addr: c.place.Addr(n, portClient), dial: dial}
+	}
+	return all
+}
+
+// open implements target.System.Open.
+func (c *cluster) open(_ context.Context, _ int, dial target.DialFunc) (harness.Client, error) {
+	first := int(c.opened.Add(1)) % len(c.nodes)
+	return &client{
+		cluster: c, logs: newSessions(c, c.Log, dial), registers: newSessions(c, c.Register, dial),
+		writeNode: first, readNode: first,
+	}, nil
+}
+
+// client executes the operations of one process. It stays with a node until that node fails a request.
+// Reads and writes choose separately, so a follower or a deposed leader that serves reads keeps getting them.
+type client struct {
+	*cluster
+	logs                []session[Log] // by node, like registers
+	registers           []session[Register]
+	writeNode, readNode int  // indexes into nodes
+	hasFailed           bool // the last request did
+}
+
+// Close implements harness.Client.
+func (c *client) Close() error {
+	for i := range c.nodes {
+		c.logs[i].close()
+		c.registers[i].close()
+	}
+	return nil
+}
+
+// Invoke implements harness.Client. It asks the node that op names, or else each node that refuses op once.
+func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
+	if op.Node != "" {
+		node := slices.Index(c.nodes, harness.NodeID(op.Node))
+		if node < 0 {
+			return op, notApplied(fmt.Errorf("unknown node %q (want one of %v)", op.Node, c.nodes))
+		}
+		return c.invokeOn(ctx, node, op)
+	}
+	node := &c.writeNode
+	if isRead(&op) {
+		node = &c.readNode
+	}
+	// A final read must be current even if other reads may be stale. The probe writes precede it.
+	if isFinal := op.F == histories.Final || op.F == histories.Get && op.From == 0; isFinal && !c.hasFailed {
+		*node = int(c.lastWriter.Load())
+	}
+	for attempts := 1; ; attempts++ {
+		done, err := c.invokeOn(ctx, *node, op)
+		if c.hasFailed = err != nil && !errors.Is(err, errCASMismatch); !c.hasFailed {
+			return done, err
+		}
+		*node = (*node + 1) % len(c.nodes)
+		if !errors.Is(err, harness.ErrNotApplied) || attempts == len(c.nodes) || ctx.Err() != nil {
+			return done, err
+		}
+	}
+}
+
+func isRead(op *histories.Op) bool {
+	return op.F == histories.Poll || op.F == histories.Final || op.F == histories.Get
+}
+
+// invokeOn sends op to one node.
+func (c *client) invokeOn(ctx context.Context, node int, op histories.Op) (_ histories.Op, err error) {
+	op.Node = string(c.nodes[node])
+	switch op.F {
+	case histories.Send, histories.Poll, histories.Final:
+		err = c.logs[node].call(ctx, func(log Log) error { return invokeLog(ctx, log, &op) })
+	case histories.Get, histories.Put, histories.CAS:
+		err = c.registers[node].call(ctx, func(register Register) error { return invokeRegister(ctx, register, &op) })
+	default:
+		err = notApplied(fmt.Errorf("unknown operation %q", op.F))
+	}
+	if err == nil && !isRead(&op) {
+		c.lastWriter.Store(int64(node))
+	}
+	return op, err
+}
+
+func invokeLog(ctx context.Context, log Log, op *histories.Op) error {
+	if op.F == histories.Send {
+		offset, err := log.Append(ctx, int(op.Part), string(payload.Encode(op.Value, op.Bytes)))
+		op.StoredAt(offset)
+		return err
+	}
+	entries, end, err := log.Read(ctx, int(op.Part), op.From)
+	op.HW = end
+	for _, e := range entries {
+		op.Msgs = append(op.Msgs, histories.Message{Offset: e.Offset, Value: payload.Decode([]byte(e.Payload))})
+	}
+	return err
+}
+
+func invokeRegister(ctx context.Context, register Register, op *histories.Op) error {
+	key, value := "r"+strconv.FormatInt(op.Key, 10), string(payload.Encode(op.Value, 0))
+	switch op.F {
+	case histories.Put:
+		return register.Put(ctx, key, value)
+	case histories.CAS:
+		swapped, err := register.CompareAndSet(ctx, key, string(payload.Encode(op.From, 0)), value)
+		if err == nil && !swapped {
+			return notApplied(errCASMismatch)
+		}
+		return err
+	}
+	got, err := register.Get(ctx, key)
+	op.Value = histories.Unset
+	if got != "" {
+		op.Value = payload.Decode([]byte(got))
+	}
+	return err
+}

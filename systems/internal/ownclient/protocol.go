@@ -1,0 +1,123 @@
+// Package ownclient builds the clients of a target from a user's connections to single nodes. It selects
+// nodes, classifies errors, encodes payloads and derives the cluster's health. A target file supplies
+// the nodes and the guarantee. Package systems has the interfaces that users implement.
+package ownclient
+
+import (
+	"context"
+	"errors"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/targetfile"
+	"github.com/assay-project/assay/histories"
+)
+
+const (
+	portClient = "client"
+
+	optReads          = "reads"
+	readsLinearizable = "linearizable"
+	readsStale        = "stale"
+)
+
+// Connector connects to one node. It returns the methods of the connection, and the connection itself,
+// which may be an io.Closer.
+type Connector[M any] func(ctx context.Context, addr string, dial target.DialFunc) (methods M, conn any, err error)
+
+// Log has the methods of a systems.LogConn.
+type Log struct {
+	Append func(ctx context.Context, partition int, payload string) (offset int64, err error)
+	Read   func(ctx context.Context, partition int, from int64) (entries []Entry, end int64, err error)
+}
+
+// Entry is a systems.Entry.
+type Entry struct {
+	Offset  int64
+	Payload string
+}
+
+// Register has the methods of a systems.CASRegisterConn. CompareAndSet is nil without Protocol.HasCAS.
+type Register struct {
+	Get           func(ctx context.Context, key string) (string, error)
+	Put           func(ctx context.Context, key, value string) error
+	CompareAndSet func(ctx context.Context, key, old, value string) (swapped bool, err error)
+}
+
+// StatusFunc is the method of a systems.StatusConn.
+type StatusFunc func(context.Context) (Status, error)
+
+// Status is a systems.Status.
+type Status struct {
+	Leader  bool
+	Term    int64
+	Applied int64
+}
+
+// Protocol is what a server supports. Each connector may be nil.
+type Protocol struct {
+	Log      Connector[Log]
+	Register Connector[Register]
+	HasCAS   bool
+	Status   Connector[StatusFunc]
+}
+
+// ForTargetFiles returns the protocol in the form that target files use.
+func (p Protocol) ForTargetFiles() targetfile.Protocol {
+	functions := []string{} // nil would allow every workload
+	if p.Log != nil {
+		functions = append(functions, histories.Send, histories.Poll, histories.Final)
+	}
+	if p.Register != nil {
+		functions = append(functions, histories.Get, histories.Put)
+	}
+	if p.HasCAS {
+		functions = append(functions, histories.CAS)
+	}
+	return forTargetFiles(functions, p.newSystem)
+}
+
+// Unknown stands in for a protocol of another program. It can check a stored run, but cannot start one.
+func Unknown() targetfile.Protocol {
+	return forTargetFiles(nil, func(target.Config, target.Place) (*target.System, error) {
+		return nil, errors.New("this program has no client for the file's protocol: use the test or program that made the run")
+	})
+}
+
+func forTargetFiles(functions []string, newSystem func(target.Config, target.Place) (*target.System, error)) targetfile.Protocol {
+	t := &target.Target{
+		Name:  "custom",
+		Modes: []target.Mode{{Name: "custom", Doc: "a Go program supplies the client", Sizes: []int{3, 3, 3, 5}}},
+		Options: []harness.Option{{
+			Name: optReads, Default: readsLinearizable, Values: []string{readsLinearizable, readsStale},
+			Doc: "whether a node that serves a read must have every acknowledged write",
+		}},
+		Functions: functions,
+		Only:      map[string]string{"batch": "1"},
+		NoScans:   true,
+		New:       newSystem,
+		Promise: func(c target.Config) (contract.Promise, error) {
+			isLinearizable := c.Options[optReads] == readsLinearizable
+			return contract.Promise{Groups: 1, LinearReads: func(contract.Facts) bool { return isLinearizable }}, nil
+		},
+	}
+	return targetfile.Protocol{Target: t, Options: []string{optReads}, Custom: true}
+}
+
+func (p Protocol) newSystem(config target.Config, place target.Place) (*target.System, error) {
+	if p.Log == nil && p.Register == nil {
+		return nil, errors.New("its protocol has neither a log nor a register: pass systems.WithLog or systems.WithRegister")
+	}
+	c := &cluster{Protocol: p, nodes: target.NodeNames(config.Nodes), place: place}
+	s := &target.System{
+		Nodes: c.nodes,
+		Ports: []target.Port{{Name: portClient, Number: 1}}, // the file replaces it
+		Open:  c.open,
+		Ready: c.ready,
+	}
+	if p.Status != nil {
+		s.Operator = admin{c}
+	}
+	return s, nil
+}

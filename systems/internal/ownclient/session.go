@@ -1,0 +1,163 @@
+package ownclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+// errBypassedDial is returned when a request succeeds although nothing was sent through dial.
+var errBypassedDial = errors.New("the client sent nothing through the dial function that it was given, so no fault could affect it")
+
+// session is a user's connection to one node. It connects on demand, and again after an error. One
+// goroutine uses it.
+type session[M any] struct {
+	connect Connector[M]
+	addr    string
+	dial    target.DialFunc
+
+	sockets *sockets // nil while it is not connected
+	methods M
+	conn    any
+}
+
+// call runs one request. Its error wraps harness.ErrNotApplied only if the request can have no effect.
+func (s *session[M]) call(ctx context.Context, request func(M) error) error {
+	if s.sockets == nil {
+		s.sockets = &sockets{addr: s.addr, dialNode: s.dial, open: make(map[*socket]bool)}
+		err := s.interruptible(ctx, func() (err error) {
+			s.methods, s.conn, err = s.connect(ctx, s.addr, s.sockets.dial)
+			return err
+		})
+		if err != nil {
+			s.close()
+			return notApplied(err)
+		}
+	}
+	sockets := s.sockets
+	sockets.beginRequest()
+	err := s.interruptible(ctx, func() error { return request(s.methods) })
+	isRefusal := errors.Is(err, harness.ErrNotApplied)
+	if err != nil && !isRefusal || ctx.Err() != nil {
+		s.close() // a late response would be mistaken for the next one
+	}
+	switch wrote, dialFailed := sockets.activity(); {
+	case err == nil && !wrote:
+		return errBypassedDial
+	case err != nil && !isRefusal && dialFailed && !wrote:
+		return notApplied(err)
+	}
+	return err
+}
+
+// interruptible calls do, and closes the sockets if ctx ends first, so that users need set no deadlines.
+func (s *session[M]) interruptible(ctx context.Context, do func() error) error {
+	stop := context.AfterFunc(ctx, s.sockets.close)
+	err := do()
+	if !stop() && err != nil && !errors.Is(err, harness.ErrNotApplied) {
+		return fmt.Errorf("no response: %w", ctx.Err())
+	}
+	return err
+}
+
+func (s *session[M]) close() {
+	if s.sockets == nil {
+		return
+	}
+	s.sockets.close() // first, so that the user's Close can flush nothing
+	if closer, ok := s.conn.(io.Closer); ok {
+		_ = closer.Close() // it fails on the closed sockets
+	}
+	s.sockets, s.conn = nil, nil
+}
+
+func notApplied(err error) error { return fmt.Errorf("%w: %w", harness.ErrNotApplied, err) }
+
+// sockets tracks what a user's connection has opened and sent. It is safe for concurrent use, because
+// libraries dial and write in the background.
+type sockets struct {
+	addr     string
+	dialNode target.DialFunc
+
+	mu         sync.Mutex       // guards the fields below; not held during I/O
+	open       map[*socket]bool // nil after close
+	wrote      bool             // since beginRequest, like dialFailed
+	dialFailed bool
+}
+
+func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := s.dialOwnNode(ctx, network, address)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err != nil:
+		s.dialFailed = true
+		return nil, err
+	case s.open == nil:
+		return nil, errors.Join(net.ErrClosed, conn.Close())
+	}
+	tracked := &socket{conn, s}
+	s.open[tracked] = true
+	return tracked, nil
+}
+
+func (s *sockets) dialOwnNode(ctx context.Context, network, address string) (net.Conn, error) {
+	own, _, _ := net.SplitHostPort(s.addr)
+	if host, _, _ := net.SplitHostPort(address); host != own {
+		return nil, fmt.Errorf("a connection to %s may not dial %s: return ErrNotApplied instead of following a redirect", s.addr, address)
+	}
+	return s.dialNode(ctx, network, address)
+}
+
+func (s *sockets) beginRequest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wrote, s.dialFailed = false, false
+}
+
+func (s *sockets) activity() (wrote, dialFailed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.wrote, s.dialFailed
+}
+
+// close closes every socket. Nothing is sent afterwards.
+func (s *sockets) close() {
+	s.mu.Lock()
+	open := s.open
+	s.open = nil
+	s.mu.Unlock()
+	for socket := range open {
+		_ = socket.Conn.Close()
+	}
+}
+
+// socket is a connection that reports to its owner.
+type socket struct {
+	net.Conn
+	owner *sockets
+}
+
+func (s *socket) Write(p []byte) (int, error) {
+	s.owner.mu.Lock()
+	isOpen := s.owner.open[s]
+	s.owner.wrote = s.owner.wrote || isOpen
+	s.owner.mu.Unlock()
+	if !isOpen {
+		return 0, net.ErrClosed
+	}
+	return s.Conn.Write(p)
+}
+
+func (s *socket) Close() error {
+	s.owner.mu.Lock()
+	delete(s.owner.open, s)
+	s.owner.mu.Unlock()
+	return s.Conn.Close()
+}
