@@ -152,6 +152,8 @@ type Anomaly struct {
 	Txns []int64 `json:"txns,omitempty"`
 	// Witnesses are indexes of the ops that prove it, in history order.
 	Witnesses []int64 `json:"witnesses"`
+	// Response is the witness that found the wrong value in a register; 0 for other anomalies.
+	Response int64 `json:"response,omitempty"`
 	// Explanation is one sentence that a reader understands without the data.
 	Explanation string `json:"explanation"`
 

@@ -102,6 +102,11 @@ func (p *page) pictureSubject(in *judge.Incident) (subject checker.Anomaly, ok b
 	i := slices.IndexFunc(in.Anomalies, func(a judge.IncidentAnomalies) bool {
 		return a.Class == checker.Nonlinearizable || a.Class == checker.StaleRead
 	})
+	if i < 0 && len(in.Keys) > 0 && len(p.run.Sends) == 0 { // each anomaly of a register is a violation of its own
+		i = slices.IndexFunc(in.Anomalies, func(a judge.IncidentAnomalies) bool {
+			return a.Class != checker.EarlyAck && a.Class != checker.Stall && a.Class != checker.Invariant
+		})
+	}
 	if i < 0 {
 		return subject, false
 	}

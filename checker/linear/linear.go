@@ -13,6 +13,9 @@
 //
 // Anomalies come only from the operations whose linearizability the configuration guarantees. The
 // result for all operations is in Result.Linearizability (whole.go).
+//
+// The package also has Porcupine's model of a register (register.go), with which the register
+// workload cross-checks its own algorithm.
 package linear
 
 import (

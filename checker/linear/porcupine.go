@@ -36,13 +36,13 @@ const (
 // searchBudget counts the work that those limits apply to.
 type searchBudget struct{ ops, failedPieces int }
 
-// search checks a piece with Porcupine, unless the budget is spent.
-func (b *searchBudget) search(ctx context.Context, p *piece) porcupine.CheckResult {
+// spend runs the search of a piece with the given number of operations, unless the budget is spent.
+func (b *searchBudget) spend(ctx context.Context, ops int, search func(context.Context) porcupine.CheckResult) porcupine.CheckResult {
 	if ctx.Err() != nil || b.ops >= maxSearchedOps || b.failedPieces >= maxFailedPieces {
 		return porcupine.Unknown
 	}
-	result := p.search(ctx)
-	b.ops += len(p.entries)
+	result := search(ctx)
+	b.ops += ops
 	if result != porcupine.Ok {
 		b.failedPieces++
 	}
@@ -111,7 +111,7 @@ func (cs *checkState) crossCheck(ctx context.Context, m *model) (decided int, ag
 	}
 	found := make(map[porcupine.CheckResult]bool)
 	for _, p := range splitIntoPieces(m.entries, size) {
-		result := cs.budgets[m.scope].search(ctx, &p)
+		result := cs.budgets[m.scope].spend(ctx, len(p.entries), p.search)
 		if found[result] = true; result != porcupine.Unknown {
 			decided += len(p.entries)
 		}

@@ -32,16 +32,24 @@ p + #legend + #canvas { margin-top: 8px; }
 // window consists of the operations that prove a violation (the witnesses), and a few neighbors for
 // context.
 func (w *window) draw(out io.Writer) error {
-	model := w.porcupineModel(context.Background())
-	_, info := porcupine.CheckOperationsVerbose(model, w.operations(), drawTimeout)
-	info.AddAnnotations(w.annotations())
+	caption := ""
+	if w.violation != nil {
+		caption = w.m.describe(w.violation)
+	}
+	return drawSearch(out, w.porcupineModel(context.Background()), w.operations(), w.annotations(), caption)
+}
+
+// drawSearch writes Porcupine's page for some operations. The caption may be empty.
+func drawSearch(out io.Writer, model porcupine.Model, ops []porcupine.Operation, faults []porcupine.Annotation, caption string) error {
+	_, info := porcupine.CheckOperationsVerbose(model, ops, drawTimeout)
+	info.AddAnnotations(faults)
 	var page bytes.Buffer
 	if err := porcupine.Visualize(model, info, &page); err != nil {
 		return fmt.Errorf("drawing a linearization: %w", err)
 	}
 	text := strings.Replace(page.String(), "</style>", pageStyle+"</style>", 1)
-	if w.violation != nil {
-		text = strings.Replace(text, "<body>", "<body><p>"+html.EscapeString(w.m.describe(w.violation))+"</p>", 1)
+	if caption != "" {
+		text = strings.Replace(text, "<body>", "<body><p>"+html.EscapeString(caption)+"</p>", 1)
 	}
 	if _, err := io.WriteString(out, text); err != nil {
 		return fmt.Errorf("writing the linearizability visualization: %w", err)
@@ -69,8 +77,12 @@ func (w *window) annotations() []porcupine.Annotation {
 	if next > from {
 		to = next
 	}
-	var all []porcupine.Annotation
-	for _, f := range w.m.run.Strikes {
+	return faultAnnotations(w.m.run, from, to)
+}
+
+// faultAnnotations returns the faults that were active between two history indexes.
+func faultAnnotations(run *recorded.Run, from, to int64) (all []porcupine.Annotation) {
+	for _, f := range run.Strikes {
 		if f.Inject < to && (f.Heal == histories.Unset && f.To == recorded.Never || f.Heal > from || f.Inject > from) &&
 			len(all) < maxFaults {
 			all = append(all, porcupine.Annotation{

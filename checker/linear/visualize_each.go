@@ -22,6 +22,9 @@ func VisualizeEach(ctx context.Context, h histories.Reader, anomalies []checker.
 	if err != nil {
 		return pages
 	}
+	for i := range anomalies {
+		pages[i] = drawRegisterAnomaly(ctx, run, &anomalies[i])
+	}
 	for _, p := range run.Parts {
 		// The model without polls is smaller, and has the violations of every configuration.
 		for _, c := range []*Checker{New(Config{}), New(Config{ReadsUnderLoad: true})} {

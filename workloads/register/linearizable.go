@@ -3,7 +3,8 @@ package register
 // This file checks each register in two passes. Values are unique, so the first pass can identify
 // every op that observed an overwritten value, and distinguish a lost write from a stale read. Each
 // such anomaly can be exempted individually, based on its time. The second pass searches for a
-// linearization of the remaining ops, so that an allowed loss masks no other anomaly.
+// linearization of the remaining ops, so that an allowed loss masks no other anomaly. Porcupine
+// then checks the register again (porcupine.go).
 
 import (
 	"cmp"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/linear"
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
@@ -86,6 +88,9 @@ type register struct {
 	reported map[int64]bool    // the values already reported as missing
 	faults   timeline.Timeline
 	res      *checker.Result
+
+	anomalies []checker.Anomaly
+	undecided string // why the search found neither a linearization nor an anomaly
 }
 
 // Check implements checker.Checker. If the configuration exempts some reads, it checks the history
@@ -101,7 +106,10 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 		whole = linearizabilityChecker{func(int32, int64, int64) bool { return true }}.checkRegisters(ctx, run)
 	}
 	l := &res.Linearizability
+	l.Porcupine = whole.Linearizability.Porcupine
 	switch {
+	case whole.Linearizability.Reason != "":
+		l.Result, l.Reason = checker.Unchecked, whole.Linearizability.Reason
 	case len(whole.Anomalies) > 0:
 		first := slices.MinFunc(whole.Anomalies, func(a, b checker.Anomaly) int { return slices.Compare(a.Witnesses, b.Witnesses) })
 		l.Result, l.Violations, l.Witness = checker.NotLinearizable, int64(len(whole.Anomalies)), &first
@@ -115,7 +123,8 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 	return res
 }
 
-// checkRegisters finds the anomalies, and counts the operations in Result.Linearizability.
+// checkRegisters finds the anomalies, and counts the operations in Result.Linearizability. It sets
+// the reason there if Porcupine disagrees.
 func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorded.Run) checker.Result {
 	res := checker.Result{Verdict: checker.Valid, Figures: make(map[string]float64)}
 	registers, err := c.groupByKey(run, &res)
@@ -124,6 +133,7 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 	}
 	res.Figures["registers"] = float64(len(registers))
 	unread := 0
+	var secondCheck linear.RegisterSearch
 	for _, key := range slices.Sorted(maps.Keys(registers)) {
 		if ctx.Err() != nil {
 			res.Reason = "the check timed out"
@@ -137,6 +147,9 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 			r.checkAccess(a)
 		}
 		r.searchLinearization(ctx)
+		r.crossCheck(ctx, &secondCheck)
+		res.Anomalies = append(res.Anomalies, r.anomalies...)
+		res.Reason = cmp.Or(res.Linearizability.Reason, r.undecided, res.Reason)
 	}
 	if unread > 0 {
 		res.Reason = cmp.Or(res.Reason, fmt.Sprintf("no final read of %d of %d registers", unread, len(registers)))
@@ -280,7 +293,7 @@ func (r *register) reportStale(a *access, newer []*access) {
 		case r.mayHaveLagged(b, a):
 			b.anomalous = true
 			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though a concurrent write had replaced that value: %s",
-				b.describe(), a.describe()), a, b, w)
+				b.describe(), a.describe()), b, a, w)
 			continue // another op may yet prove a loss
 		case w.completedAs(histories.OK):
 			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, but was lost: %s, which is older",
@@ -308,11 +321,15 @@ func formatValue(value int64) string {
 	return strconv.FormatInt(value, 10)
 }
 
-// report adds an anomaly. value is histories.Unset if the anomaly concerns no particular value.
+// report adds an anomaly. value is histories.Unset if the anomaly concerns no particular value. The
+// first witness is the op that observed the wrong value, except in an anomaly of the class Nonlinearizable.
 func (r *register) report(class checker.Class, value int64, explanation string, witnesses ...*access) {
 	anomaly := checker.Anomaly{Class: class, Part: r.accesses[0].invoke.Part, Explanation: explanation}
 	if value != histories.Unset {
 		anomaly.Values = []int64{value}
+	}
+	if class != checker.Nonlinearizable {
+		anomaly.Response = witnesses[0].done.Index
 	}
 	for _, a := range witnesses {
 		anomaly.Witnesses = append(anomaly.Witnesses, a.invoke.Index)
@@ -322,7 +339,7 @@ func (r *register) report(class checker.Class, value int64, explanation string, 
 	}
 	slices.Sort(anomaly.Witnesses)
 	anomaly.Witnesses = slices.Compact(anomaly.Witnesses)
-	r.res.Anomalies = append(r.res.Anomalies, anomaly)
+	r.anomalies = append(r.anomalies, anomaly)
 }
 
 // searchLinearization searches for a valid order of the ops, ignoring the observations that the
@@ -344,7 +361,7 @@ func (r *register) searchLinearization(ctx context.Context) {
 		res = &models.Result{Undecided: []string{err.Error()}}
 	}
 	if len(res.Undecided) > 0 {
-		r.res.Reason = fmt.Sprintf("register %d: %s", r.key, res.Undecided[0])
+		r.undecided = fmt.Sprintf("register %d: %s", r.key, res.Undecided[0])
 	}
 	for _, anomaly := range res.Anomalies {
 		var witnesses []*access

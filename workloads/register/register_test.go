@@ -198,6 +198,13 @@ func TestVerdictsMatchPorcupine(t *testing.T) {
 		legal := porcupine.CheckOperations(model, ops)
 		verdicts[legal]++
 		require.Equal(t, map[bool]checker.Verdict{true: checker.Valid, false: checker.Invalid}[legal], check(t, true, h).Verdict, "seed %d", seed)
+		for _, isGuaranteed := range []bool{true, false} {
+			res := check(t, isGuaranteed, h)
+			l := res.Linearizability
+			require.Empty(t, res.Reason, "seed %d", seed)
+			require.Equal(t, map[bool]string{true: checker.Linearizable, false: checker.NotLinearizable}[legal], l.Result, "seed %d", seed)
+			require.Equal(t, l.Operations, l.Porcupine, "seed %d", seed)
+		}
 	}
 	require.Greater(t, min(verdicts[true], verdicts[false]), 500)
 }
