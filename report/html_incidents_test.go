@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // documentWithIncidents returns a result with one incident for each "ruling cause". Incident n
@@ -128,6 +129,18 @@ func TestEachIncidentHasAPanelAndAMark(t *testing.T) {
 	require.Zero(t, parsePage(t, page).elements["img"])
 	require.True(t, IsCurrent(strings.NewReader(page)))
 	require.False(t, IsCurrent(strings.NewReader("<!doctype html><html>")))
+}
+
+func TestLostRegisterWriteHasAPicture(t *testing.T) {
+	for found, pictures := range map[int64]int{histories.Unset: 1, 7: 0} {
+		h := histtest.New()
+		h.Put(1, 1, 7).On("n1").Done()
+		h.Get(2, 1).On("n2").Got(found)
+		d := documentWithIncidents(1, "forbidden cut-off")
+		d.Summary.Incidents[0].Keys = []int64{1}
+		d.Findings[0] = Finding{Incident: 1, Anomaly: checker.Anomaly{Class: checker.LostWrite, Values: []int64{7}, Witnesses: []int64{0, 1, 2, 3}}}
+		require.Equal(t, pictures, parsePage(t, renderPage(t, d, h.History(), Figures{})).elements["iframe"])
+	}
 }
 
 func TestPageOfManyIncidentsIsBounded(t *testing.T) {
