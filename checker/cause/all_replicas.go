@@ -17,14 +17,15 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// ackedWrite is an acknowledged send or enqueue.
+// ackedWrite is an acknowledged send, enqueue or register write.
 type ackedWrite struct {
 	node            string
 	part            int32
 	sentAt, ackedAt int64 // ns
 }
 
-// survivor is an acknowledged write that was dequeued, or is in the final log.
+// survivor is an acknowledged write that was dequeued, is in the final log, or is the final value of a
+// register.
 type survivor struct {
 	sentAt      int64
 	earliestAck int64 // of this survivor and all that were sent after it
@@ -48,6 +49,7 @@ func (an *analyzer) indexWrites() *writeIndex {
 	}
 	if len(an.run.Sends) == 0 {
 		x.addEnqueues(an.run)
+		x.addFinalValues(an.indexRegisters(), an.run.LoadOver)
 	}
 	for _, list := range x.survivors {
 		slices.SortFunc(list, func(a, b survivor) int { return cmp.Compare(a.sentAt, b.sentAt) })
@@ -72,9 +74,18 @@ func (x *writeIndex) addEnqueues(run *recorded.Run) {
 	}
 }
 
+// addFinalValues adds the register writes that were read after the history index loadOver.
+func (x *writeIndex) addFinalValues(registers *registerIndex, loadOver int64) {
+	for value, w := range registers.writes {
+		if seen := registers.reads[value]; len(seen) > 0 && seen[len(seen)-1].invoke > loadOver {
+			x.survivors[w.Part] = append(x.survivors[w.Part], survivor{w.Call, w.Return})
+		}
+	}
+}
+
 // writeOf returns the acknowledged write of an anomaly's first value, if it has one.
 func (an *analyzer) writeOf(a *checker.Anomaly) (w ackedWrite, ok bool) {
-	if s := an.sendOf(a); s != nil {
+	if s := an.lostWriteOf(a); s != nil {
 		return ackedWrite{s.Node, s.Part, s.Call, s.Return}, s.Type == histories.OK
 	}
 	if len(a.Values) > 0 {

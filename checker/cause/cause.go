@@ -73,8 +73,10 @@ type Analysis struct {
 	Incidents []judge.Incident
 	// Causes summarizes the same anomalies by cause, as Of does.
 	Causes []judge.Cause
-	// ByEvent is the analysis in which early acknowledgements explain nothing else: each loss has the
-	// incident and the cause of the event that destroyed it. It is nil if the run has no early-ack.
+	// ByEvent is the analysis from which hunts derive group IDs. It leaves out the proofs that only some
+	// runs of a bug have. Early acknowledgements explain nothing else in it: each lost message has the
+	// incident and the cause of the event that destroyed it. Lost register writes have no cause, and stale
+	// reads have one only from event logs. It is nil if the run has none of these.
 	ByEvent *Analysis
 
 	diagnoses []diagnosis          // in the order of checker.Report.All
@@ -83,24 +85,38 @@ type Analysis struct {
 
 // Analyze derives the incidents of a run. Its arguments are those of Explain. If ctx ends first, the
 // incidents are marked as unanalyzed.
-func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system System) (result Analysis) {
+func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system System) Analysis {
 	if len(j.Anomalies) == 0 {
 		return Analysis{}
 	}
+	forIDs := newAnalyzer(ctx, run, j, system)
+	forIDs.forGroupIDs = true
+	result := forIDs.analyze()
+	if !forIDs.omittedProofs {
+		return result
+	}
+	complete := newAnalyzer(ctx, run, j, system)
+	full := complete.analyze()
+	if complete.gaveUp {
+		return result
+	}
+	full.ByEvent = cmp.Or(result.ByEvent, &result)
+	return full
+}
+
+func newAnalyzer(ctx context.Context, run *recorded.Run, j *judge.Judgement, system System) *analyzer {
+	return &analyzer{ctx: ctx, run: run, judgement: j, system: system, options: system.Options}
+}
+
+func (an *analyzer) analyze() (result Analysis) {
+	j := an.judgement
 	all := listAnomalies(j)
 	defer func() {
 		if p := recover(); p != nil { // a panic here must not lose the verdict
 			result = unanalyzed(j, all, fmt.Sprint("the search for the cause crashed: ", p))
 		}
 	}()
-	an := &analyzer{
-		ctx: ctx, run: run, judgement: j, system: system, options: system.Options, txnLifetimes: txnlife.New(run),
-		byRetention: foundBy(&j.Report, "retention"), groups: run.Events.Groups(), trace: replay.TraceOf(run), attemptedFaults: timeline.Attempts(run.Events),
-		views: make(map[int32]*partitionView), reads: make(map[int32][]*recorded.Read), lost: make(map[int32][]*recorded.Send),
-		onsets: make(map[*checker.Anomaly]*onset), finalHolders: make(map[int32]map[int64][]string),
-		deletions: make(map[string]map[int32][]serverlog.Line), settingChanges: settingChanges(run.Events.Notes),
-		promotions: promotionsOf(run.Events.Notes), costlyFaults: run.Timeline.Where(mayCostCopy),
-	}
+	an.buildIndexes()
 	if an.diagnose(all) {
 		g := an.group(all)
 		early := g.linkEarlyAcks(all)
@@ -117,6 +133,18 @@ func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system 
 		return unanalyzed(j, all, "the time limit (--check-timeout) ended the search for the cause")
 	}
 	return result
+}
+
+// buildIndexes builds the indexes that every analysis needs.
+func (an *analyzer) buildIndexes() {
+	run := an.run
+	an.txnLifetimes, an.trace = txnlife.New(run), replay.TraceOf(run)
+	an.byRetention, an.groups = foundBy(&an.judgement.Report, "retention"), run.Events.Groups()
+	an.settingChanges, an.promotions = settingChanges(run.Events.Notes), promotionsOf(run.Events.Notes)
+	an.attemptedFaults, an.costlyFaults = timeline.Attempts(run.Events), run.Timeline.Where(mayCostCopy)
+	an.views, an.onsets = make(map[int32]*partitionView), make(map[*checker.Anomaly]*onset)
+	an.reads, an.lost = make(map[int32][]*recorded.Read), make(map[int32][]*recorded.Send)
+	an.finalHolders, an.deletions = make(map[int32]map[int64][]string), make(map[string]map[int32][]serverlog.Line)
 }
 
 // IncidentOf returns the number of the incident that has the i-th anomaly of checker.Report.All, and
@@ -169,6 +197,10 @@ type analyzer struct {
 	attemptedFaults timeline.Timeline // all faults, including skipped ones
 	costlyFaults    timeline.Timeline // see mayCostCopy
 
+	// forGroupIDs restricts the analysis to what Analysis.ByEvent has. omittedProofs records that this
+	// made a difference.
+	forGroupIDs, omittedProofs bool
+
 	byRetention map[*checker.Anomaly]bool // the anomalies that the retention checker found
 	// toleratedLosses has the messages whose loss is not forbidden. It is nil unless an invariant was
 	// violated.
@@ -179,6 +211,8 @@ type analyzer struct {
 	reads        map[int32][]*recorded.Read
 	lost         map[int32][]*recorded.Send
 	writes       *writeIndex
+	registers    *registerIndex
+	nodeAcks     map[replicaID][]*recorded.Send // see acksBy
 	onsets       map[*checker.Anomaly]*onset
 	finalHolders map[int32]map[int64][]string          // by partition and value: the nodes that still have a lost message
 	servedAt     map[int64]int64                       // see lastServed
@@ -190,4 +224,10 @@ type analyzer struct {
 func (an *analyzer) outOfTime() bool {
 	an.gaveUp = an.gaveUp || an.ctx.Err() != nil
 	return an.gaveUp
+}
+
+// mayUseProof reports whether the analysis may use a proof that group IDs must not depend on.
+func (an *analyzer) mayUseProof() bool {
+	an.omittedProofs = an.forGroupIDs
+	return !an.forGroupIDs
 }

@@ -58,6 +58,7 @@ type event struct {
 	replacement *replay.Entry    // deleted the topic, or created it again
 	fault       *histories.Strike
 	topicGone   *histories.Noted
+	takeover    *sampledTerm // deposed the node that served a stale read
 
 	inDoubt bool // another failover than that of the rollback may have lost the message
 }
@@ -118,7 +119,7 @@ func (an *analyzer) diagnose(all []diagnosis) bool {
 			d.at = an.startOf(d.Anomaly)
 		}
 		if an.needsRollback(d) {
-			d.event = an.rollbackEvent(an.sendOf(d.Anomaly))
+			d.event = an.rollbackEvent(d.Anomaly)
 		}
 	}
 	an.shareCauseOfRollback(all)
@@ -165,7 +166,9 @@ func (an *analyzer) explain(d *diagnosis) (ex *explanation) {
 	case checker.Duplicate:
 		ex = an.explainDuplicate(d.Anomaly)
 	case checker.StaleRead, checker.WrongListOffset:
-		ex = an.explainStaleResponse(d.Anomaly)
+		if ex = an.explainStaleResponse(d.Anomaly); ex == nil {
+			ex = an.explainStaleRead(d)
+		}
 	}
 	if ex == nil {
 		ex = an.explainLoss(d)
@@ -229,8 +232,12 @@ func followsLoss(c checker.Class) bool {
 	return false
 }
 
-// rollbackEvent returns the event of a message's rollback, which may be unknown.
-func (an *analyzer) rollbackEvent(s *recorded.Send) event {
+// rollbackEvent returns the event of a lost write's rollback, which may be unknown.
+func (an *analyzer) rollbackEvent(a *checker.Anomaly) event {
+	if l := an.registerLossOf(a); l != nil {
+		return event{rollback: l.rollback()}
+	}
+	s := an.sendOf(a)
 	end := an.rollbackOf(s)
 	if end == nil {
 		return event{}
@@ -275,7 +282,7 @@ func (an *analyzer) shareCauseOfRollback(all []diagnosis) {
 		d := &all[i]
 		switch name := proven[key{d.event, d.ruling}]; {
 		case name == "" || d.isExplained() || d.Class != checker.LostWrite || an.outOfTime():
-		case an.leaderWasSampledWith(an.sendOf(d.Anomaly), d.event.rollback):
+		case an.leaderWasSampledWith(an.lostWriteOf(d.Anomaly), d.event.rollback):
 			d.event = event{}
 		default:
 			d.name = name
@@ -310,7 +317,7 @@ func (an *analyzer) startOf(a *checker.Anomaly) int64 {
 		}
 	case checker.LostWrite, checker.RolledBackRead, checker.Unseen, checker.WeakAckLie, checker.Duplicate,
 		checker.InconsistentOffsets, checker.SkippedMessage, checker.AbortedRead:
-		if s := an.sendOf(a); s != nil && s.Type == histories.OK {
+		if s := an.lostWriteOf(a); s != nil && s.Type == histories.OK {
 			return s.Return
 		} else if s != nil {
 			return s.Call

@@ -26,8 +26,9 @@ type particulars struct {
 	at        int64 // the time of the account's opening, in ns
 	until     int64 // the time of the last fault or outcome that it mentions, in ns
 	event     event
-	survivors fact.Nodes // the nodes that still had the message when a leader took over without it
-	wasRead   bool       // the sentence must mention that a consumer read the message
+	survivors fact.Nodes           // the nodes that still had the message when a leader took over without it
+	wasRead   bool                 // the sentence must mention that a consumer read the message
+	missed    *wording.MissedWrite // for a stale read
 }
 
 // explained returns an explanation that has only its opening, which happened at a time in ns.

@@ -115,7 +115,7 @@ func (an *analyzer) dateElection(o *occurrence) {
 }
 
 func (an *analyzer) dateRollback(o *occurrence) {
-	s := cmp.Or(an.sendOf(o.last.Anomaly), an.compactedWriteOf(o.last.Anomaly))
+	s := cmp.Or(an.lostWriteOf(o.last.Anomaly), an.compactedWriteOf(o.last.Anomaly))
 	view := an.viewOf(s.Part)
 	o.leader, o.at, o.sampledTerm = o.rollback.Leader, o.rollback.To, view.termOf(o.rollback, an.run.Timeline)
 	o.deposed, o.earliest = an.writerOf(o.last), min(o.last.at, o.at)
@@ -139,7 +139,7 @@ func (an *analyzer) writerOf(d *diagnosis) string {
 	if d.isExplained() && d.account.Opening.Nodes != "" {
 		return d.account.Opening.Nodes.Names()[0]
 	}
-	if s := an.sendOf(d.Anomaly); s != nil {
+	if s := an.lostWriteOf(d.Anomaly); s != nil {
 		return an.viewOf(s.Part).WithAckingNode(s).Node
 	}
 	return ""

@@ -109,6 +109,9 @@ func (an *analyzer) findOnset(a *checker.Anomaly) (o *onset) {
 		o = an.violationOnset(a)
 	}
 	if o == nil {
+		o = an.responseOnset(a)
+	}
+	if o == nil {
 		o = an.witnessedOnset(a)
 	}
 	if o != nil && a.Class == checker.LostWrite {

@@ -23,6 +23,7 @@ import (
 type observedLoss struct {
 	*lossAnalysis
 	send        *recorded.Send
+	register    *registerLoss // nil for a message
 	view        *partitionView
 	rollback    *evidence.LogEnd  // the log end of the new leader, which lacks the message
 	writerCrash *histories.Strike // the fault that crashed the writer before the rollback, or nil
@@ -35,7 +36,13 @@ type observedLoss struct {
 // explainLossFromSamples explains a lost message, or returns nil if the evidence proves no cause.
 func (an *analyzer) explainLossFromSamples(a *checker.Anomaly) *explanation {
 	if w := an.compactedWriteOf(a); w != nil && w.Node != "" {
-		return an.explainRemovedReplicaElected(w) // the other causes need evidence that only sends provide
+		// In a compacted topic, the other causes need evidence that only sends provide.
+		if ex := an.explainRemovedReplicaElected(w); ex != nil || a.Response == 0 {
+			return ex
+		}
+	}
+	if l := an.registerLossOf(a); l != nil {
+		return l.explain()
 	}
 	s := an.sendOf(a)
 	if s == nil {
@@ -77,7 +84,7 @@ func (an *analyzer) wasReplicated(s *recorded.Send) bool { return s.Full() && an
 // explainRollback explains a lost message, given the log end of the first leader without it. It
 // returns nil if the evidence proves no cause.
 func (an *analyzer) explainRollback(a *checker.Anomaly, s *recorded.Send, end *evidence.LogEnd) *explanation {
-	l := &observedLoss{send: s, view: an.viewOf(s.Part), rollback: end, lossAnalysis: &lossAnalysis{
+	l := &observedLoss{send: s, register: an.registerLossOf(a), view: an.viewOf(s.Part), rollback: end, lossAnalysis: &lossAnalysis{
 		analyzer: an, explanation: lossOf(NotKnown, acknowledgedBy(s.Node), s.Return), claim: offsetClaim{send: s, opKind: histories.Send},
 		majorityAcks: an.options["min.insync.replicas"] == "",
 	}}
@@ -106,8 +113,7 @@ func (l *observedLoss) gatherEvidence() {
 	s, leader := l.send, l.rollback.Leader
 	// Ignore crashes after which the writer kept acknowledging, because they did not end
 	// replication.
-	acks := l.view.AcksUntil(s.Node, max(s.Return, l.rollback.From))
-	lastTerm := timeline.Between(acks[len(acks)-1].Return, l.window().To)
+	lastTerm := timeline.Between(l.lastAckBy(l.rollback.From), l.window().To)
 	if leader == s.Node {
 		lastTerm.From = min(lastTerm.From, l.rollback.From-noteTolerance) // its latest acknowledgements may belong to the new term
 	}
@@ -135,6 +141,15 @@ func (l *observedLoss) gatherEvidence() {
 	}
 	reached := slices.DeleteFunc(slices.Clone(l.replicas), func(r replicaEvidence) bool { return r.neverReceived })
 	l.minCopies = min(l.minCopies, len(reached)) // the observations take precedence over the configured replica count
+}
+
+// lastAckBy returns the time of the writer's last acknowledgement up to a time, or else that of the lost one.
+func (l *observedLoss) lastAckBy(at int64) int64 {
+	if l.register == nil {
+		return l.view.lastAck(l.send, at).Return
+	}
+	acks := l.acksBy(l.send.Part, l.send.Node, max(at, l.send.Return))
+	return acks[len(acks)-1].Return
 }
 
 func (l *observedLoss) promotedByForce() bool {
@@ -190,7 +205,7 @@ func (l *observedLoss) causeOf(combination outcomeCombination, unclean bool) str
 		return NeverFlushed
 	case copies == 1 && survivors == 0:
 		return NeverCopied
-	case copies == 1 && l.damagedBeforeTruncation():
+	case copies == 1 && l.register == nil && l.damagedBeforeTruncation(): // no sample shows a register's truncation
 		return NotKnown
 	case combination.count[dropped] > 0 && l.ackSetting() == "" && !discarded:
 		return NeverFlushed

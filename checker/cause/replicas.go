@@ -76,7 +76,12 @@ func (l *observedLoss) lastSeenAfterDamage(r *replicaEvidence) (at int64, seen b
 
 func (l *observedLoss) evidenceFor(node string) replicaEvidence {
 	r := l.afterFaults(node, l.window())
-	had, lacked := l.sampledPresence(&r)
+	var had, lacked bool
+	if l.register != nil {
+		had, lacked = l.register.presenceOn(node, l.window())
+	} else {
+		had, lacked = l.sampledPresence(&r)
+	}
 	if at, seen := l.lastSeenAfterDamage(&r); seen {
 		r, had = l.afterFaults(node, timeline.Between(at, l.window().To)), true
 	}
@@ -133,6 +138,10 @@ func hasUnknownEffects(fault *histories.Strike) bool {
 }
 
 func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool {
+	if l.register != nil {
+		stored, ok := l.register.copyOn(node)
+		return ok && stored.Synced < fault.From
+	}
 	return slices.ContainsFunc(fault.Held, func(h histories.Held) bool {
 		return h.Node == node && h.Part == l.send.Part && h.Flushed > l.send.Offset
 	})
@@ -141,6 +150,9 @@ func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool 
 // droppedTail reports whether a node lost enough bytes to cover the message and all later ones.
 // With exclusive, it counts only the files that belong to the message's partition alone.
 func (l *observedLoss) droppedTail(fault *histories.Strike, node string, exclusive bool) bool {
+	if l.register != nil { // its position in the file is unknown, so the loss of its copy is never certain
+		return !exclusive && l.register.wasUnsyncedIn(fault, node)
+	}
 	files, _ := fault.Dropped.Of(node, l.send.Part)
 	var bytes int64
 	for _, f := range files {

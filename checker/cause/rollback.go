@@ -43,7 +43,7 @@ func (an *analyzer) viewOf(part int32) *partitionView {
 		}
 	}
 	if v.replicas = v.LastReplicas; v.replicas == nil {
-		v.replicas = an.run.Members(an.run.Part(part))
+		v.replicas = an.run.Members(cmp.Or(an.run.Part(part), &recorded.Part{ID: part})) // registers have no Part
 	}
 	v.terms, v.removals = sampledTermsOf(v.Samples), electionsAfterRemoval(v.Samples)
 	for i := range v.removals {

@@ -24,6 +24,8 @@ type sampledTerm struct {
 	lastReport, logEnd int64
 	logEpoch           *int64   // of the last entry that the leader had from earlier terms; nil if unknown
 	inSync             []string // the nodes that were seen in its ISR; nil if no ISR was observed
+
+	start *evidence.LogEnd // see takeoverIn
 }
 
 func sampledTermsOf(samples []histories.Observation) (terms []sampledTerm) {
@@ -64,6 +66,26 @@ func (t *sampledTerm) addLeadersLog(log *histories.ReplicaLog) {
 	if log.Epoch != nil && t.epoch != nil && *log.Epoch < *t.epoch {
 		t.logEpoch = log.Epoch
 	}
+}
+
+// takeoverIn returns the start of a partition's i-th term, as evidence without an offset. The term had begun
+// by its first sample, or when its leader acknowledged a write while it could not reach the previous one.
+func (an *analyzer) takeoverIn(part int32, i int) *evidence.LogEnd {
+	terms := an.viewOf(part).terms
+	t, previous := &terms[i], terms[i-1].leader
+	if t.start != nil {
+		return t.start
+	}
+	t.start = &evidence.LogEnd{Leader: t.leader, Offset: histories.Unset, From: t.notBefore, To: t.firstSeen, Epoch: t.epoch}
+	for _, ack := range slices.Backward(an.acksBy(part, t.leader, t.firstSeen)) {
+		if ack.Return < t.notBefore || previous == t.leader {
+			break
+		}
+		if an.run.Timeline.Separated(previous, t.leader, timeline.Between(ack.Call, ack.Return)) {
+			t.start.To = ack.Return
+		}
+	}
+	return t.start
 }
 
 // endsWith reports whether a sample that names a leader shows a later term.
@@ -108,6 +130,26 @@ func (v *partitionView) writersTerm(s *recorded.Send) int {
 		}
 	}
 	return -1
+}
+
+// termOfAck is writersTerm for sparse samples: a term that was first seen after the writer's next crash
+// is a later one.
+func (an *analyzer) termOfAck(s *recorded.Send) int {
+	view := an.viewOf(s.Part)
+	own := view.writersTerm(s)
+	wasElectedAgain := own > 0 && view.terms[own-1].leader == s.Node
+	if wasElectedAgain && an.lastCrashOf(s.Node, view.terms[own].firstSeen) >= s.Call-evidence.InjectionDelay {
+		return own - 1
+	}
+	return own
+}
+
+// lastCrashOf returns when a node last crashed before a time, or 0.
+func (an *analyzer) lastCrashOf(node string, before int64) int64 {
+	if crash := an.run.Timeline.Last(timeline.Until(before), timeline.On(node), endsProcess); crash != nil {
+		return crash.From
+	}
+	return 0
 }
 
 // writersTermBounds returns a time before the start of the writer's term, or 0, and one before the start of

@@ -52,6 +52,7 @@ func accountCause(examples []*diagnosis, subject wording.Anomalies) judge.Cause 
 		return earlyAckCause(examples)
 	}
 	e := wording.Explained{Anomalies: subject, Account: &ex.Account, Examples: int64(len(examples)), From: first.at, Survivors: first.survivors}
+	e.Missed = first.missed
 	until := ex.lastEvent()
 	for _, d := range examples {
 		e.From, e.To, until = min(e.From, d.at), max(e.To, d.at), max(until, d.until)

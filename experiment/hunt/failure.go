@@ -177,6 +177,23 @@ func (f *failure) withOwnCause(res *experiment.Result) failure {
 	return out
 }
 
+// withProvenCause returns f as a report presents it, with the summary that has its incident. A symptom
+// lacks the causes that group IDs do not depend on, so the incident may be that of the full analysis.
+func (f *failure) withProvenCause(res *experiment.Result) (*judge.Summary, *failure) {
+	i := slices.IndexFunc(res.Findings, func(a report.Finding) bool {
+		return a.Class == f.Class && slices.Equal(a.Values, f.anomaly.Values) && slices.Equal(a.Witnesses, f.anomaly.Witnesses)
+	})
+	if i < 0 || f.incident.Cause.Name != cause.NotKnown {
+		return &res.ByEvent().Summary, f
+	}
+	shown := *f
+	shown.incident = &res.Summary.Incidents[res.Findings[i].Incident-1]
+	if shown.incident.Cause.Class == f.Class {
+		shown.cause = &shown.incident.Cause
+	}
+	return &res.Summary, &shown
+}
+
 // isCoveredBy reports whether a cause of the run's summary cites a violation of f's incident, or
 // explains every violation of the class.
 func (f *failure) isCoveredBy(res *experiment.Result, c *judge.Cause) bool {

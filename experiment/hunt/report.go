@@ -102,7 +102,8 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
 	var m markdown
 	m.linef("\n## Expected result\n\n%s", expectedBehavior(f, h.Meanings[string(f.Class)]))
-	m.writeActualResult(&res.ByEvent().Summary, f)
+	summary, shown := f.withProvenCause(res)
+	m.writeActualResult(summary, shown)
 	m.linef("\n## Steps\n\n1. Start %s with the settings below.", text.Count(spec.Nodes, "node"))
 	for i := range h.catalog.Workloads {
 		if w := &h.catalog.Workloads[i]; w.Name == spec.Workload {
@@ -111,8 +112,8 @@ func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experimen
 		}
 	}
 	h.writeFaultSteps(&m, res, f)
-	m.writeTimeline(f.incident.Cause.Location)
-	m.writeLogExcerpts(&f.incident.Cause)
+	m.writeTimeline(shown.incident.Cause.Location)
+	m.writeLogExcerpts(&shown.incident.Cause)
 	m.writeSettings(res, spec)
 	return m.String()
 }

@@ -53,6 +53,8 @@ const (
 	Stored                        // Nodes
 	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
 	ServedWhenDeposed             // Nodes, Reason
+	ServedAsFollower              // Nodes: stale reads
+	ServedWhenBehind              // Nodes: stale reads, in a role that is not known
 	Omitted                       // Nodes: from a response, although the final log has the messages
 	CommittedPast                 // Reason: a consumer group committed offsets past the messages
 	GaveOffsetPast                // Nodes: a coordinator returned such an offset
@@ -96,7 +98,8 @@ const (
 	TookForRetry                                           // of another producer with the same epoch
 	StoredRetry                                            // Nodes, Reason: it had no sequence number
 	IgnoredSequence                                        // Nodes: stored a retry with the same sequence number
-	TakenOver                                              // Nodes, At
+	TakenOver                                              // Nodes, At, Sampled
+	ElectedBy                                              // At: the node of the opening was, by then
 	DeposedBy                                              // Fault, Nodes, At
 	ContinuedFrom                                          // Offset
 	ArrivedLate                                            // At

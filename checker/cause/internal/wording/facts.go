@@ -10,13 +10,16 @@ import (
 )
 
 // pronouns refer to the messages of a sentence.
-type pronouns struct{ them, their, theyWere string }
+type pronouns struct {
+	them, their, theyWere string
+	register              bool // they are values of registers, which have no consumers
+}
 
 func pronounsFor(singular bool) pronouns {
 	if singular {
-		return pronouns{"it", "its", "it was"}
+		return pronouns{them: "it", their: "its", theyWere: "it was"}
 	}
-	return pronouns{"them", "their", "they were"}
+	return pronouns{them: "them", their: "their", theyWere: "they were"}
 }
 
 // clause states one fact. Its subject is kept apart, so that a sentence need not repeat it.
@@ -51,6 +54,7 @@ func subjectOf(f *fact.Fact) string { return recorded.OrSystem(text.And(f.Nodes.
 // ending.
 func (p pronouns) opening(f *fact.Fact) (c clause, ending string) {
 	const unprocessed = ", although the log has %s and no member had processed %[1]s"
+	const notCaughtUp = ", before it had caught up"
 	node, reason := subjectOf(f), shortfall(f)+describeReason(f.Reason)
 	switch f.Kind {
 	case fact.Acknowledged:
@@ -62,7 +66,11 @@ func (p pronouns) opening(f *fact.Fact) (c clause, ending string) {
 	case fact.Served:
 		return clausef(node, "served %s to a consumer%s%s", p.them, onlyIf(f.OneCopy, " before replication"), reason), ""
 	case fact.ServedWhenDeposed:
-		return clausef(node, "still served consumers%s", reason), ""
+		return clausef(node, "still served %s%s", cmp.Or(onlyIf(p.register, "reads"), "consumers"), reason), ""
+	case fact.ServedAsFollower:
+		return clausef(node, "served %s as a follower", p.them), notCaughtUp
+	case fact.ServedWhenBehind:
+		return clausef(node, "served %s", p.them), notCaughtUp
 	case fact.Omitted:
 		return clausef(node, "omitted %s from responses that included later offsets", p.them), ", although the final log has " + p.them
 	case fact.CommittedPast:
@@ -160,7 +168,9 @@ func (p pronouns) outcome(f *fact.Fact) string {
 	case fact.IgnoredSequence:
 		return ", and " + nodes + " stored the producer's retry as well, although it had the same sequence number"
 	case fact.TakenOver:
-		return fmt.Sprintf(", although %s had taken over at %s", nodes, at)
+		return fmt.Sprintf(", although %s had taken over %s %s", nodes, cmp.Or(onlyIf(f.Sampled, "by"), "at"), at)
+	case fact.ElectedBy:
+		return " (it was elected by " + at + ")"
 	case fact.DeposedBy:
 		return fmt.Sprintf(", after %s at %s", Fault(f.Fault, f.Nodes.Names()), at)
 	case fact.ContinuedFrom:

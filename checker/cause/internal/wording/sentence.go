@@ -32,9 +32,17 @@ type Explained struct {
 	Account *fact.Account
 	// The remaining fields are about the anomalies that have the account.
 	Examples  int64
-	Read      int64      // how many of their messages a consumer read
-	From, To  int64      // the earliest and the latest time of their openings, in ns
-	Survivors fact.Nodes // the nodes that still had all their messages at the election
+	Read      int64        // how many of their messages a consumer read
+	From, To  int64        // the earliest and the latest time of their openings, in ns
+	Survivors fact.Nodes   // the nodes that still had all their messages at the election
+	Missed    *MissedWrite // by the first of them, if they are stale reads
+}
+
+// MissedWrite is an acknowledged write that a later read did not return. Its times are in ns.
+type MissedWrite struct {
+	Value           int64
+	Node            string
+	AckedAt, ReadAt int64
 }
 
 // Sentence returns the cause as one sentence, with its events in order of time. Like all sentences of
@@ -45,6 +53,7 @@ func (e *Explained) Sentence() string {
 		subject += fmt.Sprintf(", %d of them as follows", e.Examples)
 	}
 	p := pronounsFor(counted && e.Examples == 1)
+	p.register = e.Account.Register
 	opening, ending := p.opening(&e.Account.Opening)
 	earlier, later := e.splitAtOpening(p)
 	s := subject + ": " + earlier + opening.String() + " " + Interval(e.From, e.To)
@@ -57,6 +66,10 @@ func (e *Explained) Sentence() string {
 	}
 	if e.Survivors != "" {
 		s += ", although " + text.And(e.Survivors.Names()) + " still had " + p.them
+	}
+	if w := e.Missed; w != nil {
+		s += fmt.Sprintf(". The read at %s missed %s %d, which %s had acknowledged at %s",
+			Seconds(w.ReadAt), cmp.Or(onlyIf(p.register, "value"), "message"), w.Value, w.Node, Seconds(w.AckedAt))
 	}
 	return s
 }
@@ -118,7 +131,7 @@ func (a Anomalies) subject(account *fact.Account) (s string, counted bool) {
 		return count("message", "never processed")
 	case a.Class == checker.Duplicate:
 		return count("message", "duplicated")
-	case account.Opening.Kind == fact.ServedWhenDeposed:
+	case slices.Contains([]fact.Kind{fact.ServedWhenDeposed, fact.ServedAsFollower, fact.ServedWhenBehind}, account.Opening.Kind):
 		return count("response", "stale")
 	}
 	return "Consumers missed messages", false
