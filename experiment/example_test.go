@@ -40,7 +40,7 @@ func ExampleCatalog_Judge() {
 	// 1 nonlinearizable
 }
 
-// To extend a catalog, append components to its lists. docs/new-target.md, new-workload.md and
+// To extend a catalog, append components to its lists. docs/go-target.md, new-workload.md and
 // new-fault.md have complete examples.
 func ExampleCatalog() {
 	catalog := experiment.Standard()

@@ -33,7 +33,7 @@ func (r *Result) explain(ctx context.Context, j *judge.Judgement, system cause.S
 }
 
 // ByEvent returns the result with the incidents, causes and findings of cause.Analysis.ByEvent, or r
-// itself if the run has no early-ack. Its IncidentOf knows no message.
+// itself if that is nil. Its IncidentOf knows no message.
 func (r *Result) ByEvent() *Result {
 	if r.analysis.ByEvent == nil {
 		return r

@@ -4,7 +4,7 @@ import "github.com/assay-project/assay/checker"
 
 // builtinSource is the document that describes the built-in rules. A target cites its own source
 // with Rule.Named.
-const builtinSource = "docs/new-target.md"
+const builtinSource = "docs/go-target.md"
 
 // The exemptions that the built-in rules grant. An exemption allows some anomalies under a
 // condition. A node is damaged if a fault, such as a disk wipe, may have destroyed its data.

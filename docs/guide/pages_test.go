@@ -14,7 +14,7 @@ import (
 )
 
 // guidePages are the pages whose code blocks come from the tested examples in the subpackages.
-var guidePages = [...]string{"new-target.md", "new-workload.md", "new-fault.md", "new-checker.md"}
+var guidePages = [...]string{"new-target.md", "go-target.md", "new-workload.md", "new-fault.md", "new-checker.md"}
 
 // trimmedLines splits text into lines, and removes indentation and leading and trailing blank
 // lines.
@@ -55,7 +55,7 @@ func checkCodeBlocks(page string, files [][]string) []string {
 	var problems []string
 	for _, block := range code {
 		if !slices.ContainsFunc(files, func(file []string) bool { return containsBlock(file, block) }) {
-			problems = append(problems, fmt.Sprintf("no file below docs/guide has the block that begins with %q", block[0]))
+			problems = append(problems, fmt.Sprintf("no file below docs/guide or examples/raftkv has the block that begins with %q", block[0]))
 		}
 	}
 	return problems
@@ -63,15 +63,16 @@ func checkCodeBlocks(page string, files [][]string) []string {
 
 func TestGuidePagesQuoteExamplesVerbatim(t *testing.T) {
 	var files [][]string
-	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+	collect := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".go" || filepath.Dir(path) == "." {
 			return err
 		}
 		b, err := os.ReadFile(path)
 		files = append(files, trimmedLines(string(b)))
 		return err
-	})
-	require.NoError(t, err)
+	}
+	require.NoError(t, filepath.WalkDir(".", collect))
+	require.NoError(t, filepath.WalkDir(filepath.Join("..", "..", "examples", "raftkv"), collect))
 	require.Greater(t, len(files), 8)
 	for _, name := range guidePages {
 		b, err := os.ReadFile(filepath.Join("..", name))

@@ -54,7 +54,7 @@ type socketResult struct {
 // Probe, it starts nothing.
 func CheckSupported() error {
 	if os.Getenv(supervisorEnv) != "" { // the program would re-execute itself endlessly
-		return errors.New("this program lacks assay's agent command: build it as docs/new-target.md shows")
+		return errors.New("this program lacks assay's agent command: build it as docs/go-target.md shows")
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ const portName = "log"
 func Target() *target.Target {
 	return &target.Target{
 		Name:  "shardlog",
-		Doc:   "the log server of docs/new-target.md",
+		Doc:   "the log server of docs/go-target.md",
 		Modes: []target.Mode{{Name: "sharded", Doc: "one replica: partition p is on node p mod n"}},
 		Options: []harness.Option{{
 			Name: "sync", Default: "true", Values: []string{"true", "false"}, Doc: "an append waits for the disk",
@@ -23,7 +23,6 @@ func Target() *target.Target {
 		}},
 		Functions: []string{histories.Send, histories.Poll, histories.Final, "write", "read"},
 		Only:      map[string]string{"batch": "1"}, // its client sends one value at a time
-		NoScans:   true,                            // individual replicas cannot be read
 		New:       newSystem,
 		Promise:   promise,
 	}

@@ -1,0 +1,127 @@
+// Command raftkv is a small replicated server on hashicorp/raft, with append-only logs and registers.
+// It takes a command as JSON in an HTTP POST. Status 421 means that the node is not the leader, and did
+// nothing. It takes no snapshots, so it is only for short tests.
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"math"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// The values of -bug.
+const (
+	bugNone      = "none"
+	bugEarlyAck  = "early-ack"  // the leader acknowledges a put or an append without waiting for its commit
+	bugNoFsync   = "no-fsync"   // no node syncs its log
+	bugStaleRead = "stale-read" // any node serves reads from its own state
+)
+
+const timeout = time.Second
+
+func main() {
+	id := flag.String("id", "n1", "this node's name")
+	peers := flag.String("peers", "n1=127.0.0.1:7001", "every node, as NAME=ADDRESS of its Raft port")
+	listen := flag.String("http", "127.0.0.1:7000", "the address for clients")
+	dir := flag.String("data", ".", "the data directory, which must exist")
+	bug := flag.String("bug", bugNone, "none, early-ack, no-fsync or stale-read")
+	flag.Parse()
+	if !slices.Contains([]string{bugNone, bugEarlyAck, bugNoFsync, bugStaleRead}, *bug) {
+		log.Fatalf("unknown bug %q", *bug)
+	}
+	s := &server{bug: *bug, state: newState()}
+	if err := s.startRaft(*id, *peers, *dir); err != nil {
+		log.Fatal(err)
+	}
+	log.Fatal((&http.Server{Addr: *listen, Handler: s, ReadHeaderTimeout: time.Minute}).ListenAndServe())
+}
+
+type server struct {
+	bug   string
+	raft  *raft.Raft
+	state *state
+	early earlyAcks
+}
+
+func (s *server) startRaft(id, peers, dir string) error {
+	var members raft.Configuration
+	var own string
+	for peer := range strings.SplitSeq(peers, ",") {
+		name, addr, _ := strings.Cut(peer, "=")
+		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(addr)})
+		if name == id {
+			own = addr
+		}
+	}
+	advertised, err := net.ResolveTCPAddr("tcp", own)
+	if err != nil {
+		return err
+	}
+	transport, err := raft.NewTCPTransport(own, advertised, 3, timeout, os.Stderr)
+	if err != nil {
+		return err
+	}
+	journal, err := openJournal(dir, s.bug != bugNoFsync)
+	if err != nil {
+		return err
+	}
+	config, snapshots := raft.DefaultConfig(), raft.NewDiscardSnapshotStore()
+	config.LocalID, config.LogLevel, config.SnapshotThreshold = raft.ServerID(id), "info", math.MaxUint64
+	if last, _ := journal.LastIndex(); last == 0 { // the first entry lists the members
+		first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}
+		if err := journal.StoreLog(first); err != nil {
+			return err
+		}
+	}
+	s.raft, err = raft.NewRaft(config, s.state, journal, journal, snapshots, transport)
+	return err
+}
+
+// ServeHTTP implements http.Handler.
+func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var c command
+	data, err := io.ReadAll(r.Body)
+	if err := errors.Join(err, json.Unmarshal(data, &c)); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	switch result, err := s.execute(c, data); {
+	case errors.Is(err, raft.ErrNotLeader):
+		http.Error(w, err.Error(), http.StatusMisdirectedRequest)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	default:
+		_ = json.NewEncoder(w).Encode(result) // the client may be gone
+	}
+}
+
+func (s *server) execute(c command, data []byte) (any, error) {
+	isLeader := s.raft.State() == raft.Leader
+	switch {
+	case c.Do == "status":
+		return map[string]any{"Leader": isLeader, "Term": s.raft.CurrentTerm(), "Applied": s.raft.AppliedIndex()}, nil
+	case s.bug == bugStaleRead && (c.Do == "get" || c.Do == "read"):
+		return s.state.execute(c), nil
+	case !isLeader:
+		return nil, raft.ErrNotLeader
+	case s.bug == bugEarlyAck && (c.Do == "put" || c.Do == "append"):
+		return s.acknowledgeEarly(c, data)
+	}
+	future := s.raft.Apply(data, timeout) // reads go through the log too
+	if err := future.Error(); err != nil {
+		return nil, fmt.Errorf("replicating the command: %w", err)
+	}
+	return future.Response(), nil
+}

@@ -1,0 +1,9 @@
+protocol: raftkv
+guarantee: majority-flushed
+election-timeout: 3s
+image: raftkv:dev
+ports: {client: 7000, raft: 7001}
+options: {bug: none}
+command: >-
+  raftkv -id {{.name}} -http {{.host}}:{{.ports.client}} -data {{.data}} -bug {{.options.bug}}
+  -peers {{range .nodes}}{{if .index}},{{end}}{{.name}}={{.host}}:{{.ports.raft}}{{end}}
