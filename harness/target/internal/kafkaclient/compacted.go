@@ -41,7 +41,7 @@ func (c Compacted) writeKey(ctx context.Context, op histories.Op) (histories.Op,
 	}
 	w, timestamp := keyWrite{op.Key, op.Value, op.F == histories.Tombstone}, time.Now().UnixMilli()
 	got, err := c.producerFor(&op).send(ctx, c.Client, outgoingBatch{
-		topic: op.Topic, firstValue: op.Value,
+		topic: op.Topic, node: op.Node, firstValue: op.Value,
 		part: op.Part, recordCount: 1, timeout: c.brokerTimeout(ctx),
 		encode: func(seq batchSequence) []byte { return w.batch(seq, timestamp) },
 	})

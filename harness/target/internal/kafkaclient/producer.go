@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/internal/pinned"
 )
 
 // producer sends batches for one process (a logical client, as in Jepsen), or for several
@@ -88,6 +89,7 @@ func newProducer(o Options, number int) *producer {
 // outgoingBatch is a batch to be sent. encode builds it once its sequence numbers are assigned.
 type outgoingBatch struct {
 	topic       string // as in histories.Op
+	node        string // the broker to send it to; "": the leader
 	firstValue  int64
 	part        int32
 	recordCount int32
@@ -136,7 +138,7 @@ func (p *producer) send(ctx context.Context, c *Client, o outgoingBatch) (sendRe
 func (p *producer) sendOnce(ctx context.Context, c *Client, b *pendingBatch) (err error) {
 	result := sendResult{baseOffset: -1, node: -1}
 	defer func() { b.record(result, err) }()
-	r, err := c.findLeader(ctx, b.part)
+	r, err := c.routeForSend(ctx, &b.outgoingBatch)
 	if err != nil {
 		return err
 	}
@@ -281,6 +283,9 @@ func (p *producer) ensureProducerID(ctx context.Context, c *Client, broker int32
 		return nil
 	}
 	resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, c.kgoClient.Broker(int(broker)))
+	if err != nil && pinned.Is(ctx) { // kgo does not know a fenced broker, and any broker can assign an id
+		resp, err = kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, c.kgoClient)
+	}
 	if err == nil {
 		err = ResponseError(resp.ErrorCode, nil)
 	}

@@ -138,7 +138,7 @@ func (c *Client) selectReplica(ctx context.Context, op histories.Op) (fetchParam
 			return f, err
 		}
 		if f.routes, err = c.routesByTopicID(ctx, op.Part); err == nil {
-			f.broker, f.addr = id, c.brokerAddr(ctx, id)
+			f.broker, f.addr = id, c.namedBrokerAddr(ctx, id)
 		}
 		return f, err
 	}

@@ -65,7 +65,8 @@ func (c *Client) producerFor(op *histories.Op) *producer {
 	return c.ownProducer
 }
 
-// send produces the values of op. The returned op has the records' timestamp, whatever the outcome.
+// send produces the values of op, on op.Node if that is set. The returned op has the records'
+// timestamp, whatever the outcome.
 func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error) {
 	if len(op.Msgs) == 0 && op.Value < 0 {
 		return op, notApplied("a send without a value")
@@ -79,7 +80,7 @@ func (c *Client) send(ctx context.Context, op histories.Op) (histories.Op, error
 	values, size, timestamp := op.Sent(), valueBytes(&op), op.Stamp
 	p := c.producerFor(&op)
 	batch := outgoingBatch{
-		topic: op.Topic, firstValue: values[0],
+		topic: op.Topic, node: op.Node, firstValue: values[0],
 		part: op.Part, recordCount: int32(len(values)), timeout: c.brokerTimeout(ctx),
 		encode: func(seq batchSequence) []byte { return c.cfg.encode(values, size, seq, timestamp) },
 	}
@@ -142,6 +143,9 @@ func (c *Client) sendExternal(ctx context.Context, op histories.Op) (histories.O
 	values := op.Sent()
 	if !ok || len(values) != 1 {
 		return op, notApplied("a send of %d values to partition %d (want one, to a partition of a topic)", len(values), op.Part)
+	}
+	if op.Node != "" {
+		return op, notApplied("this producer always sends to the leader, so it cannot send to %s", op.Node)
 	}
 	m := messageID{value: values[0], size: valueBytes(&op), timestamp: op.Stamp}
 	offset, err := c.cfg.Send(ctx, Record{
