@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/assay-project/assay/harness/internal/pinned"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/waits"
 )
@@ -154,6 +155,11 @@ func (a *actorGroup) shutdown() error {
 	case <-timer.C:
 		return fmt.Errorf("the workload's actors have not returned %v after their context was cancelled", attemptTimeout)
 	}
+	return a.firstError()
+}
+
+// firstError returns the first harness error of the actors.
+func (a *actorGroup) firstError() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
@@ -169,8 +175,8 @@ func (a *actorGroup) fail(err error) {
 	}
 }
 
-// Actor performs and records ops for one goroutine of an Acting workload. After an indeterminate
-// (info) completion it continues under a new process number, with a new client.
+// Actor performs and records ops for one goroutine of an Acting workload or a Nemesis. After an
+// indeterminate (info) completion it continues under a new process number, with a new client.
 type Actor struct {
 	group   *actorGroup
 	process int // 0: not assigned yet
@@ -191,11 +197,16 @@ func (a *Actor) Do(ctx context.Context, op histories.Op, timeout time.Duration) 
 		if a.client, err = openClient(ctx, r.test.Cluster, a.processID()); err != nil {
 			r.test.Logger.Debug("no client", "process", a.process, "err", err)
 			a.client = nil
+			op.Type, op.Err = histories.Fail, err.Error()
+			return op
 		}
 	}
 	if !ok || a.client == nil || ctx.Err() != nil || !a.record(&op, histories.Invoke) {
 		op.Type = histories.Fail
 		return op
+	}
+	if op.Node != "" {
+		ctx = pinned.With(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

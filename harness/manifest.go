@@ -38,6 +38,10 @@ type Manifest struct {
 	Reachable []string `json:"reachable,omitempty"`
 	// Compose means that the cluster was a Compose project, into which assay itself injected the faults.
 	Compose bool `json:"compose,omitempty"`
+	// Scripted means that a test's script chose the faults, so Plan is empty and only Reproduce repeats
+	// the run. ScriptFailure is why the script failed, if it did.
+	Scripted      bool   `json:"scripted,omitempty"`
+	ScriptFailure string `json:"script_failure,omitempty"`
 	// Recording holds the inputs and expected results for replaying the run.
 	Recording Recording `json:"recording,omitzero"`
 }

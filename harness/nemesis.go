@@ -79,4 +79,11 @@ type Stage struct {
 	Owes   func(time.Duration) bool
 	Look   func(ctx context.Context) (Health, error)
 	Logger *slog.Logger
+
+	// NewActor returns a client for ops of the Workload that the nemesis chooses itself. Their values
+	// must differ from those of the load. AddFinalRead adds a read that follows the workload's final
+	// reads. All three are nil in an operator's Stage, after the load.
+	NewActor     func() *Actor
+	AddFinalRead func(FinalRead)
+	Workload     Workload
 }

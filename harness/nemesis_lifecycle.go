@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -30,9 +31,11 @@ func (l *loadDriver) startNemesis(ctx context.Context) {
 	if l.r.test.Owed != nil {
 		stage.Owes, stage.Look = l.hasPendingStall, l.r.checkHealth
 	}
+	actors := l.allowClientOps(&stage, cancel)
 	go func() {
 		defer close(l.nemesisResult)
-		l.nemesisResult <- runNemesis(nctx, l.r.test.Nemesis, stage)
+		err := runNemesis(nctx, l.r.test.Nemesis, stage)
+		l.nemesisResult <- errors.Join(err, actors.firstError())
 	}()
 }
 

@@ -16,7 +16,7 @@ const overtimeTail = 500 * time.Millisecond
 type overtime struct {
 	holds        atomic.Int32
 	lastRelease  atomic.Int64 // when the last hold ended, in ns since the start of the load
-	lastActivity atomic.Int64 // when a fault was last injected or healed, in ns since the start of the load
+	lastActivity atomic.Int64 // when the nemesis last injected, healed or opened a client, in ns since the start of the load
 	ended        atomic.Bool  // see Stage.EndLoad
 }
 

@@ -54,6 +54,7 @@ type run struct {
 	startTime   time.Time
 	nemesisLog  nemesisLog
 	endOffsets  endOffsets
+	addedReads  addedReads
 	waits       *waits.Tracker
 	load        *loadDriver
 	nextProcess int // the first unused process number
