@@ -26,12 +26,16 @@ const (
 	healTimeout = time.Minute
 )
 
-// Nemesis runs a plan (a schedule of fault injections) once. Create it with Set.New.
+// Nemesis runs a plan (a schedule of fault injections) or a script once. Create it with Set.New
+// or Set.NewScripted.
 type Nemesis struct {
 	plan   harness.Plan
 	end    time.Duration // time of the last planned heal
 	nodes  *Nodes
 	faults map[string]builtFault // by spec text, such as "kill:leader"
+
+	script Script // nil: the plan has all injections from the start
+	set    *Set   // builds the faults of the script
 
 	protection protection
 	servers    Servers
@@ -101,9 +105,12 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	if s.HoldLoad != nil {
 		releaseLoad = s.HoldLoad()
 	}
-	if n.plan.Episodic() {
+	switch {
+	case n.script != nil:
+		r.fail(r.runScript(ctx))
+	case n.plan.Episodic():
 		r.fail(r.runEpisodes(ctx))
-	} else {
+	default:
 		r.runTimed(ctx, s)
 	}
 	r.scans.Wait()

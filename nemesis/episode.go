@@ -71,22 +71,25 @@ func (a action) String() string {
 	return fmt.Sprintf("%sstep %d (%s)", prefix, a.step.planned.ID, a.step.planned.Fault)
 }
 
+// newStep returns a step that has no number yet.
+func (r *runner) newStep(planned harness.Strike) *episodeStep {
+	s := &episodeStep{injected: newSignal(), swapDue: newSignal(), healDue: newSignal(), healed: newSignal()}
+	s.injection = &injection{
+		nemesis:    r.nemesis,
+		stage:      r.stage,
+		planned:    planned,
+		builtFault: r.nemesis.faults[planned.Fault],
+		onInjected: s.injected.fire,
+		step:       s,
+	}
+	return s
+}
+
 func (r *runner) newEpisodes(logs *logWatcher) (all []*episode) {
 	var steps []*episodeStep
 	for i, planned := range r.nemesis.plan.Strikes {
-		s := &episodeStep{
-			startOffset: earliestStart(r.nemesis.plan.Strikes, i),
-			injected:    newSignal(), swapDue: newSignal(), healDue: newSignal(), healed: newSignal(),
-		}
-		s.injection = &injection{
-			nemesis:    r.nemesis,
-			stage:      r.stage,
-			planned:    planned,
-			number:     i + 1,
-			builtFault: r.nemesis.faults[planned.Fault],
-			onInjected: s.injected.fire,
-			step:       s,
-		}
+		s := r.newStep(planned)
+		s.number, s.startOffset = i+1, earliestStart(r.nemesis.plan.Strikes, i)
 		steps = append(steps, s)
 	}
 	slices.SortStableFunc(steps, func(a, b *episodeStep) int {
@@ -150,13 +153,16 @@ func (e *episode) run(ctx, deadlineCtx context.Context) error {
 	return e.recordOutcome(cmp.Or(err, e.lateErr))
 }
 
+// healAll heals the steps that are still active, and waits for all steps to end.
+func (e *episode) healAll() {
+	for _, s := range e.steps {
+		s.healDue.fire()
+	}
+	e.running.Wait()
+}
+
 func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
-	defer func() {
-		for _, s := range e.steps {
-			s.healDue.fire()
-		}
-		e.running.Wait()
-	}()
+	defer e.healAll()
 	var clock time.Duration
 	for _, a := range e.actions() {
 		if err := e.prepare(ctx, deadlineCtx, a, a.at-clock); err != nil {
@@ -321,9 +327,9 @@ func (e *episode) inject(ctx context.Context, s *episodeStep) {
 }
 
 // apply calls the fault's Inject. The episode continues during an operator's request, because later
-// steps are meant to interrupt it.
+// steps are meant to interrupt it. A script waits for the request, unless it lasts until the heal.
 func (s *episodeStep) apply(ctx context.Context) (harness.Undo, error) {
-	if s.kind.isAdminRequest() {
+	if s.kind.reassigns() || s.kind.isAdminRequest() && s.nemesis.script == nil {
 		s.injected.fire()
 	}
 	if f, ok := s.Fault.(*reassignFault); ok {

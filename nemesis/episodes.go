@@ -32,7 +32,8 @@ type Servers struct {
 // SetServers describes the system under test. Call it before Run.
 func (n *Nemesis) SetServers(s Servers) { n.servers = s }
 
-// KeepLoad lets the load run for its full time after the last episode. Call it before Run.
+// KeepLoad lets the load run for its full time after the last episode or the script. Call it before
+// Run.
 func (n *Nemesis) KeepLoad() { n.keepLoad = true }
 
 // stateTimeout is the default of harness.When.Within.

@@ -149,6 +149,7 @@ func (f *promoteFault) confirmLeader(ctx context.Context, c harness.Cluster, gro
 // may have failed after fencing the old leader. The group then has no leader, so the heal promotes
 // again.
 func (f *promoteFault) healAfterRejection(injectCtx context.Context, s harness.Stage, groupID int, reason error) harness.Undo {
+	reportRejection(injectCtx, reason)
 	return func(ctx context.Context) (harness.Effect, error) {
 		fo := failover{stage: s, nodes: f.Nodes, waitCtx: injectCtx, afterRejection: true}
 		err := fo.promoteIfLeaderless(ctx, []int{groupID})
