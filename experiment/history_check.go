@@ -126,6 +126,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	if m := in.manifest; m != nil && m.Plan.Episodic() {
 		res.reportEpisodes(&m.Plan, input.Swarm)
 	}
+	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
 	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)

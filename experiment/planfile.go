@@ -51,10 +51,16 @@ func (c Catalog) ReadPlan(path string) (PlanFile, error) {
 	var manifest struct {
 		Plan json.RawMessage `json:"plan"`
 		Env  string          `json:"env"`
+
+		Scripted  bool   `json:"scripted"`
+		Reproduce string `json:"reproduce"`
 	}
 	if json.Unmarshal(b, &manifest) == nil && manifest.Plan != nil {
 		if err := checkManifestFormat(b); err != nil {
 			return PlanFile{}, fmt.Errorf("--plan: %s %w", file, err)
+		}
+		if manifest.Scripted {
+			return PlanFile{}, fmt.Errorf("--plan: %w", scriptedRunError(path, manifest.Reproduce))
 		}
 		b = manifest.Plan
 	}

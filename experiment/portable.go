@@ -23,7 +23,9 @@ func (c Catalog) Portable(m *harness.Manifest, dir string) error {
 	if spec.Plan.Plan != nil {
 		spec.Plan.File = dir
 	}
-	m.Reproduce = spec.command(c)
+	if !m.Scripted {
+		m.Reproduce = spec.command(c)
+	}
 	var err error
 	m.Recording.Spec, err = json.Marshal(spec)
 	return err

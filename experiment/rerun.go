@@ -83,6 +83,9 @@ func readRecordedSpec(path string) (run *histories.Run, m *harness.Manifest, spe
 		return nil, nil, spec, fmt.Errorf("%s has no %s to describe the experiment: it can be checked but not rerun",
 			path, histories.ManifestFile)
 	}
+	if m.Scripted {
+		return nil, nil, spec, scriptedRunError(path, m.Reproduce)
+	}
 	if m.Recording.Spec == nil || string(m.Recording.Spec) == "null" { // a nil spec is written as null
 		return nil, nil, spec, fmt.Errorf("%s was recorded by an older version and cannot be replayed: "+
 			"run the experiment again with the command in its manifest",

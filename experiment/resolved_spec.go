@@ -44,6 +44,9 @@ type resolvedSpec struct {
 	plan      harness.Plan
 	reachable []string // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
 
+	// Set by useScript.
+	script *scriptRun // nil: the plan has the faults
+
 	// Set by fetch.
 	server target.Location
 
@@ -70,6 +73,9 @@ type resolvedSpec struct {
 func (p *resolvedSpec) needsServer() bool {
 	return p.target.Server != nil && !p.env.Virtual && !p.env.NoProgram
 }
+
+// hasFaults reports whether the run needs a nemesis.
+func (p *resolvedSpec) hasFaults() bool { return len(p.plan.Strikes) > 0 || p.script != nil }
 
 // newCluster creates the cluster of a run without starting it. The returned function releases its
 // resources.

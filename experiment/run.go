@@ -55,6 +55,8 @@ type Hooks struct {
 	Command []string
 	// Reproduce holds extra flags for the command that reproduces the experiment.
 	Reproduce []string
+	// Script, if set, chooses the faults of the run. A simulation with a script needs RunWithin.
+	Script *Script
 }
 
 // Build is a build of this program with a modified broker, such as one with a deliberate bug.
@@ -70,6 +72,9 @@ type Build struct {
 // An error means that the experiment could not be run, not that the system under test failed. The
 // Result is then nil, or has the verdict "error" and the run's directory.
 func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, error) {
+	if hooks.Script != nil && spec.Remote.Compose != "" {
+		return nil, errScriptOnExisting
+	}
 	remove, err := c.startCompose(ctx, &spec, hooks)
 	if err != nil {
 		return nil, err
@@ -77,6 +82,9 @@ func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, erro
 	defer remove()
 	p, err := c.prepare(spec)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.useScript(hooks.Script); err != nil {
 		return nil, err
 	}
 	if err := p.ensureReady(ctx, hooks); err != nil {
@@ -137,6 +145,7 @@ func (p *resolvedSpec) createRun(hooks Hooks) (*histories.Run, *harness.Manifest
 		rechecked.Plan.File = run.Dir()
 		m.Reproduce = rechecked.command(p.catalog, hooks.Reproduce...)
 	}
+	p.script.describeIn(m)
 	if err := errors.Join(run.WriteJSON(histories.ManifestFile, m), p.saveTargetFile(run)); err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(run.Dir()))
 	}
@@ -210,6 +219,7 @@ func (p *resolvedSpec) checkRun(ctx context.Context, run *histories.Run, m *harn
 // finishRun checks a run and cleans up. It then either removes the run directory, or saves the
 // verdict and the report in it.
 func (p *resolvedSpec) finishRun(ctx context.Context, run *histories.Run, m *harness.Manifest, out outcome, hooks Hooks) (*Result, error) {
+	p.script.describeIn(m)
 	res, runErr := p.checkRun(ctx, run, m, out)
 	p.cleanUpExternal(ctx, run, res)
 	if res == nil {
@@ -271,6 +281,9 @@ func (c Catalog) RunWithin(spec Spec, hooks Hooks, within func(record func(conte
 		return nil, fmt.Errorf("environment %s does not run in a synctest bubble", p.Env)
 	}
 	p.inProcess = true
+	if err := p.useScript(hooks.Script); err != nil {
+		return nil, err
+	}
 	run, m, err := p.createRun(hooks)
 	if err != nil {
 		return nil, err

@@ -179,24 +179,10 @@ func (p *resolvedSpec) runHarness(ctx context.Context, c harness.Cluster, rec *h
 			fmt.Fprintln(cmp.Or(p.stderr, io.Discard), line)
 		}
 	}
-	if len(p.plan.Strikes) > 0 {
-		n, err := p.faults.New(p.plan)
+	if p.hasFaults() {
+		n, err := p.newNemesis()
 		if err != nil {
 			return harness.Execution{}, err
-		}
-		timeouts, err := p.timeouts()
-		if err != nil {
-			return harness.Execution{}, err
-		}
-		n.SetServers(nemesis.Servers{Timeouts: timeouts, LogFile: p.nodeLog})
-		if p.Plan.Scenario != "" { // --time applies, as in a simulation
-			n.KeepLoad()
-		}
-		switch {
-		case p.Remote.Compose != "": // a disposable cluster has no maintenance window
-			n.Protect(0)
-		case p.Env == EnvExternal:
-			n.Protect(p.Time)
 		}
 		t.Nemesis = n
 	}
@@ -216,4 +202,29 @@ func (p *resolvedSpec) runHarness(ctx context.Context, c harness.Cluster, rec *h
 		t.Workload = p.live.Monitored(p.workload)
 	}
 	return harness.Run(ctx, t)
+}
+
+// newNemesis returns the nemesis that runs the plan or the script.
+func (p *resolvedSpec) newNemesis() (n *nemesis.Nemesis, err error) {
+	if p.script != nil {
+		n = p.faults.NewScripted(p.Seed, p.script.run)
+	} else if n, err = p.faults.New(p.plan); err != nil {
+		return nil, err
+	}
+	timeouts, err := p.timeouts()
+	if err != nil {
+		return nil, err
+	}
+	n.SetServers(nemesis.Servers{Timeouts: timeouts, LogFile: p.nodeLog})
+	scriptWithTime := p.script != nil && (p.isPinned(p.catalog, settingTime) || p.Time != p.catalog.Default().Time)
+	if p.Plan.Scenario != "" || scriptWithTime { // --time applies, as in a simulation
+		n.KeepLoad()
+	}
+	switch {
+	case p.Remote.Compose != "": // a disposable cluster has no maintenance window
+		n.Protect(0)
+	case p.Env == EnvExternal:
+		n.Protect(p.Time)
+	}
+	return n, nil
 }

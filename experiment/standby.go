@@ -13,7 +13,7 @@ const standbyClients, externalStandbyClients = 100, 20
 // run with one client gets none, because it must stay sequential.
 func (p *resolvedSpec) standbyClientCount() int {
 	switch {
-	case p.env.Virtual, p.target.Name == reference.Name, p.Clients == 1, len(p.plan.Strikes) == 0:
+	case p.env.Virtual, p.target.Name == reference.Name, p.Clients == 1, !p.hasFaults():
 		return 0
 	case p.Env == EnvExternal:
 		return externalStandbyClients
