@@ -2,8 +2,10 @@
 // processes. A simulated run takes at most a few seconds.
 //
 //	func TestNothingIsLostUnderKills(t *testing.T) {
-//		assaytest.Run(t, experiment.Spec{Env: "docker", Mode: "dledger", Nemesis: []string{"kill"}})
+//		assaytest.Run(t, assaytest.Spec{Env: "docker", Mode: "dledger", Nemesis: []string{"kill"}})
 //	}
+//
+// With [Script], the test chooses each fault itself, and sends and reads on nodes of its choice.
 //
 // A simulation runs in the test process, inside a synctest bubble, so debuggers, the race detector
 // and coverage all work on the broker. The same seed gives the same experiment, but its execution
@@ -19,6 +21,7 @@ package assaytest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,6 +31,9 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/internal/reprocmd"
 )
+
+// Spec describes an experiment. Its fields are the flags of `assay run`.
+type Spec = experiment.Spec
 
 // SeedEnv names the environment variable that sets the seed when Spec.Seed is 0. Set it to rerun a
 // failed test.
@@ -46,7 +52,7 @@ const StoreEnv = "ASSAY_STORE"
 // The simulation runs in a child process, and is byte-identical to the recorded run if the machine
 // and build support exact replay. `go test -v` shows how closely it matched. A run recorded inside
 // a test is retried until the same failure occurs. That replay is saved, and can itself be replayed
-// exactly.
+// exactly. A test with a [Script] cannot be replayed.
 const ReplayEnv = "ASSAY_REPLAY"
 
 // Run runs an experiment, checks its history and returns the result. A pass logs the acknowledged and
@@ -81,18 +87,24 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		spec.Keep = experiment.KeepAlways // a passing run is removed below
 	}
 
-	out := supervise(t, spec.Seed, func(ctx context.Context) outcome { return execute(ctx, t, o.catalog, spec) })
+	out := supervise(t, spec.Seed, func(ctx context.Context) outcome { return execute(ctx, t, o, spec) })
 	if out.res == nil {
 		t.Fatal(errorMessage(t, o.catalog, &spec, out))
 	}
 	s := &out.res.Summary
-	if !o.accepts(s) {
+	if errors.Is(out.script.err, errScriptSkipped) && o.accepts(s) {
+		defer t.SkipNow()
+	} else if !o.accepts(s) || out.script.err != nil {
 		fail(t, o, out)
 		return out.res
 	}
-	t.Log(passMessage(s))
+	t.Log(passMessage(s, o.suggestion()))
 	for _, warning := range out.res.Warnings {
 		t.Logf("assay: note: %s", warning)
+	}
+	if o.script != nil && t.Failed() { // the test's earlier failure would hide a failed assertion of the script
+		t.Logf("assay: the test has failed, so the run is kept: %s", s.Run)
+		return out.res
 	}
 	if keep {
 		return out.res
@@ -115,6 +127,9 @@ func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experi
 		}
 		t.Fatalf("assay: %s=%s: %v", ReplayEnv, path, err)
 	}
+	if o.script != nil {
+		t.Fatalf("assay: %s=%s: a replay would not run this test's script, so unset %[1]s", ReplayEnv, path)
+	}
 	var r *experiment.Replay
 	out := supervise(t, recorded.Seed, func(ctx context.Context) (out outcome) {
 		ctx, cancel := stopBeforeDeadline(ctx, t, o.catalog.IsVirtual(recorded.Env))
@@ -134,7 +149,7 @@ func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experi
 		t.Fatalf("assay: %s=%s: %v", ReplayEnv, path, cmp.Or(out.stopped, out.err))
 	}
 	if s := &out.res.Summary; o.accepts(s) {
-		t.Log(passMessage(s))
+		t.Log(passMessage(s, specFields))
 	} else {
 		fail(t, o, out)
 	}
@@ -142,12 +157,16 @@ func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experi
 	return out.res
 }
 
-// fail fails the test because of a run's result, and keeps the run as an artifact.
+// fail fails the test because of a run's result, and keeps the run as an artifact. It stops the
+// test if its script was aborted.
 func fail(t *testing.T, o *options, out outcome) {
 	t.Helper()
 	t.Error(failureMessage(t, o, out))
 	if err := copyToArtifacts(t, out.res.Summary.Run); err != nil {
 		t.Logf("assay: could not copy the run to the artifact directory: %v", err)
+	}
+	if out.script.aborted {
+		t.FailNow()
 	}
 }
 

@@ -15,11 +15,13 @@ type outcome struct {
 	res     *experiment.Result // nil if there is no verdict
 	err     error
 	stopped error // why the run was stopped early; nil if it was not
+	script  scriptResult
 }
 
 // execute runs the experiment in a synctest bubble if its environment uses virtual time, and
 // otherwise in real time.
-func execute(ctx context.Context, t *testing.T, c experiment.Catalog, spec experiment.Spec) (out outcome) {
+func execute(ctx context.Context, t *testing.T, o *options, spec experiment.Spec) (out outcome) {
+	c := o.catalog
 	fitted, stopped, err := fit(ctx, t, c, spec)
 	if stopped != nil || err != nil {
 		return outcome{err: err, stopped: stopped}
@@ -27,14 +29,18 @@ func execute(ctx context.Context, t *testing.T, c experiment.Catalog, spec exper
 	virtual := c.IsVirtual(fitted.Env)
 	ctx, cancel := stopBeforeDeadline(ctx, t, virtual)
 	defer cancel()
+	script := newScriptRun(t, o.script, &fitted)
+	hooks := script.hooks(spec.Seed)
 	if virtual {
-		out.res, out.err = c.RunWithin(spec, experiment.Hooks{}, func(record func(context.Context)) {
+		out.res, out.err = c.RunWithin(spec, hooks, func(record func(context.Context)) {
+			defer script.recoverDeadlock()
 			synctest.Test(t, func(t *testing.T) { record(followInBubble(t.Context(), ctx)) })
 		})
 	} else {
 		defer reapContainersOnCrash(&fitted)()
-		out.res, out.err = c.Run(ctx, spec, experiment.Hooks{})
+		out.res, out.err = c.Run(ctx, spec, hooks)
 	}
+	out.script = script.result
 	if out.res == nil || out.res.Summary.Interrupted {
 		out.stopped = context.Cause(ctx)
 	}

@@ -80,11 +80,31 @@ func (m *message) addText(paragraph string) {
 // addLine adds a value that must stay on one line, such as a path or a command.
 func (m *message) addLine(label, value string) { *m = append(*m, label+": "+value) }
 
-// passMessage describes a result that passes the test.
-func passMessage(s *judge.Summary) string {
+// passMessage describes a result that passes the test. suggest formats the ways to test more promises.
+func passMessage(s *judge.Summary, suggest func(judge.SpecChange) string) string {
 	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
-	m = append(m, s.UntestedLines(specFields)...)
+	m = append(m, s.UntestedLines(suggest)...)
 	return strings.Join(m, "\n")
+}
+
+// suggestion returns the function that formats a change to the test.
+func (o *options) suggestion() func(judge.SpecChange) string {
+	if o.script != nil {
+		return scriptChange
+	}
+	return specFields
+}
+
+// scriptChange returns a change for a test whose script chooses the faults.
+func scriptChange(c judge.SpecChange) string {
+	if c.Scenario != "" {
+		return "a test without a script, with " + specFields(c)
+	}
+	fields := specFields(judge.SpecChange{Env: c.Env, Disk: c.Disk})
+	if c.Nemesis == "" {
+		return fields
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%s, s.Inject(%q)", fields, c.Nemesis), ", ")
 }
 
 // specFields returns a change as fields of an experiment.Spec.
@@ -123,7 +143,7 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m = append(m, s.Acknowledgements.String())
 	}
 	if o.requireTested {
-		m = append(m, s.UntestedLines(specFields)...)
+		m = append(m, s.UntestedLines(o.suggestion())...)
 	}
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))
@@ -141,12 +161,15 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m.addLine("report", filepath.Join(run, histories.ReportFile))
 	}
 	m.addLine("rerun", reprocmd.Command(t, s.Seed))
-	if o.catalog.IsVirtual(s.Env) && out.stopped == nil {
+	if o.catalog.IsVirtual(s.Env) && out.stopped == nil && o.script == nil {
 		m.addText("A rerun may diverge. A replay retries until it gets the same failure:")
 		m.addLine("replay", fmt.Sprintf("%s=%s go test -v %s", ReplayEnv, text.ShellWord(run), reprocmd.Flags(t)))
 	}
 	if s.Exit == judge.ExitPermitted && !slices.Contains(o.acceptedExits, s.Exit) && !o.expectsInvalid() {
 		m.addText("The configuration allows these anomalies. To accept them, pass assaytest.AllowPermitted().")
+	}
+	if panicked, ok := errors.AsType[*panicError](out.script.err); ok {
+		m = append(m, panicked.stack)
 	}
 	return strings.Join(m, "\n")
 }
@@ -154,6 +177,9 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 // failureCauses returns the paragraphs that explain a failure, the most direct one first.
 func failureCauses(o *options, out outcome) (causes []string) {
 	s := &out.res.Summary
+	if out.script.err != nil {
+		causes = append(causes, "the script failed: "+out.script.err.Error())
+	}
 	if s.Gate != nil {
 		for _, c := range s.Gate.Conditions {
 			if c.Status == judge.GateFailed {
@@ -172,7 +198,7 @@ func failureCauses(o *options, out outcome) (causes []string) {
 	if s.Error != "" {
 		causes = append(causes, "the harness failed: "+s.Error)
 	}
-	if unmet := unmetExpectation(o, s); unmet != "" {
+	if unmet := unmetExpectation(o, s); unmet != "" && !out.script.aborted {
 		causes = append(causes, unmet)
 	}
 	return append(causes, anomalyCause(out.res)...)
@@ -243,6 +269,9 @@ func errorMessage(t *testing.T, c experiment.Catalog, spec *experiment.Spec, out
 	var m message
 	if out.stopped != nil {
 		m.addText("Cause: " + out.stopped.Error())
+	}
+	if out.script.err != nil {
+		m.addText("the script failed: " + out.script.err.Error())
 	}
 	if out.err != nil {
 		for line := range strings.Lines("assay: " + out.err.Error() + remedy(c, spec, out.err)) {

@@ -8,7 +8,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 )
 
-// Option configures the catalog that [Run] uses or the verdicts that it accepts.
+// Option configures the catalog or the script that [Run] uses, or the verdicts that it accepts.
 type Option func(*options)
 
 type options struct {
@@ -17,6 +17,7 @@ type options struct {
 	expectLoss          bool
 	requireLinearizable bool
 	requireTested       bool
+	script              func(*Stage) // nil: the spec has the faults
 }
 
 func newOptions(opts []Option) *options {
