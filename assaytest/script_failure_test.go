@@ -17,20 +17,22 @@ import (
 	"github.com/assay-project/assay/internal/trials"
 )
 
-const fakeEnv = "fake"
+const fakeEnv, realTimeFakeEnv = "fake", "real-time-fake"
 
 func newFake() *fakecluster.Cluster {
 	return fakecluster.New(fakecluster.Options{Latency: time.Millisecond}, 3)
 }
 
-// withFake adds fakeEnv, which has this cluster, and the register workload.
+// withFake adds the fake environments, which have this cluster, and the register workload.
 func withFake(cluster harness.Cluster) assaytest.Option {
 	c := experiment.Standard()
 	c.Workloads, c.Targets[0].Functions = append(c.Workloads, experiment.RegisterWorkload()), nil
-	c.Environments = append(c.Environments, experiment.Environment{
-		Name: fakeEnv, Virtual: true,
-		New: func(experiment.ClusterConfig) (harness.Cluster, func() error, error) { return cluster, nil, nil },
-	})
+	for _, name := range []string{fakeEnv, realTimeFakeEnv} {
+		c.Environments = append(c.Environments, experiment.Environment{
+			Name: name, Virtual: name == fakeEnv,
+			New: func(experiment.ClusterConfig) (harness.Cluster, func() error, error) { return cluster, nil, nil },
+		})
+	}
 	return assaytest.With(c)
 }
 
@@ -66,6 +68,7 @@ func TestFailedScriptSavesTheRun(t *testing.T) {
 		"node is down":   {fail: func(_ *testing.T, s stage) { s.Inject("kill", "n3") }, want: "fault kill: n3 is down"},
 		"role and node":  {fail: func(_ *testing.T, s stage) { s.Inject("kill:leader", "n2") }, want: "remove the role"},
 		"trigger":        {fail: func(_ *testing.T, s stage) { s.Inject("kill@led") }, want: "cannot use a trigger"},
+		"request":        {fail: func(_ *testing.T, s stage) { s.Inject("hold/Produce") }, want: "needs a plan instead of a script"},
 		"unsupported":    {fail: func(_ *testing.T, s stage) { s.Inject("reassign") }, want: "fault reassign: .*not supported"},
 		"unsafe":         {fail: func(_ *testing.T, s stage) { s.Inject("promote", "n2") }, want: "rejected .promote:follower forces"},
 		"other workload": {fail: func(_ *testing.T, s stage) { _, _ = s.Get("n1", 1) }, want: "needs the register workload"},
@@ -137,20 +140,35 @@ func TestScriptRejectsOtherFaults(t *testing.T) {
 	require.Contains(t, unwrapped(failureOf(t, childCommand(t, t.TempDir()))), "the script chooses the faults, so omit Nemesis")
 }
 
-// A script that never ends does not keep the run from being saved before the test's deadline.
-func TestEndlessScriptStopsBeforeTheDeadline(t *testing.T) {
+// In real time, a blocked script does not keep its fault from being healed before the test's deadline.
+func TestBlockedScriptIsAbandonedBeforeTheDeadline(t *testing.T) {
 	if isChild() {
-		assaytest.Run(t, assaytest.Spec{Env: fakeEnv, Seed: 1, Rate: 1}, withFake(newFake()), assaytest.Script(func(s *assaytest.Stage) {
-			for {
-				_, _ = s.Send("")
-				time.Sleep(time.Minute)
-			}
+		cluster := newFake()
+		t.Cleanup(func() { t.Log("unhealed:", len(cluster.Hurt())) })
+		assaytest.Run(t, assaytest.Spec{Env: realTimeFakeEnv, Seed: 1}, withFake(cluster), assaytest.Script(func(s *assaytest.Stage) {
+			s.Inject("kill", "n3")
+			select {}
 		}))
 		return
 	}
 	trials.Integration(t, "waits for a timeout")
 	t.Parallel()
-	out := unwrapped(failureOf(t, childCommand(t, t.TempDir(), "-test.timeout=20s")))
-	require.Contains(t, out, "the run ended before the script did")
-	require.Contains(t, out, "the -timeout of go test was about to expire")
+	out := unwrapped(failureOf(t, childCommand(t, t.TempDir(), "-test.timeout=24s")))
+	for _, want := range []string{"the run ended before the script did", "-timeout of go test was about to expire", "report: ", "unhealed: 0"} {
+		require.Contains(t, out, want)
+	}
+}
+
+func TestScriptCanSkipAndHealInCleanup(t *testing.T) {
+	var skipping *testing.T
+	t.Run("skip", func(t *testing.T) {
+		skipping = t
+		assaytest.Run(t, assaytest.Spec{Env: fakeEnv, Seed: 1}, withFake(newFake()), assaytest.Script(func(s *assaytest.Stage) {
+			t.Cleanup(s.Inject("kill", "n3"))
+			time.Sleep(time.Second)
+			t.Skip("the parent test checks that this ends the test")
+		}))
+		t.Error("the test continued")
+	})
+	require.True(t, skipping.Skipped())
 }

@@ -63,7 +63,8 @@ func TestScriptHealsOneFaultAndPromotes(t *testing.T) {
 	for i := range faults {
 		require.True(t, faults[i].Healed() && faults[i].Felt(), "%+v", faults[i])
 	}
-	require.True(t, faults[2].Traits.Has(histories.Crashes))
+	require.Equal(t, histories.CutsNetwork, faults[1].Traits)
+	require.Equal(t, histories.Crashes|histories.TargetsLeader, faults[2].Traits)
 	require.Greater(t, faults[2].To, faults[3].To, "the master restarts only after the script")
 	require.True(t, slices.ContainsFunc(res.History, func(op histories.Op) bool {
 		return op.F == histories.Final && slices.Contains(op.Msgs, second)
@@ -136,6 +137,16 @@ func TestScriptInjectsEachKindOfFault(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A leader change is over at once, but must still count as a fault under load.
+func TestScriptWithOnlyATransferIsConclusive(t *testing.T) {
+	assaytest.Run(t, assaytest.Spec{Mode: "dledger", Seed: 3, Rate: 30}, assaytest.Script(func(s *assaytest.Stage) {
+		follower := s.Followers()[0]
+		s.Inject("transfer", follower)
+		s.Await("leader", follower)
+		s.Await("recovered")
+	}))
 }
 
 func TestLoadEndsWithTheScriptUnlessTimeIsStated(t *testing.T) {

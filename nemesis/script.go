@@ -15,8 +15,10 @@ import (
 // This file runs a script: a function that chooses the steps of one episode while it runs.
 // script_states.go has its queries and waits.
 
-// warmUpDuration is how long the load runs before a script starts.
-const warmUpDuration = time.Second
+const (
+	warmUpDuration  = time.Second            // how long the load runs before a script starts
+	oneShotDuration = 100 * time.Millisecond // from a restart or a leader change until its heal
+)
 
 // Script chooses faults while the load runs. It must return soon after ctx ends. The faults that it
 // leaves active are then healed.
@@ -35,6 +37,7 @@ func (s *Set) NewScripted(seed uint64, script Script) *Nemesis {
 type Director struct {
 	episode *episode
 	picks   *rand.Rand
+	leader  harness.NodeID // of partition 0, as the script last saw it
 }
 
 // runScript runs the nemesis's script, and heals its faults. It returns only harness errors.
@@ -81,9 +84,6 @@ func (d *Director) Inject(ctx context.Context, fault string, nodes ...harness.No
 	if e.stage.Observe != nil {
 		e.stage.Observe()
 	}
-	if s.kind.Restarts || s.kind.Harm == histories.HarmLeadership {
-		s.healDue.fire()
-	}
 	rejected := make(chan error, 1)
 	e.inject(context.WithValue(ctx, rejectionKey{}, rejected), s)
 	select {
@@ -95,7 +95,11 @@ func (d *Director) Inject(ctx context.Context, fault string, nodes ...harness.No
 		s.healDue.fire()
 		s.healed.await(ctx)
 	}
-	if s.healDue.hasFired() {
+	if s.kind.Restarts || s.kind.Harm == histories.HarmLeadership {
+		if e.stage.Rush != nil { // checkers count a fault only if operations were attempted during it
+			e.stage.Rush(s.planned.Pick)
+		}
+		harness.Sleep(ctx, oneShotDuration)
 		heal()
 	}
 	return heal, ctx.Err()
@@ -111,7 +115,7 @@ func (d *Director) newStep(fault string, nodes []harness.NodeID) (*episodeStep, 
 			return nil, err
 		}
 	}
-	if err := errors.Join(d.CheckNodes(nodes...), checkScripted(built, nodes)); err != nil {
+	if err := errors.Join(d.CheckNodes(nodes...), checkScripted(e.stage.Cluster, built, nodes)); err != nil {
 		return nil, fmt.Errorf("fault %s: %w", fault, err)
 	}
 	if err := built.Supports(e.stage.Cluster); err != nil {
@@ -126,9 +130,12 @@ func (d *Director) newStep(fault string, nodes []harness.NodeID) (*episodeStep, 
 }
 
 // checkScripted returns an error if a script cannot inject a fault into the named nodes.
-func checkScripted(f builtFault, nodes []harness.NodeID) error {
+func checkScripted(c harness.Cluster, f builtFault, nodes []harness.NodeID) error {
 	_, promotes := f.Fault.(*promoteFault)
+	shiftsRealClock := f.spec.traits.Has(histories.ShiftsClock) && !hasCapability[harness.Simulator](c)
 	switch {
+	case shiftsRealClock, f.spec.traits.Has(histories.SelectsClients):
+		return errors.New("the cluster must be prepared for it before it starts, so it needs a plan instead of a script")
 	case f.spec.Moment != "":
 		return errors.New("a script cannot use a trigger (wait for a state, and then inject the fault)")
 	case len(nodes) > 0 && f.spec.Role == RoleLeader: // the history would claim that they were leaders
@@ -154,10 +161,23 @@ func (d *Director) selectNodes(ctx context.Context, s *episodeStep) error {
 	if len(s.planned.Nodes) == 0 {
 		return d.Retry(ctx, "a node with the role "+s.spec.Role, s.trySelectNodes)
 	}
+	if d.namesLeader(ctx, s) {
+		s.spec.Role = RoleLeader // for the traits in the history
+	}
 	if err := s.trySelectNodes(ctx); err != nil {
 		return errors.New(reasonOf(err))
 	}
 	return nil
+}
+
+// namesLeader reports whether a step is aimed at the leader that the script last saw, and that node is
+// still the leader. Checkers then treat it like a fault with the leader role.
+func (d *Director) namesLeader(ctx context.Context, s *episodeStep) bool {
+	if !slices.Equal(s.planned.Nodes, []harness.NodeID{d.leader}) {
+		return false
+	}
+	view, err := d.episode.fetchView(ctx)
+	return err == nil && view[0].Leader == d.leader
 }
 
 // rejectionKey is the context key of a buffered channel that receives the reason for a rejected

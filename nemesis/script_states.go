@@ -148,7 +148,11 @@ func (d *Director) awaitPartition(ctx context.Context, state harness.Moment, awa
 			return err
 		}
 		if p = view[0]; holds(p) {
+			d.leader = p.Leader
 			return nil
+		}
+		if p.Leader == "" && len(p.InSync) == 0 {
+			return fmt.Errorf("%w: no leader", harness.ErrNotNow)
 		}
 		return fmt.Errorf("%w: leader %s, in sync %s, behind %s", harness.ErrNotNow,
 			cmp.Or(p.Leader, "none"), cmp.Or(joinNodes(p.InSync), "none"), cmp.Or(joinNodes(p.Behind), "none"))
