@@ -5,7 +5,6 @@ package judge
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -133,16 +132,8 @@ func survivedAccidents(p *contract.Promise, members []string) map[string]bool {
 // survive a crash.
 func (f *runFacts) promisesDurableCommits(survives map[string]bool) bool {
 	isLogged := !f.guarantee.Offsets.Beside && f.guarantee.Offsets.Checkpoints == nil
-	return isLogged && survives[contract.LeaderDies] && f.invokes(histories.Commit, histories.CommitTxn)
-}
-
-func (f *runFacts) invokes(functions ...string) bool {
-	for invoke := range f.run.Walk() {
-		if slices.Contains(functions, invoke.F) {
-			return true
-		}
-	}
-	return false
+	commits := len(f.run.GroupOffsets) > 0 || len(f.run.Txns) > 0
+	return commits && isLogged && survives[contract.LeaderDies]
 }
 
 // promisesFreshReads reports whether the workload reads, and its reads must stay linearizable while an
@@ -153,5 +144,13 @@ func (f *runFacts) promisesFreshReads(members []string) bool {
 		Strikes: []contract.Strike{{From: 10e9, Until: 20e9, Nodes: members[:1], Spares: true, Led: true}},
 	})
 	canElect := len(members) >= 3 && !f.guarantee.Promoted
-	return canElect && terms.LinearReads && len(terms.TwoLeaders) == 0 && f.invokes(histories.Poll, histories.Get)
+	if !canElect || !terms.LinearReads || len(terms.TwoLeaders) > 0 {
+		return false
+	}
+	for invoke := range f.run.Walk() {
+		if invoke.F == histories.Poll || invoke.F == histories.Get {
+			return true
+		}
+	}
+	return false
 }
