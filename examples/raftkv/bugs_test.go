@@ -20,7 +20,7 @@ func TestBugs(t *testing.T) {
 	}{
 		{"early-ack", checker.EarlyAck, cause.EarlyAck},
 		{"no-fsync", checker.EarlyAck, cause.EarlyAck},
-		{"stale-read", checker.StaleRead, "lagging-replica"},
+		{"stale-read", checker.StaleRead, cause.LaggingReplica},
 	} {
 		for _, workload := range []string{"log", "register"} {
 			t.Run(c.bug+"/"+workload, func(t *testing.T) {
