@@ -107,7 +107,7 @@ func forTargetFiles(functions []string, newSystem func(target.Config, target.Pla
 
 func (p Protocol) newSystem(config target.Config, place target.Place) (*target.System, error) {
 	if p.Log == nil && p.Register == nil {
-		return nil, errors.New("its protocol has neither a log nor a register: pass systems.WithLog or systems.WithRegister")
+		return nil, errors.New("its protocol has neither a log nor a register: add WithLog or WithRegister to its catalog")
 	}
 	c := &cluster{Protocol: p, nodes: target.NodeNames(config.Nodes), place: place}
 	s := &target.System{
