@@ -39,7 +39,7 @@ func (c *clock) read(line string) bool {
 	if strings.HasPrefix(line, "\t") { // a stack frame or a list item may quote a time
 		return false
 	}
-	line = head(line)
+	line = timeText(line)
 	timeOfDay, position := findTimeOfDay(line)
 	if position < 0 {
 		return false

@@ -16,8 +16,7 @@ func (logs Logs) Deletions(node string, partitionsByName map[string][]int32) map
 		return found
 	}
 	for line := range logs[node] {
-		if !line.Timed || !warningPattern.MatchString(head(line.Text)) || !deletionPattern.MatchString(line.Text) ||
-			negationPattern.MatchString(line.Text) {
+		if !line.Timed || !hasWarningLevel(line.Text) || !deletionPattern.MatchString(line.Text) || negationPattern.MatchString(line.Text) {
 			continue
 		}
 		for word := range words(line.Text) {

@@ -1,7 +1,6 @@
 package serverlog
 
 import (
-	"encoding/json"
 	"fmt"
 	"iter"
 	"strings"
@@ -65,7 +64,7 @@ func isIndented(line string) bool {
 
 // IsWarning reports whether the entry looks like a warning, an error or a crash.
 func (e Entry) IsWarning() bool {
-	return warningPattern.MatchString(head(e.Text)) || !e.Timed && isCrashMessage(e.Text)
+	return hasWarningLevel(e.Text) || !e.Timed && isCrashMessage(e.Text)
 }
 
 // Quote returns the entry, shortened for a report. Of a stack trace it keeps the exceptions, and the
@@ -89,7 +88,7 @@ func (e Entry) Quote() string {
 // record is written as "LEVEL message key=value".
 func (e Entry) Full() string {
 	first := e.Text
-	if record := parseRecord(first); record != nil {
+	if record, ok := parseRecord(first); ok {
 		first = record.String()
 	}
 	lines := []string{shorten(first, maxEntryLine)}
@@ -109,7 +108,7 @@ func (e Entry) join(lines []string) string {
 
 // Names yields the words of the entry that may be names from PartitionNames.
 func (e Entry) Names(yield func(string) bool) {
-	if record := parseRecord(e.Text); record.get("topic") != "" && record.get("partition") != "" {
+	if record, _ := parseRecord(e.Text); record.get("topic") != "" && record.get("partition") != "" {
 		yield(record.get("topic") + "-" + record.get("partition"))
 		return
 	}
@@ -124,56 +123,4 @@ func (e Entry) Names(yield func(string) bool) {
 // system with partitioned topics, and assay-NUMBER in others.
 func PartitionNames(topic string, index, number int32) []string {
 	return []string{fmt.Sprintf("%s-%d", topic, index), fmt.Sprintf("assay-%d", number)}
-}
-
-// record has the fields of a line in the JSON format of log/slog, in their order.
-type record []field
-
-type field struct{ key, value string }
-
-// parseRecord returns nil if the line has another format.
-func parseRecord(line string) (r record) {
-	if !strings.HasPrefix(line, `{"time":`) || !json.Valid([]byte(line)) {
-		return nil
-	}
-	decoder := json.NewDecoder(strings.NewReader(line))
-	if _, err := decoder.Token(); err != nil {
-		return nil
-	}
-	for decoder.More() {
-		key, err := decoder.Token()
-		var raw json.RawMessage
-		if err != nil || decoder.Decode(&raw) != nil {
-			return nil
-		}
-		var value string
-		if json.Unmarshal(raw, &value) != nil || value == "" {
-			value = string(raw)
-		}
-		r = append(r, field{fmt.Sprint(key), value})
-	}
-	return r
-}
-
-func (r record) get(key string) string {
-	for _, f := range r {
-		if f.key == key {
-			return f.value
-		}
-	}
-	return ""
-}
-
-func (r record) String() string {
-	var parts []string
-	for _, f := range r {
-		switch f.key {
-		case "time":
-		case "level", "msg":
-			parts = append(parts, f.value)
-		default:
-			parts = append(parts, f.key+"="+f.value)
-		}
-	}
-	return strings.Join(parts, " ")
 }

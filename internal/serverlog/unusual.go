@@ -138,7 +138,7 @@ func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
 	if u.healthy {
 		return 0
 	}
-	warns := warningPattern.MatchString(head(e.Text))
+	warns := hasWarningLevel(e.Text)
 	if warns {
 		score += weightWarning
 	}
