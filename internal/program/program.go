@@ -6,8 +6,6 @@ package program
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +18,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/assay-project/assay/internal/waits"
 )
@@ -107,27 +104,47 @@ func Build(ctx context.Context, goos, goarch string) (string, error) {
 	shared, _ := sharedBuilds.LoadOrStore(goos+"/"+goarch, newSharedBuild())
 	return shared.(*sharedBuild).get(ctx, func() (string, error) {
 		waits.Announce(ctx, "building the node program, once for all tests (minutes if Go's cache is cold)")
-		return build(ctx, Source(), goos, goarch)
+		var test *debug.BuildInfo
+		if testing.Testing() {
+			test, _ = debug.ReadBuildInfo()
+		}
+		return buildForTest(ctx, test, Source(), goos, goarch)
 	})
 }
 
 // BuildAssay builds cmd/assay for this machine, into the same cache as Build. Unlike Build, it
-// announces nothing, and checks on each call that the executable is up to date.
+// announces nothing, never uses cgo, and checks on each call that the executable is up to date.
 func BuildAssay(ctx context.Context) (string, error) {
 	return build(ctx, Assay, runtime.GOOS, runtime.GOARCH)
 }
 
+// build builds a package independently of the running program's settings.
 func build(ctx context.Context, pkg, goos, goarch string) (string, error) {
+	return buildForTest(ctx, nil, pkg, goos, goarch)
+}
+
+// buildForTest builds a package like the given test binary. If test is nil or that fails, it uses
+// the standalone recipe.
+func buildForTest(ctx context.Context, test *debug.BuildInfo, pkg, goos, goarch string) (string, error) {
 	source, err := locatePackage(ctx, pkg)
 	if err != nil {
 		return "", err
 	}
+	if r, ok := likeTest(test, pkg, goos, goarch); ok {
+		if path, err := buildInCache(ctx, source, r); err == nil || ctx.Err() != nil {
+			return path, err
+		}
+	}
+	return buildInCache(ctx, source, standalone(source, goos, goarch))
+}
+
+// buildInCache follows a recipe, and returns the executable's path in the user's cache directory.
+func buildInCache(ctx context.Context, source mainPackage, r recipe) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find a directory for the executable: %w", err)
 	}
-	dirHash := sha256.Sum256([]byte(source.dir))
-	target := filepath.Join(cache, "assay", hex.EncodeToString(dirHash[:6])+"-"+goos+"-"+goarch)
+	target := filepath.Join(cache, "assay", r.fileName(source))
 	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
 		return "", fmt.Errorf("create a directory for the executable: %w", err)
 	}
@@ -143,11 +160,7 @@ func build(ctx context.Context, pkg, goos, goarch string) (string, error) {
 	if err := os.Link(target, exe); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("build beside %s: %w", target, err)
 	}
-	cmd := source.buildCommand(ctx, exe)
-	cmd.Env = append(cmd.Env, "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch)
-	// An interrupted go command removes its temporary files, but first waits for its compilers.
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Second
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := r.command(ctx, exe).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build in %s: %w: %s", source.dir, err, strings.TrimSpace(string(out)))
 	}
 	if err := os.Rename(exe, target); err != nil {
@@ -174,22 +187,6 @@ func locatePackage(ctx context.Context, pkg string) (mainPackage, error) {
 	}
 	dir, module, _ := strings.Cut(strings.TrimSuffix(string(out), "\n"), "\n")
 	return mainPackage{pkg: pkg, dir: dir, vendored: module == ""}, nil // go list reports no module directory for vendored code
-}
-
-// buildCommand returns the command that builds the package. The caller may add to its environment.
-//
-// It ignores GOFLAGS: flags for the tests, such as -race or -mod=vendor, do not fit the program.
-func (c mainPackage) buildCommand(ctx context.Context, output string) *exec.Cmd {
-	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", output}
-	env := append(os.Environ(), "GOFLAGS=")
-	if c.vendored {
-		cmd := exec.CommandContext(ctx, "go", append(args, "-mod=vendor", c.pkg)...)
-		cmd.Env = env
-		return cmd
-	}
-	cmd := exec.CommandContext(ctx, "go", append(args, ".")...)
-	cmd.Dir, cmd.Env = c.dir, env
-	return cmd
 }
 
 func withStderr(err error) error {
