@@ -3,21 +3,18 @@ package agent
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
-	"golang.org/x/sys/unix"
 )
 
 // tableName is the one table that the agent owns. Nothing else in the container's network is
 // touched.
 const tableName = "assay"
-
-// lossScale is the resolution of Rule.Loss.
-const lossScale = 1_000_000
 
 // queueKind selects the kernel mechanism that passes packets to a delayQueue.
 type queueKind uint8
@@ -39,7 +36,7 @@ func installRules(ns int, set RuleSet, queues map[delay]*delayQueue) error {
 		err = installRulesWith(ns, xtablesQueue, set, queues)
 	}
 	if err != nil {
-		return fmt.Errorf("program nftables (it needs CAP_NET_ADMIN, and a kernel with nf_tables, numgen, and NFQUEUE for delays): %w", err)
+		return fmt.Errorf("program nftables (it needs CAP_NET_ADMIN, and a kernel with nf_tables, and NFQUEUE for delays): %w", err)
 	}
 	return nil
 }
@@ -134,15 +131,13 @@ func (b *tableBuilder) addRule(r Rule, peers []nftables.SetElement, queues map[d
 		})
 	}
 	drop := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
-	randomLoss := matchFraction(r.Loss, &expr.Numgen{Register: 1, Modulus: lossScale, Type: unix.NFT_NG_RANDOM})
+	randomLoss := matchPackets(r.Loss)
 	switch {
 	case r.Drop:
 		emit(b.chain(r.Dir, ""), drop)
 		return nil
-	case r.Loss > 0 && r.Conns > 0: // the hash is the same for all packets of a connection
-		emit(b.chain(r.Dir, ""), matchFraction(r.Conns, &expr.Hash{
-			DestRegister: 1, Modulus: lossScale, Type: expr.HashTypeSym,
-		}), randomLoss, drop)
+	case r.Loss > 0 && r.Conns > 0:
+		emit(b.chain(r.Dir, ""), matchConnections(r.Conns), randomLoss, drop)
 	case r.Loss > 0:
 		emit(b.chain(r.Dir, ""), randomLoss, drop)
 	}
@@ -152,14 +147,23 @@ func (b *tableBuilder) addRule(r Rule, peers []nftables.SetElement, queues map[d
 	return nil
 }
 
-// matchFraction returns expressions that match a fraction of the packets. generator must put a
-// number below lossScale into register 1.
-func matchFraction(fraction float64, generator expr.Any) []expr.Any {
+// matchPackets returns expressions that match a random fraction of the packets. The random number
+// comes from meta, which is part of nf_tables itself. numgen is an option that LinuxKit omits.
+func matchPackets(fraction float64) []expr.Any {
 	return []expr.Any{
-		generator,
+		&expr.Meta{Key: expr.MetaKeyPRANDOM, Register: 1},
+		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(fraction*math.MaxUint32))},
+	}
+}
+
+// matchConnections returns expressions that match all packets of a fraction of the connections.
+func matchConnections(fraction float64) []expr.Any {
+	const buckets = 1_000_000
+	return []expr.Any{
+		&expr.Hash{DestRegister: 1, Modulus: buckets, Type: expr.HashTypeSym},
 		// Convert the number to network byte order, because the comparison is bytewise.
 		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 4, Size: 4},
-		&expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(fraction*lossScale))},
+		&expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(fraction*buckets))},
 	}
 }
 
