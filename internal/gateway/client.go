@@ -20,8 +20,7 @@ type Client struct{ conn ssh.Conn }
 
 // Connect configures the gateway that has the given output and input. Closing them ends the Client.
 func Connect(output io.Reader, input io.Writer, cfg Config, router Router) (*Client, error) {
-	conn, channels, requests, err := ssh.NewClientConn(streamConn(output, input), "",
-		&ssh.ClientConfig{HostKeyCallback: ssh.InsecureIgnoreHostKey()})
+	conn, channels, requests, err := handshake(output, input)
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +50,20 @@ func Connect(output io.Reader, input io.Writer, cfg Config, router Router) (*Cli
 		return nil, errors.New(string(reason))
 	}
 	return &Client{conn}, nil
+}
+
+// ConnectTunnel is like Connect, but does not configure the gateway. It then only serves Dial, and
+// needs no privileges.
+func ConnectTunnel(output io.Reader, input io.Writer) (*Client, error) {
+	conn, channels, requests, err := handshake(output, input)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{ssh.NewClient(conn, channels, requests)}, nil // it rejects the gateway's requests
+}
+
+func handshake(output io.Reader, input io.Writer) (ssh.Conn, <-chan ssh.NewChannel, <-chan *ssh.Request, error) {
+	return ssh.NewClientConn(streamConn(output, input), "", &ssh.ClientConfig{HostKeyCallback: ssh.InsecureIgnoreHostKey()})
 }
 
 // Dial opens a TCP connection from the gateway to an IP address and port.

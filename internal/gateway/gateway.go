@@ -3,7 +3,7 @@
 // Serve runs in a container that is attached to those networks. It takes their gateway addresses,
 // and accepts packets for all outside addresses itself. It answers DNS queries, forwards the
 // published ports back into the networks, passes on connections to allowed hosts, and refuses
-// everything else.
+// everything else. Without a Config, it is only a tunnel into its networks.
 //
 // Its only link to the outside is its standard input and output, where a Client connects. The SSH
 // protocol multiplexes that stream. It needs no authentication, because no port is opened.

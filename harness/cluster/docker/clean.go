@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -42,7 +41,7 @@ func Clean(ctx context.Context, force bool) (Report, error) { return cleanAll(ct
 func Left(ctx context.Context, force bool) (Report, error) { return cleanAll(ctx, force, true) }
 
 func cleanAll(ctx context.Context, force, dryRun bool) (Report, error) {
-	e, err := connect(ctx, slog.New(slog.DiscardHandler))
+	e, err := connect(ctx)
 	if err != nil {
 		return Report{}, err
 	}
@@ -58,7 +57,7 @@ func cleanAll(ctx context.Context, force, dryRun bool) (Report, error) {
 // CleanProcess removes the resources that one local process has left behind. If that process is
 // alive, it removes nothing.
 func CleanProcess(ctx context.Context, pid int) (Report, error) {
-	e, err := connect(ctx, slog.New(slog.DiscardHandler))
+	e, err := connect(ctx)
 	if err != nil {
 		return Report{}, err
 	}

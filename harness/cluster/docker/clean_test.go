@@ -24,7 +24,7 @@ import (
 // their layers.
 func TestCleanRemovesOldUnusedImages(t *testing.T) {
 	dockertest.RequireDocker(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	cleanupCtx := context.WithoutCancel(t.Context())
@@ -76,7 +76,7 @@ func TestCleanRemovesOldUnusedImages(t *testing.T) {
 
 func TestCleanRemovesDerivedAndBaseImages(t *testing.T) {
 	dockertest.RequireDocker(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	unique := fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano())
@@ -115,7 +115,7 @@ func TestCleanRemovesDerivedAndBaseImages(t *testing.T) {
 
 func TestForcedCleanKeepsUsersVolumes(t *testing.T) {
 	dockertest.RequireDocker(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	const testLabel = "assay.test"
@@ -138,7 +138,7 @@ func TestForcedCleanKeepsUsersVolumes(t *testing.T) {
 
 func TestScopedCleanKeepsOtherRuns(t *testing.T) {
 	dockertest.RequireDocker(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	cleanupCtx := context.WithoutCancel(t.Context())

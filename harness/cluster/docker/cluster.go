@@ -9,12 +9,14 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/eventlog"
+	"github.com/assay-project/assay/internal/gateway"
 )
 
 // engineCallTimeout bounds an engine call that Stop must not cancel. A canceled call could still
@@ -49,28 +51,29 @@ type Config struct {
 // Cluster implements harness.Cluster and the kill, wipe, pause and network faults. Parts adds the
 // capabilities of the target and of Config.Disk. Its methods may be called concurrently.
 type Cluster struct {
-	targetName          string // for error messages
-	runID               string
-	logDir              string // empty if logs are discarded
-	program             string // see findProgram
-	forcePublishedPorts bool   // use published ports even if container addresses are routable
-	logger              *slog.Logger
-	clientShaper        *clientShaper
-	rules               fleet.NetworkRules
-	lifecycle           *fleet.Lifecycle
-	disks               *diskManager        // nil without Config.Disk
-	engine              *engine             // set by Start, before the lifecycle marks the cluster as usable
-	events              *eventlog.Collector // nil if events are not recorded
-	diskTraces          *eventlog.Collector // nil if disks are not traced
-	initialClock        *engineClock        // set by Start if either is recorded; nil if that failed
+	targetName   string // for error messages
+	runID        string
+	logDir       string // empty if logs are discarded
+	program      string // see findProgram
+	forceTunnel  bool   // use the tunnel even if container addresses are routable
+	logger       *slog.Logger
+	clientShaper *clientShaper
+	rules        fleet.NetworkRules
+	lifecycle    *fleet.Lifecycle
+	disks        *diskManager        // nil without Config.Disk
+	engine       *engine             // set by Start, before the lifecycle marks the cluster as usable
+	events       *eventlog.Collector // nil if events are not recorded
+	diskTraces   *eventlog.Collector // nil if disks are not traced
+	initialClock *engineClock        // set by Start if either is recorded; nil if that failed
+
+	tunnel atomic.Pointer[gateway.Client] // set by Start, unless container addresses are routable
 
 	// New sets sys and nodes once. The target.Place callbacks may run before that.
 	sys   *target.System
 	nodes []*node // in the order of sys.Nodes
 
-	mu               sync.Mutex   // guards the fields below and writes to sys and nodes; held only briefly
-	subnet           netip.Prefix // the run's subnet; invalid until the network exists
-	directlyRoutable bool         // container addresses are reachable from this host
+	mu     sync.Mutex   // guards the fields below and writes to sys and nodes; held only briefly
+	subnet netip.Prefix // the run's subnet; invalid until the network exists
 }
 
 var (
@@ -134,7 +137,7 @@ func (c *Cluster) start(ctx context.Context) error {
 			return fmt.Errorf("create the node log directory: %w", err)
 		}
 	}
-	e, err := connect(ctx, c.logger)
+	e, err := connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -142,11 +145,17 @@ func (c *Cluster) start(ctx context.Context) error {
 	c.lifecycle.Up()
 	// Create the network before the images. Its existence keeps Clean from removing images that
 	// this run is about to use.
-	if err := c.createNetwork(ctx, e); err != nil {
+	network, err := c.createNetwork(ctx, e)
+	if err != nil {
 		return err
 	}
 	if err := c.prepareNodes(ctx, e); err != nil {
 		return err
+	}
+	if c.forceTunnel || !network.isLocal() {
+		if err := c.startTunnel(ctx, e); err != nil {
+			return err
+		}
 	}
 	begin := time.Now()
 	err = c.forEachNode(ctx, func(n *node) error {
@@ -171,21 +180,24 @@ func (c *Cluster) start(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) createNetwork(ctx context.Context, e *engine) error {
+func (c *Cluster) createNetwork(ctx context.Context, e *engine) (bridgeNetwork, error) {
 	if err := ctx.Err(); err != nil {
-		return err
+		return bridgeNetwork{}, err
 	}
 	callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
-	p, err := createNetwork(callCtx, e, c.networkName(), labels(c.runID, nil), nil)
+	network, err := createNetwork(callCtx, e, c.networkName(), labels(c.runID, nil), nil)
 	if err != nil {
-		return err
+		return network, err
+	}
+	if broadcast := hostAddr(network.subnet, firstHostOctet+len(c.nodes)); !network.subnet.Contains(broadcast) {
+		return network, fmt.Errorf("%d nodes do not fit in the engine's subnet %v (raise the size of its default-address-pools to /%d)",
+			len(c.nodes), network.subnet, subnetBits)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subnet = p
-	c.directlyRoutable = !c.forcePublishedPorts && isLocal(hostAddr(p, 1))
-	return nil
+	c.subnet = network.subnet
+	return network, nil
 }
 
 // prepareNodes gets each node's container description from the target, and builds the images.
@@ -263,7 +275,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	}
 	_, err := removeResources(ctx, e, func(labelSet map[string]string) bool { return labelSet[LabelRun] == c.runID })
 	for _, n := range c.nodes {
-		n.logs.wait(ctx)
+		n.output.Load().wait(ctx)
 	}
 	e.close()
 	if err = errors.Join(err, closeErr); err != nil {

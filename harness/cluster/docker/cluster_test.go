@@ -59,30 +59,6 @@ func TestClientReachesNode(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// If container addresses are not routable (macOS, Windows, rootless engines), nodes are reached
-// through published ports. These ports change when a node restarts.
-func TestPublishedPorts(t *testing.T) {
-	f := newFixture(t, 2)
-	f.cluster.forcePublishedPorts = true
-	require.NoError(t, f.cluster.Start(t.Context()))
-	_, err := f.cluster.Kill(t.Context(), "n1")
-	require.NoError(t, err)
-	require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
-	f.call("n1", request{Op: "ping"})
-	require.True(t, f.canReach("n2", "n1"))
-	_, err = f.cluster.publishedAddr(t.Context(), f.cluster.engine, f.cluster.nodeAddr("n1", sparePort))
-	require.NoError(t, err, "all ports are published")
-}
-
-func TestEngineHost(t *testing.T) {
-	for daemon, want := range map[string]string{
-		"unix:///var/run/docker.sock": "127.0.0.1", "npipe:////./pipe/docker_engine": "127.0.0.1", "": "127.0.0.1",
-		"tcp://10.1.2.3:2375": "10.1.2.3", "ssh://user@build.example": "build.example",
-	} {
-		require.Equal(t, want, engineHost(daemon), "%q", daemon)
-	}
-}
-
 func TestLogsSurviveKillAndStop(t *testing.T) {
 	f := startFixture(t, 1)
 	f.call("n1", request{Op: "write", N: 11})

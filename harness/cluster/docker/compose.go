@@ -10,7 +10,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -86,7 +86,7 @@ func OpenProject(ctx context.Context, file string, overrides ...string) (*Projec
 		return nil, err
 	}
 	p.secrets = findSecrets(root)
-	if p.engine, err = connect(ctx, slog.New(slog.DiscardHandler)); err != nil {
+	if p.engine, err = connect(ctx); err != nil {
 		return nil, err
 	}
 	p.model, err = isolate(root, p.name, func(image string) bool {
@@ -135,6 +135,9 @@ func (p *Project) runCompose(ctx context.Context, stdin []byte, args ...string) 
 	cmd := exec.CommandContext(ctx, p.command[0], args...)
 	var stderr strings.Builder
 	cmd.Stdin, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(stdin), &stderr, pingTimeout
+	if p.engine != nil { // reading the configuration needs no engine
+		cmd.Env = append(cmd.Environ(), p.engine.endpoint.environment()...)
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	out, err := cmd.Output()
 	return string(out), stderr.String(), err
@@ -153,7 +156,10 @@ func (p *Project) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := p.startGateway(ctx, cfg); err != nil {
+	p.gateway, err = p.engine.startGateway(ctx, p.gatewayName(), func(output io.Reader, input io.Writer) (*gateway.Client, error) {
+		return gateway.Connect(output, input, cfg, projectRouter{p})
+	})
+	if err != nil {
 		return fmt.Errorf("start the gateway: %w", err)
 	}
 	for _, v := range p.model.volumes {

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
@@ -98,13 +97,13 @@ func startMockServer(t *testing.T, host, name string) *mockServer {
 
 func TestOnlyAllowedHostsAreReachable(t *testing.T) {
 	image := buildJobImage(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	defer e.close()
-	subnet, err := createNetwork(t.Context(), e, image, nil, nil)
+	created, err := createNetwork(t.Context(), e, image, nil, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { runDocker(t, "network rm %s", image) })
-	bridge := hostAddr(subnet, 1).String() // an address of the host that only this test uses
+	bridge := hostAddr(created.subnet, gatewayHost).String() // an address of the host that only this test uses
 
 	allowed, blocked := startMockServer(t, loopback, "allowed"), startMockServer(t, loopback, "blocked")
 	byAddress, blockedAddress := startMockServer(t, bridge, "address"), startMockServer(t, bridge, "blocked")

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -79,14 +78,15 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 	requireCompose(t)
 	ctx := context.WithoutCancel(t.Context())
 	docker := func(format string, args ...any) string { return runDocker(t, format, args...) }
-	e, err := connect(ctx, slog.New(slog.DiscardHandler))
+	e, err := connect(ctx)
 	require.NoError(t, err)
 	defer e.close()
 	userInstance := "mine-" + strings.ToLower(rand.Text()[:8])
-	subnet, err := createNetwork(ctx, e, userInstance, nil, nil)
+	created, err := createNetwork(ctx, e, userInstance, nil, nil)
 	require.NoError(t, err)
 	defer docker("network rm %s", userInstance)
-	host := hostAddr(subnet, 1) // an address of the host that only this test uses
+	subnet := created.subnet
+	host := hostAddr(subnet, gatewayHost) // an address of the host that only this test uses
 	job, err := os.ReadFile(buildBinary(t, "./testdata/job"))
 	require.NoError(t, err)
 	dir := writeTree(t, map[string]string{
@@ -153,6 +153,8 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 		HostConfig: &container.HostConfig{NetworkMode: container.NetworkMode(userInstance)},
 	})
 	require.NoError(t, err)
-	err = unisolated.startGateway(ctx, gateway.Config{Addresses: []netip.Prefix{netip.PrefixFrom(host, subnet.Bits())}})
+	_, err = e.startGateway(ctx, unisolated.gatewayName(), func(output io.Reader, input io.Writer) (*gateway.Client, error) {
+		return gateway.Connect(output, input, gateway.Config{Addresses: []netip.Prefix{netip.PrefixFrom(host, subnet.Bits())}}, nil)
+	})
 	require.ErrorContains(t, err, "not isolated")
 }

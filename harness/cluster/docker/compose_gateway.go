@@ -6,14 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
@@ -36,7 +34,12 @@ func (p *Project) createGateway(ctx context.Context, mounts []mount.Mount) (cfg 
 		return cfg, errors.New("no service has a network")
 	}
 	cfg.Ports, cfg.Allowed = slices.Sorted(maps.Keys(p.model.published)), p.model.allowed
-	for i, name := range slices.Sorted(maps.Keys(p.model.networks)) {
+	names := slices.Sorted(maps.Keys(p.model.networks))
+	// Networks with fixed addresses come first, so that the engine gives their subnets to no other.
+	slices.SortStableFunc(names, func(a, b string) int {
+		return len(p.model.networks[b].fixedAddrs) - len(p.model.networks[a].fixedAddrs)
+	})
+	for i, name := range names {
 		n := p.model.networks[name]
 		if err := n.create(ctx, p.engine, labels(p.name, nil)); err != nil {
 			return cfg, fmt.Errorf("network %s: %w", name, err)
@@ -62,36 +65,6 @@ func (p *Project) createGateway(ctx context.Context, mounts []mount.Mount) (cfg 
 		}
 	}
 	return cfg, nil
-}
-
-// startGateway starts the gateway and connects to it. The connection ends with the container.
-func (p *Project) startGateway(ctx context.Context, cfg gateway.Config) error {
-	attached, err := p.engine.api.ContainerAttach(ctx, p.gatewayName(),
-		client.ContainerAttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
-	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, attached.Close)()
-	output, stdout := io.Pipe()
-	stderrText := make(chan string, 1)
-	go func() {
-		defer attached.Close()
-		var stderr strings.Builder
-		_, _ = stdcopy.StdCopy(stdout, &stderr, attached.Reader)
-		_ = stdout.Close()
-		stderrText <- stderr.String()
-	}()
-	if _, err = p.engine.api.ContainerStart(ctx, p.gatewayName(), client.ContainerStartOptions{}); err == nil {
-		p.gateway, err = gateway.Connect(output, attached.Conn, cfg, projectRouter{p})
-	}
-	if err != nil {
-		attached.Close()
-		_ = output.Close()
-		if text := strings.TrimSpace(<-stderrText); text != "" {
-			return errors.New(text)
-		}
-	}
-	return err
 }
 
 // projectRouter implements gateway.Router.

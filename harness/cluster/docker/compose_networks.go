@@ -150,8 +150,9 @@ func (m *model) isolateNetworks() error {
 func (n *isolatedNetwork) create(ctx context.Context, e *engine, labelSet map[string]string) (err error) {
 	options := map[string]string{"com.docker.network.bridge.inhibit_ipv4": "true"}
 	if len(n.fixedAddrs) == 0 {
-		if n.ipam.Subnet, err = createNetwork(ctx, e, n.name, labelSet, options); err == nil {
-			n.ipam.Gateway = hostAddr(n.ipam.Subnet, 1)
+		created, err := createNetwork(ctx, e, n.name, labelSet, options)
+		if err == nil {
+			n.ipam.Subnet, n.ipam.Gateway = created.subnet, hostAddr(created.subnet, gatewayHost)
 		}
 		return err
 	}
@@ -159,7 +160,7 @@ func (n *isolatedNetwork) create(ctx context.Context, e *engine, labelSet map[st
 		Driver: "bridge", Labels: labelSet, Options: options, EnableIPv6: new(false),
 		IPAM: &network.IPAM{Config: []network.IPAMConfig{n.ipam}},
 	})
-	if err != nil && strings.Contains(err.Error(), "overlaps") {
+	if isSubnetTaken(err) {
 		return fmt.Errorf("the services have fixed addresses in %v, which another network uses: "+
 			"remove ipv4_address, or stop the other instance and remove its network", n.ipam.Subnet)
 	}

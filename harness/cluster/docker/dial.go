@@ -5,10 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"net/url"
 	"syscall"
-
-	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
@@ -39,8 +36,7 @@ func (c *Cluster) nodeAddr(id harness.NodeID, port string) string {
 // dial opens an admin connection, to which network faults do not apply. The address must come from
 // nodeAddr. It implements target.Place.Dial.
 func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	e, err := c.activeEngine()
-	if err != nil {
+	if _, err := c.activeEngine(); err != nil {
 		return nil, err
 	}
 	n, err := c.nodeByAddr(address)
@@ -53,16 +49,17 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 		// connections.
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("node %s is down: %w", n.ID, syscall.ECONNREFUSED)}
 	}
-	c.mu.Lock()
-	direct := c.directlyRoutable
-	c.mu.Unlock()
-	if !direct {
-		if address, err = c.publishedAddr(ctx, e, address); err != nil {
-			return nil, err
-		}
+	ctx, cancel := context.WithTimeout(ctx, fleet.DialTimeout)
+	defer cancel()
+	tunnel := c.tunnel.Load()
+	if tunnel == nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	d := net.Dialer{Timeout: fleet.DialTimeout}
-	return d.DialContext(ctx, network, address)
+	conn, err := tunnel.Dial(ctx, address)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}
+	}
+	return conn, nil
 }
 
 // clientDialer returns the dial function of the workload client with the given number. Its
@@ -90,37 +87,4 @@ func (c *Cluster) nodeByAddr(address string) (*node, error) {
 		}
 	}
 	return nil, fmt.Errorf("no node has the address %q", address)
-}
-
-// publishedAddr returns the address at which the Docker host publishes a node's port. It changes
-// whenever the container starts.
-func (c *Cluster) publishedAddr(ctx context.Context, e *engine, address string) (string, error) {
-	n, err := c.nodeByAddr(address)
-	if err != nil {
-		return "", err
-	}
-	_, port, _ := net.SplitHostPort(address) // already validated by nodeByAddr
-	info, err := e.api.ContainerInspect(ctx, n.name, client.ContainerInspectOptions{})
-	if err != nil {
-		return "", fmt.Errorf("find the published port of %s: %w", address, err)
-	}
-	host := engineHost(e.api.DaemonHost())
-	if info.Container.NetworkSettings != nil {
-		for p, bindings := range info.Container.NetworkSettings.Ports {
-			if p.Port() == port && len(bindings) > 0 {
-				return net.JoinHostPort(host, bindings[0].HostPort), nil
-			}
-		}
-	}
-	return "", fmt.Errorf("%s is not published: is node %s down, or does the target not declare that port?", address, n.ID)
-}
-
-// engineHost returns the host that publishes container ports, given the daemon's URL. It avoids the
-// testcontainers lookup, which returns a different machine if the file /.dockerenv exists.
-func engineHost(daemon string) string {
-	u, err := url.Parse(daemon)
-	if err != nil || u.Hostname() == "" || u.Scheme == "unix" || u.Scheme == "npipe" {
-		return "127.0.0.1"
-	}
-	return u.Hostname()
 }

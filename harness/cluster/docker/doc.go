@@ -9,6 +9,9 @@
 // through `docker exec` (internal/agent). The active rules are copied into a container before it
 // starts, so a restarted node stays partitioned.
 //
+// Clients connect to the nodes' addresses if the network's bridge is on this machine, and otherwise
+// through a helper container (tunnel.go). No port is published.
+//
 // Stop and Clean find resources by the labels in labels.go. Anonymous volumes have no labels and
 // are removed with their container. Stop works at any time, even during Start. If this process is
 // killed, its resources remain until Clean or CleanProcess removes them. Both read the owner from a

@@ -1,51 +1,80 @@
+// The choice of the engine. It is the docker command's choice, so that a run, its cleanup and the
+// user's own commands all see the same containers.
+
 package docker
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/docker/go-connections/tlsconfig"
 	"github.com/moby/moby/client"
 )
 
-// applyDockerContext makes this process use the same engine as the docker CLI. The precedence is
-// DOCKER_HOST, DOCKER_CONTEXT, and then the context selected by `docker context use`. The client
-// libraries do not support contexts, so a context is translated into environment variables.
-func applyDockerContext() error {
-	if os.Getenv(client.EnvOverrideHost) != "" {
-		return nil
+// endpoint is the address of an engine, with its TLS settings.
+type endpoint struct {
+	host      string
+	certDir   string // has ca.pem, cert.pem and key.pem; empty without TLS
+	verifyTLS bool
+}
+
+// findEndpoint returns the engine that the docker command uses. The precedence is DOCKER_HOST,
+// DOCKER_CONTEXT, and then the context selected by `docker context use`.
+func findEndpoint() (endpoint, error) {
+	found := endpoint{
+		host:      cmp.Or(os.Getenv(client.EnvOverrideHost), client.DefaultDockerHost),
+		certDir:   os.Getenv(client.EnvOverrideCertPath),
+		verifyTLS: os.Getenv(client.EnvTLSVerify) != "",
 	}
-	dir := os.Getenv("DOCKER_CONFIG")
-	if dir == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return nil //nolint:nilerr // without a home there are no contexts
-		}
-		dir = filepath.Join(home, ".docker")
+	source := client.EnvOverrideHost
+	dir, name, err := currentContext()
+	if err == nil && name != "" {
+		source = fmt.Sprintf("the Docker context %q", name)
+		found, err = readContext(dir, name)
 	}
-	name := os.Getenv("DOCKER_CONTEXT")
+	if err == nil && strings.HasPrefix(found.host, "ssh:") {
+		err = fmt.Errorf("%s uses ssh, which assay does not support (forward the engine's socket with "+
+			"`ssh -NL /tmp/engine.sock:/var/run/docker.sock HOST`, and set DOCKER_HOST=unix:///tmp/engine.sock)", source)
+	}
+	return found, err
+}
+
+// currentContext returns the directory of the Docker contexts, and the name of the one in use. The
+// name is empty if the environment variables select the engine.
+func currentContext() (dir, name string, err error) {
+	configDir := os.Getenv("DOCKER_CONFIG")
+	if home, err := os.UserHomeDir(); err == nil && configDir == "" {
+		configDir = filepath.Join(home, ".docker")
+	}
+	if configDir == "" || os.Getenv(client.EnvOverrideHost) != "" {
+		return "", "", nil
+	}
+	name = os.Getenv("DOCKER_CONTEXT")
 	if name == "" {
 		var config struct{ CurrentContext string }
-		if err := readJSON(filepath.Join(dir, "config.json"), &config); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("find the Docker context in use: %w", err)
+		if err := readJSON(filepath.Join(configDir, "config.json"), &config); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", "", fmt.Errorf("find the Docker context in use: %w", err)
 		}
 		name = config.CurrentContext
 	}
-	if name == "" || name == "default" {
-		return nil
+	if name == "default" {
+		return "", "", nil
 	}
-	return exportDockerContext(filepath.Join(dir, "contexts"), name)
+	return filepath.Join(configDir, "contexts"), name, nil
 }
 
-// exportDockerContext sets this process's environment variables from a Docker context. Docker
-// stores a context in directories named after the SHA-256 hash of its name.
-func exportDockerContext(dir, name string) error {
+// readContext returns the engine of a Docker context. Docker stores a context in directories named
+// after the SHA-256 hash of its name.
+func readContext(dir, name string) (endpoint, error) {
 	hash := sha256.Sum256([]byte(name))
 	id := hex.EncodeToString(hash[:])
 	var meta struct {
@@ -55,29 +84,47 @@ func exportDockerContext(dir, name string) error {
 		}
 	}
 	if err := readJSON(filepath.Join(dir, "meta", id, "meta.json"), &meta); err != nil {
-		return fmt.Errorf("read the Docker context %q (`docker context ls` lists them): %w", name, err)
+		return endpoint{}, fmt.Errorf("read the Docker context %q (`docker context ls` lists them): %w", name, err)
 	}
 	engine := meta.Endpoints["docker"]
-	switch {
-	case engine.Host == "":
-		return fmt.Errorf("the Docker context %q names no engine (set DOCKER_HOST)", name)
-	case strings.HasPrefix(engine.Host, "ssh:"):
-		return fmt.Errorf("the Docker context %q uses ssh, which assay does not support (forward the engine's socket, "+
-			"and set DOCKER_HOST)", name)
+	if engine.Host == "" {
+		return endpoint{}, fmt.Errorf("the Docker context %q names no engine (set DOCKER_HOST)", name)
 	}
-	env := map[string]string{client.EnvOverrideHost: engine.Host}
 	if certDir := filepath.Join(dir, "tls", id, "docker"); exists(certDir) {
-		env[client.EnvOverrideCertPath], env[client.EnvTLSVerify] = certDir, "1"
-		if engine.SkipTLSVerify {
-			env[client.EnvTLSVerify] = ""
-		}
+		return endpoint{host: engine.Host, certDir: certDir, verifyTLS: !engine.SkipTLSVerify}, nil
 	}
-	for key, value := range env {
-		if err := os.Setenv(key, value); err != nil {
-			return fmt.Errorf("use the Docker context %q: %w", name, err)
+	return endpoint{host: engine.Host}, nil
+}
+
+// newClient returns a client of the engine. It does not connect yet.
+func (e endpoint) newClient() (*client.Client, error) {
+	var options []client.Opt
+	if e.certDir != "" {
+		config, err := tlsconfig.Client(tlsconfig.Options{
+			CAFile:             filepath.Join(e.certDir, "ca.pem"),
+			CertFile:           filepath.Join(e.certDir, "cert.pem"),
+			KeyFile:            filepath.Join(e.certDir, "key.pem"),
+			InsecureSkipVerify: !e.verifyTLS,
+		})
+		if err != nil {
+			return nil, err
 		}
+		options = append(options, client.WithHTTPClient(&http.Client{
+			Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect,
+		}))
 	}
-	return nil
+	return client.New(append(options, client.WithHost(e.host), client.WithAPIVersionFromEnv())...)
+}
+
+// environment returns the variables that make a child process use the engine.
+func (e endpoint) environment() []string {
+	verify := ""
+	if e.verifyTLS {
+		verify = "1"
+	}
+	return []string{
+		client.EnvOverrideHost + "=" + e.host, client.EnvOverrideCertPath + "=" + e.certDir, client.EnvTLSVerify + "=" + verify,
+	}
 }
 
 func exists(path string) bool {

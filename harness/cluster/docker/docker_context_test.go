@@ -35,39 +35,48 @@ func TestCurrentContextSelectsEngine(t *testing.T) {
 	require.ErrorContains(t, Available(t.Context()), "cannot reach the Docker engine at unix:///nowhere/colima.sock")
 }
 
-func TestApplyDockerContext(t *testing.T) {
+func TestFindEndpoint(t *testing.T) {
+	const host = "unix:///nowhere/colima.sock"
+	requireEndpoint := func(t *testing.T, want endpoint) {
+		t.Helper()
+		environment := os.Environ()
+		got, err := findEndpoint()
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		require.Equal(t, environment, os.Environ(), "the user's other tests keep their engine")
+	}
 	t.Run("DOCKER_CONTEXT overrides the current context", func(t *testing.T) {
-		writeDockerConfig(t, "default", "tcp://127.0.0.1:1")
+		writeDockerConfig(t, "default", host)
 		t.Setenv("DOCKER_CONTEXT", "colima")
-		require.NoError(t, applyDockerContext())
-		require.Equal(t, "tcp://127.0.0.1:1", os.Getenv(client.EnvOverrideHost))
-		require.Empty(t, os.Getenv(client.EnvOverrideCertPath))
+		requireEndpoint(t, endpoint{host: host})
 	})
 	t.Run("TLS certificates", func(t *testing.T) {
-		dir := writeDockerConfig(t, "colima", "tcp://127.0.0.1:1")
+		dir := writeDockerConfig(t, "colima", host)
 		certDir := filepath.Join(dir, "contexts", "tls", "f24fd3749c1368328e2b149bec149cb6795619f244c5b584e844961215dadd16", "docker")
 		require.NoError(t, os.MkdirAll(certDir, 0o755))
-		require.NoError(t, applyDockerContext())
-		require.Equal(t, certDir, os.Getenv(client.EnvOverrideCertPath))
-		require.Equal(t, "1", os.Getenv(client.EnvTLSVerify))
+		requireEndpoint(t, endpoint{host: host, certDir: certDir, verifyTLS: true})
+		require.ErrorContains(t, Available(t.Context()), "ca.pem")
 	})
 	t.Run("DOCKER_HOST wins", func(t *testing.T) {
-		writeDockerConfig(t, "colima", "tcp://127.0.0.1:1")
-		t.Setenv(client.EnvOverrideHost, "tcp://127.0.0.1:2")
-		require.NoError(t, applyDockerContext())
-		require.Equal(t, "tcp://127.0.0.1:2", os.Getenv(client.EnvOverrideHost))
+		writeDockerConfig(t, "colima", host)
+		t.Setenv(client.EnvOverrideHost, "unix:///nowhere/other.sock")
+		requireEndpoint(t, endpoint{host: "unix:///nowhere/other.sock"})
 	})
 	t.Run("default context", func(t *testing.T) {
-		writeDockerConfig(t, "", "tcp://127.0.0.1:1")
-		require.NoError(t, applyDockerContext())
-		require.Empty(t, os.Getenv(client.EnvOverrideHost))
+		writeDockerConfig(t, "", host)
+		requireEndpoint(t, endpoint{host: client.DefaultDockerHost})
 	})
 	t.Run("missing context", func(t *testing.T) {
-		writeDockerConfig(t, "gone", "tcp://127.0.0.1:1")
-		require.ErrorContains(t, applyDockerContext(), `read the Docker context "gone"`)
+		writeDockerConfig(t, "gone", host)
+		_, err := findEndpoint()
+		require.ErrorContains(t, err, `read the Docker context "gone"`)
 	})
 	t.Run("uses ssh", func(t *testing.T) {
-		writeDockerConfig(t, "colima", "ssh://me@build")
-		require.ErrorContains(t, applyDockerContext(), "uses ssh")
+		writeDockerConfig(t, "colima", "ssh://me@build.invalid")
+		_, err := findEndpoint()
+		require.ErrorContains(t, err, `the Docker context "colima" uses ssh`)
+		t.Setenv(client.EnvOverrideHost, "ssh://me@build.invalid")
+		_, err = findEndpoint()
+		require.ErrorContains(t, err, "DOCKER_HOST uses ssh")
 	})
 }

@@ -6,67 +6,47 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/client"
-	"github.com/testcontainers/testcontainers-go"
-	tclog "github.com/testcontainers/testcontainers-go/log"
 )
 
 // pingTimeout bounds the first contact with the engine.
 const pingTimeout = 5 * time.Second
 
-// reaperDisabledEnv is the environment variable that disables Ryuk, the testcontainers reaper.
-const reaperDisabledEnv = "TESTCONTAINERS_RYUK_DISABLED"
-
-// engine is a client of the Docker engine. It creates node containers through testcontainers-go,
-// and uses the Engine API for other calls.
+// engine is a client of the Docker engine.
 type engine struct {
-	provider *testcontainers.DockerProvider
+	endpoint endpoint
 	api      client.APIClient
 	dryRun   bool // cleanup lists resources without removing them
 }
 
 // connect connects to the Docker engine. If that fails, the error suggests a remedy.
-//
-// It disables the testcontainers reaper, unless the engine has the reaper's image or the user has
-// set reaperDisabledEnv. The image would have to be pulled, and Stop and Clean do the same work.
-// The reaper can only be disabled through this process's environment.
-func connect(ctx context.Context, logger *slog.Logger) (*engine, error) {
-	if err := applyDockerContext(); err != nil {
+func connect(ctx context.Context) (*engine, error) {
+	found, err := findEndpoint()
+	if err != nil {
 		return nil, err
 	}
-	if hasReaperImage, err := ping(ctx); err != nil && os.Getenv(client.EnvOverrideHost) != "" {
-		return nil, unreachableError(os.Getenv(client.EnvOverrideHost), err)
-	} else if err == nil && os.Getenv(reaperDisabledEnv) == "" && !hasReaperImage {
-		if err := os.Setenv(reaperDisabledEnv, "true"); err != nil {
-			return nil, fmt.Errorf("switch off testcontainers' reaper: %w", err)
-		}
-	}
-	tclog.SetDefault(debugLogger{logger}) // otherwise testcontainers prints its banner to stderr
-	provider, err := testcontainers.NewDockerProvider(testcontainers.WithLogger(debugLogger{logger}))
+	api, err := found.newClient()
 	if err != nil {
-		return nil, unreachableError(client.DefaultDockerHost, err)
+		return nil, unreachableError(found.host, err)
 	}
-	e := &engine{provider: provider, api: provider.Client()}
+	e := &engine{endpoint: found, api: api}
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	if _, err := e.api.Ping(ctx, client.PingOptions{}); err != nil {
-		host := e.api.DaemonHost()
+	if _, err := api.Ping(ctx, client.PingOptions{}); err != nil {
 		e.close()
-		return nil, unreachableError(host, err)
+		return nil, unreachableError(found.host, err)
 	}
 	return e, nil
 }
 
 // Available returns an error if the Docker engine cannot be used.
 func Available(ctx context.Context) error {
-	e, err := connect(ctx, slog.New(slog.DiscardHandler))
+	e, err := connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,38 +54,10 @@ func Available(ctx context.Context) error {
 	return nil
 }
 
-func (e *engine) close() { _ = e.provider.Close() }
+func (e *engine) close() { _ = e.api.Close() }
 
 func unreachableError(host string, err error) error {
 	return fmt.Errorf("cannot reach the Docker engine at %s (start it, or choose another one with DOCKER_HOST or `docker context use`): %w", host, err)
-}
-
-// ping checks the engine that the environment variables select. It runs before the engine discovery
-// of testcontainers, which has no timeout. It also reports whether the engine has the reaper's
-// image.
-func ping(ctx context.Context) (hasReaperImage bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	api, err := client.New(client.FromEnv)
-	if err != nil {
-		return false, err
-	}
-	defer api.Close()
-	if _, err = api.Ping(ctx, client.PingOptions{}); err != nil {
-		return false, err
-	}
-	_, inspectErr := api.ImageInspect(ctx, testcontainers.ReaperDefaultImage) //nolint:staticcheck // deprecated, but its only public name
-	return inspectErr == nil, nil
-}
-
-// debugLogger logs testcontainers messages at debug level.
-type debugLogger struct{ logger *slog.Logger }
-
-var _ tclog.Logger = debugLogger{}
-
-// Printf implements the logger of testcontainers.
-func (l debugLogger) Printf(format string, args ...any) {
-	l.logger.Debug("testcontainers: " + strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
 // attachAgent starts `assay agent COMMAND` in a running container, and connects to its standard

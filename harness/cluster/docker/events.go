@@ -45,20 +45,6 @@ func (m *engineClock) offsetAt(t time.Time) eventlog.Offset {
 	return m.offset.Widen(t.Sub(m.at) / driftDivisor)
 }
 
-// expectEvents tells the collector that a process of n accepts connections, and so has created its
-// event file. A published port accepts them earlier, and the process can still be killed before it
-// has a file. Only the first process, which runs until the cluster is ready, is then counted.
-func (c *Cluster) expectEvents(n *node) {
-	c.mu.Lock()
-	direct := c.directlyRoutable
-	c.mu.Unlock()
-	if direct || !n.eventsExpected {
-		c.events.Started(string(n.ID))
-		c.diskTraces.Started(string(n.ID))
-	}
-	n.eventsExpected = true
-}
-
 // measureInitialClock measures the clock of every container. It runs before the first fault, and
 // its failure costs only the events.
 func (c *Cluster) measureInitialClock(ctx context.Context, e *engine) {

@@ -46,7 +46,7 @@ func TestEventsAreCopiedFromReplacedAndPausedContainers(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Stop(context.Background())) })
-	c.forcePublishedPorts = true
+	c.forceTunnel = true
 	require.NoError(t, c.Start(t.Context()))
 	_, err = c.Pause(t.Context(), "n2")
 	require.NoError(t, err)

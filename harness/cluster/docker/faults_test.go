@@ -266,7 +266,7 @@ func TestContextSwitchesCountsOnlyContainerProcess(t *testing.T) {
 	require.False(t, ok, "no container")
 	_, ok = contextSwitches(1<<30, n.containerID)
 	require.False(t, ok, "no process")
-	if _, err := os.Stat("/proc/self/cgroup"); err != nil || !f.cluster.directlyRoutable {
+	if _, err := os.Stat("/proc/self/cgroup"); err != nil || f.cluster.tunnel.Load() != nil {
 		require.NotEqual(t, "true", os.Getenv("CI"), "CI needs an engine on its own machine")
 		t.Skip("SKIPPED, NOT TESTED: the engine's processes cannot be seen from here")
 	}

@@ -9,17 +9,11 @@ import (
 	"io"
 	"maps"
 	"net"
-	"strconv"
-	"strings"
 	"sync/atomic"
-	"time"
 
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
-	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
@@ -32,10 +26,10 @@ import (
 type node struct {
 	name      string // the container name
 	volume    string
-	hostOctet int // the last byte of its IP address
-	logs      logTailer
+	hostOctet int // its host number in the subnet
 
-	down atomic.Pointer[downState] // nil if the node is believed to be up; read without the lock
+	down   atomic.Pointer[downState]  // nil if the node is believed to be up; read without the lock
+	output atomic.Pointer[nodeOutput] // of the latest start, or nil
 
 	fleet.Turn
 	spec   containerSpec
@@ -44,7 +38,6 @@ type node struct {
 	// containerID is the Docker ID of the current container. A wipe replaces the container.
 	containerID     string
 	diskInitialized bool           // the node has been started on its current disk
-	eventsExpected  bool           // the event collector knows the node
 	frozen          *fleet.Process // nil unless the engine has paused the container
 	appliedRules    []byte         // the encoded network rules that are active in the container, or nil
 	storedRules     []byte         // the container's rules file, which applies at its next start, or nil
@@ -83,11 +76,17 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error
 	}
 	callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
-	created, err := e.provider.CreateContainer(callCtx, c.containerRequest(n))
-	if err != nil {
-		return fmt.Errorf("create container %s: %w", n.name, err)
+	request := c.containerRequest(n)
+	if n.spec.dataDir != "" { // Podman drops the labels of a volume that it creates for a mount
+		if _, err := e.api.VolumeCreate(callCtx, client.VolumeCreateOptions{Name: n.volume, Labels: request.config.Labels}); err != nil {
+			return fmt.Errorf("create volume %s: %w", n.volume, err)
+		}
 	}
-	n.containerID, n.storedRules = created.GetContainerID(), nil
+	id, err := e.createContainer(callCtx, request, c.logger)
+	if err != nil {
+		return err
+	}
+	n.containerID, n.storedRules = id, nil
 	return nil
 }
 
@@ -100,58 +99,35 @@ func (n *node) environment() map[string]string {
 	return env
 }
 
-// containerRequest describes n's container to testcontainers.
-func (c *Cluster) containerRequest(n *node) testcontainers.ContainerRequest {
-	labelSet := labels(c.runID, map[string]string{LabelNode: string(n.ID)})
-	c.mu.Lock()
-	direct := c.directlyRoutable
-	c.mu.Unlock()
-	var ports []string
-	if !direct {
-		for _, p := range c.sys.PortsOf(n.ID) {
-			ports = append(ports, strconv.Itoa(p.Number)+"/tcp")
-		}
-	}
-	var mounts []mount.Mount
-	if n.spec.dataDir != "" {
-		mounts = []mount.Mount{{
-			Type: mount.TypeVolume, Source: n.volume, Target: n.spec.dataDir,
-			VolumeOptions: &mount.VolumeOptions{Labels: labelSet},
-		}}
+// containerRequest describes n's container.
+func (c *Cluster) containerRequest(n *node) containerRequest {
+	request := containerRequest{
+		name: n.name,
+		config: container.Config{
+			Image: n.spec.image, Hostname: string(n.ID), Cmd: n.spec.args,
+			Labels: labels(c.runID, map[string]string{LabelNode: string(n.ID)}),
+		},
+		host: container.HostConfig{
+			NetworkMode: container.NetworkMode(c.networkName()),
+			CapAdd:      []string{"NET_ADMIN"},
+			LogConfig:   container.LogConfig{Type: "json-file"},
+		},
+		address: c.nodeIP(n.ID),
 	}
 	env := n.environment()
 	if c.events != nil {
 		env[eventlog.DirVariable] = containerEventDir
 	}
-	var host *container.HostConfig // captured for the PreCreates hook
-	return testcontainers.ContainerRequest{
-		Image: n.spec.image, Name: n.name, Labels: labelSet, ExposedPorts: ports, Cmd: n.spec.args, Env: env,
-		Networks:       []string{c.networkName()},
-		ConfigModifier: func(cfg *container.Config) { cfg.Hostname = string(n.ID) },
-		HostConfigModifier: func(h *container.HostConfig) {
-			h.NetworkMode = container.NetworkMode(c.networkName())
-			h.CapAdd = []string{"NET_ADMIN"}
-			h.LogConfig = container.LogConfig{Type: "json-file"}
-			h.Mounts = mounts
-			if c.disks != nil {
-				allowMounts(h)
-			}
-			host = h
-		},
-		EndpointSettingsModifier: func(nets map[string]*network.EndpointSettings) {
-			for _, s := range nets {
-				s.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: c.nodeIP(n.ID)}
-			}
-		},
-		LifecycleHooks: []testcontainers.ContainerLifecycleHooks{{PreCreates: []testcontainers.ContainerRequestHook{
-			func(context.Context, testcontainers.ContainerRequest) error {
-				if direct { // without ExposedPorts, testcontainers publishes all ports that the image exposes
-					host.PortBindings = nil
-				}
-				return nil
-			},
-		}}},
+	for key, value := range env {
+		request.config.Env = append(request.config.Env, key+"="+value)
 	}
+	if n.spec.dataDir != "" {
+		request.host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: n.volume, Target: n.spec.dataDir}}
+	}
+	if c.disks != nil {
+		allowMounts(&request.host)
+	}
+	return request
 }
 
 // startNode starts n's container with the active network rules, tails its log, and waits until it
@@ -174,37 +150,43 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 		}
 		n.storedRules = rules
 	}
-	since := time.Now()
+	n.output.Load().wait(callCtx) // keep the log in order
+	output, err := e.followOutput(callCtx, n, c.logDir, c.logger)
+	if err != nil {
+		return err
+	}
+	n.output.Store(output)
 	if c.disks != nil {
 		err = c.disks.startContainer(callCtx, e, n, nil)
 	} else {
 		_, err = e.api.ContainerStart(callCtx, n.name, client.ContainerStartOptions{})
 	}
 	if err != nil {
+		output.detach()
 		return fmt.Errorf("start container %s: %w", n.name, err)
 	}
 	n.down.Store(nil)
 	n.clearFrozen()
 	n.appliedRules, n.diskInitialized = rules, true
-	if c.logDir != "" {
-		n.logs.start(e, n, c.logDir, since, c.logger)
-	}
-	if err := c.awaitListening(ctx, e, n, since); err != nil {
+	if err := c.awaitListening(ctx, e, n); err != nil {
 		return err
 	}
-	c.expectEvents(n)
+	// A process that accepts connections has created its event file.
+	c.events.Started(string(n.ID))
+	c.diskTraces.Started(string(n.ID))
 	return nil
 }
 
 // awaitListening waits until the node accepts connections or its startup time has elapsed. A
 // timeout is not an error, because recovery can be slow. If the node exits, the error wraps
-// harness.ErrNodeExited. since is the time at which the node was started.
-func (c *Cluster) awaitListening(ctx context.Context, e *engine, n *node, since time.Time) error {
+// harness.ErrNodeExited.
+func (c *Cluster) awaitListening(ctx context.Context, e *engine, n *node) error {
+	output := n.output.Load()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		if code, err := e.awaitExit(ctx, n.name); err == nil {
-			detail := fmt.Sprintf("with exit code %d: %s", code, e.lastLogLines(ctx, n, since))
+			detail := fmt.Sprintf("with exit code %d: %s", code, output.lastLines(ctx))
 			if code == 0 {
 				detail += " (" + fleet.ForegroundHint + ")"
 			}
@@ -224,22 +206,6 @@ func (c *Cluster) awaitListening(ctx context.Context, e *engine, n *node, since 
 type startupExitError string
 
 func (e startupExitError) Error() string { return string(e) }
-
-// lastLogLines returns the last lines that a node has printed since the given time.
-func (e *engine) lastLogLines(ctx context.Context, n *node, since time.Time) string {
-	stream, err := e.api.ContainerLogs(ctx, n.name, client.ContainerLogsOptions{
-		ShowStdout: true, ShowStderr: true, Tail: "3", Since: formatTimestamp(since),
-	})
-	if err != nil {
-		return "its log cannot be read: " + err.Error()
-	}
-	defer stream.Close()
-	var text bytes.Buffer
-	if _, err := stdcopy.StdCopy(&text, &text, io.LimitReader(stream, 16<<10)); err != nil {
-		return "its log cannot be read: " + err.Error()
-	}
-	return strings.TrimSpace(text.String())
-}
 
 // awaitExit waits until the named container is not running, and returns its exit code.
 func (e *engine) awaitExit(ctx context.Context, name string) (int64, error) {

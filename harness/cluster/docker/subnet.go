@@ -1,8 +1,14 @@
+// The networks of runs. The engine chooses their address ranges, because only it knows its host's
+// routes and the pools that its administrator has set aside.
+
 package docker
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -13,139 +19,134 @@ import (
 	"github.com/moby/moby/client"
 )
 
+// The host numbers in a run's subnet.
 const (
-	// firstHostOctet is the last byte of the first node's address. Lower addresses are reserved for
-	// the gateway and Docker.
-	firstHostOctet = 10
-	// maxNodes is how many nodes fit into a subnet.
+	gatewayHost    = 1
+	tunnelHost     = 2
+	firstHostOctet = 10 // the first node
+)
+
+const (
+	// subnetBits is the prefix length of a run's subnet, unless the engine's ranges are smaller.
+	subnetBits = 24
+	// maxNodes is how many nodes fit into such a subnet.
 	maxNodes = 254 - firstHostOctet
 	// maxSubnetAttempts bounds the retries when another process claims the chosen subnet first.
 	maxSubnetAttempts = 20
+	// labelRange holds the engine's address range that contains a network's subnet.
+	labelRange = "assay.range"
 )
 
-// subnetPool returns the range from which runs allocate their subnets. It does not overlap Docker's
-// default pools.
-func subnetPool() netip.Prefix { return netip.PrefixFrom(subnetAt(0).Addr(), 12) }
-
-// subnetAt returns the n-th /24 subnet of subnetPool.
-func subnetAt(n int) netip.Prefix {
-	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(176 + n/256%16), byte(n % 256), 0}), 24)
-}
-
-// numSubnets is the number of subnets in subnetPool.
-const numSubnets = 16 * 256
-
-// hostAddr returns the address in subnet p whose last byte is host.
+// hostAddr returns the address with the given host number in subnet p.
 func hostAddr(p netip.Prefix, host int) netip.Addr {
-	a := p.Addr().As4()
-	a[3] = byte(host)
+	a := p.Masked().Addr().As4()
+	binary.BigEndian.PutUint32(a[:], binary.BigEndian.Uint32(a[:])+uint32(host))
 	return netip.AddrFrom4(a)
 }
 
-// createNetwork creates a bridge network in an unused subnet.
-func createNetwork(ctx context.Context, e *engine, name string, labelSet, options map[string]string) (p netip.Prefix, err error) {
+// randomSubnet returns a subnet of an address range. The choice does not affect results, so it is
+// not seeded.
+func randomSubnet(addresses netip.Prefix) netip.Prefix {
+	if addresses.Bits() >= subnetBits {
+		return addresses
+	}
+	index := rand.IntN(1 << (subnetBits - addresses.Bits()))
+	return netip.PrefixFrom(hostAddr(addresses, index<<(32-subnetBits)), subnetBits)
+}
+
+// bridgeNetwork is a network in which containers can have fixed addresses.
+type bridgeNetwork struct {
+	id     string
+	subnet netip.Prefix
+}
+
+// createNetwork creates a bridge network in an unused subnet. Engines allow fixed addresses only in
+// a subnet that the client has named, so it first asks for a free range.
+func createNetwork(ctx context.Context, e *engine, name string, labelSet, options map[string]string) (_ bridgeNetwork, err error) {
 	for range maxSubnetAttempts {
-		p, err = findFreeSubnet(ctx, e)
-		if err != nil {
-			return p, err
+		request := client.NetworkCreateOptions{Driver: "bridge", Labels: map[string]string{}, Options: options, EnableIPv6: new(false)}
+		maps.Copy(request.Labels, labelSet)
+		var addresses netip.Prefix
+		if addresses, err = e.findAddressRange(ctx, name, request); isSubnetTaken(err) {
+			continue
+		} else if err != nil {
+			break
 		}
-		_, err = e.api.NetworkCreate(ctx, name, client.NetworkCreateOptions{
-			Driver: "bridge", Labels: labelSet, Options: options, EnableIPv6: new(false),
-			IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: p, Gateway: hostAddr(p, 1)}}},
-		})
-		if err == nil {
-			return p, nil
-		}
-		if !strings.Contains(err.Error(), "overlaps") {
-			return p, fmt.Errorf("create network %s: %w", name, err)
+		subnet := randomSubnet(addresses)
+		request.Labels[labelRange] = addresses.String()
+		request.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet, Gateway: hostAddr(subnet, gatewayHost)}}}
+		var created client.NetworkCreateResult
+		if created, err = e.api.NetworkCreate(ctx, name, request); err == nil {
+			return bridgeNetwork{id: created.ID, subnet: subnet}, nil
+		} else if !isSubnetTaken(err) {
+			break
 		}
 	}
-	return p, fmt.Errorf("create network %s: all %d subnets tried were in use", name, maxSubnetAttempts)
+	return bridgeNetwork{}, fmt.Errorf("create network %s: %w", name, err)
 }
 
-// usedRange is the address range of a Docker network or a local interface.
-type usedRange struct {
-	netip.Prefix
-	usedBy string // a description for error messages
-}
-
-// findFreeSubnet picks a random subnet that overlaps no Docker network and no local interface.
-func findFreeSubnet(ctx context.Context, e *engine) (netip.Prefix, error) {
-	list, err := e.api.NetworkList(ctx, client.NetworkListOptions{})
+// findAddressRange returns the range that the engine gives to a new network, which it removes again.
+func (e *engine) findAddressRange(ctx context.Context, name string, request client.NetworkCreateOptions) (netip.Prefix, error) {
+	probe, err := e.api.NetworkCreate(ctx, name+".probe", request)
+	if arePoolsExhausted(err) {
+		return e.findSharedRange(ctx, err)
+	}
 	if err != nil {
-		return netip.Prefix{}, fmt.Errorf("list networks: %w", err)
+		return netip.Prefix{}, err
 	}
-	var taken []usedRange
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
+	defer cancel()
+	info, inspectErr := e.api.NetworkInspect(ctx, probe.ID, client.NetworkInspectOptions{})
+	_, removeErr := e.api.NetworkRemove(ctx, probe.ID, client.NetworkRemoveOptions{})
+	if err := errors.Join(inspectErr, removeErr); err != nil {
+		return netip.Prefix{}, err
+	}
+	for _, config := range info.Network.IPAM.Config {
+		if config.Subnet.Addr().Is4() {
+			return config.Subnet.Masked(), nil
+		}
+	}
+	return netip.Prefix{}, errors.New("the engine gave it no IPv4 subnet")
+}
+
+// findSharedRange returns a range of which another run uses only a part. Docker has about 30 ranges
+// by default, and more runs than that can be active.
+func (e *engine) findSharedRange(ctx context.Context, exhausted error) (netip.Prefix, error) {
+	list, err := e.api.NetworkList(ctx, client.NetworkListOptions{Filters: make(client.Filters).Add("label", labelRange)})
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	var ranges []netip.Prefix
 	for _, n := range list.Items {
-		for _, c := range n.IPAM.Config {
-			taken = append(taken, usedRange{c.Subnet, "the Docker network " + n.Name})
+		if p, err := netip.ParsePrefix(n.Labels[labelRange]); err == nil && p.Addr().Is4() && p.Bits() < subnetBits {
+			ranges = append(ranges, p)
 		}
 	}
-	return pickSubnet(rand.IntN(numSubnets), append(taken, localPrefixes()...)) // unseeded: the choice does not affect results
+	if len(ranges) == 0 {
+		return netip.Prefix{}, fmt.Errorf("no subnet is free (remove the networks of old runs with `assay clean --env docker`, "+
+			"or extend the engine's default-address-pools): %w", exhausted)
+	}
+	return ranges[rand.IntN(len(ranges))], nil
 }
 
-// pickSubnet returns the first free subnet at or after index first, wrapping around. If there is
-// none, the error lists the conflicting ranges.
-func pickSubnet(first int, taken []usedRange) (netip.Prefix, error) {
-	for i := range numSubnets {
-		if p := subnetAt((first + i) % numSubnets); !overlaps(p, taken) {
-			return p, nil
-		}
-	}
-	return netip.Prefix{}, fmt.Errorf("no subnet is free in assay's address range %v: %s", subnetPool(), describeConflicts(taken))
+// isSubnetTaken recognizes the errors of Docker's address manager, its bridge driver, and Podman.
+func isSubnetTaken(err error) bool {
+	return mentionsAny(err, "overlaps", "have overlapping IPv4", "is already used")
 }
 
-// describeConflicts lists the widest ranges that overlap subnetPool, and suggests a remedy. A
-// Docker network and its bridge interface have the same range, so only the network, which comes
-// first in taken, is listed.
-func describeConflicts(taken []usedRange) string {
-	const maxListed = 3
-	taken = slices.DeleteFunc(slices.Clone(taken), func(o usedRange) bool { return !o.IsValid() || !o.Overlaps(subnetPool()) })
-	slices.SortStableFunc(taken, func(a, b usedRange) int { return a.Bits() - b.Bits() })
-	var names []string
-	seen := make(map[netip.Prefix]bool)
-	for _, o := range taken {
-		if !seen[o.Masked()] {
-			seen[o.Masked()] = true
-			names = append(names, fmt.Sprintf("%s has %v", o.usedBy, o.Masked()))
-		}
-	}
-	text := strings.Join(names[:min(len(names), maxListed)], ", ")
-	if len(names) > maxListed {
-		return fmt.Sprintf("%s, and %d more use other subnets; remove the networks of old runs with assay clean",
-			text, len(names)-maxListed)
-	}
-	return text + "; remove it, or change its address range"
+// arePoolsExhausted recognizes the errors of older and newer Docker versions, and Podman.
+func arePoolsExhausted(err error) bool {
+	return mentionsAny(err, "non-overlapping IPv4 address pool", "fully subnetted", "could not find free subnet")
 }
 
-func overlaps(p netip.Prefix, taken []usedRange) bool {
-	return slices.ContainsFunc(taken, func(o usedRange) bool { return o.IsValid() && o.Overlaps(p) })
+func mentionsAny(err error, phrases ...string) bool {
+	return err != nil && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
 }
 
-// localPrefixes returns the addresses and prefix lengths of this machine's interfaces.
-func localPrefixes() []usedRange {
-	interfaces, err := net.Interfaces()
-	if err != nil {
-		return nil
-	}
-	var all []usedRange
-	for _, i := range interfaces {
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // the interface was just removed
-		}
-		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				all = append(all, usedRange{p, "the network interface " + i.Name})
-			}
-		}
-	}
-	return all
-}
-
-// isLocal reports whether addr belongs to an interface of this machine. A bridge network's gateway
-// address is local if the engine runs directly on this machine, and only then are container
-// addresses routable.
-func isLocal(addr netip.Addr) bool {
-	return slices.ContainsFunc(localPrefixes(), func(o usedRange) bool { return o.Addr() == addr })
+// isLocal reports whether the network's bridge is an interface of this process, which can then
+// reach the containers directly. Docker names a bridge after its network. The address would be no
+// proof, because a local and a remote engine use the same ranges.
+func (n bridgeNetwork) isLocal() bool {
+	_, err := net.InterfaceByName(fmt.Sprintf("br-%.12s", n.id))
+	return err == nil
 }

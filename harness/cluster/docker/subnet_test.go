@@ -1,39 +1,87 @@
 package docker
 
 import (
+	"context"
+	"errors"
 	"net/netip"
 	"testing"
 
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
 	"github.com/stretchr/testify/require"
 )
 
-func TestSubnetAddressesAndOverlaps(t *testing.T) {
-	require.Equal(t, "10.176.0.0/24", subnetAt(0).String())
-	require.Equal(t, "10.191.255.0/24", subnetAt(numSubnets-1).String())
-	require.Equal(t, "10.176.0.10", hostAddr(subnetAt(0), firstHostOctet).String())
-	require.True(t, overlaps(subnetAt(0), []usedRange{{}, {Prefix: netip.PrefixFrom(hostAddr(subnetAt(0), 7), 32)}}))
-	require.False(t, overlaps(subnetAt(0), []usedRange{{Prefix: subnetAt(1)}}))
-	require.True(t, isLocal(netip.AddrFrom4([4]byte{127, 0, 0, 1})))
-	require.False(t, isLocal(hostAddr(subnetAt(0), 251)))
+// fakeNetworks is an engine with one address range.
+type fakeNetworks struct {
+	client.APIClient
+	addresses netip.Prefix
+	conflicts int // this many named subnets are claimed by another process first
+	networks  map[string]network.Network
 }
 
-// If no subnet is free, the error names the networks and interfaces that occupy the pool.
-func TestPickSubnetReportsConflicts(t *testing.T) {
-	used := func(p, usedBy string) usedRange { return usedRange{netip.MustParsePrefix(p), usedBy} }
-	p, err := pickSubnet(5, []usedRange{used("10.176.5.0/24", "one run"), used("10.0.0.0/9", "elsewhere")})
-	require.NoError(t, err)
-	require.Equal(t, "10.176.6.0/24", p.String())
+func newFakeNetworks(addresses string) *fakeNetworks {
+	return &fakeNetworks{addresses: netip.MustParsePrefix(addresses), networks: make(map[string]network.Network)}
+}
 
-	_, err = pickSubnet(5, []usedRange{{}, used("172.17.0.0/16", "the Docker network bridge"), used("10.176.0.0/12", "the Docker network X"), used("10.176.0.1/12", "the network interface br-1")})
-	require.ErrorContains(t, err, "the Docker network X has 10.176.0.0/12; remove it")
-	require.NotContains(t, err.Error(), "br-1")
-	_, err = pickSubnet(5, []usedRange{used("10.8.0.3/8", "the network interface tun0")})
-	require.ErrorContains(t, err, "the network interface tun0 has 10.0.0.0/8")
-
-	var runs []usedRange
-	for n := range numSubnets {
-		runs = append(runs, usedRange{subnetAt(n), "a run"})
+func (f *fakeNetworks) NetworkCreate(_ context.Context, name string, o client.NetworkCreateOptions) (client.NetworkCreateResult, error) {
+	subnet := f.addresses
+	if o.IPAM != nil {
+		subnet = o.IPAM.Config[0].Subnet
+		f.conflicts--
+	} else if len(f.networks) > 0 {
+		return client.NetworkCreateResult{}, errors.New("all predefined address pools have been fully subnetted")
 	}
-	_, err = pickSubnet(5, runs)
-	require.ErrorContains(t, err, "and 4093 more use other subnets; remove the networks of old runs with assay clean")
+	isTaken := o.IPAM != nil && f.conflicts >= 0
+	for _, n := range f.networks {
+		isTaken = isTaken || n.IPAM.Config[0].Subnet.Overlaps(subnet)
+	}
+	if isTaken {
+		return client.NetworkCreateResult{}, errors.New("Pool overlaps with other one on this address space") //nolint:staticcheck // Docker's text
+	}
+	f.networks[name] = network.Network{Labels: o.Labels, IPAM: network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet}}}}
+	return client.NetworkCreateResult{ID: name}, nil
+}
+
+func (f *fakeNetworks) NetworkInspect(_ context.Context, id string, _ client.NetworkInspectOptions) (client.NetworkInspectResult, error) {
+	return client.NetworkInspectResult{Network: network.Inspect{Network: f.networks[id]}}, nil
+}
+
+func (f *fakeNetworks) NetworkRemove(_ context.Context, id string, _ client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
+	delete(f.networks, id)
+	return client.NetworkRemoveResult{}, nil
+}
+
+func (f *fakeNetworks) NetworkList(context.Context, client.NetworkListOptions) (list client.NetworkListResult, _ error) {
+	for _, n := range f.networks {
+		list.Items = append(list.Items, network.Summary{Network: n})
+	}
+	return list, nil
+}
+
+func TestRunsShareTheEnginesRange(t *testing.T) {
+	api := newFakeNetworks("100.80.0.0/16")
+	api.conflicts = 2
+	for _, name := range []string{"a", "b", "c"} {
+		created, err := createNetwork(t.Context(), &engine{api: api}, name, nil, nil)
+		require.NoError(t, err)
+		require.True(t, api.addresses.Contains(created.subnet.Addr()), created.subnet)
+		require.Equal(t, subnetBits, created.subnet.Bits())
+	}
+	require.Len(t, api.networks, 3, "no probe is left")
+}
+
+func TestSmallRangeIsUsedWhole(t *testing.T) {
+	e := &engine{api: newFakeNetworks("100.80.0.64/26")}
+	created, err := createNetwork(t.Context(), e, "a", nil, nil)
+	require.NoError(t, err)
+	require.Equal(t, "100.80.0.64/26", created.subnet.String())
+	require.Equal(t, "100.80.0.74", hostAddr(created.subnet, firstHostOctet).String())
+
+	_, err = createNetwork(t.Context(), e, "b", nil, nil)
+	require.ErrorContains(t, err, "no subnet is free")
+}
+
+// A remote engine's gateway can have the address of a local interface.
+func TestAnAddressDoesNotMakeANetworkLocal(t *testing.T) {
+	require.False(t, bridgeNetwork{id: "0123456789abcdef", subnet: netip.MustParsePrefix("127.0.0.0/24")}.isLocal())
 }

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -96,7 +97,7 @@ func TestTargetSeesNodeAddresses(t *testing.T) {
 	_, err = c.Open(t.Context(), 0)
 	require.ErrorContains(t, err, "was not started")
 	require.NoError(t, c.Stop(t.Context()))
-	c.subnet = subnetAt(0)
+	c.subnet = netip.MustParsePrefix("10.176.0.0/24")
 	require.Equal(t, "10.176.0.11:7000", place.Addr("n2", probePort))
 	require.Equal(t, "n9:7000", place.Addr("n9", probePort))
 }

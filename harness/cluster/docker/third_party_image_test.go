@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"testing"
 	"time"
@@ -129,7 +128,7 @@ func TestExistingImageRunsTargetCommand(t *testing.T) {
 func buildTestImage(t *testing.T, dockerfile string) string {
 	t.Helper()
 	dockertest.RequireDocker(t)
-	e, err := connect(t.Context(), slog.New(slog.DiscardHandler))
+	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	archive, err := thirdPartyBuildContext(t, dockerfile)()

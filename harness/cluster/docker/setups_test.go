@@ -1,0 +1,159 @@
+// Tests of the setups that users have. ci/engines.sh also runs them on rootless Docker and Podman.
+
+package docker
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/moby/moby/client"
+	"github.com/stretchr/testify/require"
+	"github.com/testcontainers/testcontainers-go"
+	tclog "github.com/testcontainers/testcontainers-go/log"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/dockertest"
+	"github.com/assay-project/assay/internal/program/programtest"
+)
+
+func TestSetupWithoutRouteToContainers(t *testing.T) {
+	f := newFixture(t, 2)
+	f.cluster.forceTunnel = true
+	require.NoError(t, f.cluster.Start(t.Context()))
+	f.restartFirstNode(f.cluster.Kill)
+	f.restartFirstNode(f.cluster.Wipe)
+	require.True(t, f.canReach("n2", "n1"))
+
+	_, err := f.cluster.dial(t.Context(), "tcp", f.cluster.nodeAddr("n1", sparePort))
+	require.ErrorIs(t, err, syscall.ECONNREFUSED, "a port forwarder would accept the connection")
+	info, err := f.cluster.engine.api.ContainerInspect(t.Context(), f.cluster.nodes[0].name, client.ContainerInspectOptions{})
+	require.NoError(t, err)
+	require.Empty(t, info.Container.HostConfig.PortBindings)
+}
+
+func TestSetupWithServerThatExitsWhileStarting(t *testing.T) {
+	f := newFixtureFor(t, probeTarget{editContainer: func(c *target.Container) { c.Files = nil }}, 1)
+	f.cluster.forceTunnel = true
+	err := f.cluster.Start(t.Context())
+	require.ErrorIs(t, err, harness.ErrNodeExited)
+	require.ErrorContains(t, err, probeConfig, "it quotes the server's last lines")
+}
+
+func TestSetupLeavesNoVolume(t *testing.T) {
+	f := startFixture(t, 1)
+	require.NoError(t, f.cluster.Stop(t.Context()))
+	volumes, err := f.cluster.engine.api.VolumeList(t.Context(), client.VolumeListOptions{})
+	require.NoError(t, err)
+	for _, v := range volumes.Items {
+		require.NotContains(t, v.Name, f.cluster.runID)
+	}
+}
+
+func TestSetupWithJobInContainer(t *testing.T) {
+	dockertest.RequireDocker(t)
+	e, err := connect(t.Context())
+	require.NoError(t, err)
+	defer e.close()
+	builder, err := newImageBuilder(t.Context(), e, programtest.Assay(t), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	image, err := builder.fromScratch(t.Context())
+	require.NoError(t, err)
+	out := runDocker(t, "run --rm -v %s:/var/run/docker.sock --tmpfs /tmp -w /tmp %s run --env docker --mode dledger --nodes 1 --time 5s --rate 20",
+		strings.TrimPrefix(e.endpoint.host, "unix://"), image)
+	require.Regexp(t, `\bVALID\b`, out)
+}
+
+func TestSetupWithLateEngineClock(t *testing.T) {
+	dockertest.RequireDocker(t)
+	t.Setenv(client.EnvOverrideHost, startLateEngine(t))
+	f := startFixture(t, 1)
+	_, err := f.cluster.Kill(t.Context(), "n1")
+	require.NoError(t, err)
+	require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
+	f.call("n1", request{Op: "ping"})
+	require.NoError(t, f.cluster.Stop(t.Context()))
+	log, err := os.ReadFile(filepath.Join(f.cluster.logDir, "n1.log"))
+	require.NoError(t, err)
+	require.Equal(t, 2, strings.Count(string(log), "listening on"), "%s", log)
+}
+
+// startLateEngine returns the address of a proxy that treats the times in requests as an engine
+// would whose clock is two minutes behind.
+func startLateEngine(t *testing.T) string {
+	e, err := connect(t.Context())
+	require.NoError(t, err)
+	t.Cleanup(e.close)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return e.api.Dialer()(ctx) }},
+		Rewrite: func(r *httputil.ProxyRequest) {
+			query := r.Out.URL.Query()
+			if since, err := strconv.ParseFloat(query.Get("since"), 64); err == nil {
+				query.Set("since", strconv.Itoa(int(since)+120))
+			}
+			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", client.DummyHost, query.Encode()
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+		},
+	})
+	t.Cleanup(proxy.Close)
+	return "tcp://" + proxy.Listener.Addr().String()
+}
+
+// The user's other tests have a reaper whose image cannot be pulled, a mirror, and another engine.
+// testcontainers reads these settings once, so they need a new process.
+func TestSetupWithTestcontainersSettings(t *testing.T) {
+	dockertest.RequireDocker(t)
+	const programEnv = "ASSAY_DOCKER_TEST_PROGRAM"
+	if program := os.Getenv(programEnv); program != "" {
+		requireIndependenceOfTestcontainers(t, program)
+		return
+	}
+	var requests atomic.Int64
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		http.NotFound(w, r)
+	}))
+	defer mirror.Close()
+	address := mirror.Listener.Addr().String()
+	home := writeTree(t, map[string]string{".testcontainers.properties": "tc.host=tcp://" + address})
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+	child.Env = append(os.Environ(), programEnv+"="+nodeProgram(t), "HOME="+home,
+		"TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX="+address+"/mirror", "TESTCONTAINERS_RYUK_DISABLED=")
+	out, err := child.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "--- PASS")
+	require.Zero(t, requests.Load())
+}
+
+func requireIndependenceOfTestcontainers(t *testing.T, program string) {
+	logger, environment := tclog.Default(), os.Environ()
+	c, err := New(Config{
+		Target: probeTarget{}.target(), Config: target.Config{Nodes: 1}, RunID: "test-" + strconv.Itoa(os.Getpid()), Program: program,
+	})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Stop(context.Background())) }()
+	require.NoError(t, c.Start(t.Context()))
+
+	require.False(t, testcontainers.ReadConfig().Config.RyukDisabled)
+	require.Equal(t, logger, tclog.Default())
+	require.Equal(t, environment, os.Environ())
+	for _, resource := range leftovers(t, c.runID) {
+		for label := range resource.Labels {
+			require.NotContains(t, label, "testcontainers", "the reaper of another test would remove %s", resource.Name)
+		}
+	}
+}
