@@ -31,7 +31,7 @@ var (
 	unflushedRead = contract.Definition{
 		Name:    "rocketmq/unflushed-read",
 		Classes: []checker.Class{checker.RolledBackRead},
-		Condition: "`master-slave`: the master loses data and restarts as master. Since 5.3.2, a power loss with " +
+		Condition: "`master-slave`: the master loses data and restarts as master. Since 5.3.0, a power loss with " +
 			"`SYNC_FLUSH` does not count, unless `readUnCommitted=true`",
 		Reason: "consumers can read messages that the master has not flushed",
 		Source: visibilitySource,

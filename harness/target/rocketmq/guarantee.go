@@ -113,11 +113,11 @@ func guarantee(c target.Config) (contract.Promise, error) {
 }
 
 // visibleStorage returns where a master without a controller has a message when consumers can read
-// it. Since 5.3.2, SYNC_FLUSH hides unflushed messages (CommitLog.getConfirmOffset).
+// it. Since 5.3.0, SYNC_FLUSH hides unflushed messages (CommitLog.getConfirmOffset).
 func visibleStorage(options fields) contract.Storage {
 	version := options[target.OptVersion]
 	numbers, _ := semver.Parse(version)
-	hidesUnflushed := len(numbers) > 0 && !semver.Before(version, "5.3.2") && options["readUnCommitted"] != "true"
+	hidesUnflushed := len(numbers) > 0 && !semver.Before(version, "5.3.0") && options["readUnCommitted"] != "true"
 	if hidesUnflushed && options[optFlush] == syncFlush {
 		return contract.Flushed
 	}

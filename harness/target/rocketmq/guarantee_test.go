@@ -119,14 +119,15 @@ func TestGuaranteeExemptions(t *testing.T) {
 	}
 }
 
-func TestSyncFlushHidesUnflushedMessagesSince532(t *testing.T) {
+func TestSyncFlushHidesUnflushedMessagesSince530(t *testing.T) {
 	powerLoss := contract.Facts{Damages: []contract.Damage{{Harm: histories.HarmUnsynced, Node: "n1", Led: true, From: 10, Over: 20, Until: 30}}}
 	for _, c := range []struct {
 		options fields
 		allowed bool
 	}{
-		{fields{target.OptVersion: "5.3.2", optFlush: syncFlush}, false},
-		{fields{target.OptVersion: "5.3.1", optFlush: syncFlush}, true},
+		{fields{target.OptVersion: "5.3.0", optFlush: syncFlush}, false},
+		{fields{target.OptVersion: "5.3.1", optFlush: syncFlush}, false},
+		{fields{target.OptVersion: "5.2.0", optFlush: syncFlush}, true},
 		{fields{target.OptVersion: "5.3.2", optFlush: syncFlush, "readUnCommitted": "true"}, true},
 		{fields{target.OptVersion: "5.3.2"}, true},
 		{fields{optFlush: syncFlush}, true},
