@@ -57,7 +57,8 @@ func (c *Cluster) dial(ctx context.Context, network, address string) (net.Conn, 
 	}
 	conn, err := tunnel.Dial(ctx, address)
 	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}
+		remote, _ := netip.ParseAddrPort(address) // only for the message
+		return nil, &net.OpError{Op: "dial", Net: network, Addr: net.TCPAddrFromAddrPort(remote), Err: err}
 	}
 	return conn, nil
 }

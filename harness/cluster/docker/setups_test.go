@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/client"
 	"github.com/stretchr/testify/require"
@@ -45,11 +46,13 @@ func TestSetupWithoutRouteToContainers(t *testing.T) {
 }
 
 func TestSetupWithServerThatExitsWhileStarting(t *testing.T) {
-	f := newFixtureFor(t, probeTarget{editContainer: func(c *target.Container) { c.Files = nil }}, 1)
+	f := newFixtureFor(t, probeTarget{editContainer: func(c *target.Container) { c.Command = []string{binaryPath, "reject-settings"} }}, 1)
 	f.cluster.forceTunnel = true
-	err := f.cluster.Start(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	err := f.cluster.Start(ctx)
 	require.ErrorIs(t, err, harness.ErrNodeExited)
-	require.ErrorContains(t, err, probeConfig, "it quotes the server's last lines")
+	require.ErrorContains(t, err, "with exit code 2: FATAL unknown setting")
 }
 
 func TestSetupLeavesNoVolume(t *testing.T) {

@@ -68,7 +68,9 @@ func TestThirdPartyImageRunsAsNode(t *testing.T) {
 	e := f.cluster.engine
 	info, err := e.api.ContainerInspect(t.Context(), f.cluster.nodes[0].name, client.ContainerInspectOptions{})
 	require.NoError(t, err)
-	require.Nil(t, info.Container.State.Health)
+	if health := info.Container.State.Health; health != nil { // Podman reports an empty one
+		require.Empty(t, health.Status)
+	}
 	require.Empty(t, info.Container.HostConfig.PortBindings, "a port that the image exposes is not published")
 	var anonymous []string
 	for _, m := range info.Container.Mounts {

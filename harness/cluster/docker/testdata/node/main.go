@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/harness/cluster/testdata/probe"
 	"github.com/assay-project/assay/internal/agent"
@@ -22,6 +23,11 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == "agent" {
 		os.Exit(agent.Main(os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
+	}
+	if slices.Equal(os.Args[1:], []string{"reject-settings"}) { // as slowly as a JVM
+		time.Sleep(2 * time.Second)
+		fmt.Println("FATAL unknown setting")
+		os.Exit(2)
 	}
 	probe.Main()
 }
