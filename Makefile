@@ -25,7 +25,7 @@ PASSES = integration-race integration-harness integration-broker integration-cli
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
-.PHONY: clients audit-steps groundtruth bench peers fuzz mutants mutants-sample tidy clean
+.PHONY: clients engines audit-steps groundtruth bench peers fuzz mutants mutants-sample tidy clean
 
 all: build test lint
 
@@ -158,6 +158,10 @@ findings-sample: build
 clients:
 	cd ci/e2e && $(GO) test -count=1 -timeout 40m -run '^Test(Clients|GroupFeatures|ResponsesMatchKafka)$$' . -args -kafka -update
 	@sed -n '/^## Topics/,$$p' ci/e2e/README.md
+
+# The container tests on disposable rootless Docker and Podman engines. It needs root on Debian.
+engines:
+	ci/engines.sh
 
 # Executes the steps that the audit prints, with Kafka's tools on a real cluster. Needs Java and Maven.
 audit-steps:

@@ -33,6 +33,7 @@ untested "consumer groups with real clients in dledger and isr mode, and Java co
 command -v chromium chromium-browser google-chrome >/dev/null || untested "the report and assay serve in a browser (ci/browser): chromium is not installed"
 docker compose version >/dev/null 2>&1 || command -v docker-compose >/dev/null || untested "--compose and the Compose example: Docker Compose is not installed"
 command -v micromamba >/dev/null || untested "the Valkey target file (systems): micromamba is not installed"
+untested "rootless Docker, Podman, and a host with a VPN: make engines does that"
 untested "canaries on real Kafka: make systems does that"
 command -v promtool >/dev/null || untested "the canary's alert rules: promtool is not installed"
 command -v kcat >/dev/null || untested "kcat as a client (ci/e2e): it is not installed"

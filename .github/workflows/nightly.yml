@@ -96,6 +96,17 @@ jobs:
         env:
           ASSAY_ALL_SYSTEMS: "1"
 
+  engines: # rootless Docker and Podman from Debian's packages, and a host with a VPN
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v6
+      - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns # for rootless engines
+      - run: ci/noskip.sh TestSetup make engines
+
   audit-steps: # the audit's advice, executed on a real Kafka
     runs-on: ubuntu-latest
     timeout-minutes: 30
@@ -221,7 +232,7 @@ jobs:
           path: bin/contract
 
   night:
-    needs: [shard, tests, systems, audit-steps, groundtruth, findings, table, contract]
+    needs: [shard, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
     if: always()
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -86,6 +86,7 @@ func TestNightlyJobsFailIfTestsAreSkipped(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "make"), []byte("#!/bin/sh\necho \"$OUTPUT\"\nexit $STATUS\n"), 0o755))
 	for id, tests := range map[string][]string{
 		"systems":     {"TestRealEtcd", "TestRealRedis", "TestRealRabbitMQ"},
+		"engines":     {"TestSetup"},
 		"groundtruth": {"TestKnownVerdicts"},
 		"audit-steps": {"TestAuditStepsOnRealKafka"},
 	} {
