@@ -36,7 +36,7 @@ func (f *fakeNetworks) NetworkCreate(_ context.Context, name string, o client.Ne
 		isTaken = isTaken || n.IPAM.Config[0].Subnet.Overlaps(subnet)
 	}
 	if isTaken {
-		return client.NetworkCreateResult{}, errors.New("Pool overlaps with other one on this address space") //nolint:staticcheck // Docker's text
+		return client.NetworkCreateResult{}, errors.New("Pool overlaps with other one on this address space")
 	}
 	f.networks[name] = network.Network{Labels: o.Labels, IPAM: network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet}}}}
 	return client.NetworkCreateResult{ID: name}, nil

@@ -71,7 +71,9 @@ func TestThirdPartyImageRunsAsNode(t *testing.T) {
 	if health := info.Container.State.Health; health != nil { // Podman reports an empty one
 		require.Empty(t, health.Status)
 	}
-	require.Empty(t, info.Container.HostConfig.PortBindings, "a port that the image exposes is not published")
+	for port, bindings := range info.Container.HostConfig.PortBindings { // Podman lists it without bindings
+		require.Empty(t, bindings, "port %v, which the image exposes, is not published", port)
+	}
 	var anonymous []string
 	for _, m := range info.Container.Mounts {
 		if m.Type == mount.TypeVolume && m.Name != f.cluster.nodes[0].volume {
