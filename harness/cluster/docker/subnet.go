@@ -17,6 +17,8 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
+
+	"github.com/assay-project/assay/internal/owner"
 )
 
 // The host numbers in a run's subnet.
@@ -44,14 +46,35 @@ func hostAddr(p netip.Prefix, host int) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// randomSubnet returns a subnet of an address range. The choice does not affect results, so it is
-// not seeded.
-func randomSubnet(addresses netip.Prefix) netip.Prefix {
-	if addresses.Bits() >= subnetBits {
-		return addresses
+// allocation is a subnet, with the engine's address range that contains it.
+type allocation struct{ subnet, within netip.Prefix }
+
+// freeSubnets returns the subnets of an address range that no network overlaps.
+func freeSubnets(within netip.Prefix, networks []network.Summary) (free []allocation) {
+	bits := max(within.Bits(), subnetBits)
+	for i := range 1 << (bits - within.Bits()) {
+		subnet := netip.PrefixFrom(hostAddr(within, i<<(32-bits)), bits)
+		isTaken := slices.ContainsFunc(networks, func(n network.Summary) bool {
+			return slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Overlaps(subnet) })
+		})
+		if !isTaken {
+			free = append(free, allocation{subnet, within})
+		}
 	}
-	index := rand.IntN(1 << (subnetBits - addresses.Bits()))
-	return netip.PrefixFrom(hostAddr(addresses, index<<(32-subnetBits)), subnetBits)
+	return free
+}
+
+// sharedSubnets returns the free subnets in the ranges of the runs whose labels match.
+func sharedSubnets(networks []network.Summary, matches func(labels map[string]string) bool) (free []allocation) {
+	seen := make(map[netip.Prefix]bool)
+	for _, n := range networks {
+		within, _ := netip.ParsePrefix(n.Labels[labelRange])
+		if within.Addr().Is4() && !seen[within] && matches(n.Labels) {
+			seen[within] = true
+			free = append(free, freeSubnets(within, networks)...)
+		}
+	}
+	return free
 }
 
 // bridgeNetwork is a network in which containers can have fixed addresses.
@@ -60,37 +83,73 @@ type bridgeNetwork struct {
 	subnet netip.Prefix
 }
 
-// createNetwork creates a bridge network in an unused subnet. Engines allow fixed addresses only in
-// a subnet that the client has named, so it first asks for a free range.
+// networkLock is full while this process creates a network, so that parallel tests share one range.
+var networkLock = make(chan struct{}, 1)
+
+// createNetwork creates a bridge network in an unused subnet.
 func createNetwork(ctx context.Context, e *engine, name string, labelSet, options map[string]string) (_ bridgeNetwork, err error) {
+	select {
+	case networkLock <- struct{}{}:
+		defer func() { <-networkLock }()
+	case <-ctx.Done():
+		return bridgeNetwork{}, fmt.Errorf("create network %s: %w", name, ctx.Err())
+	}
 	for range maxSubnetAttempts {
 		request := client.NetworkCreateOptions{Driver: "bridge", Labels: map[string]string{}, Options: options, EnableIPv6: new(false)}
 		maps.Copy(request.Labels, labelSet)
-		var addresses netip.Prefix
-		if addresses, err = e.findAddressRange(ctx, name, request); isSubnetTaken(err) {
-			continue
-		} else if err != nil {
-			break
+		var created bridgeNetwork
+		if created, err = e.tryCreateNetwork(ctx, name, request); err == nil {
+			return created, nil
 		}
-		subnet := randomSubnet(addresses)
-		request.Labels[labelRange] = addresses.String()
-		request.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet, Gateway: hostAddr(subnet, gatewayHost)}}}
-		var created client.NetworkCreateResult
-		if created, err = e.api.NetworkCreate(ctx, name, request); err == nil {
-			return bridgeNetwork{id: created.ID, subnet: subnet}, nil
-		} else if !isSubnetTaken(err) {
+		if !isSubnetTaken(err) {
 			break
 		}
 	}
 	return bridgeNetwork{}, fmt.Errorf("create network %s: %w", name, err)
 }
 
-// findAddressRange returns the range that the engine gives to a new network, which it removes again.
-func (e *engine) findAddressRange(ctx context.Context, name string, request client.NetworkCreateOptions) (netip.Prefix, error) {
-	probe, err := e.api.NetworkCreate(ctx, name+".probe", request)
-	if arePoolsExhausted(err) {
-		return e.findSharedRange(ctx, err)
+func (e *engine) tryCreateNetwork(ctx context.Context, name string, request client.NetworkCreateOptions) (bridgeNetwork, error) {
+	free, err := e.findSubnets(ctx, name, request)
+	if err != nil {
+		return bridgeNetwork{}, err
 	}
+	chosen := free[rand.IntN(len(free))] // unseeded: the choice does not affect results
+	request.Labels[labelRange] = chosen.within.String()
+	request.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: chosen.subnet, Gateway: hostAddr(chosen.subnet, gatewayHost)}}}
+	created, err := e.api.NetworkCreate(ctx, name, request)
+	return bridgeNetwork{id: created.ID, subnet: chosen.subnet}, err
+}
+
+// findSubnets returns at least one free subnet. Docker has only about 30 ranges by default, so runs
+// share them. The range of another process is the last resort: it may be left from a time when the
+// host had other routes.
+func (e *engine) findSubnets(ctx context.Context, name string, request client.NetworkCreateOptions) ([]allocation, error) {
+	list, err := e.api.NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	self := owner.Self().String()
+	if free := sharedSubnets(list.Items, func(l map[string]string) bool { return l[LabelOwner] == self }); len(free) > 0 {
+		return free, nil
+	}
+	within, err := e.probeRange(ctx, name+".probe", request)
+	if err == nil {
+		return freeSubnets(within, nil), nil
+	}
+	if !arePoolsExhausted(err) {
+		return nil, err
+	}
+	if free := sharedSubnets(list.Items, func(map[string]string) bool { return true }); len(free) > 0 {
+		return free, nil
+	}
+	return nil, fmt.Errorf("no subnet is free (remove the networks of old runs with `assay clean --env docker`, "+
+		"or extend the engine's default-address-pools): %w", err)
+}
+
+// probeRange returns the range that the engine gives to a new network. It removes that network
+// again, because engines allow fixed addresses only in a subnet that the client has named.
+func (e *engine) probeRange(ctx context.Context, name string, request client.NetworkCreateOptions) (netip.Prefix, error) {
+	probe, err := e.api.NetworkCreate(ctx, name, request)
 	if err != nil {
 		return netip.Prefix{}, err
 	}
@@ -107,26 +166,6 @@ func (e *engine) findAddressRange(ctx context.Context, name string, request clie
 		}
 	}
 	return netip.Prefix{}, errors.New("the engine gave it no IPv4 subnet")
-}
-
-// findSharedRange returns a range of which another run uses only a part. Docker has about 30 ranges
-// by default, and more runs than that can be active.
-func (e *engine) findSharedRange(ctx context.Context, exhausted error) (netip.Prefix, error) {
-	list, err := e.api.NetworkList(ctx, client.NetworkListOptions{Filters: make(client.Filters).Add("label", labelRange)})
-	if err != nil {
-		return netip.Prefix{}, err
-	}
-	var ranges []netip.Prefix
-	for _, n := range list.Items {
-		if p, err := netip.ParsePrefix(n.Labels[labelRange]); err == nil && p.Addr().Is4() && p.Bits() < subnetBits {
-			ranges = append(ranges, p)
-		}
-	}
-	if len(ranges) == 0 {
-		return netip.Prefix{}, fmt.Errorf("no subnet is free (remove the networks of old runs with `assay clean --env docker`, "+
-			"or extend the engine's default-address-pools): %w", exhausted)
-	}
-	return ranges[rand.IntN(len(ranges))], nil
 }
 
 // isSubnetTaken recognizes the errors of Docker's address manager, its bridge driver, and Podman.

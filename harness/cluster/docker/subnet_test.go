@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,6 +19,7 @@ type fakeNetworks struct {
 	client.APIClient
 	addresses netip.Prefix
 	conflicts int // this many named subnets are claimed by another process first
+	probes    int // requests without a subnet
 	networks  map[string]network.Network
 }
 
@@ -28,7 +32,10 @@ func (f *fakeNetworks) NetworkCreate(_ context.Context, name string, o client.Ne
 	if o.IPAM != nil {
 		subnet = o.IPAM.Config[0].Subnet
 		f.conflicts--
-	} else if len(f.networks) > 0 {
+	} else {
+		f.probes++
+	}
+	if o.IPAM == nil && len(f.networks) > 0 {
 		return client.NetworkCreateResult{}, errors.New("all predefined address pools have been fully subnetted")
 	}
 	isTaken := o.IPAM != nil && f.conflicts >= 0
@@ -68,6 +75,20 @@ func TestRunsShareTheEnginesRange(t *testing.T) {
 		require.Equal(t, subnetBits, created.subnet.Bits())
 	}
 	require.Len(t, api.networks, 3, "no probe is left")
+}
+
+func TestParallelRunsFillOneRange(t *testing.T) {
+	api := newFakeNetworks("100.80.0.0/20")
+	var runs sync.WaitGroup
+	for i := range 16 {
+		runs.Go(func() {
+			_, err := createNetwork(t.Context(), &engine{api: api}, strconv.Itoa(i), labels("run", nil), nil)
+			assert.NoError(t, err)
+		})
+	}
+	runs.Wait()
+	require.Len(t, api.networks, 16)
+	require.Equal(t, 1, api.probes)
 }
 
 func TestSmallRangeIsUsedWhole(t *testing.T) {
