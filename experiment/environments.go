@@ -53,7 +53,9 @@ func dockerEnvironment() Environment {
 		Name: EnvDocker, Doc: "one container for each node, in real time", NoProgram: true,
 		Options: diskOptions(), OnDemand: true, // containers with such a disk need far more privileges
 		New: realTimeFactory(func(c ClusterConfig, id, logDir string, log *slog.Logger) (harness.Cluster, error) {
-			cfg := docker.Config{Target: c.Target, Config: c.Config, RunID: id, LogDir: logDir, Logger: log, Events: c.events}
+			cfg := docker.Config{
+				Target: c.Target, Config: c.Config, RunID: id, LogDir: logDir, Logger: log, Events: c.events, PlannedFaults: c.faultTraits,
+			}
 			if len(c.Options) > 0 {
 				age, err := parseWritebackAge(c.Options)
 				if err != nil {

@@ -9,8 +9,14 @@ import (
 
 // planHasTrait reports whether the fault plan has a fault with one of the traits. Traits are bit
 // flags that describe what a fault does, such as crashing a node or shifting its clock.
-func (p *resolvedSpec) planHasTrait(traits histories.Traits) bool {
-	return slices.ContainsFunc(p.plan.Strikes, func(s harness.Strike) bool { return p.faults.Traits(s.Fault).Has(traits) })
+func (p *resolvedSpec) planHasTrait(traits histories.Traits) bool { return p.planTraits().Has(traits) }
+
+// planTraits returns the traits of all planned faults.
+func (p *resolvedSpec) planTraits() (all histories.Traits) {
+	for _, s := range p.plan.Strikes {
+		all |= p.faults.Traits(s.Fault)
+	}
+	return all
 }
 
 // shiftsClocks reports whether the plan has a clock fault. Real servers must be prepared for one

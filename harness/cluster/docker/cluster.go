@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/eventlog"
 	"github.com/assay-project/assay/internal/gateway"
 )
@@ -46,6 +47,9 @@ type Config struct {
 	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
 	// is nil, neither is recorded.
 	Events *eventlog.Collector
+	// PlannedFaults has the traits of the faults that will be injected. Start fails if the engine's kernel
+	// lacks what they need. Other faults still work, or fail when they are injected.
+	PlannedFaults histories.Traits
 }
 
 // Cluster implements harness.Cluster and the kill, wipe, pause and network faults. Parts adds the
@@ -65,6 +69,8 @@ type Cluster struct {
 	events       *eventlog.Collector // nil if events are not recorded
 	diskTraces   *eventlog.Collector // nil if disks are not traced
 	initialClock *engineClock        // set by Start if either is recorded; nil if that failed
+
+	plannedFaults histories.Traits // see probeKernel
 
 	tunnel atomic.Pointer[gateway.Client] // set by Start, unless container addresses are routable
 
@@ -96,7 +102,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		runID: cfg.RunID, logDir: cfg.LogDir, program: cfg.Program, logger: cfg.Logger,
-		clientShaper: newClientShaper(), lifecycle: fleet.NewLifecycle(),
+		clientShaper: newClientShaper(), lifecycle: fleet.NewLifecycle(), plannedFaults: cfg.PlannedFaults,
 	}
 	c.disks = newDiskManager(c, cfg.Disk)
 	sys, err := cfg.Target.System(cfg.Config, target.Place{
@@ -175,6 +181,9 @@ func (c *Cluster) start(ctx context.Context) error {
 	ready := func(ctx context.Context) error { return c.sys.Await(ctx, fleet.ReadyPollInterval) }
 	if err := fleet.AwaitFormation(ctx, c.sys, c, c.logger, ready); err != nil {
 		return fmt.Errorf("the containers are running, but the cluster is unavailable: %w", err)
+	}
+	if err := c.probeKernel(ctx, e); err != nil {
+		return err
 	}
 	c.logger.Info("the cluster is ready", "env", "docker", "run", c.runID, "nodes", len(c.nodes), "took", time.Since(begin))
 	return nil

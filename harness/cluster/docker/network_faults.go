@@ -93,13 +93,8 @@ func (c *Cluster) syncRules(ctx context.Context, e *engine, n *node) error {
 	if bytes.Equal(rules, n.appliedRules) || (n.appliedRules == nil && len(set.Rules) == 0) {
 		return nil
 	}
-	if set.HasDelays() {
-		if err := e.execAgentDetached(ctx, n.name, agent.CmdDelay); err != nil { // exits if a delay daemon is running
-			return err
-		}
-	}
-	var report agent.Report
-	if err := e.execAgent(ctx, n.name, agent.CmdApply, rules, &report); err != nil {
+	report, err := e.installRules(ctx, n.name, set)
+	if err != nil {
 		if state, inspectErr := e.containerState(ctx, n); inspectErr == nil && !state.Running {
 			n.markUnexpectedExit(state) // its rules disappeared with it
 			return nil
@@ -109,6 +104,21 @@ func (c *Cluster) syncRules(ctx context.Context, e *engine, n *node) error {
 	n.appliedRules = rules
 	c.rules.AddCounts(report)
 	return nil
+}
+
+// installRules replaces the rules in a running container, and returns the packet counts of the old ones.
+func (e *engine) installRules(ctx context.Context, container string, set agent.RuleSet) (report agent.Report, err error) {
+	rules, err := set.Encode()
+	if err != nil {
+		return report, err
+	}
+	if set.HasDelays() {
+		if err := e.execAgentDetached(ctx, container, agent.CmdDelay); err != nil { // exits if a delay daemon is running
+			return report, err
+		}
+	}
+	err = e.execAgent(ctx, container, agent.CmdApply, rules, &report)
+	return report, err
 }
 
 // collectRuleCounters saves the packet counters of n's network rules, which are lost when the

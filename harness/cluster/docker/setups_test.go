@@ -3,7 +3,9 @@
 package docker
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -26,6 +28,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/dockertest"
 	"github.com/assay-project/assay/internal/program/programtest"
 )
@@ -96,17 +99,44 @@ func TestSetupWithLateEngineClock(t *testing.T) {
 // startLateEngine returns the address of a proxy that treats the times in requests as an engine
 // would whose clock is two minutes behind.
 func startLateEngine(t *testing.T) string {
+	return startEngineProxy(t, func(r *http.Request) {
+		query := r.URL.Query()
+		if since, err := strconv.ParseFloat(query.Get("since"), 64); err == nil {
+			query.Set("since", strconv.Itoa(int(since)+120))
+		}
+		r.URL.RawQuery = query.Encode()
+	})
+}
+
+// The kernel rejects every rule of a container without NET_ADMIN, as if it lacked nf_tables.
+func TestSetupWithKernelThatRejectsRules(t *testing.T) {
+	dockertest.RequireDocker(t)
+	t.Setenv(client.EnvOverrideHost, startEngineProxy(t, func(r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/containers/create") {
+			body, _ := io.ReadAll(r.Body)
+			body = bytes.ReplaceAll(body, []byte("NET_ADMIN"), []byte("NET_RAW"))
+			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		}
+	}))
+	f := newFixture(t, 1)
+	f.cluster.plannedFaults = histories.CutsNetwork
+	require.ErrorContains(t, f.cluster.Start(t.Context()), "the engine's kernel cannot drop packets")
+
+	f = newFixture(t, 1)
+	f.cluster.plannedFaults = histories.Crashes
+	require.NoError(t, f.cluster.Start(t.Context()))
+}
+
+// startEngineProxy returns the address of a proxy for the engine, which edits each request.
+func startEngineProxy(t *testing.T, edit func(*http.Request)) string {
 	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
 	proxy := httptest.NewServer(&httputil.ReverseProxy{
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return e.api.Dialer()(ctx) }},
 		Rewrite: func(r *httputil.ProxyRequest) {
-			query := r.Out.URL.Query()
-			if since, err := strconv.ParseFloat(query.Get("since"), 64); err == nil {
-				query.Set("since", strconv.Itoa(int(since)+120))
-			}
-			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", client.DummyHost, query.Encode()
+			edit(r.Out)
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", client.DummyHost
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, err.Error(), http.StatusBadGateway)
