@@ -18,6 +18,8 @@ import (
 const firstLeaderTimeout = 15 * time.Second
 
 var (
+	errNoRoles = errors.New("the target's Groups.State sets Up and Role for no node, " +
+		"so a run cannot tell when the cluster has recovered: set both, or omit System.Operator")
 	errNeverServing = errors.New("the target's Groups.State sets neither Serving for the leader nor CaughtUp for a follower, " +
 		"so a run cannot tell when the cluster has recovered: set both, or omit System.Operator")
 	errNeverCaughtUp = errors.New("the target's Groups.State has never set CaughtUp, even for a follower at its leader's End, " +
@@ -44,6 +46,8 @@ func (r *run) awaitFirstLeader(ctx context.Context, g Groups, group int, members
 		switch timedOut := time.Now().After(deadline); {
 		case isExternal || hasLeader && !isSilent || !hasLeader && needsPromotion:
 			return states, nil
+		case timedOut && !slices.ContainsFunc(states, saysAnything):
+			return nil, errNoRoles
 		case timedOut && isSilent && !r.sawCatchUp:
 			return nil, errNeverServing
 		case timedOut && isSilent:
@@ -53,6 +57,8 @@ func (r *run) awaitFirstLeader(ctx context.Context, g Groups, group int, members
 		}
 	}
 }
+
+func saysAnything(s NodeState) bool { return s.Up && s.Role != "" || !s.Up && s.Detail != "" }
 
 func (r *run) noteCatchUps(states []NodeState) {
 	r.sawCatchUp = r.sawCatchUp || slices.ContainsFunc(states, func(s NodeState) bool { return s.CaughtUp && s.Role != RoleLeader })
@@ -69,7 +75,7 @@ func (r *run) checkCatchUpIsReported(m *healthMonitor) error {
 		leader, _ := LeaderOf(states)
 		isExplained := p.noteKind != histories.NoteLags || p.detail != "" || p.permanent
 		return isExplained || slices.ContainsFunc(states, func(s NodeState) bool {
-			return s.Node == p.node && (s.End != leader.End || s.Cause != "" || s.Role != RoleFollower)
+			return s.Node == p.node && (s.End != leader.End || s.Cause != "" || s.Role != RoleFollower && s.Role != "")
 		})
 	}
 	if r.sawCatchUp || len(m.problems) == 0 || slices.ContainsFunc(m.problems, isRealProblem) {

@@ -1,6 +1,7 @@
 package harness_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +35,41 @@ func TestStateThatOmitsAFieldIsAnError(t *testing.T) {
 	}
 }
 
+// electedCluster elects its leaders, and changes the states that its nodes report.
+type electedCluster struct {
+	fakecluster.Elected
+	change func(harness.NodeState) harness.NodeState
+}
+
+func newElected(change func(harness.NodeState) harness.NodeState) electedCluster {
+	return electedCluster{fakecluster.NewElected(fakecluster.Options{}, 3), change}
+}
+
+func (c electedCluster) Parts() []any {
+	groups, _ := harness.Can[harness.Groups](c.Elected)
+	return append([]any{changedStates{groups, c.change}}, c.Elected.Parts()...)
+}
+
+type changedStates struct {
+	actual harness.Groups
+	change func(harness.NodeState) harness.NodeState
+}
+
+func (g changedStates) Groups() [][]harness.NodeID { return g.actual.Groups() }
+
+func (g changedStates) State(ctx context.Context, group int, n harness.NodeID) (harness.NodeState, error) {
+	s, err := g.actual.State(ctx, group, n)
+	return g.change(s), err
+}
+
+func TestStateWithoutRolesIsAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		omit := func(s harness.NodeState) harness.NodeState { s.Role = ""; return s }
+		r := run(t.Context(), t, newElected(omit), "none", nil)
+		require.ErrorContains(t, r.err, "sets Up and Role for no node")
+	})
+}
+
 func TestFollowersThatStopCatchingUpAreAFailedRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stop := afterStart(func(s harness.NodeState) harness.NodeState { s.CaughtUp = false; return s })
@@ -63,9 +99,11 @@ func TestLoadWaitsForTheFirstLeader(t *testing.T) {
 			}
 			return s
 		}
-		r := run(t.Context(), t, fakecluster.NewElected(fakecluster.Options{Unwell: elect}, 3), "none", nil)
+		r := run(t.Context(), t, newElected(elect), "none", nil)
 		require.NoError(t, r.err)
-		require.Contains(t, findNotes(r.h, histories.NoteGroup)[0].Effect, "led by n1")
+		note := findNotes(r.h, histories.NoteGroup)[0]
+		require.Contains(t, note.Effect, "led by n1")
+		require.GreaterOrEqual(t, note.Time, int64(3*time.Second))
 	})
 }
 

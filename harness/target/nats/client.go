@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/internal/pinned"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/wire"
 	"github.com/assay-project/assay/histories"
@@ -66,11 +67,12 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, e
 }
 
 // ensureConnected opens a connection if there is none. An interim scan (a replica scan during the
-// run) connects to the scanned node, because any other node may be partitioned from it.
+// run) connects to the scanned node, because any other node may be partitioned from it. A script's op
+// connects to the node that it names.
 func (c *client) ensureConnected(ctx context.Context, op *histories.Op) (err error) {
 	switch {
 	case c.conn != nil:
-	case op.IsInterimScan():
+	case op.IsInterimScan(), pinned.Is(ctx) && op.Node != "":
 		c.node = harness.NodeID(op.Node)
 		c.conn, err = c.connect(ctx, c.dial, c.node)
 	default:
