@@ -14,6 +14,9 @@ import (
 const (
 	statusTimeout = time.Second
 	readyTimeout  = 5 * time.Second // of one read
+
+	normalLag       = 300 * time.Millisecond
+	lagPollInterval = 30 * time.Millisecond
 )
 
 // admin derives the state of a cluster from the status of each node. It implements harness.Groups.
@@ -35,7 +38,11 @@ func (a admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Node
 		state.Role, state.Serving = harness.RoleLeader, true
 		return state, nil
 	}
-	switch leader, found := a.findLeader(ctx, n, own.Term); {
+	leader, found := a.findLeader(ctx, n, own.Term)
+	if found {
+		own = a.awaitPosition(ctx, n, own, leader.Applied)
+	}
+	switch {
 	case !found:
 		state.Detail = fmt.Sprintf("no node leads in its term %d", own.Term)
 	case own.Applied < leader.Applied:
@@ -44,6 +51,19 @@ func (a admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Node
 		state.CaughtUp = true
 	}
 	return state, nil
+}
+
+// awaitPosition gives a follower a moment to reach a position, because under load it always lags a little.
+// It returns the follower's last status in its term.
+func (a admin) awaitPosition(ctx context.Context, n harness.NodeID, last Status, position int64) Status {
+	ctx, cancel := context.WithTimeout(ctx, normalLag)
+	defer cancel()
+	for last.Applied < position && harness.Sleep(ctx, lagPollInterval) {
+		if s, err := a.status(ctx, n); err == nil && s.Term == last.Term {
+			last = s
+		}
+	}
+	return last
 }
 
 // findLeader asks the other nodes in parallel, and returns the first that leads in a term.

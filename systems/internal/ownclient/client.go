@@ -49,8 +49,7 @@ type client struct {
 	*cluster
 	logs                []session[Log] // by node, like registers
 	registers           []session[Register]
-	writeNode, readNode int  // indexes into nodes
-	hasFailed           bool // the last request did
+	writeNode, readNode int // indexes into nodes
 }
 
 // Close implements harness.Client.
@@ -76,12 +75,12 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 		node = &c.readNode
 	}
 	// A final read must be current even if other reads may be stale. The probe writes precede it.
-	if isFinal := op.F == histories.Final || op.F == histories.Get && op.From == 0; isFinal && !c.hasFailed {
+	if isFinal := op.F == histories.Final || op.F == histories.Get && op.From == 0; isFinal {
 		*node = int(c.lastWriter.Load())
 	}
 	for attempts := 1; ; attempts++ {
 		done, err := c.invokeOn(ctx, *node, op)
-		if c.hasFailed = err != nil && !errors.Is(err, errCASMismatch); !c.hasFailed {
+		if err == nil || errors.Is(err, errCASMismatch) {
 			return done, err
 		}
 		*node = (*node + 1) % len(c.nodes)

@@ -137,7 +137,9 @@ func TestNodeSelection(t *testing.T) {
 	require.NoError(t, requireAsks(final, "n1"))
 	nodes["n1"] = respond(errBroken)
 	require.Error(t, requireAsks(final, "n1"))
-	require.NoError(t, requireAsks(final, "n2"), "the last writer may be gone")
+	require.Error(t, requireAsks(final, "n1"), "another node may lag")
+	nodes["n1"] = respond(harness.ErrNotApplied)
+	require.NoError(t, requireAsks(final, "n1", "n2"))
 }
 
 func clusterWithStatus(t *testing.T, statuses map[string]Status) admin {
@@ -168,4 +170,21 @@ func TestHealthFollowsFromStatus(t *testing.T) {
 			require.EqualError(t, err, want)
 		}
 	}
+}
+
+func TestFollowerThatKeepsUpUnderLoadHasCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		lags := map[string]time.Duration{"n1:7000": 0, "n2:7000": 50 * time.Millisecond, "n3:7000": time.Second}
+		a := admin{newCluster(Protocol{Status: func(_ context.Context, addr string, dial target.DialFunc) (StatusFunc, any, error) {
+			return func(ctx context.Context) (Status, error) {
+				s := Status{Leader: lags[addr] == 0, Applied: (time.Since(start) + time.Minute - lags[addr]).Milliseconds()}
+				return s, respond(nil)(ctx, dial, addr)
+			}, nil, nil
+		}})}
+		states, err := harness.States(t.Context(), a, 0, a.nodes)
+		require.NoError(t, err)
+		require.True(t, states[1].CaughtUp)
+		require.False(t, states[2].CaughtUp)
+	})
 }
