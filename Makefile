@@ -21,7 +21,7 @@ build test: export GOGC ?= 400
 
 # The passes of `make integration`. Real systems run in real time, so they come last, when the machine is quiet.
 PASSES = integration-race integration-harness integration-broker integration-clients integration-packaging \
-	integration-browser integration-real integration-service
+	integration-browser integration-real integration-service integration-own-server
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
@@ -107,6 +107,11 @@ integration-real:
 integration-service:
 	cd ci/e2e && GOWORK="$$PWD/test.work" $(TEST) -count=1 -run '^TestServiceWithPostgreSQL' .
 
+# The example of docs/new-target.md in containers, from its own module.
+integration-own-server:
+	cd examples/raftkv && export GOWORK="$$PWD/test.work" && $(GO) build -o bin/ ./cmd/raftkv && docker build -q --no-cache -t raftkv:dev . && \
+		ASSAY_SEED=1 $(TEST) -count=1 ./...
+
 # Every real system, once with a setting that loses messages, consumer groups, upgrades and compaction.
 # Redis and RabbitMQ have to be installed. With ASSAY_ALL_SYSTEMS=1, a missing system is an error.
 systems:
@@ -126,7 +131,7 @@ linter:
 	$(GO) build -modfile=ci/tools/go.mod '-gcflags=github.com/...=-N -l -dwarf=false' '-ldflags=-s -w' -o $(LINT) \
 		github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake
+MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv
 lint: linter
 	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; exit $$status
 

@@ -24,7 +24,7 @@ jobs:
           - { targets: integration-broker, cache: plain }
           - { targets: integration-clients integration-service, cache: plain }
           - { targets: integration-packaging integration-browser, cache: plain }
-          - { targets: integration-real findings-sample, cache: plain }
+          - { targets: integration-real integration-own-server findings-sample, cache: plain }
           - { targets: matrix mutants-sample example, cache: plain }
     steps:
       - uses: actions/checkout@v6

@@ -1,6 +1,7 @@
 package raftkv
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,7 +10,14 @@ import (
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/judge"
 )
+
+func specWithBug(bug, workload string) assaytest.Spec {
+	return assaytest.Spec{
+		Env: *env, Target: "raftkv.yaml", Workload: workload, Seed: 1, Options: map[string]string{"disk": "ext4", "bug": bug},
+	}
+}
 
 // TestBugs needs no fault: the disks show the first two bugs, and followers always lag a little.
 func TestBugs(t *testing.T) {
@@ -25,20 +33,26 @@ func TestBugs(t *testing.T) {
 		for _, workload := range []string{"log", "register"} {
 			t.Run(c.bug+"/"+workload, func(t *testing.T) {
 				t.Parallel()
-				s := assaytest.Run(t, assaytest.Spec{
-					Env: *env, Target: "raftkv.yaml", Workload: workload, Time: 5 * time.Second, Seed: 1,
-					Options: map[string]string{"disk": "ext4", "bug": c.bug},
-				}, assaytest.With(Catalog), assaytest.ExpectInvalid()).Summary
-				var found []string
-				for _, incident := range s.Incidents {
-					if incident.Class == c.class && incident.Cause.Name == c.cause {
-						t.Log(incident.Cause.Text)
-						return
-					}
-					found = append(found, incident.Cause.Text)
-				}
-				require.Failf(t, "wrong class or cause", "want %s (%s), got %q", c.class, c.cause, found)
+				spec := specWithBug(c.bug, workload)
+				spec.Time = 5 * time.Second
+				incidents := assaytest.Run(t, spec, assaytest.With(Catalog), assaytest.ExpectInvalid()).Summary.Incidents
+				isExpected := func(i judge.Incident) bool { return i.Class == c.class && i.Cause.Name == c.cause }
+				require.True(t, slices.ContainsFunc(incidents, isExpected), "%+v", incidents)
 			})
 		}
 	}
+}
+
+// An isolated leader acknowledges the load's messages until it steps down, and its successor never gets them.
+func TestEarlyAckIsTheCauseOfItsLoss(t *testing.T) {
+	t.Parallel()
+	res := assaytest.Run(t, specWithBug("early-ack", "log"), assaytest.With(Catalog), assaytest.ExpectInvalid(),
+		assaytest.Script(func(s *assaytest.Stage) {
+			old := s.Leader()
+			s.Inject("partition/alone", old)
+			s.Await("new-leader", old)
+		}))
+	i := slices.IndexFunc(res.Summary.Causes, func(c judge.Cause) bool { return c.Class == checker.LostWrite })
+	require.GreaterOrEqual(t, i, 0, "nothing was lost")
+	require.Equal(t, cause.EarlyAck, res.Summary.Causes[i].Name, res.Summary.Causes[i].Text)
 }

@@ -12,6 +12,7 @@ func TestDeposedLeaderServesNoOldValue(t *testing.T) {
 	t.Parallel()
 	spec := assaytest.Spec{Env: *env, Target: "raftkv.yaml", Workload: "register"}
 	assaytest.Run(t, spec, assaytest.With(Catalog), assaytest.Script(func(s *assaytest.Stage) {
+		s.Await("caught-up")
 		old := s.Leader()
 		_, err := s.Put(old, 1)
 		require.NoError(t, err)
