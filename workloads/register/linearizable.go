@@ -87,6 +87,7 @@ type register struct {
 	storedBy map[int64]int64   // value -> history index of the first completion that proves it was stored
 	reported map[int64]bool    // the values already reported as missing
 	faults   timeline.Timeline
+	samples  []histories.Observation // of its partition
 	res      *checker.Result
 
 	anomalies []checker.Anomaly
@@ -175,6 +176,7 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 				storedBy: map[int64]int64{histories.Unset: -1},
 				reported: make(map[int64]bool),
 				faults:   run.Timeline,
+				samples:  run.Events.Observations[inv.Part],
 				res:      res,
 			}
 			registers[inv.Key] = r
@@ -274,12 +276,18 @@ func (r *register) reportStale(a *access, newer []*access) {
 		r.res.Figures["stale_reads"]++
 		return
 	}
+	if leader := r.leaderBesideReader(a, newer[0]); leader != "" {
+		b := newer[len(newer)-1]
+		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had the newer value %d at %s, and %s led throughout",
+			a.describe(), recorded.OrSystem(b.done.Node), b.done.Value, histories.Seconds(b.done.Time), leader), a, b)
+		return
+	}
 	if b, later := r.survivor(a, newer); later != nil {
 		afterwards := "again"
 		if seen, ok := later.valueBefore(); !ok || seen != b.done.Value {
 			afterwards = "its successor " + formatValue(later.done.Value)
 		}
-		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though it held the newer value %d at %s, and %s at %s",
+		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though the register held the newer value %d at %s, and %s at %s",
 			a.describe(), b.done.Value, histories.Seconds(b.done.Time), afterwards, histories.Seconds(later.done.Time)), a, b, later)
 		return
 	}
@@ -295,6 +303,10 @@ func (r *register) reportStale(a *access, newer []*access) {
 			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though a concurrent write had replaced that value: %s",
 				b.describe(), a.describe()), b, a, w)
 			continue // another op may yet prove a loss
+		case w.completedAs(histories.OK) && w.done.Index > a.invoke.Index && a.invoke.F == histories.Get:
+			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had served the newer value %d at %s, before its acknowledgement",
+				a.describe(), recorded.OrSystem(b.done.Node), value, histories.Seconds(b.done.Time)), a, b, w)
+			return // only an op after that acknowledgement can prove a loss
 		case w.completedAs(histories.OK):
 			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, but was lost: %s, which is older",
 				value, histories.Seconds(w.done.Time), recorded.OrSystem(w.done.Node), w.done.Process, a.describe()), a, b, w)

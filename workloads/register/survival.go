@@ -6,6 +6,7 @@ package register
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/timeline"
@@ -33,6 +34,36 @@ func (r *register) survivor(read *access, newer []*access) (established, later *
 		}
 	}
 	return nil, nil
+}
+
+// leaderBesideReader returns the node that led, with its data intact, from before an op until after a read
+// that another node served under load. It returns "" if the samples show none. Such a leader has lost
+// nothing: if it had, its own reads and the final read would show that.
+func (r *register) leaderBesideReader(read, since *access) string {
+	isFinal := read.invoke.From == 0
+	if read.invoke.F != histories.Get || isFinal || read.done.Node == "" {
+		return ""
+	}
+	first := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].Answered > since.invoke.Time }) - 1
+	if first < 0 {
+		return ""
+	}
+	before := &r.samples[first]
+	for _, o := range r.samples[first:] {
+		sameEpoch := o.Epoch == before.Epoch || o.Epoch != nil && before.Epoch != nil && *o.Epoch == *before.Epoch
+		if o.Leader != before.Leader || o.Leader == read.done.Node || !sameEpoch {
+			return ""
+		}
+		if o.Asked < read.done.Time {
+			continue
+		}
+		mayLoseData := func(s *histories.Strike) bool { return s.Stops() || s.Harm != histories.HarmNone }
+		if r.faults.Any(timeline.Between(before.Asked, o.Answered), timeline.On(o.Leader), mayLoseData) {
+			return ""
+		}
+		return o.Leader
+	}
+	return ""
 }
 
 // mayHaveLagged reports whether the earlier of two conflicting ops may be a stale read. It is if

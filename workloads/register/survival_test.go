@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
 )
 
 func TestStaleReadIsALossOnlyIfTheNewerStateIsGone(t *testing.T) {
@@ -97,5 +98,59 @@ func TestLaggingReadDoesNotOrderConcurrentWrites(t *testing.T) {
 		}))
 		require.Len(t, res.Anomalies, 1, "%+v", c)
 		require.Equal(t, c.want, res.Anomalies[0].Class, "%+v", c)
+	}
+}
+
+// n1 acknowledges value 2 while n2 is partitioned, n2 serves value 1, and a put then hides what n1 had.
+func TestReadBesideAStableLeaderIsStale(t *testing.T) {
+	for name, c := range map[string]struct {
+		laterLeader, faultOnN1 string
+		want                   checker.Class
+	}{
+		"the same leader":      {"n1", "", checker.StaleRead},
+		"another leader":       {"n3", "", checker.LostWrite},
+		"the leader restarted": {"n1", "power", checker.LostWrite},
+	} {
+		res := check(t, true, afterInitialPut(func(h builder) {
+			sample := func(leader string) {
+				now := h.History()[len(h.History())-1].Time
+				h.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{Asked: now, Answered: now, Leader: leader}}}))
+			}
+			sample("n1")
+			h.Put(1, 1, 2).On("n1").Done()
+			h.Inject("partition", "n2")
+			if c.faultOnN1 != "" {
+				h.Inject(c.faultOnN1, "n1")
+			}
+			h.Get(2, 1).On("n2").Got(1)
+			sample(c.laterLeader)
+			h.Put(1, 1, 3).On("n1").Done()
+			finalRead(h, 3)
+		}))
+		require.Len(t, res.Anomalies, 1, name)
+		require.Equal(t, c.want, res.Anomalies[0].Class, name)
+	}
+}
+
+func TestReadBeforeAnAcknowledgementProvesNoLoss(t *testing.T) {
+	for overwritten, want := range map[bool][]checker.Class{true: {checker.StaleRead}, false: {checker.StaleRead, checker.LostWrite}} {
+		res := check(t, true, afterInitialPut(func(h builder) {
+			h.Inject("partition", "n2")
+			put := h.Put(1, 1, 2).On("n1")
+			h.Get(2, 1).On("n2").Got(2)
+			h.Get(2, 1).On("n1").Got(1)
+			put.Done()
+			if overwritten {
+				h.Put(1, 1, 3).On("n1").Done()
+				finalRead(h, 3)
+			} else {
+				finalRead(h, 1)
+			}
+		}))
+		var classes []checker.Class
+		for _, a := range res.Anomalies {
+			classes = append(classes, a.Class)
+		}
+		require.ElementsMatch(t, want, classes)
 	}
 }
