@@ -50,6 +50,24 @@ func TestOwnProtocolGetsWorkloadsAndAGuarantee(t *testing.T) {
 	}
 }
 
+func TestOwnProtocolElectsLeadersOnlyIfItsFileSaysSo(t *testing.T) {
+	for text, elects := range map[string]bool{
+		"guarantee: majority-flushed":                  true,
+		"guarantee: all-flushed":                       false,
+		"guarantee: all-flushed\nelection-timeout: 2s": true,
+	} {
+		c := systems.CatalogWith("mine", systems.WithRegister(connectLeaderless))
+		own, err := parseOwn(c, "protocol: mine\nimage: mine\nports: {client: 7000}\n"+text, true)
+		require.NoError(t, err)
+		config := target.Config{Mode: "custom", Nodes: 3}
+		config.Options, err = own.Effective(config)
+		require.NoError(t, err)
+		p, err := own.Promise(config)
+		require.NoError(t, err)
+		require.Equal(t, elects, !p.Promoted, text)
+	}
+}
+
 func TestMistakesWithAnOwnProtocolAreNamed(t *testing.T) {
 	const port = "ports: {client: 7000}\n"
 	_, err := parseOwn(systems.CatalogWith("mine", systems.WithRegister(connectLeaderless)), ownTargetFile, true)

@@ -91,6 +91,10 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	p.StepsDown = 0       // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.SnapshotsOnly, p.FencesWiped = false, false
+	if d.protocol.Custom {
+		electsLeaders := ackLevel == ackMajority || ackLevel == ackAsync || d.electionTimeout > 0
+		p.Promoted = !electsLeaders
+	}
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)
 	return p, nil
 }
