@@ -71,6 +71,9 @@ func (an *analyzer) explainSkip(a *checker.Anomaly) *explanation {
 		if slices.ContainsFunc(op.Msgs, func(m histories.Message) bool { return m.Value == s.Value }) {
 			return nil // a different witness skipped the message
 		}
+		if !an.wasInLogWhenSkipped(a, s) {
+			return nil
+		}
 		ex := explained(SkippedByReader, fact.Fact{Kind: fact.Omitted, Nodes: fact.On(op.Node)}, op.Time)
 		ex.addNodes(op.Node)
 		return ex
@@ -85,6 +88,48 @@ func (an *analyzer) explainSkip(a *checker.Anomaly) *explanation {
 		ex.addNodes(op.Node)
 	}
 	return ex
+}
+
+// wasInLogWhenSkipped reports whether a message had its offset when a read passed it. A log that loses its
+// tail reuses the offsets, so the final log does not prove this.
+func (an *analyzer) wasInLogWhenSkipped(a *checker.Anomaly, s *recorded.Send) bool {
+	if len(a.Offsets) == 0 {
+		return true
+	}
+	m := histories.Message{Offset: a.Offsets[0], Value: s.Value}
+	ops := an.witnessedOps(a)
+	i := slices.IndexFunc(ops, func(op *histories.Op) bool {
+		isRead := op.F == histories.Poll || op.F == histories.Final
+		return isRead && op.From <= m.Offset && nextOffset(op) > m.Offset && !slices.Contains(op.Msgs, m)
+	})
+	if i < 0 {
+		return true
+	}
+	read := ops[i]
+	if s.Call > read.Time {
+		return false
+	}
+	seenAt := int64(histories.Never)
+	if s.Offset == m.Offset {
+		seenAt = s.Return
+	}
+	if seenAt <= read.Time {
+		return true
+	}
+	reads := an.readsOf(s.Part)
+	if i := slices.IndexFunc(reads, func(r *recorded.Read) bool { return hasMessage(r, m) }); i >= 0 {
+		seenAt = min(seenAt, reads[i].Return)
+	}
+	mayHaveRolledBack := seenAt > read.Time && an.run.Timeline.Any(timeline.Between(read.Time, seenAt), mayDepose)
+	return !mayHaveRolledBack || !an.mayUseProof() // released group IDs have the cause, which may be right
+}
+
+// nextOffset returns the offset up to which a read advanced.
+func nextOffset(read *histories.Op) int64 {
+	if n := len(read.Msgs); n > 0 {
+		return max(read.Next, read.Msgs[n-1].Offset+1)
+	}
+	return read.Next
 }
 
 // explainDuplicate explains a message that is in the log twice, or returns nil.

@@ -191,12 +191,29 @@ func (an *analyzer) messageOnset(a *checker.Anomaly, s *recorded.Send, offset in
 	m.backdateToElection(o)
 	o.part = s.Part
 	m.setLastGood(o)
-	o.summary = fmt.Sprintf("at %s %s; at %s %s",
-		wording.Seconds(s.Call), sentSighting(s).text, wording.Seconds(o.firstBad.at), o.firstBad.text)
+	o.summary = fmt.Sprintf("at %s %s; %sat %s %s",
+		wording.Seconds(s.Call), sentSighting(s).text, an.writersCrashBefore(s, o.firstBad.at), wording.Seconds(o.firstBad.at), o.firstBad.text)
 	if scan, _ := m.part.ScanOf(o.firstBad.node); scan.Complete && scan.End <= offset && an.run.InTruth(an.run.SendOf(s.Value)) {
 		return earlierOnset(o, an.laggingOnset(s.Part, o.firstBad.node))
 	}
 	return o
+}
+
+// writersCrashBefore returns a clause with the first fault that stopped a node between its acknowledgement of
+// a message and a time, or "".
+func (an *analyzer) writersCrashBefore(s *recorded.Send, at int64) string {
+	if s.Offset == histories.Unset || s.Return >= at {
+		return ""
+	}
+	crash := an.run.Timeline.First(timeline.Between(s.Return, at), timeline.On(s.Node), timeline.With(histories.Crashes), startedSince(s))
+	if crash == nil {
+		return ""
+	}
+	began, what := wording.Seconds(crash.From), wording.Fault(crash, []string{s.Node})
+	if crash.From < s.Return { // a fault is recorded shortly before it stops a node
+		return fmt.Sprintf("%s (the fault began at %s); ", what, began)
+	}
+	return fmt.Sprintf("at %s %s; ", began, what)
 }
 
 // blameDeposedLeader handles a message that was acknowledged or served only after the log had

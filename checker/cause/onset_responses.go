@@ -19,7 +19,7 @@ func (an *analyzer) responseOnset(a *checker.Anomaly) *onset {
 		return l.onset()
 	}
 	if r := an.staleReadOf(a); r != nil {
-		return &onset{part: a.Part, lastGood: writeSighting(r.missed, r.missed.Return), firstBad: r.sighting()}
+		return &onset{part: a.Part, lastGood: r.missedSighting(), firstBad: r.sighting()}
 	}
 	if a.Response == 0 || !an.mayUseProof() {
 		return nil
@@ -29,6 +29,19 @@ func (an *analyzer) responseOnset(a *checker.Anomaly) *onset {
 		o.firstBad = getSighting(response)
 	}
 	return o
+}
+
+// missedSighting describes the response that made the missed write visible.
+func (r *staleRead) missedSighting() sighting {
+	w := r.missed
+	switch {
+	case !r.wasOnlyRead:
+		return writeSighting(w, w.Return)
+	case w.Offset == unknownPosition:
+		return getSighting(r.run.Op(w.Done))
+	}
+	return sightingf(w.Return, w.Node, "a read from %s (op %d) showed that the log had message %d at offset %d",
+		recorded.OrSystem(w.Node), w.Done, w.Value, w.Offset)
 }
 
 func (r *staleRead) sighting() sighting {

@@ -144,6 +144,37 @@ func (an *analyzer) termOfAck(s *recorded.Send) int {
 	return own
 }
 
+// steadyLeader returns the node that led a partition throughout a period, or "" if the samples prove none.
+// Those on either side must have the same epoch. Without epochs, they must name the same leader, and
+// between them no fault may have deposed it and no other node may have acknowledged a write.
+func (an *analyzer) steadyLeader(part int32, from, to int64) string {
+	view := an.viewOf(part)
+	earlier, later := view.SamplesBefore(from), view.SamplesFrom(to)
+	next := slices.IndexFunc(later, func(o histories.Observation) bool { return o.Asked >= to })
+	if len(earlier) == 0 || next < 0 {
+		return ""
+	}
+	before, after := &earlier[len(earlier)-1], &later[next]
+	leader := before.Leader
+	if before.Epoch != nil || after.Epoch != nil {
+		if !view.KeptSameEpoch(leader, from, to) {
+			return ""
+		}
+		return leader
+	}
+	between := timeline.Between(before.Asked, after.Answered)
+	isSameTerm := after.Leader == leader && view.termsSeenBy(before.Answered) == view.termsSeenBy(after.Answered)
+	mayBeDeposed := an.run.Timeline.Any(between, timeline.On(leader), mayDepose) ||
+		an.run.Timeline.Any(between, timeline.Harming(histories.HarmLeadership))
+	hasRival := slices.ContainsFunc(view.replicas, func(node string) bool {
+		return node != leader && an.acknowledgedWithin(part, node, between.From, between.To)
+	})
+	if !isSameTerm || mayBeDeposed || hasRival {
+		return ""
+	}
+	return leader
+}
+
 // lastCrashOf returns when a node last crashed before a time, or 0.
 func (an *analyzer) lastCrashOf(node string, before int64) int64 {
 	if crash := an.run.Timeline.Last(timeline.Until(before), timeline.On(node), endsProcess); crash != nil {

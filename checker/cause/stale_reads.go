@@ -15,16 +15,18 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// staleRead is a response, and the last acknowledged write that it should have reflected.
+// staleRead is a response, and the last write that it should have reflected.
 type staleRead struct {
 	*analyzer
 	response *histories.Op
 	call     int64 // when the read began, in ns
 	missed   *recorded.Send
+	// wasOnlyRead means that the write was not acknowledged before the response, but that an earlier read had
+	// shown it. missed then has the node and the times of that read.
+	wasOnlyRead bool
 }
 
-// staleReadOf returns nil for any other anomaly, and if the read missed no acknowledged write that the
-// system kept.
+// staleReadOf returns nil for any other anomaly, and if the read missed no write that the system kept.
 func (an *analyzer) staleReadOf(a *checker.Anomaly) *staleRead {
 	if a.Class != checker.StaleRead || an.hasCompleteTrace() || !an.mayUseProof() {
 		return nil
@@ -43,9 +45,39 @@ func (an *analyzer) staleReadOf(a *checker.Anomaly) *staleRead {
 		r.missed = r.missedMessage(a)
 	}
 	if r.missed == nil {
+		r.missed, r.wasOnlyRead = r.shownByEarlierRead(a), true
+	}
+	if r.missed == nil {
 		return nil
 	}
 	return r
+}
+
+// shownByEarlierRead returns the write that the response missed, as of the last witness that had read it.
+func (r *staleRead) shownByEarlierRead(a *checker.Anomaly) *recorded.Send {
+	for _, op := range slices.Backward(r.witnessedOps(a)) {
+		if op.Type != histories.OK || op.Time >= r.call {
+			continue
+		}
+		w := &recorded.Send{Key: op.Key, Part: op.Part, Node: op.Node, Done: op.Index, Call: r.run.Invocation(op.Index).Time, Return: op.Time}
+		switch {
+		case op.F == histories.Get && op.Value != histories.Unset && op.Value != valueFoundBy(r.response):
+			w.Value, w.Offset = op.Value, unknownPosition
+			return w
+		case op.F == histories.Poll && len(a.Offsets) > 0 && max(op.HW, nextOffset(op)) > a.Offsets[0] && r.keptAll(a.Values):
+			w.Value, w.Offset = a.Values[0], a.Offsets[0]
+			return w
+		}
+	}
+	return nil
+}
+
+// keptAll reports whether there are messages, and the log has lost none of them.
+func (r *staleRead) keptAll(values []int64) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(value int64) bool {
+		i := r.run.SendOf(value)
+		return i < 0 || r.run.Lost(i)
+	})
 }
 
 func (r *staleRead) missedMessage(a *checker.Anomaly) (last *recorded.Send) {
@@ -55,12 +87,11 @@ func (r *staleRead) missedMessage(a *checker.Anomaly) (last *recorded.Send) {
 			values = append(values, sent[len(sent)-1])
 		}
 	}
+	if !r.keptAll(values) {
+		return nil
+	}
 	for _, value := range values {
-		i := r.run.SendOf(value)
-		if i < 0 || r.run.Lost(i) {
-			return nil
-		}
-		if s := &r.run.Sends[i]; s.Type == histories.OK && s.Return < r.call && (last == nil || s.Return > last.Return) {
+		if s := &r.run.Sends[r.run.SendOf(value)]; s.Type == histories.OK && s.Return < r.call && (last == nil || s.Return > last.Return) {
 			last = s
 		}
 	}
@@ -96,7 +127,9 @@ func (an *analyzer) explainStaleRead(d *diagnosis) *explanation {
 	}
 	if ex != nil {
 		ex.Register = d.Response > 0
-		ex.missed = &wording.MissedWrite{Value: r.missed.Value, Node: r.missed.Node, AckedAt: r.missed.Return, ReadAt: r.response.Time}
+		ex.missed = &wording.MissedWrite{
+			Value: r.missed.Value, Node: r.missed.Node, WasOnlyRead: r.wasOnlyRead, VisibleAt: r.missed.Return, ReadAt: r.response.Time,
+		}
 		ex.addNodes(r.missed.Node)
 	}
 	return ex
@@ -122,7 +155,7 @@ func (r *staleRead) readersTerm() int {
 // the leader of a later term wrote what the read missed.
 func (r *staleRead) explainByFormerLeader() *explanation {
 	node, terms, own := r.response.Node, r.termsUntilResponse(), r.readersTerm()
-	if own < 0 || r.termOfAck(r.missed) <= own || own+1 == len(terms) {
+	if r.wasOnlyRead || own < 0 || r.termOfAck(r.missed) <= own || own+1 == len(terms) {
 		return nil
 	}
 	successor := &terms[own+1]
@@ -153,27 +186,35 @@ func (r *staleRead) keptWriteAway(fault *histories.Strike) bool {
 }
 
 // explainByLag needs a reason why the node had to catch up: it restarted, or another node was the leader
-// that acknowledged the write. Nothing may show that it had caught up before the read.
+// that acknowledged the write. If the write was only read, the node must be a follower, because a leader
+// may withhold a write that is not committed. Nothing may show that it had caught up before the read.
 func (r *staleRead) explainByLag() *explanation {
-	node, view := r.response.Node, r.viewOf(r.response.Part)
+	node := r.response.Node
 	restart := r.run.Timeline.Last(timeline.Between(r.missed.Call, r.response.Time), timeline.On(node), endsProcess)
 	isolation := r.run.Timeline.Last(timeline.Between(r.missed.Call, r.missed.Return), r.keptWriteAway)
 	writersTerm := r.termOfAck(r.missed)
-	wasWrittenElsewhere := r.missed.Node != node && (writersTerm >= 0 || isolation != nil)
+	leader := r.steadyLeader(r.response.Part, r.call, r.response.Time)
+	isFollower := leader != "" && leader != node
+	wasWrittenElsewhere := r.missed.Node != node && (writersTerm >= 0 || isolation != nil || r.missed.Node == leader)
+	hadToCatchUp := restart != nil || wasWrittenElsewhere
+	if r.wasOnlyRead {
+		hadToCatchUp = isFollower && (restart != nil || r.missed.Node != node)
+	}
 	behindSince := r.missed.Return
 	if restart != nil {
 		behindSince = max(behindSince, restart.From)
 	}
-	if restart == nil && !wasWrittenElsewhere || r.hadCaughtUp(behindSince) {
+	if !hadToCatchUp || r.hadCaughtUp(behindSince) {
 		return nil
 	}
 	ex := explained(LaggingReplica, fact.Fact{Kind: fact.ServedWhenBehind, Nodes: fact.On(node)}, r.response.Time)
 	ex.addNodes(node)
 	terms := r.termsUntilResponse()
-	if n := len(terms); n > 0 && terms[n-1].leader != node && view.KeptSameEpoch(terms[n-1].leader, r.call, r.response.Time) {
+	last := len(terms) - 1
+	if isFollower {
 		ex.Opening.Kind = fact.ServedAsFollower
-	} else if n > 0 && terms[n-1].leader == node && n-1 > writersTerm {
-		ex.Outcome = []fact.Fact{{Kind: fact.ElectedBy, At: terms[n-1].firstSeen}}
+	} else if last > max(writersTerm, 0) && terms[last].leader == node {
+		ex.Outcome = []fact.Fact{{Kind: fact.ElectedBy, At: terms[last].firstSeen}}
 	}
 	for _, fault := range []*histories.Strike{isolation, restart} {
 		if fault != nil && !slices.Contains(ex.faults, r.faultIndex(fault)) {

@@ -38,11 +38,12 @@ type Explained struct {
 	Missed    *MissedWrite // by the first of them, if they are stale reads
 }
 
-// MissedWrite is an acknowledged write that a later read did not return. Its times are in ns.
+// MissedWrite is a write that a later read did not return. Its times are in ns.
 type MissedWrite struct {
-	Value           int64
-	Node            string
-	AckedAt, ReadAt int64
+	Value             int64
+	Node              string
+	WasOnlyRead       bool // a read from Node showed it; otherwise Node acknowledged it
+	VisibleAt, ReadAt int64
 }
 
 // Sentence returns the cause as one sentence, with its events in order of time. Like all sentences of
@@ -68,8 +69,12 @@ func (e *Explained) Sentence() string {
 		s += ", although " + text.And(e.Survivors.Names()) + " still had " + p.them
 	}
 	if w := e.Missed; w != nil {
-		s += fmt.Sprintf(". The read at %s missed %s %d, which %s had acknowledged at %s",
-			Seconds(w.ReadAt), cmp.Or(onlyIf(p.register, "value"), "message"), w.Value, w.Node, Seconds(w.AckedAt))
+		shown := w.Node + " had acknowledged"
+		if w.WasOnlyRead {
+			shown = "a read from " + w.Node + " had shown"
+		}
+		s += fmt.Sprintf(". The read at %s missed %s %d, which %s at %s",
+			Seconds(w.ReadAt), cmp.Or(onlyIf(p.register, "value"), "message"), w.Value, shown, Seconds(w.VisibleAt))
 	}
 	return s
 }
