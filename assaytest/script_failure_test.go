@@ -2,6 +2,7 @@ package assaytest_test
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,7 +112,7 @@ func TestFailedScriptSavesTheRun(t *testing.T) {
 				return
 			}
 			require.Empty(t, events.Recovery().Err)
-			require.Equal(t, histories.Scan, h[len(h)-1].F)
+			require.True(t, slices.ContainsFunc(h, func(op histories.Op) bool { return op.F == histories.Scan && !op.IsInterimScan() }))
 		})
 	}
 }

@@ -34,6 +34,12 @@ const (
 )
 
 var corrections = []correction{
+	{"Porcupine checks registers too, and a register's loss is dated like that of a message", "4f99b478",
+		[]string{"5185948e-hunt-queue-register+2"}, map[string]string{
+			"linearizability.porcupine":       "202",
+			"incidents[lost-write].from_ms":   "4159",
+			"incidents[lost-write#2].from_ms": "5647",
+		}},
 	{"a plan that works was not suggested, because a derived option was validated as input", "4f99b478",
 		[]string{"4f99b478-local-group"}, map[string]string{"not_promised[leader-alone].try": `"--plan leader-alone-of-3"`}},
 	{faultsOmitted, "5185948e", []string{"5d45ace9-keyed"}, map[string]string{"causes[nonmonotonic-key].faults": "[1]"}},
