@@ -34,6 +34,25 @@ const (
 )
 
 var corrections = []correction{
+	{"a read is not blamed for omitting a message that may have got its offset only later", "4f99b478",
+		[]string{"5185948e-txn"}, map[string]string{
+			"incidents[poll-skip].cause.faults":   "[0]",
+			"incidents[poll-skip].cause.from_ms":  "2737",
+			"incidents[poll-skip].cause.messages": "[2000064]",
+			"incidents[poll-skip].cause.name":     `"not-known"`,
+			"incidents[poll-skip].cause.to_ms":    "6299",
+			"incidents[poll-skip].faults":         "[0]",
+			"incidents[poll-skip].from_ms":        "6299",
+			"incidents[poll-skip].to_ms":          "6299",
+			"incidents[poll-skip#2].cause.faults": "[0,1]",
+			"incidents[poll-skip#2].cause.name":   `"not-known"`,
+			"incidents[poll-skip#2].cause.nodes":  `["n2","n1"]`,
+			"incidents[poll-skip#2].cause.to_ms":  "10626",
+			"incidents[poll-skip#2].faults":       "[0,1]",
+			"incidents[poll-skip#2].from_ms":      "10626",
+			"incidents[poll-skip#2].nodes":        `["n1","n2"]`,
+			"incidents[poll-skip#2].to_ms":        "10626",
+		}},
 	{"Porcupine checks registers too, and a register's loss is dated like that of a message", "4f99b478",
 		[]string{"5185948e-hunt-queue-register+2"}, map[string]string{
 			"linearizability.porcupine":       "202",
