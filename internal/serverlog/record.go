@@ -42,10 +42,26 @@ func parseRecord(line string) (r record, ok bool) {
 		}
 		r.others = append(r.others, field{fmt.Sprint(key), value})
 	}
-	r.time = formatEpoch(r.take("time", "ts", "@timestamp", "timestamp"))
+	r.time = formatEpoch(r.takeTime())
 	r.level = r.take("level", "@level", "severity")
 	r.message = r.take("msg", "message", "@message")
 	return r, r.time != ""
+}
+
+// takeTime removes and returns the first time field that is a date. A program's own field of such a name
+// may be a duration or a logical time.
+func (r *record) takeTime() string {
+	keys := []string{"time", "ts", "@timestamp", "timestamp"}
+	for _, key := range keys {
+		isDate := func(f field) bool {
+			date := formatEpoch(f.value)
+			return f.key == key && strings.Contains(date, ":") && !strings.HasPrefix(date, "1970")
+		}
+		if slices.ContainsFunc(r.others, isDate) {
+			return r.take(key)
+		}
+	}
+	return r.take(keys...)
 }
 
 // take removes and returns the value of the first of the keys that the record has.

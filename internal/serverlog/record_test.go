@@ -19,6 +19,7 @@ func TestJSONFieldsInAnyOrder(t *testing.T) {
 		"slog":               `{"time":` + stamp + `,"level":"warn","msg":"discarding",` + component + `}`,
 		"zap":                `{"level":"warn","ts":946684847.25,"msg":"discarding",` + component + `}`,
 		"zap, nanoseconds":   `{"level":"warn","ts":946684847250000000,"msg":"discarding",` + component + `}`,
+		"zap, a duration":    `{"level":"warn","ts":946684847.25,"msg":"discarding",` + component + `,"time":0.25}`,
 		"logrus":             `{` + component + `,"level":"warn","msg":"discarding","time":` + stamp + `}`,
 		"zerolog":            `{"level":"warn",` + component + `,"time":` + stamp + `,"message":"discarding"}`,
 		"zerolog, Unix time": `{"level":"warn",` + component + `,"time":946684847250,"message":"discarding"}`,
