@@ -20,7 +20,7 @@ install_packages() {
 	local packages=(docker.io podman containernetworking-plugins rootlesskit slirp4netns uidmap fuse-overlayfs iptables iproute2)
 	dpkg -s "${packages[@]}" >/dev/null 2>&1 && return
 	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" </dev/null >/dev/null
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove --no-upgrade "${packages[@]}" </dev/null >/dev/null
 }
 
 # isolate gives nobody what a desktop user has, in this mount namespace only: subordinate IDs, a
