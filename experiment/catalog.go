@@ -123,7 +123,7 @@ type ClusterConfig struct {
 	Trace bool
 
 	shiftsClocks bool              // the plan shifts wall clocks
-	faultTraits  histories.Traits  // of all planned faults
+	faultTraits  histories.Traits  // of the planned faults that the environment injects
 	warn         func(text string) // adds a warning to the result; may be nil
 	// historyStart returns time 0 of the history, once the run has begun. If it is nil, nodes that
 	// run in real time record no events.

@@ -85,7 +85,7 @@ func (p *resolvedSpec) newCluster(run *histories.Run, trace bool) (harness.Clust
 	config.ProxyClients = p.planHasTrait(histories.SelectsClients)
 	c, closeCluster, err := p.env.New(ClusterConfig{
 		Target: p.target, Config: config, Options: p.envOptions, Seed: p.Seed,
-		Run: run, Trace: trace, shiftsClocks: p.shiftsClocks(), faultTraits: p.planTraits(),
+		Run: run, Trace: trace, shiftsClocks: p.shiftsClocks(), faultTraits: p.environmentTraits(),
 		warn:         func(text string) { p.warnings = append(p.warnings, text) },
 		historyStart: func() time.Time { return p.historyStart },
 	})

@@ -9,12 +9,17 @@ import (
 
 // planHasTrait reports whether the fault plan has a fault with one of the traits. Traits are bit
 // flags that describe what a fault does, such as crashing a node or shifting its clock.
-func (p *resolvedSpec) planHasTrait(traits histories.Traits) bool { return p.planTraits().Has(traits) }
+func (p *resolvedSpec) planHasTrait(traits histories.Traits) bool {
+	return slices.ContainsFunc(p.plan.Strikes, func(s harness.Strike) bool { return p.faults.Traits(s.Fault).Has(traits) })
+}
 
-// planTraits returns the traits of all planned faults.
-func (p *resolvedSpec) planTraits() (all histories.Traits) {
+// environmentTraits returns the traits of the planned faults, except those on single messages, which a
+// proxy injects.
+func (p *resolvedSpec) environmentTraits() (all histories.Traits) {
 	for _, s := range p.plan.Strikes {
-		all |= p.faults.Traits(s.Fault)
+		if traits := p.faults.Traits(s.Fault); !traits.Has(histories.SelectsMessages) {
+			all |= traits
+		}
 	}
 	return all
 }

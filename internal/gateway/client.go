@@ -62,6 +62,9 @@ func ConnectTunnel(output io.Reader, input io.Writer) (*Client, error) {
 	return &Client{ssh.NewClient(conn, channels, requests)}, nil // it rejects the gateway's requests
 }
 
+// Wait blocks until the connection to the gateway has ended.
+func (c *Client) Wait() { _ = c.conn.Wait() }
+
 func handshake(output io.Reader, input io.Writer) (ssh.Conn, <-chan ssh.NewChannel, <-chan *ssh.Request, error) {
 	return ssh.NewClientConn(streamConn(output, input), "", &ssh.ClientConfig{HostKeyCallback: ssh.InsecureIgnoreHostKey()})
 }

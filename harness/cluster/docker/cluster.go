@@ -284,7 +284,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	}
 	_, err := removeResources(ctx, e, func(labelSet map[string]string) bool { return labelSet[LabelRun] == c.runID })
 	for _, n := range c.nodes {
-		n.output.Load().wait(ctx)
+		n.output.Load().wait(ctx) // the logs are searched for panics next
 	}
 	e.close()
 	if err = errors.Join(err, closeErr); err != nil {

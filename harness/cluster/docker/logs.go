@@ -93,13 +93,19 @@ func (o *nodeOutput) wait(ctx context.Context) {
 	select {
 	case <-o.done:
 	case <-ctx.Done():
-	case <-time.After(outputEndTimeout):
 	}
+}
+
+// waitBriefly is like wait, for callers that do not need all of the output.
+func (o *nodeOutput) waitBriefly(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, outputEndTimeout)
+	defer cancel()
+	o.wait(ctx)
 }
 
 // lastLines returns the last lines of a container that has stopped.
 func (o *nodeOutput) lastLines(ctx context.Context) string {
-	o.wait(ctx)
+	o.waitBriefly(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	lines := strings.Split(strings.TrimSpace(string(o.tail)), "\n")

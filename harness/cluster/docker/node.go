@@ -150,7 +150,7 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 		}
 		n.storedRules = rules
 	}
-	n.output.Load().wait(callCtx) // keep the log in order
+	n.output.Load().waitBriefly(callCtx) // keep the log in order
 	output, err := e.followOutput(callCtx, n, c.logDir, c.logger)
 	if err != nil {
 		return err

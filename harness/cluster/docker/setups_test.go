@@ -48,6 +48,17 @@ func TestSetupWithoutRouteToContainers(t *testing.T) {
 	require.Empty(t, info.Container.HostConfig.PortBindings)
 }
 
+func TestSetupWithBrokenTunnel(t *testing.T) {
+	f := newFixture(t, 1)
+	f.cluster.forceTunnel = true
+	require.NoError(t, f.cluster.Start(t.Context()))
+	_, err := f.cluster.engine.api.ContainerKill(t.Context(), f.cluster.networkName()+".tunnel", client.ContainerKillOptions{})
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	require.ErrorContains(t, f.cluster.Watch(ctx), "the tunnel to the containers has ended")
+}
+
 func TestSetupWithServerThatExitsWhileStarting(t *testing.T) {
 	f := newFixtureFor(t, probeTarget{editContainer: func(c *target.Container) { c.Command = []string{binaryPath, "reject-settings"} }}, 1)
 	f.cluster.forceTunnel = true

@@ -35,6 +35,9 @@ const (
 	maxNodes = 254 - firstHostOctet
 	// maxSubnetAttempts bounds the retries when another process claims the chosen subnet first.
 	maxSubnetAttempts = 20
+	// maxOwnRanges is how many of the engine's ranges all runs use while those have room. Networks that
+	// killed processes have left must not use up the ranges of the engine's other users.
+	maxOwnRanges = 4
 	// labelRange holds the engine's address range that contains a network's subnet.
 	labelRange = "assay.range"
 )
@@ -75,6 +78,16 @@ func sharedSubnets(networks []network.Summary, matches func(labels map[string]st
 		}
 	}
 	return free
+}
+
+func countRanges(networks []network.Summary) int {
+	ranges := make(map[string]bool)
+	for _, n := range networks {
+		if within := n.Labels[labelRange]; within != "" {
+			ranges[within] = true
+		}
+	}
+	return len(ranges)
 }
 
 // bridgeNetwork is a network in which containers can have fixed addresses.
@@ -121,8 +134,8 @@ func (e *engine) tryCreateNetwork(ctx context.Context, name string, request clie
 }
 
 // findSubnets returns at least one free subnet. Docker has only about 30 ranges by default, so runs
-// share them. The range of another process is the last resort: it may be left from a time when the
-// host had other routes.
+// share them. A new range is better than that of another process, which may be left from a time
+// when the host had other routes.
 func (e *engine) findSubnets(ctx context.Context, name string, request client.NetworkCreateOptions) ([]allocation, error) {
 	list, err := e.api.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
@@ -132,6 +145,10 @@ func (e *engine) findSubnets(ctx context.Context, name string, request client.Ne
 	if free := sharedSubnets(list.Items, func(l map[string]string) bool { return l[LabelOwner] == self }); len(free) > 0 {
 		return free, nil
 	}
+	shared := sharedSubnets(list.Items, func(map[string]string) bool { return true })
+	if len(shared) > 0 && countRanges(list.Items) >= maxOwnRanges {
+		return shared, nil
+	}
 	within, err := e.probeRange(ctx, name+".probe", request)
 	if err == nil {
 		return freeSubnets(within, nil), nil
@@ -139,8 +156,8 @@ func (e *engine) findSubnets(ctx context.Context, name string, request client.Ne
 	if !arePoolsExhausted(err) {
 		return nil, err
 	}
-	if free := sharedSubnets(list.Items, func(map[string]string) bool { return true }); len(free) > 0 {
-		return free, nil
+	if len(shared) > 0 {
+		return shared, nil
 	}
 	return nil, fmt.Errorf("no subnet is free (remove the networks of old runs with `assay clean --env docker`, "+
 		"or extend the engine's default-address-pools): %w", err)

@@ -91,6 +91,20 @@ func TestParallelRunsFillOneRange(t *testing.T) {
 	require.Equal(t, 1, api.probes)
 }
 
+func TestLeftNetworksDoNotUseUpTheEnginesRanges(t *testing.T) {
+	api := newFakeNetworks("100.80.0.0/16")
+	for i := range maxOwnRanges {
+		prefix := "100." + strconv.Itoa(90+i) + ".0.0/"
+		api.networks[prefix] = network.Network{
+			Labels: map[string]string{labelRange: prefix + "16"},
+			IPAM:   network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix(prefix + "24")}}},
+		}
+	}
+	_, err := createNetwork(t.Context(), &engine{api: api}, "a", labels("run", nil), nil)
+	require.NoError(t, err)
+	require.Zero(t, api.probes)
+}
+
 func TestSmallRangeIsUsedWhole(t *testing.T) {
 	e := &engine{api: newFakeNetworks("100.80.0.64/26")}
 	created, err := createNetwork(t.Context(), e, "a", nil, nil)

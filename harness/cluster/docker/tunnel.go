@@ -50,6 +50,24 @@ func (c *Cluster) startTunnel(ctx context.Context, e *engine) error {
 	return nil
 }
 
+// Watch returns an error if the tunnel ends, because the nodes would then only seem to be unavailable. It
+// implements harness.Watcher.
+func (c *Cluster) Watch(ctx context.Context) error {
+	ended := make(chan struct{})
+	if tunnel := c.tunnel.Load(); tunnel != nil {
+		go func() {
+			tunnel.Wait() // at the latest, Stop removes its container
+			close(ended)
+		}()
+	}
+	select {
+	case <-ended:
+		return errors.New("the tunnel to the containers has ended: its container was stopped, or the connection to the engine broke")
+	case <-ctx.Done():
+		return nil
+	}
+}
+
 // startGateway starts a container that runs agent.CmdGateway, and calls connect with its output and
 // input. The connection ends with the container.
 func (e *engine) startGateway(ctx context.Context, name string, connect func(io.Reader, io.Writer) (*gateway.Client, error)) (*gateway.Client, error) {
