@@ -24,7 +24,7 @@ func testEarlyAcksWithoutEventLogs(t *testing.T, shared sharedBinary) {
 		isr        = "--mode isr --set min.insync.replicas=2 --set flush.messages=1"
 		replicated = "--set replication=sync --set copies=2"
 		brief      = " --time 4s --rate 400 --clients 20"
-		delayed    = " --plan delayed-syncs --rate 400 --clients 20"
+		delayed    = " --plan delayed-syncs --time 16s --rate 400 --clients 20"
 		readme     = raft + " --nemesis kill:leader,partition:leader --time 30s"
 	)
 	for _, c := range []struct{ env, id, flags string }{
@@ -50,7 +50,7 @@ func testEarlyAcksWithoutEventLogs(t *testing.T, shared sharedBinary) {
 				cmd.Env = append(os.Environ(), mutantEnvVar+"="+c.id)
 				out, _ := cmd.Output() // the exit code is the verdict
 				require.NoError(t, json.Unmarshal(out, &s))
-				require.NotEmpty(t, s.Run, "%s", out)
+				require.Empty(t, s.Error)
 				return s
 			}
 			args := strings.Fields("run --set disk=ext4 --seed 1 --keep always " + c.flags)
