@@ -187,6 +187,7 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 	isStandby := slot >= l.r.test.Clients
 	op, status := l.gen.Next(Context{
 		Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number, Standby: isStandby,
+		WritesSuspended: l.r.writeSuspensions.Load() > 0,
 	})
 	switch status {
 	case Ready:

@@ -57,6 +57,9 @@ type Stage struct {
 	HoldLoad func() (release func())
 	// EndLoad ends the load, even before Test.Time. nil: the load cannot be shortened.
 	EndLoad func()
+	// SuspendWrites delays the load's ops that are not read-only, until resume is called once. nil:
+	// writes cannot be suspended.
+	SuspendWrites func() (resume func())
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64
 	// Rush starts a burst of ops derived from seed. It does not wait for them.

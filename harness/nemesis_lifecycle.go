@@ -19,6 +19,10 @@ func (l *loadDriver) startNemesis(ctx context.Context) {
 	stage.Start, stage.Clients, stage.Processes = l.start, l.r.test.slotCount(), l.processes
 	stage.Restore = func(ctx context.Context) error { return l.r.test.Workload.Setup(ctx, l.r.test.Cluster) }
 	stage.Writes = l.writes.Load
+	stage.SuspendWrites = func() func() {
+		l.r.writeSuspensions.Add(1)
+		return func() { l.r.writeSuspensions.Add(-1) }
+	}
 	stage.Rush = func(seed uint64) {
 		select {
 		case l.bursts <- seed:

@@ -50,6 +50,9 @@ type Strike struct {
 	// duration has elapsed.
 	HealWhen *When `json:"heal_when,omitempty"`
 	SwapWhen *When `json:"swap_when,omitempty"`
+	// ReadsFirst suspends the clients' writes from the injection until this long after the healed
+	// nodes have caught up. The first write could otherwise repair or overwrite what a read would show.
+	ReadsFirst time.Duration `json:"reads_first_ns,omitempty"`
 }
 
 // When is a condition to wait for. Its Moment is either a trigger, which is an event on one node
@@ -65,6 +68,8 @@ type When struct {
 	Of int `json:"of,omitempty"`
 	// Within limits the wait for an observed state. 0: the limit follows from the target's timeouts.
 	Within time.Duration `json:"within_ns,omitempty"`
+	// Optional lets the episode continue if the state is not observed within that limit.
+	Optional bool `json:"optional,omitempty"`
 }
 
 // Plan is the fault schedule of a run. It is stored in the manifest, and can be loaded with --plan.

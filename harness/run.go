@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness/internal/extraops"
@@ -49,6 +50,8 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 
 // run is the state of one call of Run.
 type run struct {
+	writeSuspensions atomic.Int32 // see Stage.SuspendWrites
+
 	test        *Test
 	result      *Execution
 	startTime   time.Time

@@ -68,7 +68,7 @@ func (w *worker) loop(ctx context.Context) {
 // execute invokes a task's op, and records its invocation and completion.
 func (w *worker) execute(ctx context.Context, t *task, timer *opTimer) (c completion) {
 	defer Guard("the client of process "+strconv.Itoa(t.op.Process), &c.err)
-	if !w.ensureClient(ctx, t) || !t.state.CompareAndSwap(taskPending, taskInvoked) {
+	if !w.awaitTurn(ctx, t) || !w.ensureClient(ctx, t) || !t.state.CompareAndSwap(taskPending, taskInvoked) {
 		return completion{}
 	}
 	op, err := w.r.test.Recorder.Record(t.op)
@@ -87,6 +87,16 @@ func (w *worker) execute(ctx context.Context, t *task, timer *opTimer) (c comple
 	}
 	op, err = w.r.test.Recorder.Record(op)
 	return completion{invoked: true, op: op, err: errors.Join(err, harnessErr)}
+}
+
+// awaitTurn delays a write while writes are suspended. It returns false if the load ends first.
+func (w *worker) awaitTurn(ctx context.Context, t *task) bool {
+	for w.r.writeSuspensions.Load() > 0 && !w.r.functions[t.op.F].ReadOnly {
+		if !w.r.sleep(ctx, openRetryDelay) {
+			return false
+		}
+	}
+	return true
 }
 
 // ensureClient opens a client if the worker has none, and reports whether it has one. It retries

@@ -17,6 +17,9 @@ type Context struct {
 	Number int64
 	// Standby is true if the process is one of Test.Standby. Its op is likely to time out.
 	Standby bool
+	// WritesSuspended is true if an op that is not read-only would occupy its process until
+	// Stage.SuspendWrites is over. A generator should then prefer reads.
+	WritesSuspended bool
 }
 
 // Status is the result of a generator's Next.

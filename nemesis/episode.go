@@ -43,6 +43,8 @@ type episodeStep struct {
 	startOffset time.Duration // from the start of the episode, excluding waits
 	started     bool
 	viewBefore  clusterView // just before the injection; nil if no step needs it
+	// resumeWrites is nil unless the step has suspended the clients' writes. It may be called again.
+	resumeWrites func()
 
 	injected, swapDue, healDue, healed *signal
 	drainingNode                       atomic.Pointer[harness.NodeID] // the node from which an accepted reassignment removes replicas
@@ -159,6 +161,11 @@ func (e *episode) healAll() {
 		s.healDue.fire()
 	}
 	e.running.Wait()
+	for _, s := range e.steps {
+		if s.resumeWrites != nil {
+			s.resumeWrites()
+		}
+	}
 }
 
 func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
@@ -173,13 +180,16 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 		switch a.kind {
 		case actInject:
 			e.inject(ctx, a.step)
+			e.suspendWrites(a.step)
 		case actSwap:
 			if len(a.step.nodes) > 1 {
 				a.step.drainingNode.Store(nil)
 			}
 			a.step.swapDue.fire()
 		case actHeal:
-			a.step.healDue.fire()
+			if err := e.heal(ctx, a.step); err != nil {
+				return fmt.Errorf("%v: %w", a, err)
+			}
 		}
 	}
 	return nil
@@ -211,6 +221,16 @@ func (e *episode) prepare(runCtx, ctx context.Context, a action, gap time.Durati
 	if !harness.Sleep(ctx, gap) {
 		return ctx.Err()
 	}
+	err := e.awaitReady(ctx, a)
+	if isOptional := a.when != nil && a.when.Optional; isOptional && errors.Is(err, harness.ErrNotNow) && ctx.Err() == nil {
+		a.when = nil
+		return e.awaitReady(ctx, a)
+	}
+	return err
+}
+
+// awaitReady repeats tryPrepare until it succeeds or the action's time limit is reached.
+func (e *episode) awaitReady(ctx context.Context, a action) error {
 	limit := e.nemesis.servers.stateTimeout()
 	if a.when != nil {
 		limit = cmp.Or(a.when.Within, limit)

@@ -30,6 +30,10 @@ func (s *Set) checkStep(steps []harness.Strike, i int) error {
 		return err
 	case planned.Episode < 0 || (planned.Episode == 0) != (steps[0].Episode == 0):
 		return errors.New("either every strike has an episode, from 1, or none has")
+	case planned.ReadsFirst < 0, planned.ReadsFirst > maxReadsFirst:
+		return fmt.Errorf("reads_first is %v (want at most %v)", planned.ReadsFirst, maxReadsFirst)
+	case planned.Episode == 0 && planned.ReadsFirst > 0:
+		return errors.New("reads_first needs an episode (add \"episode: 1\" to every strike)")
 	case planned.Episode == 0:
 		if planned.NodesOf != 0 || len(planned.Except) > 0 || planned.HealWhen != nil || planned.SwapWhen != nil ||
 			slices.ContainsFunc(conditions(planned), isClusterState) {
@@ -67,7 +71,7 @@ func checkRecoveryWait(steps []harness.Strike, i int) error {
 		return errors.New("the state recovered needs all faults healed, so only when can wait for it")
 	case !awaitsRecovery(w):
 		return nil
-	case w.Of != 0 || w.Node != "" || w.Within != 0:
+	case w.Of != 0 || w.Node != "" || w.Within != 0 || w.Optional:
 		return errors.New("the state recovered concerns the whole cluster and has its own timeout, so it takes only a delay")
 	}
 	at := earliestStart(steps, i)

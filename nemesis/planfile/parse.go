@@ -193,6 +193,8 @@ func (f *File) addInjection(entry *yaml.Node) error {
 			s.HealWhen, err = parseTrigger(n.Value)
 		case key == "swap_when" && isString(n):
 			s.SwapWhen, err = parseTrigger(n.Value)
+		case key == "reads_first":
+			s.ReadsFirst, err = parseFixed(n)
 		case key == "except" && n.Kind == yaml.ScalarNode:
 			s.Except = make([]int, 1)
 			err = decode(n, &s.Except[0], "the id of a step, or a list of ids")
@@ -238,7 +240,8 @@ var stateSyntax = regexp.MustCompile(`^(\S+)(?: of ([1-9]\d{0,8})| (\pL\S*))??(?
 
 // parseState reads an observed state, such as "new-leader of 1 20ms within 5s".
 func parseState(text string) (*harness.When, error) {
-	bad := fmt.Errorf("bad value %q (want STATE [of ID | NODE] [DELAY] [within TIME], as in \"new-leader of 1 20ms\")", text)
+	bad := fmt.Errorf("bad value %q (want STATE [of ID | NODE] [DELAY] [within TIME] [optional], as in \"new-leader of 1 20ms\")", text)
+	text, isOptional := strings.CutSuffix(text, " optional")
 	m := stateSyntax.FindStringSubmatch(text)
 	if m == nil {
 		return nil, bad
@@ -249,7 +252,9 @@ func parseState(text string) (*harness.When, error) {
 	if cmp.Or(stepErr, delayErr, withinErr) != nil {
 		return nil, bad
 	}
-	return &harness.When{Moment: harness.Moment(m[1]), Of: stepID, Node: harness.NodeID(m[3]), Later: delay, Within: within}, nil
+	return &harness.When{
+		Moment: harness.Moment(m[1]), Of: stepID, Node: harness.NodeID(m[3]), Later: delay, Within: within, Optional: isOptional,
+	}, nil
 }
 
 // parseTrigger reads the short form of the keys "when" and "until", such as "led n1 20ms".

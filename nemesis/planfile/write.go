@@ -50,6 +50,7 @@ func injectionKeys(s *harness.Strike) (keys []string) {
 	add("until", s.Until != nil, formatTrigger(s.Until))
 	add("swap_when", s.SwapWhen != nil, formatTrigger(s.SwapWhen))
 	add("heal_when", s.HealWhen != nil, formatTrigger(s.HealWhen))
+	add("reads_first", s.ReadsFirst != 0, s.ReadsFirst)
 	add("scenario", s.Scenario != "", inlineJSON(s.Scenario))
 	add("calm", s.Calm, true)
 	add("rush_ns", s.Rush != 0, int64(s.Rush))
@@ -74,6 +75,9 @@ func formatTrigger(w *harness.When) string {
 	}
 	if w.Within != 0 {
 		text += " within " + w.Within.String()
+	}
+	if w.Optional {
+		text += " optional"
 	}
 	if parsed, err := parseTrigger(text); err != nil || *parsed != *w || !plainText.MatchString(text) {
 		return inlineJSON(w)

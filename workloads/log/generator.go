@@ -159,7 +159,7 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	}
 	var op histories.Op
 	if !g.onlyReserveIdle(c.Clients) {
-		op = g.randomOp(c.Process, c.Number)
+		op = g.randomOp(c)
 	} else if read, due := g.nextReserveRead(c.Process, c.Number, c.Now); due {
 		op = read
 	} else {
@@ -169,9 +169,10 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	return op, harness.Ready
 }
 
-// randomOp generates the op with the given number. Each pair of ops normally has one send and one
+// randomOp generates the op with the number in c. Each pair of ops normally has one send and one
 // poll.
-func (g *generator) randomOp(process int, number int64) histories.Op {
+func (g *generator) randomOp(c harness.Context) histories.Op {
+	process, number := c.Process, c.Number
 	pair := number / 2
 	g.reseed(^uint64(pair))
 	isSend := g.rng.IntN(2) == int(number%2)
@@ -181,6 +182,8 @@ func (g *generator) randomOp(process int, number int64) histories.Op {
 	switch {
 	case !first && !g.cfg.lacks(histories.List) && g.cfg.Seek && g.rng.Float64() < lookupFraction:
 		return g.newLookup(part)
+	case c.WritesSuspended:
+		return g.newPollOrLookup(process, part)
 	case !first && g.cfg.Trims && int(part) < g.cfg.Partitions && g.rng.Float64() < trimFraction:
 		return g.newTrim(part)
 	case !isSend:

@@ -132,7 +132,10 @@ type generator struct {
 var _ harness.Prober = (*generator)(nil)
 
 // Next implements harness.Generator. Half of the ops are reads.
-func (g *generator) Next(harness.Context) (histories.Op, harness.Status) {
+func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
+	if c.WritesSuspended && g.w.keys > 0 { // the newest registers are the most likely to have lost a write
+		return g.w.newOp(histories.Get, g.w.keys-g.rng.Int64N(min(g.w.keys, 4*liveRegisters))), harness.Ready
+	}
 	reg := &g.live[g.rng.IntN(liveRegisters)]
 	if reg.writesLeft == 0 {
 		g.w.keys++
