@@ -105,7 +105,10 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		if in.dir != nil {
 			disktrace.Attach(run, readDiskTrace(in.dir, m))
 		}
-		input.Swarm = slices.Contains(m.Nemesis, nemesis.Swarm)
+		input.Swarm = slices.ContainsFunc(m.Nemesis, nemesis.IsSwarm)
+		if input.Swarm && len(m.Plan.Strikes) == 0 && !slices.Contains(m.Nemesis, nemesis.Swarm) { // a control run
+			input.Swarm, input.Faults = false, nil
+		}
 		res.Summary = summaryOf(m)
 		res.Settings = settingsOf(m)
 		if len(m.Drawn) > 0 {
@@ -124,7 +127,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		res.reportSkippedFaults(m.Nemesis)
 	}
 	if m := in.manifest; m != nil && m.Plan.Episodic() {
-		res.reportEpisodes(&m.Plan, input.Swarm)
+		res.reportEpisodes(&m.Plan, slices.Contains(m.Nemesis, nemesis.Swarm))
 	}
 	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)

@@ -19,6 +19,9 @@ import (
 
 // makePlan generates the plan from the seed, or validates the plan that was given.
 func (p *resolvedSpec) makePlan() (harness.Plan, error) {
+	if p.Plan.Plan == nil && p.isDecisive() {
+		return p.decisivePlan()
+	}
 	if p.Plan.Plan == nil && p.isSwarm() {
 		return p.swarmPlan(nil)
 	}

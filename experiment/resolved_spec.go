@@ -42,7 +42,8 @@ type resolvedSpec struct {
 
 	// Set by makePlan and adaptToCluster.
 	plan      harness.Plan
-	reachable []string // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
+	decisive  []nemesis.DecisiveEpisode // the episodes that a variant of swarm selects
+	reachable []string                  // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
 
 	// Set by useScript.
 	script *scriptRun // nil: the plan has the faults

@@ -142,7 +142,7 @@ func (s *Spec) NemesisText() string {
 
 // isSwarm reports whether the spec selects swarm testing, in which the seed chooses the
 // configuration, the request rate and the client count as well as the faults.
-func (s *Spec) isSwarm() bool { return slices.Contains(s.Nemesis, nemesis.Swarm) }
+func (s *Spec) isSwarm() bool { return slices.ContainsFunc(s.Nemesis, nemesis.IsSwarm) }
 
 // checkLimits validates the settings that do not depend on a catalog.
 func (s *Spec) checkLimits() error {

@@ -27,10 +27,11 @@ func Drawable() []string {
 func (p *resolvedSpec) randomizeSettings() (err error) {
 	defer harness.Guard("a catalog entry", &err)
 	p.requested = p.Spec
+	hasOnlyVariants := p.isDecisive() && !slices.ContainsFunc(p.Nemesis, func(name string) bool { return !nemesis.IsSwarm(name) })
 	switch {
 	case !p.isSwarm():
 		return nil
-	case len(p.Nemesis) > 1:
+	case len(p.Nemesis) > 1 && !hasOnlyVariants:
 		return fmt.Errorf("--nemesis %s: %s chooses its own faults and cannot be combined with others",
 			p.NemesisText(), nemesis.Swarm)
 	case p.Plan.Plan != nil:
@@ -97,7 +98,7 @@ func (r *randomizer) choosePreset() bool {
 // tryPreset applies a preset if it is compatible with the workload and the user's settings, and
 // reports whether it did.
 func (r *randomizer) tryPreset(s target.Setup) bool {
-	trial, pinned := *r, r.spec.isPinned(r.catalog, settingNodes)
+	trial, pinned := *r, r.keepsNodeCount()
 	trial.spec.Nodes, trial.options, trial.uniform = cmp.Or(s.Nodes, r.spec.Nodes), maps.Clone(r.options), s.Evenly
 	if !pinned && s.Nodes > 0 {
 		trial.randomized = append(trial.randomized, settingNodes)
@@ -120,10 +121,18 @@ func (r *randomizer) tryPreset(s target.Setup) bool {
 	return true
 }
 
+func (r *randomizer) keepsNodeCount() bool {
+	return r.spec.isDecisive() || r.spec.isPinned(r.catalog, settingNodes)
+}
+
+func (r *randomizer) staysWithinGuarantee() bool {
+	return r.spec.isDecisive() || mustStayWithinGuarantee(r.target, r.spec.Seed)
+}
+
 // chooseNodeCount chooses the cluster size. The default weights favor two nodes: without elections,
 // they expose bugs that a third node masks.
 func (r *randomizer) chooseNodeCount() {
-	if r.spec.isPinned(r.catalog, settingNodes) {
+	if r.keepsNodeCount() {
 		return
 	}
 	given, sizes := r.spec.Nodes, targetMode(r.target, r.mode).Sizes
@@ -195,8 +204,11 @@ func (r *randomizer) chooseOptions() {
 			wanted[o.Name] = pick(r, "option "+o.Name, values...)
 		}
 	}
-	if _, drawn := wanted[log.OptRemake]; drawn && mustStayWithinGuarantee(r.target, r.spec.Seed) {
+	if _, drawn := wanted[log.OptRemake]; drawn && r.staysWithinGuarantee() {
 		wanted[log.OptRemake] = "never" // a deleted topic has no final read that could show a loss
+	}
+	if r.spec.isDecisive() {
+		delete(wanted, "trims") // deleted records can no longer be checked
 	}
 	r.dropUnsupported(wanted)
 	r.addCompatibleOptions(wanted)
@@ -261,8 +273,11 @@ func (r *randomizer) dropUnsupported(wanted map[string]string) {
 // addCompatibleOptions adds the wanted options that are compatible with each other and with the
 // user's settings. Conflicts are resolved in random order.
 func (r *randomizer) addCompatibleOptions(wanted map[string]string) {
-	if mustStayWithinGuarantee(r.target, r.spec.Seed) && r.survivesFaults(nil) {
+	if r.staysWithinGuarantee() && r.survivesFaults(nil) {
 		maps.DeleteFunc(wanted, func(name, value string) bool { return !r.survivesFaults(map[string]string{name: value}) })
+	}
+	if r.spec.isDecisive() {
+		r.dropWeakeningOptions(wanted)
 	}
 	names := slices.Sorted(maps.Keys(wanted))
 	if r.validate(wanted) != nil {
@@ -287,6 +302,10 @@ func (r *randomizer) addCompatibleOptions(wanted map[string]string) {
 
 // chooseLoad chooses the rate, the number of clients and the fault interval.
 func (r *randomizer) chooseLoad() {
+	if r.spec.isDecisive() {
+		r.chooseDecisiveLoad()
+		return
+	}
 	r.uniform = false // a high rate is expensive, and covers no new configuration
 	if !r.spec.isPinned(r.catalog, settingRate) {
 		rates := []int{50, 50, 75, 100, 100, 100, 150, 150, 200, 400}

@@ -49,10 +49,14 @@ func usesRecommended(seed uint64) bool { return nemesis.Even(seed, "spares") < r
 // acknowledged messages.
 func allowsLoss(p *contract.Promise, f contract.Facts) bool {
 	exemptions, _ := p.After(f)
-	return slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool {
-		return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && (p.UpTo == 0 || p.UpTo == contract.AckFull)
-	})
+	return slices.ContainsFunc(exemptions.List(), isLossExemption)
 }
+
+func isLossExemption(p contract.Permit) bool {
+	return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && coversFullAcks(p)
+}
+
+func coversFullAcks(p contract.Permit) bool { return p.UpTo == 0 || p.UpTo == contract.AckFull }
 
 // survivesFaults reports whether the configuration, with the extra options, guarantees to survive the
 // mildest fault: one that stops no process and damages no disk.
@@ -62,8 +66,11 @@ func (r *randomizer) survivesFaults(extra map[string]string) bool {
 		return true // addCompatibleOptions rejects it, unless another option makes it valid
 	}
 	p, err := r.target.Promise(config)
-	mild := contract.Strike{From: 1, Until: 2, Nodes: []string{string(target.NodeName(1))}, Spares: true, Led: true}
-	return err != nil || !allowsLoss(&p, contract.Facts{Strikes: []contract.Strike{mild}})
+	return err != nil || !allowsLoss(&p, mildestFault())
+}
+
+func mildestFault() contract.Facts {
+	return contract.Facts{Strikes: []contract.Strike{{From: 1, Until: 2, Nodes: []string{string(target.NodeName(1))}, Spares: true, Led: true}}}
 }
 
 // forecast predicts from a plan which faults and damage a run will have, in the form that a
@@ -149,16 +156,22 @@ func (f *forecast) parse(fault string) (nemesis.Spec, *nemesis.Kind) {
 	return spec, &kinds[slices.IndexFunc(kinds, func(k nemesis.Kind) bool { return k.Name == spec.Name })]
 }
 
-// withinGuarantee reports whether the guarantee forbids every loss under the injections. Roles are
-// resolved only during the run, so it tries several assignments.
+// withinGuarantee reports whether the guarantee forbids every loss under the injections.
 func (f *forecast) withinGuarantee(injections []harness.Strike) bool {
+	return !f.mayAllow(injections, isLossExemption)
+}
+
+// mayAllow reports whether the injections may give a matching exemption. Roles are resolved only during
+// the run, so it tries several assignments.
+func (f *forecast) mayAllow(injections []harness.Strike, matches func(contract.Permit) bool) bool {
 	injections = withAbsoluteTimes(injections)
 	for sample := range uint64(forecastSamples) {
-		if allowsLoss(&f.guarantee, f.sampleFacts(injections, sample)) {
-			return false
+		exemptions, _ := f.guarantee.After(f.sampleFacts(injections, sample))
+		if slices.ContainsFunc(exemptions.List(), matches) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 // sampleFacts returns one possible outcome of the injections. It assumes the worst case, in which

@@ -1,0 +1,137 @@
+// Runs with the decisive episodes (--nemesis swarm/decisive), which follow from the guarantee.
+
+package experiment
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/nemesis"
+)
+
+// The default load of a decisive run. With this many clients, some still ask an old leader while others have
+// found the new one.
+const decisiveRate, decisiveClients = 60, 20
+
+// controlTime is the default duration of a run with nemesis.SwarmControl.
+const controlTime = 6 * time.Second
+
+// DecisiveEpisodes describes the episodes that a spec's variants of nemesis.Swarm select, the most important
+// first. Nothing is started or written.
+func (c Catalog) DecisiveEpisodes(s Spec) ([]nemesis.DecisiveEpisode, error) {
+	p, err := c.prepare(s)
+	if none := new(noEpisodeError); errors.As(err, &none) {
+		return none.episodes, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p.decisive, nil
+}
+
+// noEpisodeError means that none of the selected episodes can run.
+type noEpisodeError struct{ episodes []nemesis.DecisiveEpisode }
+
+func (e *noEpisodeError) Error() string {
+	return "--nemesis: no selected episode can run; " + describeOmission(e.episodes[0])
+}
+
+func describeOmission(e nemesis.DecisiveEpisode) string {
+	return fmt.Sprintf("the episode %s was omitted, because %s", e.Name, e.Omitted)
+}
+
+// isDecisive reports whether the spec selects a variant of swarm testing, whose faults are not random.
+func (s *Spec) isDecisive() bool { return s.isSwarm() && !slices.Contains(s.Nemesis, nemesis.Swarm) }
+
+// decisivePlan returns an error if episodes are selected, and none of them can run.
+func (p *resolvedSpec) decisivePlan() (plan harness.Plan, err error) {
+	cfg := nemesis.DecisiveConfig{SwarmConfig: nemesis.SwarmConfig{Seed: p.Seed, Rate: p.Rate}, Selected: p.Nemesis}
+	if cfg.Cluster, err = p.idleCluster(); err != nil {
+		return plan, err
+	}
+	if cfg.Timeouts, err = p.timeouts(); err != nil {
+		return plan, err
+	}
+	f := p.newForecast(cfg.Cluster)
+	cfg.Copies, cfg.Covers = p.guarantee.WithCopies(f.members).Copies, f.coversDecisive
+	if plan, p.decisive, err = p.faults.DecisivePlan(cfg); err != nil {
+		return plan, fmt.Errorf("--nemesis: %w", err)
+	}
+	if len(p.decisive) > 0 && len(plan.Strikes) == 0 {
+		return plan, &noEpisodeError{p.decisive}
+	}
+	for _, e := range p.decisive {
+		if e.Omitted != "" {
+			p.warnings = append(p.warnings, describeOmission(e))
+		}
+	}
+	return plan, p.checkEpisodes(plan)
+}
+
+// coversDecisive implements nemesis.DecisiveConfig.Covers. A read that may be rolled back excuses no loss, so
+// it is acceptable.
+func (f *forecast) coversDecisive(steps []harness.Strike, andDivergence bool) bool {
+	return !f.mayAllow(steps, func(p contract.Permit) bool {
+		return p.Class == checker.LostWrite && coversFullAcks(p) || andDivergence && p.Class == checker.ReplicaDivergence
+	})
+}
+
+// chooseDecisiveLoad sets the load that the user has left open.
+func (r *randomizer) chooseDecisiveLoad() {
+	s := &r.spec
+	if !s.isPinned(r.catalog, settingRate) {
+		s.Rate = decisiveRate
+	}
+	if !s.isPinned(r.catalog, settingClients) {
+		s.Clients = decisiveClients
+	}
+	isTimeStated := s.isPinned(r.catalog, settingTime) || s.Time != r.catalog.Default().Time
+	if !isTimeStated && slices.Equal(s.Nemesis, []string{nemesis.SwarmControl}) {
+		s.Time = controlTime
+	}
+}
+
+// dropWeakeningOptions removes the wanted options that add an exemption, or let retention remove the evidence.
+// It tries them together, because some take effect only with another.
+func (r *randomizer) dropWeakeningOptions(wanted map[string]string) {
+	before, kept := r.weaknesses(nil), make(map[string]string)
+	isNew := func(weakness string) bool { return !slices.Contains(before, weakness) }
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		alone := map[string]string{name: wanted[name]}
+		kept[name] = wanted[name]
+		if slices.ContainsFunc(slices.Concat(r.weaknesses(alone), r.weaknesses(kept)), isNew) {
+			delete(kept, name)
+			delete(wanted, name)
+		}
+	}
+}
+
+// weaknesses returns what the configuration, with the extra options, allows after the mildest fault. An invalid
+// configuration has none.
+func (r *randomizer) weaknesses(extra map[string]string) (all []string) {
+	config, err := r.config(extra)
+	if err != nil {
+		return nil
+	}
+	guarantee, err := r.target.Promise(config)
+	if err != nil {
+		return nil
+	}
+	exemptions, terms := guarantee.After(mildestFault())
+	for _, p := range exemptions.List() {
+		all = append(all, string(p.Class))
+	}
+	if terms.Removes {
+		all = append(all, "retention")
+	}
+	if !terms.LinearReads {
+		all = append(all, "stale reads")
+	}
+	return all
+}
