@@ -33,8 +33,9 @@ func (a *app) huntCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hunt",
 		Short: "Search for bugs within a time budget, and write a report for each",
-		Long: `Run random experiments with the target's safest settings and all its workloads. Group the failures by
-symptom, rerun and shrink each new one, and write a bug report and a plan for it. Nothing is posted.
+		Long: `Run a control without faults, a list of decisive episodes in every mode, and then random experiments, with
+the target's safest settings and all its workloads. Group the failures by symptom,
+rerun and shrink each new one, and write a bug report and a plan for it. Nothing is posted.
 Ctrl-C stops the hunt and keeps the results so far.`,
 		Example: `  assay hunt --target nats@2.10.18 --budget 10m --out hunt
   assay hunt --target nats --program ./nats-server --budget 8h --past past.json
@@ -61,17 +62,17 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 		fl.AddFlag(run.Flags().Lookup(name))
 	}
 	fl.Lookup("bootstrap").Hidden, fl.Lookup("compose").Hidden = true, true // defined only so that the error can explain why they are rejected
-	fl.Lookup("time").Usage = "duration of each search run's load (default: 1m, or less in real time if the budget is under 20m)"
+	fl.Lookup("time").Usage = "duration of each random run's load (default: 1m, or less in real time if the budget is under 20m)"
 	fl.Lookup("rate").Usage = "operations per second (default: random for each run)"
 	fl.Lookup("clients").Usage = "number of clients (default: random for each run)"
 	fl.Lookup("seed").Usage = "seed of the first run (default: random, printed first)"
 	fl.Lookup("jobs").Usage = "number of parallel runs (default: as many as CPU and memory sustain)"
-	fl.DurationVar(&o.Budget, "budget", 10*time.Minute, "total time, including downloads, reruns and shrinking")
+	fl.DurationVar(&o.Budget, "budget", 10*time.Minute, "total time, including downloads, reruns and shrinking; only the default is extended to finish the decisive episodes")
 	fl.StringVar(&o.Out, "out", "hunt", "new or empty `DIR` for the results")
-	fl.StringSliceVar(&o.Modes, "mode", nil, "comma-separated replication `MODES`, or all (default: the safest)")
-	fl.BoolVar(&o.AnySettings, "any-settings", false, "search all modes with random settings, including unsafe ones")
+	fl.StringSliceVar(&o.Modes, "mode", nil, "comma-separated replication `MODES` (default: all)")
+	fl.BoolVar(&o.AnySettings, "any-settings", false, "search with random settings, including unsafe ones")
 	fl.StringSliceVar(&o.Workloads, "workload", nil, "comma-separated `WORKLOADS` (default: all that the target supports)")
-	fl.IntVar(&o.Seeds, "seeds", 0, "end the search after this many runs (default: no limit)")
+	fl.IntVar(&o.Seeds, "seeds", 0, "make only this many random runs, and skip the decisive episodes (default: no limit)")
 	fl.StringVar(&f.shard, "shard", "", "use only the seeds of part `I/N`, so that N hunts never share one")
 	fl.StringSliceVar(&o.Accept, "accept", nil,
 		"comma-separated group `IDS` and findings that do not fail the hunt; may be repeated")
@@ -106,6 +107,7 @@ func (f *huntFlags) resolve(isSet func(flag string) bool) (err error) {
 	if isSet("past") && o.Past.File == "" {
 		return errors.New("--past is empty: specify a file, or omit the flag")
 	}
+	o.ExtendForList = !isSet("budget")
 	o.Past.URL = gitHubRunURL()
 	if isSet("seeds") && o.Seeds < 1 {
 		return fmt.Errorf("--seeds %d (want at least 1)", o.Seeds)

@@ -23,7 +23,6 @@ const (
 	// the small bursts of light servers are soon forgotten.
 	costHalfLife   = 2 * time.Minute
 	cpuTarget      = 0.8 // fraction to use of the cores that other programs leave free
-	minCPUShare    = 0.3 // fraction of all cores that the hunt expects even on a busy machine
 	maxJobsPerCore = 4
 	minRunMemory   = 256 << 20
 )
@@ -66,8 +65,8 @@ func (c *capacityEstimator) updateLimit(sample loadSample) int {
 	decay := math.Exp2(-sampleInterval.Seconds() / (costHalfLife.Seconds() * max(c.peakCoresPerRun, 0.1)))
 	c.coresPerRun = max(c.coresPerRun*decay, sum.ownCores/float64(max(sum.runs, windowSamples)), 0.01)
 	c.peakCoresPerRun = max(c.peakCoresPerRun, c.coresPerRun)
-	cores := float64(c.cores)
-	usable := min(cores, max((sum.ownCores+sum.idleCores)/windowSamples, minCPUShare*cores))
+	// Runs that wait for a CPU look cheap, so only idle cores justify more of them.
+	usable := min(float64(c.cores), (sum.ownCores+sum.idleCores)/windowSamples)
 	return max(1, min(int(cpuTarget*usable/c.coresPerRun), byMemory, sample.runs+1, maxJobsPerCore*c.cores))
 }
 
@@ -114,8 +113,10 @@ func (h *hunter) reportStatus(running int) {
 	defer h.mu.Unlock()
 	r := h.result
 	if h.Status != nil {
-		h.Status(fmt.Sprintf("%v left, %d running, %s, %s",
-			max(0, h.Budget-time.Since(h.start)).Round(time.Second),
-			running, text.Count(r.countNewGroups(), "new failure"), r.Runs))
+		progress := fmt.Sprint(max(0, h.timeLeft()).Round(time.Second), " left")
+		if !h.isListDone() && len(h.list.tasks) > 0 {
+			progress = "list: " + r.List.describeCounts()
+		}
+		h.Status(fmt.Sprintf("%s; %d running, %s, %s", progress, running, text.Count(r.countNewGroups(), "new failure"), r.Runs))
 	}
 }

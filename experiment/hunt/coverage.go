@@ -132,6 +132,9 @@ func (r *Result) coverageGaps() []Gap {
 	runs := make(map[Gap]int)
 	for _, c := range r.Configurations {
 		runs[Gap{Kind: gapWorkload, Mode: c.Mode, Name: c.Workload, Why: "no conclusive run"}] = c.Runs.conclusive()
+		if c.FailsWithoutFaults {
+			runs[Gap{Kind: gapWorkload, Mode: c.Mode, Name: c.Workload, Why: "it fails without faults, so it got none"}] = 0
+		}
 		for kind, counts := range map[string]map[string]int{
 			"scenario": c.Coverage.Scenarios, "fault": c.Coverage.Faults,
 			"state": c.Coverage.States, "combination": c.Coverage.Combinations, "event": c.Coverage.Events,

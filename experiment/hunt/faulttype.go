@@ -113,3 +113,13 @@ func visibleAt(res *experiment.Result, f *failure) time.Duration {
 func (f *failure) isTimedByIncident() bool {
 	return f.cause != nil && f.cause == &f.incident.Cause && !f.incident.Unanalyzed
 }
+
+// precedingEpisodes returns the names of the episodes with faults that may have caused a failure.
+func precedingEpisodes(res *experiment.Result, f *failure) (names []string) {
+	for _, s := range precedingFaults(res, f) {
+		if s.Scenario != "" && !slices.Contains(names, s.Scenario) {
+			names = append(names, s.Scenario)
+		}
+	}
+	return names
+}

@@ -39,6 +39,35 @@ type grouping struct {
 // groupRun assigns the incidents of a run to existing or new groups. Unaccepted groups come first, and
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
+	gr := k.newGrouping(res, failures, existing, kind)
+	gr.assignUnaccepted(res, gr.open)
+	gr.assignAccepted()
+	return gr
+}
+
+// groupControl is like groupRun for a run without faults. One mistake, often in a client, gives such a run many
+// symptoms, so all unaccepted ones share a group.
+func (k *knownFailures) groupControl(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
+	gr := k.newGrouping(res, failures, existing, kind)
+	g := gr.find(func(g *Group) bool {
+		if !g.WithoutFaults || g.Accepted {
+			return false
+		}
+		sameMode, sameWorkload := g.Symptom.Mode == res.Summary.Mode, g.Reproducer.Workload == res.Summary.Workload
+		recurs := slices.ContainsFunc(gr.open, func(f *failure) bool { return g.Symptom.recursAs(f.Symptom) })
+		return sameMode && sameWorkload || recurs
+	})
+	for _, c := range joinEarlyAcks(splitByIncident(gr.open)) {
+		g = gr.assign(c, cmp.Or(g, gr.withSameID(c[0])))
+		for _, f := range c {
+			g.addRelated([]Symptom{f.Symptom})
+		}
+	}
+	gr.assignAccepted()
+	return gr
+}
+
+func (k *knownFailures) newGrouping(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := &grouping{acceptance: k.accept(res, failures), groups: slices.Clone(existing), kind: kind}
 	gr.stopped = res.Summary.Interrupted
 	gr.hasEventLog = res.Recorded().NodeLog() != nil
@@ -46,11 +75,13 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 	for _, g := range existing {
 		gr.relatedBefore[g] = g.related
 	}
-	gr.assignUnaccepted(res, gr.open)
+	return gr
+}
+
+func (gr *grouping) assignAccepted() {
 	for _, incident := range splitByIncident(gr.accepted) {
 		gr.assign(incident, gr.withSameID(incident[0]))
 	}
-	return gr
 }
 
 func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {

@@ -1,6 +1,7 @@
-// Package hunt searches a target for failures within a time budget. Its search runs use swarm
-// testing, in which each seed chooses its own settings and faults. It groups their violations by
-// symptom, reruns and shrinks the first run of each new group, and writes a bug report for it.
+// Package hunt searches a target for failures within a time budget. Its first search runs have a list
+// of decisive episodes. The others use swarm testing, in which each seed chooses its own settings and
+// faults. It groups their violations by symptom, reruns and shrinks the first run of each new group,
+// and writes a bug report for it.
 //
 // It writes only to its output directory and its failure history, never tests an existing cluster,
 // and posts nothing.
@@ -29,19 +30,21 @@ type Options struct {
 	// limits the search. The hunt chooses the faults, and keeps its runs in Out, so it rejects other
 	// faults than swarm, a plan and a gate.
 	Spec      experiment.Spec
-	Modes     []string // empty: the safest modes; "all": every mode
+	Modes     []string // empty or "all": every mode
 	Workloads []string // empty: all that the target supports
-	// AnySettings allows swarm testing to choose unsafe settings too. An empty Modes then selects
-	// every mode.
+	// AnySettings allows swarm testing to choose unsafe settings too.
 	AnySettings bool
 	Budget      time.Duration // includes fetching the server
-	Seeds       int           // maximum number of search runs; 0: no limit
-	Shard       series.Shard
-	Jobs        int      // concurrent runs; 0: as many as the machine sustains
-	Accept      []string // failure group IDs and names of known bugs that do not fail the hunt
-	Out         string   // must be empty or absent
-	Past        Past
-	Hooks       experiment.Hooks
+	// ExtendForList lets the list of decisive episodes take up to four times Budget, and leaves at least
+	// half of Budget for the random search after it.
+	ExtendForList bool
+	Seeds         int // maximum number of search runs, which are then all random; 0: no limit
+	Shard         series.Shard
+	Jobs          int      // concurrent runs; 0: as many as the machine sustains
+	Accept        []string // failure group IDs and names of known bugs that do not fail the hunt
+	Out           string   // must be empty or absent
+	Past          Past
+	Hooks         experiment.Hooks
 	// Meanings explains anomaly classes in the reports. It may be nil.
 	Meanings map[string]string
 	// Log receives each notable event, and Status the progress. They are never called concurrently,
@@ -62,35 +65,49 @@ const (
 // hunter is one hunt in progress.
 type hunter struct {
 	Options
-	catalog         experiment.Catalog
-	virtual         bool
-	known           *knownFailures
-	past            *loadedPast // nil without a history
-	start, deadline time.Time   // all runs are cancelled at the deadline
-	scheduler       *scheduler
-	cancel          context.CancelFunc
-	investigations  sync.WaitGroup
+	catalog experiment.Catalog
+	virtual bool
+	known   *knownFailures
+	past    *loadedPast // nil without a history
+	start   time.Time
+	// All runs are cancelled at listDeadline until listDone is closed, and then at deadline. That may be
+	// postponed just before.
+	listDeadline, deadline time.Time
+	listDone               chan struct{}
+	scheduler              *scheduler
+	cancel                 context.CancelFunc
+	investigations         sync.WaitGroup
 
 	mu          sync.Mutex // guards the following fields, and the output files
 	result      *Result
 	startedRuns int           // counts only search runs
-	searchTime  time.Duration // total duration of the completed search runs
-	keptBytes   int64         // counts toward maxKeptBytes
-	err         error         // the first error that ended the hunt
+	randomRuns  int           // completed search runs with random faults
+	randomTime  time.Duration // their total duration
+	list        listProgress
+	keptBytes   int64 // counts toward maxKeptBytes
+	err         error // the first error that ended the hunt
 }
 
 // Run hunts until the budget is spent or ctx ends. Either way, it stops every cluster and saves the
 // results. An error means that nothing was run; later errors are in the result.
 func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, error) {
-	h := &hunter{Options: o, catalog: catalog, start: time.Now()}
+	h := &hunter{Options: o, catalog: catalog, start: time.Now(), listDone: make(chan struct{})}
 	const stopTime = 15 * time.Second // to stop the clusters and write the reports
 	h.deadline = h.start.Add(o.Budget - min(stopTime, o.Budget/10))
-	runCtx, cancel := context.WithDeadline(ctx, h.deadline)
-	defer cancel()
-	h.cancel = cancel
-	if err := h.prepare(runCtx); err != nil {
+	h.listDeadline = h.deadline
+	prepareCtx, cancelPrepare := context.WithDeadline(ctx, h.deadline)
+	defer cancelPrepare()
+	if err := h.prepare(prepareCtx); err != nil {
 		return nil, err
 	}
+	if h.extendsBudget() {
+		h.listDeadline = h.start.Add(maxListExtension * o.Budget)
+	}
+	runCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	h.cancel = cancel
+	timer := time.AfterFunc(time.Until(h.listDeadline), cancel)
+	defer timer.Stop()
 	h.Hooks.Stderr = nil // each concurrent run reports its waits in its own log
 	h.scheduler = newScheduler(h.initialJobs())
 	h.update(h.logConfigurations)
@@ -99,6 +116,12 @@ func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, e
 	if h.past != nil {
 		h.rerunPast(runCtx)
 	}
+	h.runList(runCtx)
+	if afterList := time.Now().Add(o.Budget / 2); h.extendsBudget() && afterList.After(h.deadline) {
+		h.deadline = afterList
+	}
+	timer.Reset(time.Until(h.deadline))
+	close(h.listDone)
 	if !o.Past.RerunsOnly {
 		h.search(runCtx)
 	}
@@ -112,6 +135,11 @@ func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, e
 	return h.result, nil
 }
 
+// maxListExtension is the multiple of the budget in Options.ExtendForList.
+const maxListExtension = 4
+
+func (h *hunter) extendsBudget() bool { return h.ExtendForList && len(h.list.tasks) > 0 }
+
 func (h *hunter) path(names ...string) string { return filepath.Join(h.Out, filepath.Join(names...)) }
 
 // update changes the result under the lock, and saves it. An error ends the hunt.
@@ -124,6 +152,7 @@ func (h *hunter) update(change func() error) {
 	r.SearchMS, r.InvestigationMS = use.search.Milliseconds(), use.investigation.Milliseconds()
 	slices.SortStableFunc(r.Groups, func(a, b *Group) int { return a.rank() - b.rank() })
 	r.NeverReached = r.coverageGaps()
+	h.updateList()
 	r.setVerdict(h.err)
 	h.updatePast()
 	h.fail(errors.Join(series.WriteJSON(h.path(resultFile), r), writeIndex(h.path(indexFile), r)))
@@ -150,12 +179,16 @@ const hangTimeout = 15 * time.Minute
 // completedRun is a run whose directory is still in the work directory.
 type completedRun struct {
 	*experiment.Result
-	kind       string          // see Occurrence.Kind
-	spec       experiment.Spec // not set for a shrink attempt
-	config     *Configuration  // set only for a search run
-	problem    *memory.Problem // set only for a rerun of its saved plan
-	duration   time.Duration
-	overloaded bool
+	kind        string          // see Occurrence.Kind
+	spec        experiment.Spec // not set for a shrink attempt
+	config      *Configuration  // set only for a search run
+	problem     *memory.Problem // set only for a rerun of its saved plan
+	duration    time.Duration
+	overloaded  bool
+	assignments []*assignment // its groups
+	isStarved   bool          // see markIfStarved
+	// firstRerun is closed once the groups that the run opened have had their first rerun. It is nil if it opened none.
+	firstRerun <-chan struct{}
 	keptAs     string // the name of a copy in a group's directory, if there is one
 }
 
@@ -190,8 +223,29 @@ func (h *hunter) runExperiment(ctx context.Context, kind string, spec experiment
 		s.Interrupted = false // it counts as an error, not as cancelled
 		s.Fail(fmt.Errorf("the run did not end within %v", limit))
 	}
-	return &completedRun{Result: res, kind: kind, spec: spec, duration: time.Since(start), overloaded: overloaded()}
+	run := &completedRun{Result: res, kind: kind, spec: spec, duration: time.Since(start), overloaded: overloaded()}
+	run.markIfStarved()
+	if h.Jobs == 0 {
+		h.scheduler.adaptTo(run.isStarved)
+	}
+	return run
 }
 
 // fitsInBudget reports whether a run of the given duration would end before the deadline.
-func (h *hunter) fitsInBudget(d time.Duration) bool { return time.Until(h.deadline) > d }
+func (h *hunter) fitsInBudget(d time.Duration) bool { return h.timeLeft() > d }
+
+func (h *hunter) timeLeft() time.Duration {
+	if h.isListDone() {
+		return time.Until(h.deadline)
+	}
+	return time.Until(h.listDeadline)
+}
+
+func (h *hunter) isListDone() bool {
+	select {
+	case <-h.listDone:
+		return true
+	default:
+		return false
+	}
+}

@@ -4,6 +4,7 @@
 package hunt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -39,15 +41,79 @@ const (
 )
 
 // startInvestigations investigates the groups that one run opened. They have the same plan, so they
-// share their first rerun.
-func (h *hunter) startInvestigations(ctx context.Context, groups []*Group) {
+// share their first rerun, after which the returned channel is closed. Until the list of decisive episodes is
+// done, only the groups of its own runs get that rerun, and nothing more.
+func (h *hunter) startInvestigations(ctx context.Context, run *completedRun, groups []*Group) <-chan struct{} {
 	a, done := h.scheduler.announceFirstRerun()
+	rerunDone, shorter := make(chan struct{}), h.onlyFailedEpisodes(run, groups)
 	h.investigations.Go(func() {
-		h.rerun(ctx, a, 1, groups...)
+		if run.kind != kindSearch {
+			<-h.listDone
+		}
+		if shorter != nil {
+			h.rerunShorter(ctx, a, shorter, groups)
+		} else {
+			h.rerun(ctx, a, 1, groups...)
+		}
 		done()
+		close(rerunDone)
+		<-h.listDone
 		for _, g := range groups {
 			h.investigations.Go(func() { h.investigate(ctx, g) })
 		}
+	})
+	return rerunDone
+}
+
+// onlyFailedEpisodes returns the plan of a long run of the list, without the episodes that had no part in the
+// groups' failures. It returns nil for any other run, and if that would remove all or none.
+func (h *hunter) onlyFailedEpisodes(run *completedRun, groups []*Group) *harness.Plan {
+	if h.virtual || !run.isListed() {
+		return nil
+	}
+	var failed []string
+	for _, g := range groups {
+		failed = append(failed, precedingEpisodes(run.Result, &g.Reproducer.failure)...)
+	}
+	plan, others := groups[0].Reproducer.spec.Plan.Plan, []int(nil)
+	for _, s := range plan.Strikes {
+		if !slices.Contains(failed, s.Scenario) {
+			others = append(others, s.ID)
+		}
+	}
+	if len(others) == 0 || len(others) == len(plan.Strikes) {
+		return nil
+	}
+	return new(plan.Without(others...))
+}
+
+// rerunShorter runs part of the groups' plan once. It becomes the plan of each group whose failure recurs.
+func (h *hunter) rerunShorter(ctx context.Context, a *timeAccount, plan *harness.Plan, groups []*Group) {
+	release, ok := h.scheduler.acquire(ctx, a)
+	if !ok {
+		return
+	}
+	defer release()
+	first := groups[0].Reproducer
+	if !h.fitsInBudget(first.duration * time.Duration(len(plan.Strikes)) / time.Duration(first.Faults)) {
+		return
+	}
+	spec := first.spec
+	spec.Plan = experiment.PlanFile{Plan: plan}
+	run := h.runExperiment(ctx, kindRerun, spec, h.Hooks)
+	h.update(func() error {
+		_, err := h.addFailures(ctx, run)
+		for _, g := range groups {
+			if f := g.Symptom.findIn(run.Result); err != nil || f == nil || g.isFarLarger(f) {
+				h.logf("%s: its episodes alone did not repeat it", g.ID)
+				continue
+			}
+			if err = h.replaceReproducer(g, run.Result); err == nil {
+				err = h.countRerun(run, []*Group{g})
+				h.logf("%s: recurred with only %s", g.ID, text.Count(g.Reproducer.Faults, "fault"))
+			}
+		}
+		return errors.Join(err, os.RemoveAll(run.Summary.Run))
 	})
 }
 
@@ -174,7 +240,7 @@ func (h *hunter) addShrinkAttempt(ctx context.Context, g *Group, run *completedR
 func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shrinkDepth) (shrunk bool) {
 	first, spentBefore := g.Reproducer, h.scheduler.spent(a)
 	timeout := time.Until(h.deadline) - max(first.duration*3/2, h.Budget/20) // the rest is for the reruns
-	if timeout <= 0 || ctx.Err() != nil {
+	if timeout <= 0 || g.WithoutFaults || ctx.Err() != nil {
 		return false
 	}
 	shrinkCtx, cancel := context.WithTimeout(ctx, timeout)
@@ -206,7 +272,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	h.update(func() error {
 		switch {
 		case smallest != nil && err == nil:
-			if err := h.replaceReproducer(g, smallest.Result); err != nil {
+			if err := cmp.Or(h.replaceReproducer(g, smallest.Result), os.RemoveAll(smallest.Result.Summary.Run)); err != nil {
 				return err
 			}
 			shrunk = true

@@ -43,7 +43,12 @@ func (o Occurrence) describeSize() string {
 // addFailures adds each forbidden incident of a run to a group, and returns the IDs of those groups. It
 // starts to investigate the new ones, so ctx must be the hunt's.
 func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []string, err error) {
-	gr := h.known.groupRun(run.Result, independentFailures(run.Result), h.result.Groups, run.kind)
+	group := h.known.groupRun
+	if run.isControl() {
+		group = h.known.groupControl
+	}
+	gr := group(run.Result, independentFailures(run.Result), h.result.Groups, run.kind)
+	run.assignments = gr.assignments
 	h.result.openFailures += len(gr.open)
 	var opened []*Group
 	for _, a := range gr.assignments {
@@ -75,7 +80,7 @@ func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []stri
 		}
 	}
 	if len(opened) > 0 && !h.Past.RerunsOnly && h.result.countNewGroups() <= maxGroups {
-		h.startInvestigations(ctx, opened)
+		run.firstRerun = h.startInvestigations(ctx, run, opened)
 	}
 	return ids, nil
 }
@@ -91,9 +96,16 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	}
 	run.keptAs = g.Reproducer.Run
 	h.result.Groups = append(h.result.Groups, g)
-	g.NotShrunk = "the hunt did not get to it"
-	if g.Accepted {
+	if g.WithoutFaults = run.isControl(); g.WithoutFaults {
+		g.Title = g.Symptom.titleWithoutFaults()
+	}
+	switch {
+	case g.Accepted:
 		g.NotShrunk = "the failure is accepted"
+	case g.WithoutFaults:
+		g.NotShrunk = "the plan has no fault"
+	default:
+		g.NotShrunk = "the hunt did not get to it"
 	}
 	return nil
 }

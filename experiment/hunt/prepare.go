@@ -51,7 +51,7 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err = h.loadPast(ctx); err != nil {
+	if err = cmp.Or(h.planList(), h.loadPast(ctx)); err != nil {
 		return err
 	}
 	// If two hunts use the same directory, only one can create the work directory.
@@ -111,9 +111,6 @@ func (h *hunter) configure() error {
 			return fmt.Errorf("%s: %w", flag, problems[flag])
 		}
 	}
-	if len(h.Modes) == 0 {
-		r.keepSafestModes()
-	}
 	r.Env = r.Configurations[0].spec.Env
 	h.virtual = h.catalog.IsVirtual(r.Env)
 	return nil
@@ -169,14 +166,15 @@ func (h *hunter) supports(mode, workload string) bool {
 
 func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error) {
 	s, err := h.catalog.Fit(h.specFor(mode, workload))
-	risk := 0
 	if err == nil && !h.AnySettings {
-		s, risk, err = h.catalog.Safest(s)
+		s, _, err = h.catalog.Safest(s)
 	}
 	if err != nil {
 		return nil, err
 	}
-	virtual := h.catalog.IsVirtual(s.Env)
+	virtual, listSpec := h.catalog.IsVirtual(s.Env), s
+	listSpec.Time = h.catalog.Default().Time // episodes run to their end, and a control is brief
+	listSpec.Pinned = slices.DeleteFunc(slices.Clone(s.Pinned), func(name string) bool { return name == "time" })
 	isTimeStated := slices.Contains(s.Pinned, "time") || s.Time != h.catalog.Default().Time
 	if !virtual && !isTimeStated { // leave time to rerun a failure
 		s.Time = min(s.Time, max(20*time.Second, (h.Budget/20).Truncate(time.Second)))
@@ -190,7 +188,8 @@ func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error)
 			h.Budget, s.Time, s.Time*3/2)
 	}
 	return &Configuration{
-		Mode: mode, Workload: workload, Set: maps.Collect(maps.All(s.Options)), Coverage: newCoverage(), spec: s, risk: risk,
+		Mode: mode, Workload: workload, Set: maps.Collect(maps.All(s.Options)), Coverage: newCoverage(),
+		spec: s, listSpec: listSpec,
 	}, nil
 }
 
@@ -213,22 +212,6 @@ func (h *hunter) varyDurability(c *Configuration, safest experiment.Spec) experi
 	c.Recommended = recommended
 	c.RecommendedRuns++
 	return s
-}
-
-func (r *Result) keepSafestModes() {
-	minRisk := slices.MinFunc(r.Configurations, func(a, b *Configuration) int { return a.risk - b.risk }).risk
-	safest := make(map[string]bool)
-	for _, c := range r.Configurations {
-		safest[c.Mode] = safest[c.Mode] || c.risk == minRisk
-	}
-	for _, mode := range slices.Sorted(maps.Keys(safest)) {
-		if !safest[mode] {
-			r.skipped = append(r.skipped, Gap{
-				Kind: gapMode, Mode: mode, Name: mode, Why: "its guarantee is weaker; --mode selects it",
-			})
-		}
-	}
-	r.Configurations = slices.DeleteFunc(r.Configurations, func(c *Configuration) bool { return !safest[c.Mode] })
 }
 
 func (h *hunter) logConfigurations() error {

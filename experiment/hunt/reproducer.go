@@ -100,5 +100,5 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	}
 	g.Original, g.Reproducer, g.NotShrunk = original, p, ""
 	g.Title, g.Resembles = f.title(), h.known.resemblances(smaller, f) // they describe the reported run
-	return os.RemoveAll(smaller.Summary.Run)
+	return nil
 }

@@ -1,5 +1,5 @@
 // The result of a hunt, and its verdict. A hunt makes search runs, which look for failures with
-// random settings and faults, and investigation runs, which repeat and shrink those failures.
+// decisive or random faults, and investigation runs, which repeat and shrink those failures.
 
 package hunt
 
@@ -36,6 +36,7 @@ type Result struct {
 	RerunsOnly  bool               `json:"reruns_only,omitempty"`
 
 	Runs           Counts               `json:"runs"`
+	List           List                 `json:"list"`
 	Groups         []*Group             `json:"groups"`
 	Problems       []*Problem           `json:"problems"`
 	Configurations []*Configuration     `json:"configurations"`
@@ -117,8 +118,11 @@ type Configuration struct {
 	Recommended     map[string]string `json:"recommended,omitempty"`
 	RecommendedRuns int               `json:"recommended_runs,omitempty"`
 
-	spec experiment.Spec
-	risk int // total severity of the possible losses; lower is safer
+	// FailsWithoutFaults means that its control run failed, so the hunt injects no faults.
+	FailsWithoutFaults bool `json:"fails_without_faults,omitempty"`
+
+	spec     experiment.Spec
+	listSpec experiment.Spec // for the list of decisive episodes; it has no Nemesis yet
 }
 
 // Group is a failure group: the forbidden incidents that share a symptom. Its ID is also the name
@@ -148,6 +152,8 @@ type Group struct {
 	Reproducer *Reproducer `json:"reproducer"`
 	Original   *Reproducer `json:"original,omitempty"`
 	NotShrunk  string      `json:"not_shrunk,omitempty"` // why Original is nil
+	// WithoutFaults means that a control run had the failure.
+	WithoutFaults bool `json:"without_faults,omitempty"`
 	// Overloaded reports that the machine had no idle CPU during most of the first run.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// Search is the command that repeats the first search run from its seed. Only a simulation has
@@ -191,13 +197,14 @@ type Record struct {
 	Group    string   `json:"group,omitempty"`  // the first of Groups
 	Groups   []string `json:"groups,omitempty"` // unaccepted ones first
 	WallMS   int64    `json:"wall_ms"`
+	Nemesis  []string `json:"nemesis"` // swarm, or its variants in a run of the list
 }
 
 func newResult(o *Options) *Result {
 	return &Result{
 		Out: o.Out, Seed: o.Spec.Seed, Env: o.Spec.Env, Target: o.Spec.Target, BudgetMS: o.Budget.Milliseconds(),
 		Groups: []*Group{}, Problems: []*Problem{}, Configurations: []*Configuration{}, NeverReached: []Gap{},
-		ExemptionRuns: make(map[string]ExemptionRun), RerunsOnly: o.Past.RerunsOnly,
+		ExemptionRuns: make(map[string]ExemptionRun), RerunsOnly: o.Past.RerunsOnly, List: List{Entries: []*ListEntry{}},
 	}
 }
 

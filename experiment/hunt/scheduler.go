@@ -61,6 +61,7 @@ type slotUsage struct {
 type scheduler struct {
 	mu               sync.Mutex // guards all fields
 	limit            int
+	backoffLimit     int // replaces a higher limit after a starved run; 0: there was none
 	waiting, running []*slotRequest
 	firstReruns      int // announced and not yet over
 	used             slotUsage
@@ -124,7 +125,7 @@ func (s *scheduler) dispatch() {
 	ready := slices.DeleteFunc(slices.Clone(s.waiting), func(req *slotRequest) bool {
 		return s.firstReruns > 0 && req.account != nil && req.account.priority != priorityFirstRerun
 	})
-	for len(s.running) < s.limit && len(ready) > 0 {
+	for len(s.running) < min(s.limit, cmp.Or(s.backoffLimit, s.limit)) && len(ready) > 0 {
 		req := slices.MinFunc(ready, func(a, b *slotRequest) int {
 			classA, orderA := rank(a)
 			classB, orderB := rank(b)
@@ -142,6 +143,19 @@ func (s *scheduler) dispatch() {
 func (s *scheduler) announceFirstRerun() (_ *timeAccount, done func()) {
 	s.update(func() { s.firstReruns++ })
 	return &timeAccount{priority: priorityFirstRerun}, func() { s.update(func() { s.firstReruns-- }) }
+}
+
+// adaptTo halves the number of concurrent runs after one that starved, and raises it by one after any other
+// that ran at that limit. The run still holds its slot.
+func (s *scheduler) adaptTo(starved bool) {
+	s.update(func() {
+		switch {
+		case starved:
+			s.backoffLimit = max(1, min(len(s.running)/2, cmp.Or(s.backoffLimit, s.limit)))
+		case len(s.running) == s.backoffLimit:
+			s.backoffLimit++
+		}
+	})
 }
 
 func (s *scheduler) setLimit(limit int)                     { s.update(func() { s.limit = limit }) }

@@ -1,4 +1,4 @@
-// Executes the search runs, which have random settings and faults, and records their results.
+// Executes the search runs with random settings and faults, and records the results of all search runs.
 // Failing runs with the same symptom form a group. Runs that reach no verdict for the same reason
 // form a problem.
 
@@ -54,13 +54,20 @@ func shardSeed(first uint64, shard series.Shard, i int) uint64 {
 	return first + (uint64(shard.Index)+n-first%n)%n + uint64(i)*n
 }
 
+// nextSeed returns the seed of the next search run. The caller holds the lock.
+func (h *hunter) nextSeed() uint64 { return shardSeed(h.Spec.Seed, h.Shard, h.startedRuns) }
+
 // nextSearchRun returns the next search run. The configuration is nil if the search is over.
 func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := h.result
-	c := r.Configurations[(h.startedRuns+max(h.Shard.Index-1, 0))%len(r.Configurations)]
-	expected := h.searchTime / time.Duration(max(r.Runs.Total, 1))
+	usable := slices.DeleteFunc(slices.Clone(r.Configurations), func(c *Configuration) bool { return c.FailsWithoutFaults })
+	if len(usable) == 0 {
+		return nil, experiment.Spec{}
+	}
+	c := usable[(h.startedRuns+max(h.Shard.Index-1, 0))%len(usable)]
+	expected := h.randomTime / time.Duration(max(h.randomRuns, 1))
 	if !h.virtual {
 		expected = max(expected, c.spec.Time)
 	}
@@ -68,7 +75,7 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 		return nil, experiment.Spec{}
 	}
 	spec := c.spec
-	spec.Seed, spec.Reached = shardSeed(h.Spec.Seed, h.Shard, h.startedRuns), r.reachedCombinations(c.Mode)
+	spec.Seed, spec.Reached = h.nextSeed(), r.reachedCombinations(c.Mode)
 	h.startedRuns++
 	return c, h.varyDurability(c, spec)
 }
@@ -81,7 +88,13 @@ func (h *hunter) searchOnce(ctx context.Context) bool {
 	}
 	run := h.runExperiment(ctx, kindSearch, spec, h.Hooks)
 	run.config = c
-	h.update(func() error { return errors.Join(h.recordRun(ctx, run), os.RemoveAll(run.Summary.Run)) })
+	h.update(func() error {
+		if !wasCanceled(ctx, &run.Summary) {
+			h.randomRuns++
+			h.randomTime += run.duration
+		}
+		return errors.Join(h.recordRun(ctx, run), os.RemoveAll(run.Summary.Run))
+	})
 	return true
 }
 
@@ -94,7 +107,6 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 		run.config.Runs.Cancelled++
 		return nil
 	}
-	h.searchTime += run.duration
 	r.Runs.add(s)
 	run.config.Runs.add(s)
 	run.config.Coverage.add(s, h.virtual)
@@ -140,6 +152,7 @@ func wasCanceled(ctx context.Context, s *judge.Summary) bool {
 func (h *hunter) appendRecord(run *completedRun, groups []string) error {
 	s := &run.Summary
 	record := Record{Mode: run.config.Mode, Workload: run.config.Workload, Groups: groups, WallMS: run.duration.Milliseconds()}
+	record.Nemesis = run.spec.Nemesis
 	if len(groups) > 0 {
 		record.Group = groups[0]
 	}

@@ -56,6 +56,10 @@ func (r *Result) status(g *Group) string {
 	return "new"
 }
 
+func (r *Result) groupByID(id string) *Group {
+	return r.Groups[slices.IndexFunc(r.Groups, func(g *Group) bool { return g.ID == id })]
+}
+
 func (g *Group) describeRuns() string {
 	var parts []string
 	if g.Count > 0 {
@@ -128,6 +132,9 @@ func (r *Result) headline() string {
 	}
 	if n := r.Runs.inconclusive() + r.Runs.Error; n > 0 {
 		s += fmt.Sprintf("; %d had no verdict", n)
+	}
+	if n := r.List.count(statusNotRun) + r.List.count(statusNoVerdict); n > 0 && r.Exit != judge.ExitInvalid {
+		s += "; " + text.CountOf(n, "entry of the decisive list is", "entries of the decisive list are") + " untested"
 	}
 	return s
 }
@@ -204,6 +211,9 @@ func (r *Result) Text() string {
 	for _, use := range r.Exemptions {
 		linef("exemption %s", describeExemption(use))
 	}
+	if len(r.List.Entries) > 0 {
+		linef("decisive episodes: %s", r.List)
+	}
 	if r.Runs.Total > 0 {
 		linef("%s", r.Runs.Linearizability())
 	}
@@ -246,6 +256,7 @@ var indexTemplate string
 func writeIndex(file string, r *Result) error {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
+		"list": r.List.table, "group": r.groupByID,
 		"pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "sizeNote": (*Group).sizeNote, "size": Occurrence.describeSize, "exemption": describeExemption,
 		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],

@@ -81,6 +81,11 @@ func (s Symptom) title() string {
 	return title
 }
 
+func (s Symptom) titleWithoutFaults() string {
+	s.After = ""
+	return s.title() + ", without any fault"
+}
+
 // twins returns s with each cause, or none, and then with each fault type.
 func (s Symptom) twins() (all []Symptom) {
 	for _, c := range append([]cause.Meaning{{}}, cause.Meanings()...) {

@@ -1,0 +1,234 @@
+// Runs the list of decisive episodes, and derives each entry's status from its run.
+
+package hunt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/nemesis"
+)
+
+// maxAttempts is how often an episode is started if it gets no verdict.
+const maxAttempts = 2
+
+// listRun is a search run with some entries of a task.
+type listRun struct {
+	task    *listTask
+	entries []*ListEntry
+	spec    experiment.Spec
+}
+
+// isListed reports whether the run belongs to the list.
+func (r *completedRun) isListed() bool {
+	return r.kind == kindSearch && !slices.Contains(r.spec.Nemesis, nemesis.Swarm)
+}
+
+// isControl reports whether the run was planned without faults: a control run, or its rerun.
+func (r *completedRun) isControl() bool {
+	plan := r.spec.Plan.Plan
+	return slices.Contains(r.spec.Nemesis, nemesis.SwarmControl) || plan != nil && len(plan.Strikes) == 0
+}
+
+// runList returns when no further entry fits into the budget, and all runs and their first reruns are over.
+func (h *hunter) runList(ctx context.Context) {
+	if len(h.list.tasks) == 0 {
+		return
+	}
+	ended, running := make(chan struct{}), 0
+	for {
+		release, ok := h.scheduler.acquire(ctx, nil)
+		var next *listRun
+		if ok {
+			h.update(func() error { next = h.nextListRun(); return nil })
+		}
+		if next != nil {
+			running++
+			go func() {
+				h.executeListRun(ctx, next, release)
+				ended <- struct{}{}
+			}()
+			continue
+		}
+		if ok {
+			release()
+		}
+		if running == 0 {
+			break
+		}
+		<-ended
+		running--
+	}
+	h.update(func() error {
+		h.updateList()
+		h.logf("decisive episodes: %s", h.result.List)
+		return nil
+	})
+}
+
+// nextListRun returns nil if no task can start a run now. The caller holds the lock.
+func (h *hunter) nextListRun() *listRun {
+	for _, t := range h.list.tasks {
+		isWaiting := slices.ContainsFunc(h.list.tasks, func(other *listTask) bool { return other.config == t.config && other.isBusy })
+		if isWaiting || h.result.countNewGroups() >= maxGroups {
+			continue
+		}
+		seed := h.nextSeed()
+		entries := h.applicable(t, seed, h.nextEntries(t))
+		if len(entries) > 0 {
+			t.isBusy = true
+			h.startedRuns++
+			return &listRun{task: t, entries: entries, spec: t.spec(seed, entries)}
+		}
+	}
+	return nil
+}
+
+// applicable finishes the entries that the settings of a seed rule out, and returns the others.
+func (h *hunter) applicable(t *listTask, seed uint64, entries []*ListEntry) []*ListEntry {
+	if len(entries) == 0 || entries[0].isControl() {
+		return entries
+	}
+	episodes, _ := h.catalog.DecisiveEpisodes(t.spec(seed, entries)) // the run reports an error
+	return slices.DeleteFunc(entries, func(entry *ListEntry) bool {
+		i := slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == entry.Episode && e.Omitted != "" })
+		if i >= 0 {
+			entry.finish(statusNotApplicable, episodes[i].Omitted)
+		}
+		return i >= 0
+	})
+}
+
+// executeListRun calls release when the run is over, and then waits for the first rerun of its new failures.
+func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()) {
+	run := h.runExperiment(ctx, kindSearch, lr.spec, h.Hooks)
+	run.config = lr.task.config
+	h.update(func() (err error) {
+		s := &run.Summary
+		hasFailed := s.Exit == judge.ExitInvalid || s.Exit == judge.ExitError
+		if hasFailed || !run.isControl() { // a pass without faults says too little to count as a run
+			err = h.recordRun(ctx, run)
+		}
+		h.list.longest = max(h.list.longest, run.duration)
+		if run.isControl() && !hasFailed {
+			h.list.overhead = run.duration
+		}
+		for _, e := range lr.entries {
+			e.Seed = s.Seed
+			e.record(run, wasCanceled(ctx, s))
+		}
+		if !run.isControl() {
+			h.logf("seed %d, %s mode, %s workload: %s", s.Seed, s.Mode, run.config.Workload, (&List{Entries: lr.entries}).describeCounts())
+		}
+		return errors.Join(err, os.RemoveAll(s.Run))
+	})
+	release()
+	if run.firstRerun != nil {
+		<-run.firstRerun
+	}
+	h.update(func() error {
+		lr.task.isBusy = false
+		if run.isControl() {
+			h.applyControl(ctx, run)
+		}
+		return nil
+	})
+}
+
+// applyControl stops the faults for a configuration that cannot start, or that fails without them: its further
+// runs would only show the same failure in other forms. A failure that its rerun lacks stops nothing.
+func (h *hunter) applyControl(ctx context.Context, run *completedRun) {
+	c, why := run.config, ""
+	isConfirmed := func(a *assignment) bool {
+		p := a.group.Reproducer
+		return !a.group.Accepted && (p.Recurred > 0 || p.Reruns == 0)
+	}
+	switch {
+	case slices.ContainsFunc(run.assignments, isConfirmed):
+		c.FailsWithoutFaults, why = true, "the control run failed"
+		for _, other := range h.result.Configurations {
+			isRelated := other.Mode == c.Mode || other.Workload == c.Workload
+			if isRelated && !h.hasTask(func(listed *Configuration) bool { return listed == other }) {
+				h.addControl(other)
+			}
+		}
+	case run.Summary.Exit == judge.ExitError && !wasCanceled(ctx, &run.Summary):
+		why = "the control run had an error"
+	default:
+		return
+	}
+	for _, t := range h.list.tasks {
+		for _, e := range t.pending() {
+			if t.config == c {
+				e.finish(statusNotRun, why)
+			}
+		}
+	}
+}
+
+// record sets the status of an entry from its run. It stays pending if another attempt may decide it.
+func (e *ListEntry) record(run *completedRun, isCanceled bool) {
+	s := &run.Summary
+	e.Groups = e.groupsIn(run)
+	took, hasStarted := e.episodeIn(run)
+	hasPassed := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted
+	othersFailed := s.Exit == judge.ExitInvalid && !run.isStarved && !mayHideViolations(run.Result) && !lacksEvidence(run.Result)
+	switch {
+	case len(e.Groups) > 0:
+		e.finish(statusFailed, "")
+	case isCanceled:
+		e.Status, e.Why = statusNotRun, "the hunt ended during its run"
+	case took.TookPlace && s.Exit == judge.ExitPermitted:
+		e.finish(statusPassed, "its run had anomalies that the configuration allows")
+	case took.TookPlace && (hasPassed || othersFailed):
+		e.finish(statusPassed, "")
+	case !hasStarted && len(run.Recorded().Events.Struck()) > 0: // an earlier episode has ended the run
+		e.Status, e.Why = statusNotRun, took.Reason
+	default:
+		e.attempts++
+		e.Status, e.Why = statusNoVerdict, cmp.Or(took.Reason, shorten(series.Reason(s), 300))
+		e.isDone = e.attempts >= maxAttempts || e.isControl()
+	}
+}
+
+// lacksEvidence reports whether a run could not be read back, as after a stall. A loss in an earlier episode
+// would then be unnoticed.
+func lacksEvidence(res *experiment.Result) bool {
+	return slices.Contains(res.Gaps(), judge.ReasonMissingEvidence)
+}
+
+// episodeIn returns the record of an entry's episode, and whether any of its faults was injected.
+func (e *ListEntry) episodeIn(run *completedRun) (took judge.EpisodeRecord, hasStarted bool) {
+	if e.isControl() || run.Recorded() == nil {
+		return judge.EpisodeRecord{TookPlace: e.isControl()}, true
+	}
+	for _, record := range run.Summary.Episodes {
+		if record.Scenario == e.Episode {
+			took = record
+		}
+	}
+	for _, s := range run.Recorded().Events.Struck() {
+		hasStarted = hasStarted || s.Scenario == e.Episode
+	}
+	return took, hasStarted
+}
+
+// groupsIn returns the groups of the failures that an entry may have caused. A failure that precedes all faults
+// counts for every entry of its run.
+func (e *ListEntry) groupsIn(run *completedRun) (ids []string) {
+	for _, a := range run.assignments {
+		if slices.ContainsFunc(a.members, func(f *failure) bool {
+			episodes := precedingEpisodes(run.Result, f)
+			return len(episodes) == 0 || slices.Contains(episodes, e.Episode)
+		}) {
+			ids = append(ids, a.group.ID)
+		}
+	}
+	return ids
+}
