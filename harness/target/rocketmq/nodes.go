@@ -79,7 +79,12 @@ func (l launchConfig) files(home string) map[string][]byte {
 }
 
 func (s *system) process(n harness.NodeID) (target.Process, error) {
-	p, err := server.JVM(s.config.ForNode(n).Program, heapMB)
+	jars := s.config.ForNode(n).Program
+	p, err := server.JVM(jars, heapMB)
+	// Without a usable cache, the broker unpacks the library itself.
+	if dirs, _ := unpackRocksDB(jars); len(dirs) > 0 {
+		p.Args = append(p.Args, "-Djava.library.path="+strings.Join(dirs, string(filepath.ListSeparator)))
+	}
 	l := s.prepareLaunch(n, ".")
 	p.Args, p.Files, p.Log = append(p.Args, l.args(".")...), l.files("."), isCommitLogFile
 	return p, err
