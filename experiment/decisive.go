@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -82,6 +83,20 @@ func (f *forecast) coversDecisive(steps []harness.Strike, andDivergence bool) bo
 	})
 }
 
+// chooseSafestOptions sets the durability options that the user has left open. The stronger the guarantee,
+// the more episodes it covers.
+func (r *randomizer) chooseSafestOptions() {
+	safest, _, err := r.catalog.Safest(r.spec)
+	if err != nil {
+		return // the run reports it
+	}
+	for _, name := range slices.Sorted(maps.Keys(safest.Options)) {
+		if _, isGiven := r.options[name]; !isGiven {
+			r.options[name], r.randomized = safest.Options[name], append(r.randomized, name)
+		}
+	}
+}
+
 // chooseDecisiveLoad sets the load that the user has left open.
 func (r *randomizer) chooseDecisiveLoad() {
 	s := &r.spec
@@ -100,20 +115,23 @@ func (r *randomizer) chooseDecisiveLoad() {
 // dropWeakeningOptions removes the wanted options that add an exemption, or let retention remove the evidence.
 // It tries them together, because some take effect only with another.
 func (r *randomizer) dropWeakeningOptions(wanted map[string]string) {
-	before, kept := r.weaknesses(nil), make(map[string]string)
-	isNew := func(weakness string) bool { return !slices.Contains(before, weakness) }
+	kept := make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		alone := map[string]string{name: wanted[name]}
 		kept[name] = wanted[name]
-		if slices.ContainsFunc(slices.Concat(r.weaknesses(alone), r.weaknesses(kept)), isNew) {
+		if r.weakens(map[string]string{name: wanted[name]}) || r.weakens(kept) {
 			delete(kept, name)
 			delete(wanted, name)
 		}
 	}
 }
 
-// weaknesses returns what the configuration, with the extra options, allows after the mildest fault. An invalid
-// configuration has none.
+func (r *randomizer) weakens(extra map[string]string) bool {
+	before := r.weaknesses(nil)
+	return slices.ContainsFunc(r.weaknesses(extra), func(weakness string) bool { return !slices.Contains(before, weakness) })
+}
+
+// weaknesses returns what the configuration, with the extra options, allows after the mildest failover. An
+// invalid configuration has none.
 func (r *randomizer) weaknesses(extra map[string]string) (all []string) {
 	config, err := r.config(extra)
 	if err != nil {
@@ -123,9 +141,12 @@ func (r *randomizer) weaknesses(extra map[string]string) (all []string) {
 	if err != nil {
 		return nil
 	}
-	exemptions, terms := guarantee.After(mildestFault())
+	failover := mildestFault()
+	failover.Operated = true
+	failover.Promotions = []contract.Promotion{{Leader: string(target.NodeName(2)), Epoch: 2, Safe: true, Moved: true, From: 1, Done: 2}}
+	exemptions, terms := guarantee.After(failover)
 	for _, p := range exemptions.List() {
-		all = append(all, string(p.Class))
+		all = append(all, fmt.Sprint(p.Class, p.UpTo, p.Reason))
 	}
 	if terms.Removes {
 		all = append(all, "retention")

@@ -41,6 +41,9 @@ func (p *resolvedSpec) randomizeSettings() (err error) {
 		catalog: p.catalog, spec: p.Spec, env: p.env, target: p.target, workload: p.workloadDef,
 		mode: p.catalog.ModeOf(&p.Spec), options: maps.Collect(maps.All(p.Options)),
 	}
+	if p.isDecisive() {
+		r.chooseSafestOptions()
+	}
 	if !r.choosePreset() {
 		r.chooseNodeCount()
 	}
@@ -111,7 +114,8 @@ func (r *randomizer) tryPreset(s target.Setup) bool {
 			return false
 		}
 	}
-	if pinned && trial.spec.Nodes != r.spec.Nodes || trial.validate(nil) != nil {
+	changesSize := pinned && trial.spec.Nodes != r.spec.Nodes
+	if changesSize || trial.validate(nil) != nil || r.spec.isDecisive() && r.weakens(s.Options) {
 		return false
 	}
 	*r = trial
@@ -209,6 +213,7 @@ func (r *randomizer) chooseOptions() {
 	}
 	if r.spec.isDecisive() {
 		delete(wanted, "trims") // deleted records can no longer be checked
+		delete(wanted, optDisk) // on a strict POSIX disk, one unsynced directory would fail every episode
 	}
 	r.dropUnsupported(wanted)
 	r.addCompatibleOptions(wanted)

@@ -58,7 +58,7 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "The followers leave one by one, the leader crashes, and the most outdated follower returns first.",
 		},
 		{
-			name: "forced-promotion", write: (*episodeDraft).forcePromotion, isFinal: true,
+			name: "forced-promotion", write: (*episodeDraft).forcePromotion,
 			why: "The leader crashes, and a follower is promoted without it.",
 		},
 	}

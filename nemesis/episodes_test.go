@@ -1,6 +1,7 @@
 package nemesis_test
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -37,6 +38,7 @@ type episodeRun struct {
 	scans         []float64
 	reassignments []float64
 	loadEnd       float64
+	writeChanges  []float64 // when writes were suspended and resumed
 	plan          harness.Plan
 	events        *histories.Events
 }
@@ -111,6 +113,10 @@ func (r *episodeRun) run(t *testing.T, steps ...string) {
 		require.NoError(t, n.Run(t.Context(), harness.Stage{
 			Cluster: r, Start: r.start, Record: rec.Record, Logger: slog.New(slog.DiscardHandler),
 			EndLoad: func() { r.loadEnd = r.now() },
+			SuspendWrites: func() func() {
+				r.recordTime(&r.writeChanges)
+				return func() { r.recordTime(&r.writeChanges) }
+			},
 			Scan: func(ctx context.Context) error {
 				r.recordTime(&r.scans)
 				harness.Sleep(ctx, r.scanTime)
@@ -211,6 +217,37 @@ func TestHealAndSwapWaitForState(t *testing.T) {
 	require.Equal(t, []string{"the heal of step 2 (kill): the state caught-up was not observed (waited 3s)"}, never.outcomes())
 }
 
+func TestOptionalWaitDoesNotEndTheEpisode(t *testing.T) {
+	steps := []string{
+		`episode: 1, fault: pause, nodes: n1, at: 0s, for: 1s, heal_when: new-leader of 1 1s within 3s optional`,
+		`episode: 1, fault: kill, nodes: n2, at: 2s, for: 1s`,
+	}
+	observed := episodeRun{script: map[int]string{2: "n2/n2 n3/n1"}}
+	observed.run(t, steps...)
+	require.Equal(t, []string{"pause n1 0s-3s", "kill n2 4s-5s"}, observed.timeline())
+
+	var never episodeRun
+	never.run(t, steps...)
+	require.Equal(t, []string{"pause n1 0s-4s", "kill n2 5s-6s"}, never.timeline())
+	require.Equal(t, []string{""}, never.outcomes())
+
+	reread, err := builtinSet(t).ReadPlan(bytes.NewReader(planfile.Marshal(never.plan)), time.Minute)
+	require.NoError(t, err)
+	require.Equal(t, never.plan.Strikes, reread.Strikes)
+}
+
+func TestReadsComeFirstAfterAHeal(t *testing.T) {
+	r := episodeRun{script: map[int]string{1: "n1/n1/n2 n3", 9: "n1/n1 n2 n3/"}}
+	r.run(t, `episode: 1, fault: "kill:all", at: 1s, for: 1s, reads_first: 2s`)
+	require.Equal(t, []string{"kill n1,n2,n3 1s-6s"}, r.timeline(), "the writes in flight time out first")
+	require.Equal(t, []float64{1, 11}, r.writeChanges)
+	require.Contains(t, string(planfile.Marshal(r.plan)), "reads_first: 2s")
+
+	var abandoned episodeRun
+	abandoned.run(t, `episode: 1, fault: kill, nodes: n3, at: 1s, for: 1s, heal_when: new-leader of 1 within 1s, reads_first: 2s`)
+	require.Equal(t, []float64{1, 3}, abandoned.writeChanges)
+}
+
 func TestRareLogLineSelectsItsNode(t *testing.T) {
 	r := episodeRun{log: map[int]string{1: "flushed 10 bytes", 4: "flushed 99 bytes", 6: "installing snapshot 7"}}
 	r.run(t, `episode: 1, fault: slow, nodes: n1, at: 2s, for: 2s`, `episode: 1, fault: kill, at: 3s, when: rare-log, for: 1s`)
@@ -253,6 +290,7 @@ func TestBadEpisodesAreRejected(t *testing.T) {
 		"episode: 1, when: led n1":          `unknown state "led"`,
 		"episode: 1, when: new-leeder of 1": "new-leader",
 		"episode: 1, when: leader 3":        "want STATE",
+		"episode: 1, reads_first: 1h":       "want at most",
 		"episode: 1, until: leader":         "heal_when",
 		"episode: 1, when: reassigned of 1": "the id of a reassign step",
 		"episode: 1, swap_when: leader":     "needs reassign/swap",

@@ -5,8 +5,13 @@ import (
 	"os"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness/fakecluster"
 )
 
 func TestConcurrencyFollowsTheCostOfARun(t *testing.T) {
@@ -19,6 +24,7 @@ func TestConcurrencyFollowsTheCostOfARun(t *testing.T) {
 		"light servers": {0.25, 0.25, 0, 20 * gib, 6},
 		"JVMs":          {1.9, 0.5, 0, 20 * gib, 1},
 		"busy machine":  {0.25, 0.25, 1, 20 * gib, 3},
+		"saturated":     {0.25, 0.25, 1.95, 20 * gib, 1},
 		"little memory": {0.1, 0.1, 0, 3 * gib, 2},
 	} {
 		machine, runs, peak := capacityEstimator{cores: 2}, 1, 1
@@ -48,4 +54,55 @@ func TestCountersCoverOnlyDescendants(t *testing.T) {
 	resident := int64(3 * os.Getpagesize())
 	require.Equal(t, loadSample{ownCores: 0.3, idleCores: 0.5, residentBytes: resident, availableBytes: 1000000 - resident}, readCounters(root, 10).loadSince(&procCounters{}, false))
 	require.Nil(t, readCounters(fstest.MapFS{}, 10))
+}
+
+func TestStarvedRunHalvesTheConcurrency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, releases := newScheduler(8), make(chan func(), 100)
+		for range cap(releases) {
+			go func() {
+				if release, ok := s.acquire(t.Context(), nil); ok {
+					releases <- release
+				}
+			}()
+		}
+		endRuns := func(n int, starved bool) int {
+			for range n {
+				synctest.Wait()
+				s.adaptTo(starved)
+				(<-releases)()
+			}
+			synctest.Wait()
+			return s.usage().running
+		}
+		require.Equal(t, 8, endRuns(3, false))
+		require.Equal(t, 1, endRuns(8, true))
+		require.Equal(t, 2, endRuns(1, false))
+	})
+}
+
+func TestStarvedRunIsNoPass(t *testing.T) {
+	for _, c := range []struct {
+		latency             time.Duration
+		overloaded, starved bool
+	}{{time.Second, true, true}, {time.Second, false, false}, {time.Millisecond, true, false}} {
+		s := &fakeSystem{options: func(int64) fakecluster.Options { return fakecluster.Options{Latency: c.latency} }}
+		synctest.Test(t, func(t *testing.T) {
+			h := &hunter{Options: testOptions(t), catalog: s.catalog(), scheduler: newScheduler(1)}
+			require.NoError(t, h.prepare(t.Context()))
+			spec := h.result.Configurations[0].spec
+			spec.Nemesis = nil
+			run := h.runExperiment(t.Context(), kindSearch, spec, h.Hooks)
+			require.Equal(t, judge.ExitValid, run.Summary.Exit, run.Summary.Unknown)
+			run.overloaded = c.overloaded
+			run.markIfStarved()
+			require.Equal(t, c.starved, run.Summary.Exit == judge.ExitUnknown, c)
+			if c.starved {
+				run.config = h.result.Configurations[0]
+				require.NoError(t, h.recordRun(t.Context(), run))
+				require.Equal(t, Counts{Total: 1, Unknown: 1, Linearizable: 1}, h.result.Runs)
+				require.Contains(t, h.result.Problems[0].Why, "no CPU was idle")
+			}
+		})
+	}
 }

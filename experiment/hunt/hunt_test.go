@@ -54,7 +54,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	c.faulty = number <= s.faulty
 	if s.options != nil {
 		o := s.options(number)
-		o.Latency = time.Millisecond
+		o.Latency = max(o.Latency, time.Millisecond)
 		c.Cluster = fakecluster.New(o, cfg.Config.Nodes)
 	}
 	s.running.Add(1)
@@ -142,6 +142,7 @@ func TestFailureIsShrunkReportedAndAccepted(t *testing.T) {
 func TestFailureThatNeverRecursIsReported(t *testing.T) {
 	o := testOptions(t)
 	o.Budget = 3 * time.Minute
+	o.Seeds = 1000
 	r := (&fakeSystem{faulty: 1}).runHunt(t, o, time.Hour)
 	require.Equal(t, judge.ExitInvalid, r.Exit, r.Text())
 	require.Contains(t, readFile(t, o.Out, r.Groups[0].Report), "recurred in 0 of ")

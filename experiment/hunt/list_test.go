@@ -1,0 +1,150 @@
+package hunt
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/nemesis"
+)
+
+func statuses(r *Result) map[string]string {
+	all := make(map[string]string)
+	for _, e := range r.List.Entries {
+		if e.Status != statusNotApplicable {
+			all[e.Mode+" "+e.Episode] = e.Status
+		}
+	}
+	return all
+}
+
+func readRecords(t *testing.T, r *Result) (all []Record) {
+	for line := range strings.Lines(readFile(t, r.Out, runsFile)) {
+		var record Record
+		require.NoError(t, json.Unmarshal([]byte(line), &record))
+		all = append(all, record)
+	}
+	return all
+}
+
+func TestListRunsInEveryModeBeforeTheSearch(t *testing.T) {
+	o := testOptions(t)
+	o.Modes, o.Budget = nil, 2*time.Minute
+	r := new(fakeSystem).runHunt(t, o, time.Hour)
+	require.True(t, r.List.Finished)
+	for _, mode := range []string{"master-slave", "dledger", "isr"} {
+		require.Equal(t, statusPassed, statuses(r)[mode+" control"])
+		require.Equal(t, statusPassed, statuses(r)[mode+" crash-all"])
+	}
+	records := readRecords(t, r)
+	firstRandom := slices.IndexFunc(records, func(record Record) bool { return slices.Contains(record.Nemesis, nemesis.Swarm) })
+	require.Equal(t, 3, firstRandom, "one cluster serves all episodes of a mode")
+	require.Contains(t, readFile(t, o.Out, indexFile), `<span data-status="passed">passed</span>`)
+}
+
+func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
+	o := testOptions(t)
+	o.Modes, o.Budget = nil, 2*time.Minute
+	r := (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour)
+	require.False(t, r.List.Finished)
+	require.Equal(t, statusNotRun, statuses(r)["isr crash-all"])
+	require.Zero(t, r.List.count(statusNoVerdict), "no episode is cut off")
+	require.Regexp(t, `about --budget \d+m would finish the list(?s:.*)of the decisive list are untested`, r.Text())
+
+	short := o.Budget
+	o.Out, o.Budget = t.TempDir(), time.Duration(r.List.NeededBudgetMS)*time.Millisecond
+	require.True(t, (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour).List.Finished)
+
+	o.Out, o.Budget, o.ExtendForList = t.TempDir(), short, true
+	synctest.Test(t, func(t *testing.T) {
+		r, err := Run(t.Context(), (&fakeSystem{startDelay: 10 * time.Second}).catalog(), o)
+		require.NoError(t, err)
+		require.True(t, r.List.Finished)
+		require.Greater(t, r.Runs.Total, 3, "random runs follow")
+		require.LessOrEqual(t, r.WallMS, r.List.WallMS+short.Milliseconds()/2)
+	})
+}
+
+func TestFailureWithoutFaultsIsOneReport(t *testing.T) {
+	o := testOptions(t)
+	o.Budget = time.Hour
+	r := (&fakeSystem{options: func(int64) fakecluster.Options { return withBugs(3, true) }}).runHunt(t, o, time.Hour)
+	require.Equal(t, judge.ExitInvalid, r.Exit)
+	require.Len(t, r.Groups, 1, r.Text())
+	g := r.Groups[0]
+	require.True(t, g.WithoutFaults)
+	require.NotEmpty(t, g.Also, "it has several symptoms")
+	require.Contains(t, readFile(t, o.Out, g.Report), ", without any fault")
+	require.Equal(t, 1, r.Runs.Total)
+	require.Equal(t, statusFailed, statuses(r)["master-slave control"])
+	require.Equal(t, statusNotRun, statuses(r)["master-slave crash-all"])
+
+	o.Out, o.Accept, o.Budget = t.TempDir(), []string{g.ID}, 2*time.Minute
+	r = (&fakeSystem{options: func(int64) fakecluster.Options { return withBugs(3, true) }}).runHunt(t, o, time.Hour)
+	require.Equal(t, judge.ExitInvalid, r.Exit, "one ID does not accept the other symptoms")
+}
+
+func TestControlFailureThatDoesNotRecurStopsNothing(t *testing.T) {
+	r := (&fakeSystem{options: func(cluster int64) fakecluster.Options { return withBugs(0, cluster == 1) }}).runHunt(t, testOptions(t), time.Hour)
+	require.Equal(t, judge.ExitInvalid, r.Exit)
+	require.Equal(t, statusPassed, statuses(r)["master-slave crash-all"])
+}
+
+func TestControlAloneIsNoPass(t *testing.T) {
+	o := testOptions(t)
+	r := (&fakeSystem{options: func(int64) fakecluster.Options { return fakecluster.Options{Idle: true} }}).runHunt(t, o, 10*time.Second)
+	require.Equal(t, statusPassed, statuses(r)["master-slave control"])
+	require.Zero(t, r.Runs.Total)
+}
+
+func TestGroupGetsOneRerunUntilTheListIsDone(t *testing.T) {
+	o := testOptions(t)
+	o.Modes, o.Budget = nil, 8*time.Minute
+	var events []string
+	synctest.Test(t, func(t *testing.T) {
+		o.Log = func(line string) { events = append(events, line) }
+		r, err := Run(t.Context(), (&fakeSystem{faulty: 1000}).catalog(), o)
+		require.NoError(t, err)
+		require.True(t, r.List.Finished)
+		require.Equal(t, statusFailed, statuses(r)["isr crash-all"])
+		require.Contains(t, readFile(t, o.Out, indexFile), `<span data-status="failed">failed</span><br><a href=`)
+	})
+	done := slices.IndexFunc(events, func(line string) bool { return strings.HasPrefix(line, "decisive episodes") })
+	during, after := strings.Join(events[:done], "\n"), strings.Join(events[done:], "\n")
+	require.Regexp(t, `recurred`, during)
+	require.NotRegexp(t, `shrunk|of \d+ reruns`, during)
+	require.Regexp(t, `of \d+ reruns`, after)
+}
+
+func TestEpisodesAfterAStallRunOnANewCluster(t *testing.T) {
+	o := testOptions(t)
+	o.Budget = 10 * time.Minute
+	r := (&fakeSystem{options: func(cluster int64) fakecluster.Options {
+		stallsAt := time.Now().Add(2 * time.Second)
+		return fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
+			s.Up = s.Up && (cluster != 2 || time.Now().Before(stallsAt))
+			return s
+		}}
+	}}).runHunt(t, o, time.Hour)
+	require.Equal(t, 1, r.List.count(statusFailed), statuses(r))
+	require.Equal(t, statusPassed, statuses(r)["master-slave crash-all"])
+	require.True(t, r.List.Finished)
+}
+
+func TestSeedsSelectOnlyRandomRuns(t *testing.T) {
+	o := testOptions(t)
+	o.Seeds = 2
+	r := new(fakeSystem).runHunt(t, o, time.Hour)
+	records := readRecords(t, r)
+	require.Len(t, records, 2)
+	require.Equal(t, o.Spec.Seed, records[0].Seed)
+	require.Contains(t, readFile(t, o.Out, indexFile), "not run, because --seeds")
+}

@@ -1,0 +1,60 @@
+package systems_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/nemesis"
+	"github.com/assay-project/assay/systems"
+)
+
+func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
+	for _, c := range []struct {
+		target, mode string
+		nodes        int
+		set          map[string]string
+		omitted      string
+	}{
+		{target: "kafka", omitted: "forced-promotion"},
+		{target: "etcd", omitted: "forced-promotion"},
+		{target: "nats", omitted: "forced-promotion"},
+		{target: "rocketmq", mode: "dledger", omitted: "forced-promotion"},
+		{target: "rocketmq", mode: "controller", omitted: "forced-promotion"},
+		{target: "rocketmq", mode: "master-slave", omitted: "last-replica forced-promotion"},
+		{target: "rocketmq", mode: "master-slave", nodes: 2, omitted: "last-replica"},
+		{
+			target: "rocketmq", mode: "master-slave", set: map[string]string{"brokerRole": "ASYNC_MASTER", "inSyncReplicas": "1"},
+			omitted: "lone-follower last-replica forced-promotion",
+		},
+	} {
+		for seed := range uint64(3) {
+			spec := experiment.Spec{
+				Target: c.target, Mode: c.mode, Nodes: c.nodes, Options: c.set, Env: "linux", Seed: seed + 1,
+				Nemesis: []string{nemesis.SwarmDecisive},
+			}
+			episodes, err := systems.Catalog().DecisiveEpisodes(spec)
+			require.NoError(t, err, c)
+			var omitted, reasons []string
+			for _, e := range slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted == "" }) {
+				omitted, reasons = append(omitted, e.Name), append(reasons, e.Omitted)
+			}
+			require.Equal(t, c.omitted, strings.Join(omitted, " "), "%+v: %q", c, reasons)
+		}
+	}
+}
+
+func TestBadDecisiveSelectionIsRejected(t *testing.T) {
+	for selection, want := range map[string]string{
+		"swarm/lone-folower":     "swarm/lone-follower",
+		"swarm/crash-all,kill":   "cannot be combined",
+		"swarm,swarm/crash-all":  "cannot be combined",
+		"swarm/forced-promotion": "needs a manual failover",
+	} {
+		spec := experiment.Spec{Mode: "dledger", Seed: 1, Nemesis: strings.Split(selection, ",")}
+		require.ErrorContains(t, systems.Catalog().Validate(spec), want)
+	}
+}
