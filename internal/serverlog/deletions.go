@@ -19,7 +19,7 @@ func (logs Logs) Deletions(node string, partitionsByName map[string][]int32) map
 		if !line.Timed || !hasWarningLevel(line.Text) || !deletionPattern.MatchString(line.Text) || negationPattern.MatchString(line.Text) {
 			continue
 		}
-		for word := range words(line.Text) {
+		for word := range names(line.Text) {
 			for _, part := range partitionsByName[word] {
 				found[part] = append(found[part], line)
 			}

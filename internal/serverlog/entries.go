@@ -1,7 +1,6 @@
 package serverlog
 
 import (
-	"fmt"
 	"iter"
 	"strings"
 
@@ -9,7 +8,7 @@ import (
 )
 
 const (
-	maxContinuation = 200  // lines that an Entry keeps after its first
+	maxContinuation = 200  // lines of an Entry after its first; further ones begin the next
 	maxEntryLine    = 2000 // bytes of each line in Entry.Full
 	maxQuotedLines  = 8    // continuation lines in Entry.Quote
 	maxQuotedFrames = 3    // consecutive indented lines in Entry.Quote
@@ -20,34 +19,50 @@ const (
 type Entry struct {
 	Line
 	Continuation []string // without blank lines
-	Omitted      int      // continuation lines beyond maxContinuation
 }
 
-// Entries groups lines into entries. An entry begins with a timestamp or with a crash message.
+// Entries groups lines into entries. Every line that is not blank is in one.
 func Entries(lines iter.Seq[Line]) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		var e Entry
+		var isMultiline bool
 		for line := range lines {
-			switch {
-			case strings.TrimSpace(line.Text) == "":
-			case e.Text == "":
-				e.Line = line
-			case line.Timed || isCrashMessage(line.Text):
-				if !yield(e) {
-					return
-				}
-				e = Entry{Line: line}
-			case len(e.Continuation) < maxContinuation:
-				e.Continuation = append(e.Continuation, line.Text)
-			default:
-				e.Omitted++
+			if isBlank(line.Text) {
+				continue
 			}
+			begins := e.Text == "" || line.Timed || beginsEntry(line.Text, isMultiline)
+			if !begins && len(e.Continuation) < maxContinuation {
+				e.Continuation = append(e.Continuation, line.Text)
+				continue
+			}
+			if e.Text != "" && !yield(e) {
+				return
+			}
+			if begins {
+				isMultiline = line.Timed || isCrashMessage(line.Text)
+			}
+			e = Entry{Line: line}
 		}
 		if e.Text != "" {
 			yield(e)
 		}
 	}
 }
+
+// beginsEntry reports whether a line without a timestamp begins an entry. afterMultiline says that any
+// text may continue the previous entry, because that began with a timestamp or a crash message.
+func beginsEntry(line string, afterMultiline bool) bool {
+	if isTrace(line) {
+		return false
+	}
+	_, isRecord := parseRecord(line)
+	return !afterMultiline || isRecord || isCrashMessage(line)
+}
+
+// isTrace reports whether a line looks like a part of a stack trace.
+func isTrace(line string) bool { return isIndented(line) || strings.HasPrefix(line, "Caused by: ") }
+
+func isBlank(line string) bool { return strings.TrimSpace(line) == "" }
 
 // isCrashMessage recognizes a runtime's messages that have no timestamp, such as "panic: ...".
 func isCrashMessage(line string) bool {
@@ -64,7 +79,7 @@ func isIndented(line string) bool {
 
 // IsWarning reports whether the entry looks like a warning, an error or a crash.
 func (e Entry) IsWarning() bool {
-	return hasWarningLevel(e.Text) || !e.Timed && isCrashMessage(e.Text)
+	return hasWarningLevel(e.Text) || isCrashMessage(e.Text)
 }
 
 // Quote returns the entry, shortened for a report. Of a stack trace it keeps the exceptions, and the
@@ -100,27 +115,8 @@ func (e Entry) Full() string {
 
 // join joins some lines of the entry, and counts the others.
 func (e Entry) join(lines []string) string {
-	if omitted := 1 + len(e.Continuation) + e.Omitted - len(lines); omitted > 0 {
+	if omitted := 1 + len(e.Continuation) - len(lines); omitted > 0 {
 		lines = append(lines, "... "+text.Count(omitted, "more line"))
 	}
 	return strings.Join(lines, "\n")
-}
-
-// Names yields the words of the entry that may be names from PartitionNames.
-func (e Entry) Names(yield func(string) bool) {
-	if record, _ := parseRecord(e.Text); record.get("topic") != "" && record.get("partition") != "" {
-		yield(record.get("topic") + "-" + record.get("partition"))
-		return
-	}
-	for word := range words(e.Text + " " + strings.Join(e.Continuation, " ")) {
-		if !yield(word) {
-			return
-		}
-	}
-}
-
-// PartitionNames returns the names under which assay's clients create a partition: TOPIC-INDEX in a
-// system with partitioned topics, and assay-NUMBER in others.
-func PartitionNames(topic string, index, number int32) []string {
-	return []string{fmt.Sprintf("%s-%d", topic, index), fmt.Sprintf("assay-%d", number)}
 }

@@ -59,7 +59,12 @@ func TestEntries(t *testing.T) {
 			"00:00:01 " + strings.Repeat("x", 3<<20) + "\n00:00:02 b",
 			[]entry{{time.Second, "00:00:01 " + strings.Repeat("x", 1991) + "..."}, {2 * time.Second, "00:00:02 b"}},
 		},
-		"a huge entry": {"00:00:01 a" + strings.Repeat("\nx", 1000), []entry{{time.Second, "00:00:01 a" + strings.Repeat("\nx", 200) + "\n... 800 more lines"}}},
+		"a huge entry is split": {
+			"00:00:01 a" + strings.Repeat("\nx", 300),
+			[]entry{{time.Second, "00:00:01 a" + strings.Repeat("\nx", 200)}, {time.Second, "x" + strings.Repeat("\nx", 99)}},
+		},
+		"no timestamps":           {"a\nb\n\tat c\nd", []entry{{0, "a"}, {0, "b\n\tat c"}, {0, "d"}}},
+		"a record without a time": {"00:00:01 a\n" + `{"level":"warn","msg":"cut"}`, []entry{{time.Second, "00:00:01 a"}, {time.Second, "warn cut"}}},
 	} {
 		var got []entry
 		for _, e := range readEntries(c.log) {

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"os"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -19,11 +21,13 @@ const (
 
 // Line is a line of a server's log.
 type Line struct {
-	// At is the time since the start of the run. Timed reports whether the line has its own
-	// timestamp. A line without one, as in a stack trace, has the time of the line before it.
+	// At is the time since the start of the run. Timed reports whether the line has a time of its own,
+	// from its timestamp or its arrival. Any other, as in a stack trace, has that of the line before it.
 	At    time.Duration
 	Timed bool
 	Text  string
+
+	byArrival bool // it is Timed, but has no timestamp
 }
 
 // Quote returns the text, shortened for a report.
@@ -39,12 +43,23 @@ func shorten(text string, limit int) string {
 
 func head(line string) string { return line[:min(len(line), maxHead)] }
 
-// Lines yields the lines of the log of a run that began at start. It stops at a read error.
+var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+
+// withoutColors removes the escape sequences that color a line, because they stick to its words.
+func withoutColors(line string) string {
+	if !strings.Contains(line, "\x1b") {
+		return line
+	}
+	return colorPattern.ReplaceAllString(line, "")
+}
+
+// Lines yields the lines of the log of a run that began at start, like Reader. It stops at a read error.
 func Lines(log io.Reader, start time.Time) iter.Seq[Line] {
 	return (&Reader{Log: log, Start: start}).Lines
 }
 
-// Reader reads a log, which may be compressed with gzip.
+// Reader reads a log, which may be compressed with gzip. If Log is a file for which Watch recorded
+// arrival times, they date its lines. Otherwise only the lines' own timestamps do.
 type Reader struct {
 	Log   io.Reader
 	Start time.Time // the start of the run
@@ -52,26 +67,42 @@ type Reader struct {
 
 	// These fields are valid after an iteration.
 	Err     error // why it ended before the end of the log
-	Untimed bool  // the log has text, but no timestamp
+	Untimed bool  // the log has text, but neither a timestamp nor arrival times
 }
 
 // Lines yields the lines. Call it only once.
 func (r *Reader) Lines(yield func(Line) bool) {
-	log := bufio.NewReaderSize(r.Log, maxLine)
-	if magic, _ := log.Peek(2); string(magic) == "\x1f\x8b" { // the next read returns any error
-		unpacked, err := gzip.NewReader(log)
-		if err != nil {
-			r.Err = err
+	var arrivals []arrival
+	if file, isFile := r.Log.(*os.File); isFile && !r.Start.IsZero() {
+		arrivals = arrivalsOf(file)
+	}
+	if arrivals != nil {
+		d := dater{start: r.Start, arrivals: arrivals}
+		d.date(r.stampedLines)(yield)
+		return
+	}
+	hasTimestamp := false
+	for line := range r.stampedLines {
+		hasTimestamp = hasTimestamp || line.Timed
+		r.Untimed = !hasTimestamp
+		if !yield(line) {
 			return
 		}
-		log = bufio.NewReaderSize(unpacked, maxLine)
+	}
+}
+
+// stampedLines yields the lines, dated by their timestamps.
+func (r *Reader) stampedLines(yield func(Line) bool) {
+	log, err := decompress(r.Log)
+	if err != nil {
+		r.Err = err
+		return
 	}
 	clock := newClock(r.Start, r.Jumps)
 	for {
 		text, err := readLine(log)
 		if err == nil || text != "" {
 			timed := clock.read(text)
-			r.Untimed = !clock.started
 			if !yield(Line{At: clock.now, Timed: timed, Text: text}) {
 				return
 			}
@@ -83,6 +114,19 @@ func (r *Reader) Lines(yield func(Line) bool) {
 			return
 		}
 	}
+}
+
+// decompress returns the text of a log, whether or not it is compressed.
+func decompress(raw io.Reader) (*bufio.Reader, error) {
+	log := bufio.NewReaderSize(raw, maxLine)
+	if magic, _ := log.Peek(2); string(magic) != "\x1f\x8b" { // the next read returns any error
+		return log, nil
+	}
+	unpacked, err := gzip.NewReader(log)
+	if err != nil {
+		return nil, err
+	}
+	return bufio.NewReaderSize(unpacked, maxLine), nil
 }
 
 // readLine returns the next line, without its line ending and without the zero bytes that a power

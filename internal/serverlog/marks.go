@@ -80,8 +80,7 @@ type MarkedReader struct {
 // Lines yields the lines. Each counts as Timed, and so begins an entry, unless it continues a stack
 // trace. Call it only once.
 func (r *MarkedReader) Lines(yield func(Line) bool) {
-	const maxTraceGap = 100 * time.Millisecond // from the first line of an entry to its last
-	start := max(0, r.From-1)                  // this byte tells whether a line begins at From
+	start := max(0, r.From-1) // this byte tells whether a line begins at From
 	r.Err = skip(r.Log, start)
 	length := r.To - start + maxLine
 	rest := &io.LimitedReader{R: r.Log, N: length}
@@ -93,8 +92,7 @@ func (r *MarkedReader) Lines(yield func(Line) bool) {
 			continue
 		}
 		line := Line{At: time.Duration(r.Marks.TimeOf(offset)) * time.Millisecond, Text: text}
-		isTrace := isIndented(text) || strings.HasPrefix(text, "Caused by: ")
-		if !isTrace || line.At-entryAt > maxTraceGap {
+		if !isTrace(text) || line.At-entryAt > maxTraceGap {
 			line.Timed, entryAt = true, line.At
 		}
 		if !yield(line) {

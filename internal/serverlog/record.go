@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// record is a JSON line with a time field, as log/slog, zap, logrus, zerolog and hclog write it.
+// record is a JSON line with a time or a message, as log/slog, zap, logrus, zerolog and hclog write it.
 type record struct {
 	time           string // as text, even if the line has a number
 	level, message string
@@ -45,7 +45,7 @@ func parseRecord(line string) (r record, ok bool) {
 	r.time = formatEpoch(r.takeTime())
 	r.level = r.take("level", "@level", "severity")
 	r.message = r.take("msg", "message", "@message")
-	return r, r.time != ""
+	return r, r.time != "" || r.message != ""
 }
 
 // takeTime removes and returns the first time field that is a date. A program's own field of such a name
@@ -116,7 +116,7 @@ func hasLeadingFields(line string) bool {
 // timeText returns the part of a line that holds its timestamp, if it has one.
 func timeText(line string) string {
 	if !hasLeadingFields(line) {
-		if r, ok := parseRecord(line); ok {
+		if r, ok := parseRecord(line); ok && r.time != "" {
 			return r.time
 		}
 	}
@@ -130,5 +130,5 @@ func hasWarningLevel(line string) bool {
 			return warningPattern.MatchString(r.level)
 		}
 	}
-	return warningPattern.MatchString(head(line))
+	return warningPattern.MatchString(withoutColors(head(line)))
 }

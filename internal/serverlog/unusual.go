@@ -81,12 +81,19 @@ func (logs Logs) Unusual(q Query) []Excerpt {
 	}
 	byTime := func(a, b Excerpt) int { return cmp.Compare(a.At, b.At) }
 	slices.SortStableFunc(all, func(a, b Excerpt) int { return cmp.Or(b.score-a.score, byTime(a, b)) })
-	var best []Excerpt
+	var aboutPartition, others, best []Excerpt
 	for _, e := range all {
-		if len(best) == maxUnusual || e.score < max(minScore, all[0].score-scoreSpread) {
-			break
+		switch {
+		case e.score < minScore:
+		case e.namesPartition && hasWarningLevel(e.Text): // no number of other errors may displace it
+			aboutPartition = append(aboutPartition, e)
+		case e.score >= all[0].score-scoreSpread:
+			others = append(others, e)
 		}
-		if !slices.ContainsFunc(best, func(o Excerpt) bool { return o.template == e.template }) {
+	}
+	for _, e := range slices.Concat(aboutPartition, others) {
+		isRepeat := slices.ContainsFunc(best, func(o Excerpt) bool { return o.template == e.template })
+		if len(best) < maxUnusual && !isRepeat {
 			best = append(best, e)
 		}
 	}
@@ -98,7 +105,7 @@ func (logs Logs) Unusual(q Query) []Excerpt {
 func (q *Query) collect(node string, log iter.Seq[Line], usages map[string]templateUsage) (found []Excerpt) {
 	index := make(map[string]int) // position in found, by template
 	for line := range Entries(log) {
-		if !line.Timed && !isCrashMessage(line.Text) {
+		if !line.Timed && !beginsEntry(line.Text, true) { // such as the rest of a long thread dump
 			continue
 		}
 		template := Template(line.Text)
@@ -126,7 +133,7 @@ func (q *Query) collect(node string, log iter.Seq[Line], usages map[string]templ
 }
 
 func (q *Query) partitionsIn(line string) (affected, other bool) {
-	for word := range words(line) {
+	for word := range names(line) {
 		if isAffected, known := q.Partitions[word]; known {
 			affected, other = affected || isAffected, other || !isAffected
 		}
@@ -162,19 +169,25 @@ func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
 }
 
 // Find returns the first line of a node's log that contains text or is a prefix of it, and the
-// first timestamped line at or after that one. Each is the zero Line if there is none.
+// first Timed line at or after that one. Each is the zero Line if there is none. If the found line has
+// no timestamp, it gets the time of the line before it, so the two bound the time of the event.
 func (logs Logs) Find(node, text string) (found, timed Line) {
 	text, _, _ = strings.Cut(text, "\n")
 	if logs[node] == nil || text == "" {
 		return found, timed
 	}
+	var previous time.Duration
 	for line := range logs[node] {
 		if line.Text == "" {
 			continue
 		}
 		if found.Text == "" && (strings.Contains(line.Text, text) || strings.HasPrefix(text, line.Text)) {
 			found = line
+			if line.byArrival {
+				found.At = previous
+			}
 		}
+		previous = line.At
 		if found.Text != "" && line.Timed {
 			return found, line
 		}

@@ -58,6 +58,7 @@ type Cluster struct {
 	targetName   string // for error messages
 	runID        string
 	logDir       string // empty if logs are discarded
+	logTimes     fleet.LogTimes
 	program      string // see findProgram
 	forceTunnel  bool   // use the tunnel even if container addresses are routable
 	logger       *slog.Logger
@@ -142,6 +143,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		if err := os.MkdirAll(c.logDir, 0o755); err != nil {
 			return fmt.Errorf("create the node log directory: %w", err)
 		}
+		c.logTimes.Start(c.logDir, c.sys.Nodes)
 	}
 	e, err := connect(ctx)
 	if err != nil {
@@ -271,6 +273,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	if err := c.lifecycle.End(ctx); err != nil {
 		return err
 	}
+	defer c.logTimes.Stop(c.logger)
 	closeErr := c.sys.Close()
 	c.clientShaper.close()
 	defer fleet.LockAll(ctx, c.nodes, fleet.DrainTimeout)() // wait for faults in progress: a wipe creates a container

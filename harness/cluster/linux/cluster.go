@@ -54,11 +54,12 @@ type Config struct {
 // adds the capabilities of the target's admin client. Its methods may be called concurrently.
 type Cluster struct {
 	fleet.Processes
-	cfg    Config
-	rules  fleet.NetworkRules
-	disks  fleet.Disks
-	clocks clocks
-	sys    *target.System // set once by New; target.Place callbacks may run while it is nil
+	cfg      Config
+	rules    fleet.NetworkRules
+	disks    fleet.Disks
+	logTimes fleet.LogTimes
+	clocks   clocks
+	sys      *target.System // set once by New; target.Place callbacks may run while it is nil
 
 	assayPath string                          // the assay executable; Start sets it before sandbox
 	sandbox   atomic.Pointer[sandbox.Sandbox] // nil before Start
@@ -151,6 +152,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.openSandbox(ctx); err != nil {
 		return err
 	}
+	c.logTimes.Start(c.LogDir, c.sys.Nodes)
 	if err := c.Launch(ctx); err != nil {
 		return err
 	}
@@ -226,6 +228,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	if box := c.sandbox.Load(); box != nil {
 		err = errors.Join(err, box.Close(ctx))
 	}
+	c.logTimes.Stop(c.Logger)
 	if err != nil {
 		return fmt.Errorf("stop the cluster: %w", err)
 	}

@@ -47,11 +47,12 @@ type Config struct {
 // capabilities of the target's admin client. Its methods may be called concurrently.
 type Cluster struct {
 	fleet.Processes
-	cfg     Config
-	sys     *target.System
-	runDir  *runDir
-	nodes   []*node // parallel to Members; the slice is immutable
-	starter *starter
+	cfg      Config
+	sys      *target.System
+	runDir   *runDir
+	logTimes fleet.LogTimes
+	nodes    []*node // parallel to Members; the slice is immutable
+	starter  *starter
 
 	stopLock chan struct{} // capacity 1; serializes calls to Stop
 
@@ -151,6 +152,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	go c.starter.run()
+	c.logTimes.Start(c.LogDir, c.sys.Nodes)
 	for attempt := 1; ; attempt++ {
 		err := c.tryStart(ctx)
 		if err == nil {

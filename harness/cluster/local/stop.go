@@ -35,7 +35,9 @@ func (c *Cluster) Stop(ctx context.Context) error {
 			errs = append(errs, p.kill(ctx))
 		}
 	}
-	errs = append(errs, c.runDir.killStrayProcesses(ctx), c.runDir.remove())
+	errs = append(errs, c.runDir.killStrayProcesses(ctx))
+	c.logTimes.Stop(c.Logger)
+	errs = append(errs, c.runDir.remove())
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("stop the cluster (run assay clean to retry): %w", err)
 	}

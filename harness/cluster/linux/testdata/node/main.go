@@ -31,6 +31,7 @@ func main() {
 			time.Sleep(time.Millisecond)
 		}
 	}
+	fmt.Println("starting")
 	go listen(":7001")
 	listen(":7000")
 }
