@@ -42,7 +42,7 @@ func (h *hunter) writeReport(g *Group) error {
 	m.writeReproduction(g)
 	m.writeOccurrences(g)
 	m.writeOtherSymptoms(g, h.result.Groups)
-	return series.WriteFile(h.path(g.Report), []byte(m.String()))
+	return cmp.Or(series.WriteFile(h.path(g.Report), []byte(m.String())), h.writePage(g, m.String()))
 }
 
 func (m *markdown) writeReproduction(g *Group) {

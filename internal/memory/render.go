@@ -136,6 +136,14 @@ func (e Entry) link() string {
 	return (&url.URL{Path: e.Report}).String()
 }
 
+// pageLink is like Entry.link, but prefers the page beside a Markdown report. Older hunts wrote none.
+func (r *Report) pageLink(e Entry) string {
+	if stem, isMarkdown := strings.CutSuffix(e.Report, ".md"); isMarkdown && exists(filepath.Join(r.Dir, stem+".html")) {
+		e.Report = stem + ".html"
+	}
+	return e.link()
+}
+
 // Text returns the report for a terminal.
 func (r *Report) Text() string {
 	var b strings.Builder
@@ -209,7 +217,7 @@ var htmlTemplate string
 // HTML returns the report as a section of a page in the night's directory.
 func (r *Report) HTML() template.HTML {
 	page := template.Must(template.New("").Funcs(template.FuncMap{
-		"lists": r.lists, "footnote": r.footnote, "label": Entry.label, "facts": Entry.facts, "link": Entry.link, "join": strings.Join,
+		"lists": r.lists, "footnote": r.footnote, "label": Entry.label, "facts": Entry.facts, "link": r.pageLink, "join": strings.Join,
 	}).Parse(htmlTemplate))
 	var b strings.Builder
 	if err := page.Execute(&b, r); err != nil {
