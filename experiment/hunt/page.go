@@ -39,9 +39,9 @@ td:first-child { white-space: nowrap; }
 </style>
 <nav><a href="{{.Index}}">All failures</a> · <a href="{{.Diagrams}}">diagrams</a> · <a href="{{.Plan}}">plan.yaml</a> · <a href="{{.Markdown}}">report.md</a></nav>
 <header>
-{{index .Sections 0}}</header>
+{{.Header}}</header>
 <main>
-{{range slice .Sections 1}}<section>
+{{range .Sections}}<section>
 {{.}}</section>
 {{end}}</main>
 </html>
@@ -63,7 +63,8 @@ func (h *hunter) writePage(g *Group, report string) error {
 		"Diagrams":   path.Join(g.relativePath(g.Reproducer.Run), histories.ReportFile),
 		"Plan":       g.relativePath(g.Reproducer.Plan),
 		"Markdown":   reportFile,
-		"Sections":   sections,
+		"Header":     sections[0],
+		"Sections":   sections[1:],
 	})
 	if err != nil {
 		return err
