@@ -41,7 +41,7 @@ func TestTopicAndIndexAsSeparateFields(t *testing.T) {
 func TestOtherErrorsDoNotDisplaceAWarningAboutThePartition(t *testing.T) {
 	const warning = "00:00:11 WARN logic queue order maybe wrong, Topic: keyed QID: %d Diff: 20\n"
 	var noise string
-	for _, word := range []string{"connect", "send", "register", "heartbeat", "sync", "fetch", "jstack"} {
+	for _, word := range []string{"flush", "send", "register", "heartbeat", "sync", "fetch", "scan"} {
 		noise += "00:00:15 ERROR " + word + " failed\n"
 	}
 	logs := serverlog.Logs{
@@ -52,5 +52,20 @@ func TestOtherErrorsDoNotDisplaceAWarningAboutThePartition(t *testing.T) {
 		From: 10 * time.Second, Intact: 12 * time.Second, To: 20 * time.Second,
 		Nodes: []string{"n1"}, Partitions: map[string]bool{"keyed-3": true, "keyed-1": false},
 	})
+	require.Contains(t, found[0].Text, "QID: 3")
+}
+
+func TestConnectionErrorsAndThreadDumpsAreShownOnlyWithoutBetterLines(t *testing.T) {
+	const noise = "00:00:11 WARN connect to master failed\n" +
+		"00:00:12 ERROR sync failed\nexample.RemotingConnectException: 10.0.0.1\n" +
+		"00:00:13 WARN broker jstack\nmain TID: 1 STATE: WAITING\n"
+	unusual := func(log string) []serverlog.Excerpt {
+		return serverlog.Logs{"n1": slices.Values(readLines(log))}.Unusual(serverlog.Query{
+			From: 10 * time.Second, To: 20 * time.Second, Nodes: []string{"n1"}, Partitions: map[string]bool{"keyed-3": true},
+		})
+	}
+	require.Len(t, unusual(noise), 3)
+	found := unusual(noise + "00:00:14 WARN queue order maybe wrong, Topic: keyed QID: 3\n")
+	require.Len(t, found, 1)
 	require.Contains(t, found[0].Text, "QID: 3")
 }

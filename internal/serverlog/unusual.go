@@ -20,6 +20,7 @@ const (
 	weightWarning     = 2  // its level is warning or higher
 	weightNode        = 2  // an affected node logged it
 	weightRoutine     = -3 // several nodes log it, even outside the searched period
+	weightSideEffect  = -2 // it is a connection error or a thread dump, and does not name the partition
 	weightDamage      = 1  // it mentions deleted or inconsistent data
 	weightAfterIntact = 2  // logged at or after Query.Intact; added only if the line has minScore
 	minScore          = 2
@@ -29,6 +30,16 @@ const (
 var warningPattern = regexp.MustCompile(`(?i)\b(warn|warning|wrn|error|err|fatal|ftl|crit|critical|severe|panic)\b`)
 
 var damagePattern = regexp.MustCompile(`(?i)delet|truncat|corrupt|mismatch|inconsisten|missing|discard`)
+
+// sideEffectPattern matches connection errors and thread dumps, which most faults cause.
+var sideEffectPattern = regexp.MustCompile(
+	`(?i)connect(ion)?\b.*\b(fail|refused|reset|closed|lost|timed out|could not)|(fail|unable|not)\w* (to )?connect|` +
+		`Connect\w*Exception|broken pipe|no route to host|jstack|thread dump`)
+
+// isSideEffect looks at the first line of an entry, and at the exception below it.
+func isSideEffect(e Entry) bool {
+	return sideEffectPattern.MatchString(e.Text) || len(e.Continuation) > 0 && sideEffectPattern.MatchString(e.Continuation[0])
+}
 
 // Logs has the log of each node. A log can be iterated more than once.
 type Logs map[string]iter.Seq[Line]
@@ -158,6 +169,9 @@ func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
 	// A warning about the partition is never routine: a bug may hit one replica after another.
 	if len(u.nodes) > 1 && u.outsidePeriod && (!warns || !e.namesPartition) {
 		score += weightRoutine
+	}
+	if !e.namesPartition && isSideEffect(e.entry) {
+		score += weightSideEffect
 	}
 	if damagePattern.MatchString(e.template) {
 		score += weightDamage
