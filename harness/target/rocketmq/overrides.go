@@ -19,5 +19,8 @@ func overrides(c target.Config) []harness.Option {
 		{Name: "adminBrokerThreadPoolNums", Default: "4", VendorDefault: "16"},
 		{Name: "serverWorkerThreads", Default: "2", VendorDefault: "8"},
 		{Name: "serverSelectorThreads", Default: "1", VendorDefault: "3"},
+		// Since 5.2.0, TransactionMetricsFlushService.run busy-waits for this long after each start.
+		// It then syncs a file at this interval, so a much shorter one would load the disk instead.
+		{Name: "transactionMetricFlushInterval", Default: "1000", VendorDefault: "10000"},
 	}
 }
