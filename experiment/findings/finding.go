@@ -14,6 +14,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -233,6 +234,12 @@ func (f *Finding) validate() error {
 			if !slices.Contains(mechanism.Names(), step) {
 				return usage.BadName(step, mechanism.Names(), "signatures: needs: unknown step %q", step)
 			}
+		}
+		if _, err := regexp.Compile(f.Signatures[i].LogBeforeAck); err != nil {
+			return fmt.Errorf("signatures: log_before_ack: %w", err)
+		}
+		if s := &f.Signatures[i]; s.NotFollowedBy != "" && s.LogBeforeAck == "" {
+			return errors.New("signatures: not_followed_by needs log_before_ack")
 		}
 		if _, err := path.Match(f.Signatures[i].Dropped, ""); err != nil {
 			return fmt.Errorf("signatures: dropped %q: %w", f.Signatures[i].Dropped, err)

@@ -245,12 +245,22 @@ func TestSignatureWithAnUnknownStepIsRejected(t *testing.T) {
 	require.ErrorContains(t, err, `unknown step "crush"`)
 }
 
+func TestSignatureWithABadLineBeforeAnAckIsRejected(t *testing.T) {
+	for keys, want := range map[string]string{
+		"not_followed_by: done": "not_followed_by needs log_before_ack",
+		"log_before_ack: '['":   "log_before_ack: error parsing regexp",
+	} {
+		_, err := parse("mine", []byte(customFinding+"\nsignatures: [{class: stall, "+keys+"}]\n"))
+		require.ErrorContains(t, err, want)
+	}
+}
+
 func TestBuiltInSignaturesNeedEvidenceOfTheirMechanism(t *testing.T) {
 	all, err := All()
 	require.NoError(t, err)
 	for _, f := range all {
 		for _, s := range f.Signatures {
-			hasRecord := s.Log+s.LogDuring+s.RecentLog+s.Dropped+s.Unlinked != "" || len(s.Needs) > 0
+			hasRecord := s.Log+s.LogDuring+s.LogBeforeAck+s.RecentLog+s.Dropped+s.Unlinked != "" || len(s.Needs) > 0 || s.TruncatedTail
 			quotesPanic := len(s.Detail) == 1 && strings.HasPrefix(s.Detail[0], "no-panic: ")
 			citesRequest := s.Cause == "late-request" // that cause needs the delayed request in the history
 			require.True(t, hasRecord || quotesPanic || citesRequest, "%s: %+v", f.Name, s)

@@ -3,15 +3,18 @@
 package hunt
 
 import (
+	"iter"
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/internal/mechanism"
@@ -44,7 +47,7 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 func (f *failure) hasSymptom(s *findings.Signature, res *experiment.Result) bool {
 	hasClass := s.Class == f.Class
 	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
-	switch isSpecific := s.Unlinked != "" || s.Cause != ""; {
+	switch isSpecific := s.Unlinked != "" || s.Cause != "" || s.LogBeforeAck != ""; {
 	case hasClass && hasDetail:
 		return true
 	case !isSpecific:
@@ -101,12 +104,14 @@ func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) boo
 	hasFaultType := len(s.After) == 0 || slices.Contains(s.After, f.faultType)
 	hasDropped := s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)
 	hasUnlinked := s.Unlinked == "" || f.followsSyncedFileLoss(res, s.Unlinked)
-	if !hasFaultType || !hasDropped || !hasUnlinked || !f.showsSteps(res, s.Needs) {
+	hasTail := !s.TruncatedTail || f.followsCrashInTruncatedTail(res)
+	if !hasFaultType || !hasDropped || !hasUnlinked || !hasTail || !f.showsSteps(res, s.Needs) {
 		return false
 	}
 	hasLog := s.Log == "" || f.hasLogSinceFaults(res, s.Log)
 	hasLogDuring := s.LogDuring == "" || f.hasLogDuring(res, s.LogDuring)
-	return hasLog && hasLogDuring && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
+	hasLogBeforeAck := s.LogBeforeAck == "" || f.hasLogBeforeAck(res, s)
+	return hasLog && hasLogDuring && hasLogBeforeAck && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
 }
 
 func (f *failure) showsSteps(res *experiment.Result, steps []string) bool {
@@ -147,16 +152,134 @@ func (f *failure) dependsOnFile(res *experiment.Result, file *histories.DroppedF
 	return hasPath && (!f.hasPartition(res) || isShared || slices.Contains(file.Parts, f.anomaly.Part))
 }
 
-// hasLogSinceFaults ignores the lines of earlier episodes, after which the data was still intact.
+// followsCrashInTruncatedTail looks for the evidence of findings.Signature.TruncatedTail. The log that the
+// node had replicated before the crash must be intact, because a wrong truncation would damage that too.
+func (f *failure) followsCrashInTruncatedTail(res *experiment.Result) bool {
+	run := res.Recorded()
+	for _, crash := range precedingFaults(res, f) {
+		if crash.Traits&(histories.Crashes|histories.Restarts) == 0 {
+			continue
+		}
+		for _, node := range crash.Nodes {
+			end, _ := lastLogEnd(run, node, f.anomaly.Part, crash.From)
+			isReplicatedLogIntact := len(f.anomaly.Offsets) == 0 || slices.Min(f.anomaly.Offsets) >= end
+			if isReplicatedLogIntact && !f.concernsOnlyAcksOf(run, node, crash.From) && hadTruncatedTail(run, node, crash) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// concernsOnlyAcksOf reports whether a node acknowledged all of f's messages before a time (ns). Their loss is
+// due to its truncation, and not to a later crash.
+func (f *failure) concernsOnlyAcksOf(run *recorded.Run, node string, before int64) bool {
+	isOther := func(value int64) bool {
+		send := acknowledgedSend(run, value)
+		return send == nil || send.Node != node || send.Return > before
+	}
+	return len(f.anomaly.Values) > 0 && !slices.ContainsFunc(f.anomaly.Values, isOther)
+}
+
+// acknowledgedSend returns the send of a message if a known node acknowledged it, or else nil.
+func acknowledgedSend(run *recorded.Run, value int64) *recorded.Send {
+	if i := run.SendOf(value); i >= 0 && run.Sends[i].Type == histories.OK && run.Sends[i].Node != "" {
+		return &run.Sends[i]
+	}
+	return nil
+}
+
+// hadTruncatedTail reports whether a node crashed with a truncated message beyond its log end. The message
+// may be in any partition, because partitions can share a file.
+func hadTruncatedTail(run *recorded.Run, node string, crash histories.Strike) bool {
+	type position struct {
+		part   int32
+		offset int64
+	}
+	ackedByOthers := make(map[position]bool)
+	for i := range run.Sends {
+		if s := &run.Sends[i]; s.Type == histories.OK && s.Node != node && s.Offset != histories.Unset {
+			ackedByOthers[position{s.Part, s.Offset}] = true
+		}
+	}
+	return slices.ContainsFunc(run.Sends, func(s recorded.Send) bool {
+		wasReplaced := s.Node == node && s.Return < crash.From && ackedByOthers[position{s.Part, s.Offset}]
+		if !wasReplaced {
+			return false
+		}
+		end, isKnown := lastLogEnd(run, node, s.Part, crash.From)
+		return isKnown && end <= s.Offset && hasRejoined(run, node, s.Part, s.Return, crash)
+	})
+}
+
+// lastLogEnd returns the last log end offset that a node reported before a time (ns).
+func lastLogEnd(run *recorded.Run, node string, part int32, before int64) (end int64, isKnown bool) {
+	for _, o := range run.Events.Observations[part] {
+		if log := o.Log(node); log != nil && o.Asked < before {
+			end, isKnown = log.End, true
+		}
+	}
+	return end, isKnown
+}
+
+// hasRejoined reports whether a node followed another leader between a time (ns) and its crash. It cannot
+// join the ISR while it is down, so the samples of that period count too.
+func hasRejoined(run *recorded.Run, node string, part int32, since int64, crash histories.Strike) bool {
+	return slices.ContainsFunc(run.Events.Observations[part], func(o histories.Observation) bool {
+		if o.Asked < since || o.Answered > crash.To || o.Leader == "" || o.Leader == node {
+			return false
+		}
+		log := o.Log(node)
+		hasLeaderEpoch := log != nil && log.Epoch != nil && o.Epoch != nil && *log.Epoch == *o.Epoch
+		return hasLeaderEpoch || slices.Contains(o.ISR, node)
+	})
+}
+
 func (f *failure) hasLogSinceFaults(res *experiment.Result, text string) bool {
-	var from int64
+	return hasLogged(res, "", text, f.faultsBegin(res), histories.Never)
+}
+
+func (f *failure) hasLogBeforeAck(res *experiment.Result, s *findings.Signature) bool {
+	pattern, err := regexp.Compile(s.LogBeforeAck)
+	if err != nil { // package findings rejects bad patterns
+		return false
+	}
+	run, from := res.Recorded(), f.faultsBegin(res)
+	return slices.ContainsFunc(f.anomaly.Values, func(value int64) bool {
+		send := acknowledgedSend(run, value)
+		if send == nil {
+			return false
+		}
+		times := slices.Collect(loggedAt(res, send.Node, pattern.MatchString, from, send.Return+maxLogSkew))
+		if len(times) == 0 {
+			return false
+		}
+		return s.NotFollowedBy == "" || !hasLogged(res, send.Node, s.NotFollowedBy, slices.Max(times), nextAckElsewhere(run, send))
+	})
+}
+
+// nextAckElsewhere returns the time (ns) at which another node first acknowledged a later message of the
+// partition, or histories.Never. By then, the send's node was no longer the leader.
+func nextAckElsewhere(run *recorded.Run, send *recorded.Send) int64 {
+	var first int64 = histories.Never
+	for i := range run.Sends {
+		if s := &run.Sends[i]; s.Type == histories.OK && s.Part == send.Part && s.Node != send.Node && s.Return > send.Return {
+			first = min(first, s.Return)
+		}
+	}
+	return first
+}
+
+// faultsBegin returns the time (ns) from which log lines count. It excludes earlier episodes, after which
+// the data was still intact.
+func (f *failure) faultsBegin(res *experiment.Result) (from int64) {
 	if faults := precedingFaults(res, f); len(faults) > 0 {
 		from = faults[0].From
 	}
 	if l := f.location(); l != nil {
 		from = min(from, l.Intact.AtMS*int64(time.Millisecond))
 	}
-	return hasLogged(res, "", text, from, histories.Never)
+	return from
 }
 
 func (f *failure) hasLogDuring(res *experiment.Result, text string) bool {
@@ -166,8 +289,12 @@ func (f *failure) hasLogDuring(res *experiment.Result, text string) bool {
 			from, to = min(from, op.Time), max(to, op.Time)
 		}
 	}
-	return hasLogged(res, "", text, from, to)
+	return hasLogged(res, "", text, from, to+maxLogSkew)
 }
+
+// maxLogSkew is how much too late a log line may be dated, in ns. Lines are dated from the manifest's start
+// time, and the history begins slightly later.
+const maxLogSkew = int64(500 * time.Millisecond)
 
 // recentLogWindow is the period of findings.Signature.RecentLog, in ns.
 const recentLogWindow = int64(10 * time.Second)
@@ -182,35 +309,48 @@ func hasRecentLog(res *experiment.Result, text string) bool {
 	return recovery != nil && len(problems) > 0 && !slices.ContainsFunc(problems, isUnexplained)
 }
 
-// hasLogged reports whether a node, or any if it is "", logged a text between two times (ns). A log
-// without timestamps matches any period that lasts to the end. An unreadable log matches nothing.
 func hasLogged(res *experiment.Result, node, text string, from, to int64) bool {
-	run, err := histories.OpenRun(res.Summary.Run)
-	var manifest struct{ Start time.Time }
-	if err != nil || run.ReadJSON(histories.ManifestFile, &manifest) != nil {
-		return false
+	hasText := func(line string) bool { return strings.Contains(line, text) }
+	for range loggedAt(res, node, hasText, from, to) {
+		return true
 	}
-	entries, _ := os.ReadDir(run.NodesDir())
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		file := filepath.Join(run.NodesDir(), e.Name())
-		if node != "" && file != run.NodeLog(node) {
-			return false
+	return false
+}
+
+// loggedAt yields the times at which a node, or any if it is "", logged a matching line between two times (ns).
+// A log without timestamps matches any period that lasts to the end. An unreadable log matches nothing.
+func loggedAt(res *experiment.Result, node string, matches func(line string) bool, from, to int64) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		run, err := histories.OpenRun(res.Summary.Run)
+		var manifest struct{ Start time.Time }
+		if err != nil || run.ReadJSON(histories.ManifestFile, &manifest) != nil {
+			return
 		}
-		log, err := os.Open(file)
-		if err != nil {
-			return false
-		}
-		defer log.Close()
-		owner, _, _ := strings.Cut(e.Name(), ".")
-		reader := serverlog.Reader{Log: log, Start: manifest.Start, Jumps: clockJumps(res, owner)}
-		for line := range reader.Lines {
-			isInPeriod := from <= int64(line.At) && int64(line.At) <= to
-			if (isInPeriod || reader.Untimed && to == histories.Never) && strings.Contains(line.Text, text) {
+		search := func(file string) (wantsMore bool) {
+			log, err := os.Open(file)
+			if err != nil {
 				return true
 			}
+			defer log.Close()
+			owner, _, _ := strings.Cut(filepath.Base(file), ".")
+			reader := serverlog.Reader{Log: log, Start: manifest.Start, Jumps: clockJumps(res, owner)}
+			for line := range reader.Lines {
+				isInPeriod := from <= int64(line.At) && int64(line.At) <= to
+				mayBeInPeriod := isInPeriod || reader.Untimed && to == histories.Never
+				if mayBeInPeriod && matches(line.Text) && !yield(int64(line.At)) {
+					return false
+				}
+			}
+			return true
 		}
-		return false
-	})
+		entries, _ := os.ReadDir(run.NodesDir())
+		for _, e := range entries {
+			file := filepath.Join(run.NodesDir(), e.Name())
+			if (node == "" || file == run.NodeLog(node)) && !search(file) {
+				return
+			}
+		}
+	}
 }
 
 func clockJumps(res *experiment.Result, node string) (jumps []serverlog.Jump) {

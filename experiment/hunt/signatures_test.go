@@ -337,3 +337,76 @@ func TestLogLineMustBeFromTheTimeOfTheFailure(t *testing.T) {
 		require.Equal(t, want.during, f.matches(&findings.Signature{Class: f.Class, LogDuring: "truncated"}, res), second)
 	}
 }
+
+func TestLineBeforeAnAckNeedsItsNodeAndOrder(t *testing.T) {
+	b := histtest.New()
+	b.At(2*time.Second).Inject("partition", "n1")
+	b.At(5*time.Second).Send(0, 0, 7).On("n1").OK(0)
+	b.At(9*time.Second).Send(1, 0, 8).On("n2").OK(0)
+	line := func(second, text string) string { return "2027-01-01 12:00:" + second + " INFO " + text + "\n" }
+	shrunk := line("04.000", "set is [1]")
+	for name, c := range map[string]struct {
+		node, log string
+		want      bool
+	}{
+		"never accepted":              {"n1", shrunk, true},
+		"dated slightly late":         {"n1", line("05.100", "set is [1]"), true},
+		"an earlier one was accepted": {"n1", line("03.000", "set is [1]") + line("03.100", "accepted") + shrunk, true},
+		"accepted in a later term":    {"n1", shrunk + line("20.000", "accepted"), true},
+		"accepted before the ack":     {"n1", shrunk + line("04.100", "accepted"), false},
+		"accepted after the ack":      {"n1", shrunk + line("06.000", "accepted"), false},
+		"another node":                {"n2", shrunk, false},
+		"another line":                {"n1", line("04.000", "set is [1, 2]"), false},
+		"before the fault":            {"n1", line("01.000", "set is [1]"), false},
+		"after the ack":               {"n1", line("06.000", "set is [1]"), false},
+	} {
+		res := &experiment.Result{History: b.History()}
+		res.Summary.Run = t.TempDir()
+		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
+			"manifest.json":            {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
+			"history.jsonl":            {},
+			"nodes/" + c.node + ".log": {Data: []byte(c.log)},
+		}))
+		f := natsLoss(detailLaterOffsets, "no-restart")
+		f.anomaly.Values, f.anomaly.At = []int64{7}, int64(time.Minute)
+		s := findings.Signature{Class: f.Class, LogBeforeAck: `set is \[\d+\]`, NotFollowedBy: "accepted"}
+		require.Equal(t, c.want, f.matches(&s, res), name)
+	}
+}
+
+// n1 acknowledges message 7 at offset 5, n2 replaces it, and n1 crashes as a follower.
+func TestTruncatedTailNeedsEveryStep(t *testing.T) {
+	type input struct {
+		replacedAt, end, epoch int64
+		isr                    []string
+		traits                 histories.Traits
+		value, offset          int64 // of the anomaly
+	}
+	matches := func(change func(*input)) bool {
+		in := input{replacedAt: 5, end: 3, epoch: 2, isr: []string{"n2"}, traits: histories.Crashes, value: 8, offset: 5}
+		change(&in)
+		b, leaderEpoch := histtest.New(), int64(2)
+		b.At(time.Second).Send(0, 0, 7).On("n1").OK(5)
+		b.At(3 * time.Second).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{
+			Asked: 3e9, Answered: 3e9, Leader: "n2", Epoch: &leaderEpoch, ISR: in.isr,
+			Logs: []histories.ReplicaLog{{Node: "n1", End: in.end, Epoch: &in.epoch}},
+		}}}))
+		b.At(4 * time.Second).Did(histories.NewInject("fault", histories.Event{Strike: 1, Traits: in.traits}, "n1"))
+		b.Send(1, 0, 8).On("n2").OK(in.replacedAt)
+		f := natsLoss(detailLaterOffsets, "restart")
+		f.anomaly.Values, f.anomaly.Offsets, f.anomaly.At = []int64{in.value}, []int64{in.offset}, int64(time.Minute)
+		return f.matches(&findings.Signature{Class: f.Class, TruncatedTail: true}, &experiment.Result{History: b.History()})
+	}
+	require.True(t, matches(func(*input) {}))
+	require.True(t, matches(func(in *input) { in.epoch, in.isr = 1, []string{"n1", "n2"} }), "only the ISR shows the rejoin")
+	for name, change := range map[string]func(*input){
+		"no crash":                      func(in *input) { in.traits = histories.ShiftsClock },
+		"nothing was replaced":          func(in *input) { in.replacedAt = 6 },
+		"the tail was overwritten":      func(in *input) { in.end, in.offset = 6, 6 },
+		"it had not rejoined":           func(in *input) { in.epoch = 1 },
+		"the replicated log is damaged": func(in *input) { in.offset = 2 },
+		"the truncation lost a message": func(in *input) { in.value = 7 },
+	} {
+		require.False(t, matches(change), name)
+	}
+}

@@ -10,7 +10,16 @@ plan:
 shows: [lost-write]
 symptom: messages lost
 signatures:
-  - {class: lost-write, cause: cut-off, after: [restart], mode: controller, log: Error happen when change SyncStateSet}
+  # The master shrank its set to itself before it acknowledged, and no controller accepted that.
+  - class: lost-write
+    mode: controller
+    log_before_ack: 'Notify the syncStateSet has been changed into \[\d+\]'
+    not_followed_by: SyncStateSet changed from
+  # Two slaves left at once, and the controller accepted only the first change.
+  - class: lost-write
+    mode: controller
+    log_before_ack: 'Error happen when change SyncStateSet.* oldSyncStateSet:\[\d+,.* newSyncStateSet:\[\d+\]'
+    not_followed_by: SyncStateSet changed from
   # With minInSyncReplicas=2, the smaller set releases the sends that were already waiting.
   - class: early-ack
     detail: [too-few-copies]
