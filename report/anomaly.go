@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -37,12 +38,15 @@ func (r *Recording) WriteAnomaly(w io.Writer, n int, term Terminal) error {
 	p.start = d.Summary.Start
 	p.line("%s %d of %d, %s", p.style.bold(string(f.Class)), n, len(d.Findings), p.style.anomalyStatus(f.Permitted, f.Doubtful))
 	p.printFinding(r.run, f)
-	evidence := r.findingEvidence(f)
+	var c *judge.Cause
 	if in := d.incident(f.Incident); in != nil {
-		p.printIncidentOf(d, in, f, len(evidence) > 0)
+		c = &in.Cause
+		p.printIncidentOf(d, in, f)
 	} else {
 		p.printCauseLocations(&d.Summary, f)
 	}
+	timeline, evidence := r.evidence([]*Finding{f}, c)
+	p.printDecisiveSteps(&timeline)
 	p.printEvidence(evidence)
 	return p.flush(w)
 }

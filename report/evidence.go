@@ -1,5 +1,5 @@
-// This file defines the evidence for an incident. What it shows depends on the incident's subject:
-// lost messages, a key, a transaction, a consumer group or an invariant.
+// This file assembles the evidence for an incident: the timeline of one anomaly's subject, and facts that
+// have no time, such as what each replica held in the end.
 
 package report
 
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
@@ -16,7 +17,7 @@ import (
 
 // Limits on the evidence for one incident.
 const (
-	maxSubjects        = 3  // keys, transactions or partitions
+	maxSubjects        = 3  // partitions
 	maxEvidenceEntries = 24 // operations in one section
 )
 
@@ -32,24 +33,19 @@ type evidenceSection struct {
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// incidentEvidence returns the evidence for an incident. It may be empty.
-func (r *Recording) incidentEvidence(in *judge.Incident) []evidenceSection {
-	return r.evidence(r.findingsOf(in), in.Keys, in.Txns)
+// incidentEvidence returns the evidence for the anomaly that an incident's cause describes. It may be empty.
+func (r *Recording) incidentEvidence(in *judge.Incident) (cause.Timeline, []evidenceSection) {
+	return r.evidence(r.findingsOf(in), &in.Cause)
 }
 
-// findingEvidence returns the evidence for one anomaly. It may be empty.
-func (r *Recording) findingEvidence(f *Finding) []evidenceSection {
-	return r.evidence([]*Finding{f}, nil, nil)
-}
-
-// findingsOf returns the listed anomalies of an incident. The loss that its cause cites comes
+// findingsOf returns the listed anomalies of an incident. The one that its cause describes comes
 // first, then the anomaly after which it is named, and then the others of that kind.
 func (r *Recording) findingsOf(in *judge.Incident) []*Finding {
 	var cited, named, others []*Finding
 	for i := range r.doc.Findings {
 		switch f := &r.doc.Findings[i]; {
 		case f.Incident != in.Number:
-		case in.Class == checker.LostWrite && isFirstExample(f, &in.Cause):
+		case describes(&in.Cause, &f.Anomaly):
 			cited = append(cited, f)
 		case i+1 == in.Finding:
 			named = slices.Insert(named, 0, f)
@@ -62,41 +58,42 @@ func (r *Recording) findingsOf(in *judge.Incident) []*Finding {
 	return slices.Concat(cited, named, others)
 }
 
-func isFirstExample(f *Finding, c *judge.Cause) bool {
-	return f.Class == c.Class && len(c.Values) > 0 && slices.Contains(f.Values, c.Values[0])
+// evidence returns the timeline of the first of some anomalies, and the sections to show. If the timeline
+// has steps, it is the first section. c is the cause of their incident, or nil.
+func (r *Recording) evidence(findings []*Finding, c *judge.Cause) (timeline cause.Timeline, sections []evidenceSection) {
+	if len(findings) == 0 {
+		return timeline, nil
+	}
+	if timeline = r.Timeline(&findings[0].Anomaly, c); len(timeline.Steps) > 0 {
+		sections = append(sections, timelineSection(&timeline))
+	}
+	return timeline, append(sections, r.subjectFacts(findings)...)
 }
 
-// evidence returns the evidence for some anomalies. keys and txns add to their own subjects.
-func (r *Recording) evidence(findings []*Finding, keys, txns []int64) []evidenceSection {
-	var sections []evidenceSection
+// subjectFacts returns what a timeline does not show about some anomalies. Only the first one's key,
+// transaction or consumer group is described.
+func (r *Recording) subjectFacts(findings []*Finding) (sections []evidenceSection) {
 	for _, f := range firstViolations(findings) {
 		sections = append(sections, r.invariantEvidence(f)...)
 	}
-	examples := findings[:min(len(findings), maxSubjects)]
-	var witnesses []int64
-	var ownKeys, ownTxns []int64
-	concernsGroup := false
-	for _, f := range examples {
-		witnesses, ownTxns = append(witnesses, f.Witnesses...), append(ownTxns, f.Txns...)
-		for _, index := range f.Witnesses {
-			if op := r.run.Op(index); op != nil && op.Process != histories.NemesisProcess {
-				ownKeys = append(ownKeys, op.Key)
-				concernsGroup = concernsGroup || op.Txn == 0 && (isGroupOp(op) || op.Member != nil)
-			}
+	example := findings[0]
+	key, concernsGroup := int64(0), example.Class == checker.StuckGroup
+	for _, index := range example.Witnesses {
+		if op := r.run.Op(index); op != nil && op.Process != histories.NemesisProcess {
+			key = cmp.Or(key, op.Key)
+			concernsGroup = concernsGroup || op.Txn == 0 && (isGroupOp(op) || op.Member != nil)
 		}
-		concernsGroup = concernsGroup || f.Class == checker.StuckGroup
 	}
 	sections = append(sections, r.earlyAckEvidence(findings)...)
 	sections = append(sections, r.missingMessageEvidence(findings)...)
-	sections = append(sections, r.conflictEvidence(findings)...)
-	for _, key := range firstSubjects(ownKeys, keys) {
-		sections = append(sections, r.keyEvidence(key, slices.Concat(witnesses, r.witnessesOnKey(findings, key))))
+	if key > 0 {
+		sections = append(sections, r.keyEvidence(key, example.Witnesses))
 	}
-	for _, number := range firstSubjects(ownTxns, txns) {
-		sections = append(sections, r.txnEvidence(number, witnesses)...)
+	if len(example.Txns) > 0 {
+		sections = append(sections, r.txnEvidence(example.Txns[0])...)
 	}
 	if concernsGroup {
-		sections = append(sections, r.groupEvidence(examples[0].Part, witnesses)...)
+		sections = append(sections, r.groupEvidence(example.Part, example.Witnesses)...)
 	}
 	for i := range sections {
 		s := &sections[i]
@@ -106,28 +103,6 @@ func (r *Recording) evidence(findings []*Finding, keys, txns []int64) []evidence
 		}
 	}
 	return slices.DeleteFunc(sections, func(s evidenceSection) bool { return len(s.Facts)+len(s.Entries) == 0 })
-}
-
-// witnessesOnKey returns the witnesses of some anomalies that are operations on a key.
-func (r *Recording) witnessesOnKey(findings []*Finding, key int64) (witnesses []int64) {
-	for _, f := range findings {
-		for _, index := range f.Witnesses {
-			if op := r.run.Op(index); op != nil && op.Key == key {
-				witnesses = append(witnesses, index)
-			}
-		}
-	}
-	return witnesses
-}
-
-// firstSubjects returns the first few distinct keys or transaction numbers. 0 stands for none.
-func firstSubjects(lists ...[]int64) (first []int64) {
-	for _, n := range slices.Concat(lists...) {
-		if n > 0 && len(first) < maxSubjects && !slices.Contains(first, n) {
-			first = append(first, n)
-		}
-	}
-	return first
 }
 
 // request is a client operation that may become part of the evidence.
@@ -162,12 +137,7 @@ func (r *Recording) listRequests(s *evidenceSection, requests []request, witness
 	for _, i := range chosen {
 		op := r.run.Op(requests[i].index)
 		e := opEntry(op, noFocus())
-		if op.Type == histories.Invoke {
-			e.Text += ", and never completed"
-		} else {
-			e.Text += ", invoked at " + formatEntryTime(nsToMS(requests[i].invokedAt))
-		}
-		e.Text, e.Warning = e.Text+describeRequestFlags(op), requests[i].isWitness
+		e.Text, e.Warning = r.describeWholeOp(op, noFocus()), requests[i].isWitness
 		s.Entries = append(s.Entries, e)
 	}
 	s.Omitted += len(requests) - len(chosen)

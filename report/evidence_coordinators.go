@@ -17,9 +17,6 @@ const (
 	// How long before and after the requests the coordinator's moves are shown, in ns.
 	coordinatorPrelude   = int64(3 * time.Second)
 	coordinatorAftermath = int64(10 * time.Second)
-	// neighborRequests is how many requests to a transaction's coordinator are shown before and after
-	// the transaction's own.
-	neighborRequests = 2
 )
 
 // period is a span of the run in ns. Both ends are inclusive.
@@ -56,12 +53,12 @@ func (all *tenures) add(done *histories.Op) {
 	}
 }
 
-func (r *Recording) txnEvidence(number int64, witnesses []int64) []evidenceSection {
+func (r *Recording) txnEvidence(number int64) []evidenceSection {
 	txn := r.run.Txn(number)
 	if txn == nil {
 		return nil
 	}
-	var own, neighbors []request
+	var own []request
 	var coordinators tenures
 	var parts []int32
 	for invoke, done := range r.run.Walk() {
@@ -71,33 +68,17 @@ func (r *Recording) txnEvidence(number int64, witnesses []int64) []evidenceSecti
 			coordinators.add(done)
 		}
 		if invoke.Txn == number {
-			own = append(own, newRequest(invoke, done, witnesses))
-		} else if toCoordinator && sameID {
-			neighbors = append(neighbors, newRequest(invoke, done, witnesses))
+			own = append(own, newRequest(invoke, done, nil))
 		}
 	}
 	for _, i := range txn.Sends {
 		parts = append(parts, r.run.Sends[i].Part)
 	}
 	span := r.periodOf(own)
-	requests := evidenceSection{
-		Title: fmt.Sprintf("Requests of transaction %d and its producer", number),
-		Facts: r.describeLateRequests(txn.By.ID, span),
-	}
-	r.listRequests(&requests, append(own, requestsAround(neighbors, span)...), witnesses)
+	late := evidenceSection{Title: fmt.Sprintf("Delayed requests of the producer of transaction %d", number), Facts: r.describeLateRequests(txn.By.ID, span)}
 	coordinator := r.coordinatorEvidence(coordinators, span, replay.Topic.HoldsTransactions, parts)
 	coordinator.Title = fmt.Sprintf("The coordinator of transaction %d", number)
-	return []evidenceSection{requests, coordinator}
-}
-
-// requestsAround returns the requests that were invoked during a period, and a few on either side.
-func requestsAround(requests []request, span period) []request {
-	slices.SortFunc(requests, func(a, b request) int { return cmp.Compare(a.invokedAt, b.invokedAt) })
-	position := func(ns int64) int {
-		i, _ := slices.BinarySearchFunc(requests, ns, func(q request, ns int64) int { return cmp.Compare(q.invokedAt, ns) })
-		return i
-	}
-	return requests[max(0, position(span.from)-neighborRequests):min(len(requests), position(span.to+1)+neighborRequests)]
+	return []evidenceSection{late, coordinator}
 }
 
 // describeLateRequests describes the requests of a transactional ID that a fault delayed into or

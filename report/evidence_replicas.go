@@ -115,37 +115,15 @@ func (r *Recording) copiesOf(part int32, values map[int64]bool) evidenceSection 
 	}
 }
 
-// conflictEvidence says what each replica holds at the offset of the first replica divergence.
-func (r *Recording) conflictEvidence(findings []*Finding) []evidenceSection {
-	i := slices.IndexFunc(findings, func(f *Finding) bool { return f.Class == checker.ReplicaDivergence && len(f.Offsets) > 0 })
-	if i < 0 {
-		return nil
-	}
-	part, offset := findings[i].Part, findings[i].Offsets[0]
-	describe := func(found []histories.Message) string {
-		if len(found) == 0 {
-			return "has no message there"
-		}
-		return fmt.Sprint("has message ", found[0].Value)
-	}
-	return []evidenceSection{{
-		Title: fmt.Sprintf("Offset %d of partition %d, at the end of the run", offset, part),
-		Facts: r.describeReplicas(part, func(m histories.Message) bool { return m.Offset == offset }, describe),
-	}}
-}
-
-// keyEvidence shows the operations on a key of the register, keyed or compacted workload, and what
-// each replica holds for it.
+// keyEvidence says what each replica holds for a key of the register, keyed or compacted workload.
 func (r *Recording) keyEvidence(key int64, witnesses []int64) evidenceSection {
-	var requests []request
 	k := keyHistory{writes: make(map[int64]string), disputed: make(map[int32][]int64), lastGets: make(map[string]string)}
 	for invoke, done := range r.run.Walk() {
 		if invoke.Key == key {
-			requests = append(requests, newRequest(invoke, done, witnesses))
-			k.add(invoke, done, requests[len(requests)-1].isWitness)
+			k.add(invoke, done, newRequest(invoke, done, witnesses).isWitness)
 		}
 	}
-	s := evidenceSection{Title: fmt.Sprintf("Key %d: what each replica holds, and its operations", key)}
+	s := evidenceSection{Title: fmt.Sprintf("Key %d: what each replica holds", key)}
 	for _, part := range slices.Sorted(maps.Keys(k.disputed)) {
 		prefix := clause(len(k.disputed) > 1, fmt.Sprintf("Partition %d: ", part))
 		describe := func(found []histories.Message) string { return k.describe(part, found) }
@@ -159,7 +137,6 @@ func (r *Recording) keyEvidence(key int64, witnesses []int64) evidenceSection {
 	for _, node := range slices.Sorted(maps.Keys(k.lastGets)) {
 		s.Facts = append(s.Facts, k.lastGets[node])
 	}
-	r.listRequests(&s, requests, witnesses)
 	return s
 }
 

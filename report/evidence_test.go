@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -107,9 +108,9 @@ func TestLostTransactionShowsItsCoordinator(t *testing.T) {
 	})
 
 	shown := requireShown(t, NewRecording(d, recorded.Of(b.History()), nil),
-		"n3 still has it, at offset 0", "Requests of transaction 1", "send 7 to partition 0, in transaction 1 at n3: ok",
-		"! op p0 commit transaction 1 at n1: ok", "[transactional.id=tx-a producer=4 epoch=2 protocol=v2 committed=true]",
-		"abort transaction 3 at n3: fail", "committed=false error=NOT_COORDINATOR]",
+		"Timeline of transaction 1", "send 7 to partition 0, in transaction 1 at n3: ok",
+		"! op first seen wrong: p0 commit transaction 1 at n1: ok", "[transactional.id=tx-a producer=4 epoch=2 protocol=v2 committed=true]",
+		"abort transaction 3 at n3: fail", "committed=false error=NOT_COORDINATOR]", "n3 still has it, at offset 0",
 		"The coordinator moved from n1 to n2 between 1.0", "2.000 s fault injected power n1")
 	require.NotContains(t, shown, "tx-b")
 	require.NotContains(t, shown, "to n3", "a rejection does not make a node the coordinator")
@@ -148,9 +149,10 @@ func TestKeyShowsItsWritesAndReplicas(t *testing.T) {
 	b.Scan(9, "n3", 0, 0).Fail()
 
 	shown := requireShown(t, NewRecording(d, recorded.Of(b.History()), nil),
+		"Timeline of offset 2 of partition 0", "acknowledged message 11 at offset 2", "a scan of n2 returned message 11 at offset 2",
 		"Copies of message 11", "n1, the final leader, does not have it.", "n2 still has it, at offset 2.", "n3 could not be scanned.",
 		"Key 1", "The final read has 1 record of the key, ending with 10 at offset 0; it lacks 11.",
-		"n2 has 2 records of the key, ending with 11 at offset 2; it has 11.", "op p0 send 10", "! op p0 send 11")
+		"n2 has 2 records of the key, ending with 11 at offset 2; it has 11.")
 	require.NotContains(t, shown, "send 20")
 }
 
@@ -167,8 +169,9 @@ func TestCompactedKeyShowsItsTombstone(t *testing.T) {
 	b.Scan(1, "n2", 0, 0).OK(1, histtest.Msgs(0, 10)...)
 
 	requireShown(t, NewRecording(d, recorded.Of(b.History()), nil),
+		"Timeline of key 1", "put 10", "! op first seen wrong: p0 tombstone 11 for key 1",
 		"n1 has 1 record of the key, ending with tombstone 11 at offset 1; it has 11.",
-		"n2 has 1 record of the key, ending with 10 at offset 0; it lacks 11.", "put 10", "! op p0 tombstone 11 for key 1")
+		"n2 has 1 record of the key, ending with 10 at offset 0; it lacks 11.")
 }
 
 func TestRegisterShowsTheLastReadOfEachNode(t *testing.T) {
@@ -181,8 +184,8 @@ func TestRegisterShowsTheLastReadOfEachNode(t *testing.T) {
 	b.Get(1, 1).On("n1").Got(99)
 
 	requireShown(t, NewRecording(d, recorded.Of(b.History()), nil),
-		"The last read from n1", "returned 99.", "The last read from n2", "returned 3.",
-		"put 99 into register 1", "! op p1 get register 1 at n2: ok, 3", "and 78 more")
+		"Timeline of key 1", "put 99 into register 1", "! op first seen wrong: p1 get register 1 at n2: ok, 3", "and 42 more",
+		"The last read from n1", "returned 99.", "The last read from n2", "returned 3.")
 }
 
 func TestTransactionShowsALateEndTxn(t *testing.T) {
@@ -206,37 +209,65 @@ func TestTransactionShowsALateEndTxn(t *testing.T) {
 	require.Equal(t, 1, strings.Count(shown, "held EndTxn"))
 }
 
-func TestKeyEvidenceMarksEveryLostWrite(t *testing.T) {
-	const writes = 2 * maxEvidenceEntries // to each key
-	b := histtest.New()
-	d := documentOf(checker.Anomaly{Class: checker.LostWrite})
-	d.Findings = nil
-	for _, key := range []int64{1, 2} {
-		first := len(d.Findings)
-		for i := range int64(writes) {
-			b.Put(0, key, 100*key+i).Done()
-			lost := checker.Anomaly{Class: checker.LostWrite, Values: []int64{100*key + i}, Witnesses: []int64{lastOp(b)}}
-			d.Findings = append(d.Findings, Finding{Anomaly: lost, Incident: 1})
+func TestEvidenceIsAboutTheAnomalyThatTheCauseDescribes(t *testing.T) {
+	for _, class := range []checker.Class{checker.LostWrite, checker.StaleRead} {
+		b := histtest.New()
+		d := documentOf(checker.Anomaly{Class: class})
+		d.Findings = nil
+		for _, key := range []int64{1, 2} {
+			b.Put(0, key, 100*key).Done()
+			a := checker.Anomaly{Class: class, Values: []int64{100 * key}, Witnesses: []int64{lastOp(b)}}
+			b.Get(0, key).Got(1)
+			a.Witnesses = append(a.Witnesses, lastOp(b))
+			d.Findings = append(d.Findings, Finding{Anomaly: a, Incident: 1})
 		}
-		b.Get(0, key).Got(1)
-		for i := first; i < len(d.Findings); i++ {
-			d.Findings[i].Witnesses = append(d.Findings[i].Witnesses, lastOp(b))
-		}
-	}
-	in := &d.Summary.Incidents[0]
-	in.Finding = 1
-	in.Cause = judge.Cause{Class: checker.LostWrite, Values: []int64{200}}
+		in := &d.Summary.Incidents[0]
+		in.Finding, in.Cause = 1, judge.Cause{Class: class, Values: []int64{200}}
 
-	sections := NewRecording(d, recorded.Of(b.History()), nil).incidentEvidence(in)
-	require.Len(t, sections, 2)
-	require.Contains(t, sections[0].Title, "Key 2", "the cause is about this key")
-	for _, s := range sections {
-		require.Len(t, s.Entries, maxEvidenceEntries)
-		require.Contains(t, s.Entries[maxEvidenceEntries-1].Text, "get register")
-		for _, e := range s.Entries {
-			require.True(t, e.Warning, e.Text)
-		}
+		_, sections := NewRecording(d, recorded.Of(b.History()), nil).incidentEvidence(in)
+		require.Equal(t, "Timeline of key 2", sections[0].Title)
+		require.Len(t, sections[0].Entries, 2)
+		require.NotContains(t, fmt.Sprint(sections), "register 1")
 	}
+}
+
+// A former leader truncates its log, is killed, and recovers the old tail. Only the final scans show it.
+func TestFirstScreenHasTheDecisiveSteps(t *testing.T) {
+	const firstScreen = 25
+	b := histtest.New()
+	b.Did(histories.NewGroupNote(0, "n1", "n2"))
+	b.At(3*time.Second).Send(0, 0, 7).On("n1").OK(0)
+	b.At(4*time.Second).Inject("kill", "n2")
+	b.At(5*time.Second).Heal("kill", "n2")
+	for i := range 40 {
+		b.At(time.Duration(6+i)*time.Second).Poll(1, 0, 0).On("n1").OK(1, histtest.Msgs(0, 7)...)
+	}
+	b.Send(2, 0, 8).Info()
+	b.Whole(0, 7)
+	b.Replica("n1", 0, 7)
+	b.Replica("n2", 0, 8)
+	d := documentOf(checker.Anomaly{
+		Class: checker.ReplicaDivergence, Values: []int64{7, 8}, Offsets: []int64{0}, Witnesses: []int64{lastOp(b)}, Explanation: "they differ",
+	})
+	files := runFiles("sim", map[string]string{"n2.log": `{"time":"2000-01-01T00:00:00.1Z","level":"INFO","msg":"recover end, max offset = 0"}
+{"time":"2000-01-01T00:00:02Z","level":"INFO","msg":"truncate dirty files to 100\u001b[2J"}
+{"time":"2000-01-01T00:00:05.5Z","level":"INFO","msg":"recover end, max offset = 300"}
+`})
+	r := NewRecording(d, recorded.Of(b.History()), files)
+	view, err := r.Incident(t.Context(), &d.Summary.Incidents[0], WindowQuery{})
+	require.NoError(t, err)
+	var shown, page strings.Builder
+	require.NoError(t, view.WriteText(&shown, Terminal{}))
+	require.NoError(t, HTML(&page, d, b.History(), Figures{Files: files}))
+
+	const steps = `(?s)Key steps for offset 0 of partition 0.*truncate dirty files to 100.*n1 acknowledged message 7.*` +
+		`n2 was killed.*max offset = 300.*a scan of n2 returned`
+	require.Regexp(t, steps, strings.Join(strings.Split(shown.String(), "\n")[:firstScreen], "\n"))
+	require.NotContains(t, shown.String(), "\x1b")
+	before, _, found := strings.Cut(page.String(), "Timeline of offset 0")
+	require.True(t, found)
+	require.Regexp(t, steps, before)
+	require.NotContains(t, before, "max offset = 0")
 }
 
 func TestMessageDoesNotBorrowItsIncidentsCause(t *testing.T) {

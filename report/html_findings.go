@@ -133,7 +133,7 @@ func (p *page) renderFinding(f shownFinding) g.Node {
 		h.Summary(h.Span(h.Class("num"), g.Textf("#%d", f.Number)), g.Text(" "+f.Explanation)),
 		g.If(p.isDetailed[f.Incident], mutedParagraph(h.A(incidentHref(f.Incident), g.Textf("Incident %d", f.Incident)))),
 		txnTables(f.Transactions, f.Values),
-		g.Iff(len(f.Lines) == 0, func() g.Node { return renderEvidence(p.recording.findingEvidence(f.Finding), true) }),
+		g.Iff(len(f.Lines) == 0, func() g.Node { return renderEvidence(p.recording.subjectFacts([]*Finding{f.Finding}), true) }),
 		p.witnessTable(f.Finding, f.Lines[:len(f.Lines)-omitted]),
 		g.If(omitted > 0, mutedParagraph(g.Textf("and %d more lines: ", omitted),
 			h.Code(g.Textf("%s show RUN --anomaly %d", p.programName(), f.Number)))))

@@ -194,21 +194,27 @@ func periodData(q WindowQuery) g.Node {
 	return g.Group{h.Data("from", strconv.FormatInt(q.FromMS, 10)), h.Data("to", strconv.FormatInt(q.ToMS, 10))}
 }
 
-// panelDetails renders an incident's diagram and evidence. The evidence starts collapsed if the
+// panelDetails renders an incident's diagram, decisive steps and evidence. The steps come first unless the
 // diagram already explains the incident.
 func (p *page) panelDetails(panel *incidentPanel) g.Node {
 	c := &panel.Cause
 	needsEvidence := c.Name == cause.NotKnown || len(panel.diagram.messages) == 0 || len(panel.diagram.steps) == 0
-	var parts g.Group
+	timeline, evidence := p.recording.incidentEvidence(panel.Incident)
+	var steps g.Node
+	if rows := decisiveRows(&timeline); len(rows) > 0 {
+		steps = disclosure(decisiveTitle(&timeline), true, p.stepsDiagram(rows))
+	} else if c.Location != nil { // the history is missing
+		steps = disclosure(locationTitle(c.Location), true, p.stepsDiagram(locationRows(c.Location, 0)))
+	}
+	parts := g.Group{g.If(needsEvidence, steps)}
 	if txns := p.causeTransactions(c); txns != nil {
 		parts = append(parts, disclosure("Affected transaction", true, txns))
 	}
-	evidence := p.recording.incidentEvidence(panel.Incident)
-	parts = append(parts, p.renderDiagram(panel.diagram), renderEvidence(evidence, needsEvidence || panel.Class == checker.EarlyAck))
-	if c.Location != nil {
-		repeatsEvidence := panel.Class == checker.Invariant && len(evidence) > 0
-		parts = append(parts, disclosure(locationTitle(c.Location), needsEvidence && !repeatsEvidence, p.locationDiagram(c.Location)))
+	parts = append(parts, p.renderDiagram(panel.diagram), g.If(!needsEvidence, steps))
+	if len(timeline.Steps) > 0 {
+		parts, evidence = append(parts, renderEvidence(evidence[:1], false)), evidence[1:]
 	}
+	parts = append(parts, renderEvidence(evidence, needsEvidence || panel.Class == checker.EarlyAck))
 	if panel.picture != nil {
 		parts = append(parts, disclosure("Porcupine visualization", false, pictureFrame(panel.picture)))
 	}

@@ -24,6 +24,7 @@ type IncidentView struct {
 	Window
 
 	recording *Recording
+	timeline  cause.Timeline
 }
 
 // Incident returns the view of one of the verdict's incidents. It has the errors of Window.
@@ -33,8 +34,8 @@ func (r *Recording) Incident(ctx context.Context, in *judge.Incident, q WindowQu
 	if err != nil {
 		return nil, err
 	}
-	evidence := append([]evidenceSection{}, r.incidentEvidence(in)...)
-	return &IncidentView{Incident: in, Evidence: evidence, Window: *w, recording: r}, nil
+	timeline, evidence := r.incidentEvidence(in)
+	return &IncidentView{Incident: in, Evidence: append([]evidenceSection{}, evidence...), Window: *w, recording: r, timeline: timeline}, nil
 }
 
 // WriteText writes the view for a terminal.
@@ -43,20 +44,18 @@ func (v *IncidentView) WriteText(w io.Writer, term Terminal) error {
 	p.start = d.Summary.Start
 	p.printIncidentHeading(in, incidentLabel(d, in))
 	p.printCause(&in.Cause)
+	p.printDecisiveSteps(&v.timeline)
 	p.section("Anomalies")
 	for _, a := range in.Anomalies {
 		p.printIncidentAnomalies(d, in, a)
 	}
-	var first *Finding
 	if findings := v.recording.findingsOf(in); len(findings) > 0 {
-		first = findings[0]
-		if !restates(in.Cause.Text, first) {
+		first := findings[0]
+		if !restates(in.Cause.Text, &first.Anomaly) {
 			p.item(2, "for example: "+first.Explanation)
 		}
 		p.printTxnWitnesses(2, first.Transactions, maxSummaryRecords)
-		p.printWitnesses(v.recording.run, first)
 	}
-	p.printIncidentLocation(in, first, len(v.Evidence) > 0)
 	p.printEvidence(v.Evidence)
 	p.blankLine()
 	p.printWindow(&v.Window)
@@ -136,33 +135,16 @@ func (p *printer) printIncidentAnomalies(d *Document, in *judge.Incident, a judg
 
 // printIncidentOf prints the incident of an anomaly that was just printed, without repeating the
 // anomaly's sentence.
-func (p *printer) printIncidentOf(d *Document, in *judge.Incident, f *Finding, hasEvidence bool) {
+func (p *printer) printIncidentOf(d *Document, in *judge.Incident, f *Finding) {
 	p.printIncidentHeading(in, incidentLabel(d, in))
 	explainsMore := in.Cause.Name != cause.NotKnown && f.Class != checker.Invariant
-	if explainsMore || !restates(in.Cause.Text, f) {
+	if explainsMore || !restates(in.Cause.Text, &f.Anomaly) {
 		p.printCause(&in.Cause)
 	}
-	p.printIncidentLocation(in, f, hasEvidence)
-}
-
-// printIncidentLocation prints an incident's first evidence. f is an anomaly whose sentence was
-// already printed, or nil.
-func (p *printer) printIncidentLocation(in *judge.Incident, f *Finding, hasEvidence bool) {
-	if in.Cause.Location == nil {
-		return
-	}
-	l := *in.Cause.Location
-	if f != nil && restates(l.Damaged.Text, f) {
-		if hasEvidence && f.Class == checker.Invariant && len(l.Log) == 0 {
-			return // the evidence has the events
-		}
-		l.Damaged.Text = "the anomaly above"
-	}
-	p.printLocation(&l, len(l.Events))
 }
 
 // restates reports whether a text contains an anomaly's sentence.
-func restates(text string, f *Finding) bool {
-	sentence := cmp.Or(f.Detail, f.Explanation)
+func restates(text string, a *checker.Anomaly) bool {
+	sentence := cmp.Or(a.Detail, a.Explanation)
 	return sentence != "" && strings.Contains(strings.ToLower(text), strings.ToLower(sentence))
 }

@@ -33,14 +33,14 @@ type locationRow struct {
 // locationRows returns the observations in time order. omitted is the number of leading events to
 // skip.
 func locationRows(l *judge.Location, omitted int) []locationRow {
-	rows := []locationRow{{l.Intact, "intact", "last seen intact: "}}
+	rows := []locationRow{{l.Intact, "intact", intactLabel}}
 	for _, e := range l.Events[omitted:] {
 		rows = append(rows, locationRow{e, "event", ""})
 	}
 	for _, line := range l.Log {
 		rows = append(rows, locationRow{line, "logged", line.Node + " logged: "})
 	}
-	rows = append(rows, locationRow{l.Damaged, "damaged", "first seen wrong: "})
+	rows = append(rows, locationRow{l.Damaged, "damaged", damagedLabel})
 	slices.SortStableFunc(rows, func(a, b locationRow) int { return cmp.Compare(a.AtMS, b.AtMS) })
 	return rows
 }
@@ -67,15 +67,19 @@ func needsLocation(s *judge.Summary, c *judge.Cause) bool {
 func (p *printer) printLocation(l *judge.Location, maxEvents int) {
 	p.section(sanitize(locationTitle(l)) + " (observations, not causes)")
 	omitted := max(0, len(l.Events)-maxEvents)
-	for _, row := range locationRows(l, omitted) {
+	p.printRows(locationRows(l, omitted))
+	if omitted > 0 {
+		p.line("  and %s (see the report)", text.Count(omitted, "earlier event"))
+	}
+}
+
+func (p *printer) printRows(rows []locationRow) {
+	for _, row := range rows {
 		prefix := fmt.Sprintf("  %8s  ", formatRunTime(p.start, ms(row.AtMS)))
 		for _, line := range wrapLines(row.label+row.Text, p.textWidth()-len(prefix)) {
 			p.row(row.class == "intact" || row.class == "damaged", prefix+line)
 			prefix = strings.Repeat(" ", len(prefix))
 		}
-	}
-	if omitted > 0 {
-		p.line("  and %s (see the report)", text.Count(omitted, "earlier event"))
 	}
 }
 
@@ -91,17 +95,14 @@ func (p *printer) printCauseLocations(s *judge.Summary, f *Finding) {
 	}
 }
 
-// locationDiagram renders a location with time running downward. It returns nil if l is nil.
-func (p *page) locationDiagram(l *judge.Location) g.Node {
-	if l == nil {
-		return nil
-	}
-	rows := locationRows(l, 0)
+// stepsDiagram renders observations with time running downward.
+func (p *page) stepsDiagram(rows []locationRow) g.Node {
 	var nodes []string
 	var faults []*judge.FaultRecord
-	for _, i := range l.Faults {
-		if i >= 0 && i < len(p.Summary.Faults) {
-			faults, nodes = append(faults, &p.Summary.Faults[i]), append(nodes, p.Summary.Faults[i].Nodes...)
+	for i := range p.Summary.Faults {
+		f := &p.Summary.Faults[i]
+		if f.Err == "" && f.AtMS <= rows[len(rows)-1].AtMS && rows[0].AtMS <= faultEndMS(f, p.Stats.End) {
+			faults, nodes = append(faults, f), append(nodes, f.Nodes...)
 		}
 	}
 	for _, row := range rows {

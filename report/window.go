@@ -92,6 +92,7 @@ type Recording struct {
 	logs          func() *serverLogs
 	leadership    func() *replay.State // after all node events
 	leaderChanges func() []WindowEntry
+	timelines     func() *cause.Timelines
 }
 
 // NewRecording returns the recording of a run. d may be nil if only windows are needed. run should
@@ -101,6 +102,7 @@ func NewRecording(d *Document, run *recorded.Run, files fs.FS) *Recording {
 	r := &Recording{doc: cmp.Or(d, &Document{}), run: run}
 	r.logs = sync.OnceValue(func() *serverLogs { return findServerLogs(files, run) })
 	r.leaderChanges = sync.OnceValue(r.findLeaderChanges)
+	r.timelines = sync.OnceValue(r.newTimelines)
 	r.leadership = sync.OnceValue(func() *replay.State {
 		state := replay.New(replay.Leadership)
 		for _, e := range run.NodeLog().All() {

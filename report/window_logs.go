@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -109,6 +110,18 @@ func (l *serverLogs) read(ctx context.Context, visit func(node string, e *server
 		}
 	}
 	return notes
+}
+
+// lines returns a node's log, which is empty if it cannot be opened. read reports such problems.
+func (l *serverLogs) lines(node string) iter.Seq[serverlog.Line] {
+	return func(yield func(serverlog.Line) bool) {
+		file, err := l.files.Open(l.paths[node])
+		if err != nil {
+			return
+		}
+		defer file.Close()
+		(&serverlog.Reader{Log: file, Start: l.start, Jumps: l.jumps[node]}).Lines(yield)
+	}
 }
 
 func (l *serverLogs) readNode(ctx context.Context, node string, visit func(string, *serverlog.Entry)) (problem string) {

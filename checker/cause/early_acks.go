@@ -145,7 +145,7 @@ func (an *analyzer) causeOfEarlyIncident(inc *incident, located bool) (c judge.C
 	} else {
 		c = earlyAckCause(inc.earlyAcks())
 		if located {
-			an.locate(&c, an.onsetOf(inc.namesake.Anomaly))
+			an.locate(&c, inc.namesake.Anomaly)
 		}
 	}
 	violations := inc.membersWith(func(d *diagnosis) bool { return d.Class == checker.Invariant && d.seenAs == nil })

@@ -97,7 +97,7 @@ func (g *grouping) describeIncident(inc *incident, candidates int) judge.Inciden
 	if l := cause.Location; l != nil && inc.namesake.isLiveness() {
 		// A replica that has diverged is not intact, even while its log end offset keeps up.
 		if d := g.divergenceBefore(inc.namesake); d != nil && d.at/1e6 < l.Intact.AtMS {
-			l.Intact = g.onsetOf(d.Anomaly).lastGood.export()
+			l.Intact = g.onsetOf(d.Anomaly).lastGood.exportBound()
 		}
 	}
 	out := judge.Incident{

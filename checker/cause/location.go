@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause/internal/wording"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/serverlog"
-	"github.com/assay-project/assay/internal/text"
 )
 
 const (
@@ -29,10 +28,18 @@ const (
 type sighting struct {
 	at         int64
 	node, text string
+	// answered is the time of the response, if at is that of the request. The request bounds the onset,
+	// and the response places the observation in a timeline.
+	answered int64
+	op       int64 // the index of the operation, if the text only restates it
+	logged   bool  // the text is an entry of the node's log
+	count    int   // how often such an entry occurs, if that was counted
 }
 
+func (s sighting) shownAt() int64 { return max(s.at, s.answered) }
+
 func sightingf(at int64, node, format string, args ...any) sighting {
-	return sighting{at, node, fmt.Sprintf(format, args...)}
+	return sighting{at: at, node: node, text: fmt.Sprintf(format, args...)}
 }
 
 func compareByTime(a, b sighting) int { return cmp.Compare(a.at, b.at) }
@@ -44,8 +51,21 @@ func (s sighting) precedes(other sighting) bool {
 	return s.seen() && (!other.seen() || s.at < other.at)
 }
 
+// export returns the observation at the time of its response.
 func (s sighting) export() judge.Sighting {
-	return judge.Sighting{AtMS: s.at / 1e6, Node: s.node, Text: s.text}
+	return judge.Sighting{AtMS: s.shownAt() / 1e6, Node: s.node, Text: s.text + describeRepeats(s.count)}
+}
+
+// exportBound returns the observation as one end of an onset.
+func (s sighting) exportBound() judge.Sighting {
+	out := judge.Sighting{AtMS: s.at / 1e6, Node: s.node, Text: s.text}
+	if s.logged {
+		out.Text = s.node + " logged: " + s.text
+	}
+	if response := wording.Seconds(s.shownAt()); response != wording.Seconds(s.at) {
+		out.Text += " (requested now, answered at " + response + ")"
+	}
+	return out
 }
 
 // onset is the interval in which one anomaly arose, from the last good observation to the first bad
@@ -120,65 +140,39 @@ func (an *analyzer) findOnset(a *checker.Anomaly) (o *onset) {
 	return o
 }
 
-// locate sets the location of a cause, unless o is nil. An unknown cause also gets the location's
-// faults.
-func (an *analyzer) locate(c *judge.Cause, o *onset) {
+// locate sets the location of a cause from the timeline of an anomaly, unless that has no onset. An
+// unknown cause also gets the location's faults.
+func (an *analyzer) locate(c *judge.Cause, a *checker.Anomaly) {
+	o := an.onsetOf(a)
 	if o == nil || an.outOfTime() {
 		return
 	}
+	b := an.buildTimeline(a, o, c)
 	l := &judge.Location{
-		Nodes: append([]string{}, o.nodes...), Intact: o.lastGood.export(), Damaged: o.firstBad.export(),
-		Faults: an.faultsBefore(o, c.Faults), Events: []judge.Sighting{},
+		Nodes: append([]string{}, o.nodes...), Intact: o.lastGood.exportBound(), Damaged: o.firstBad.exportBound(),
+		Faults: b.faults, Events: []judge.Sighting{},
 	}
 	if len(l.Nodes) == 0 && o.firstBad.node != "" {
 		l.Nodes = append(l.Nodes, o.firstBad.node)
 	}
-	from, healthyUntil := o.lastGood.at, o.lastGood.at
-	if len(l.Faults) > 0 {
-		from = min(from, an.run.Events.Strikes[l.Faults[0]].From)
-	}
 	for _, fault := range slices.Backward(an.run.Events.Struck()) {
 		if fault.From < o.firstBad.at {
-			l.Episode, healthyUntil = cmp.Or(l.Episode, fault.Episode), fault.From
+			l.Episode = cmp.Or(l.Episode, fault.Episode)
 		}
 	}
-	for _, e := range an.eventsBefore(o, l.Faults, from) {
-		l.Events = append(l.Events, e.export())
+	for i := range b.steps {
+		switch s := &b.steps[i]; {
+		case s.relevance == background || s.lastIntact || s.firstWrong:
+		case s.kind == StepLog:
+			l.Log = append(l.Log, s.export())
+		case s.at <= o.firstBad.at || s.kind == StepFault: // an outage may be detected after its damage
+			l.Events = append(l.Events, s.export())
+		}
 	}
-	l.Log = an.unusualLogLines(o, healthyUntil, from)
 	c.Location = l
 	if c.Name == NotKnown { // no fault is proven to be the cause, so list the candidates
 		c.Faults = append(c.Faults, l.Faults...)
 		slices.Sort(c.Faults)
 		c.Faults = slices.Compact(c.Faults)
 	}
-}
-
-// unusualLogLines returns the unusual server log lines between from and the damage. It never reads
-// past the start of the next fault.
-func (an *analyzer) unusualLogLines(o *onset, healthyUntil, from int64) (all []judge.Sighting) {
-	to := o.firstBad.at + logDelay
-	for _, fault := range an.run.Events.Struck() {
-		if fault.From > o.firstBad.at {
-			to = min(to, fault.From)
-		}
-	}
-	query := serverlog.Query{
-		Healthy: time.Duration(healthyUntil), From: time.Duration(from),
-		To: time.Duration(to), Intact: time.Duration(o.lastGood.at),
-		Nodes: append([]string{o.firstBad.node}, o.nodes...), Partitions: make(map[string]bool),
-	}
-	for name, parts := range an.system.PartitionNames {
-		if o.part >= 0 {
-			query.Partitions[name] = slices.Contains(parts, o.part)
-		}
-	}
-	for _, e := range an.system.Logs.Unusual(query) {
-		line := sighting{int64(e.At), e.Node, e.Quote()}
-		if e.Count > 1 {
-			line.text += " (" + text.Count(e.Count, "time") + ")"
-		}
-		all = append(all, line.export())
-	}
-	return all
 }

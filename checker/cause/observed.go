@@ -261,9 +261,13 @@ func (l *observedLoss) recordFacts() {
 		ack.OneCopy, ack.Reason = l.name == NeverCopied, fact.Because(setting)
 	}
 	l.addNodes(s.Node, leader.node)
-	l.recordFaults()
+	takeover := l.earlierTakeover()
+	l.recordFaults(takeover)
 
 	election := fact.Fact{Kind: fact.LedWithout, Nodes: fact.On(leader.node), At: l.rollback.To, Sampled: l.promotion == nil}
+	if takeover != nil {
+		election.At = takeover.firstSeen
+	}
 	switch {
 	case l.promotedByForce():
 		election.Election, election.At = fact.Forced, l.promotion.Time
@@ -277,16 +281,35 @@ func (l *observedLoss) recordFacts() {
 	} else if slices.Equal(leader.possible, []outcome{neverHad}) {
 		election.Kind = fact.LeaderNeverHad
 	}
-	l.Events = append(l.Events, election)
+	if takeover != nil && takeover.firstSeen < s.Return {
+		l.Opening.Deposed = true
+		l.Context = append(l.Context, fact.Fact{Kind: fact.SeenLeading, Nodes: election.Nodes, At: takeover.firstSeen})
+		l.Outcome = append(l.Outcome, fact.Fact{Kind: fact.SuccessorLacked, Nodes: election.Nodes})
+	} else {
+		l.Events = append(l.Events, election)
+	}
 	l.logSpan = LogSpan{Node: leader.node, Part: s.Part, From: min(s.Call, l.rollback.From-noteTolerance), To: l.rollback.To}
 	if leader.damage != nil {
 		l.logSpan.From, l.logSpan.Recovered = leader.damage.From, true
 	}
 }
 
-// recordFaults adds the faults that destroyed copies, the first fault that made the
-// new leader lag, and the last fault on the writer.
-func (l *observedLoss) recordFaults() {
+// earlierTakeover returns the new leader's term, if a sample showed it before the rollback did. It
+// returns nil if that leader may have had the message when its term began.
+func (l *observedLoss) earlierTakeover() *sampledTerm {
+	if l.register != nil || l.promotion != nil || l.replicas[0].damage != nil {
+		return nil
+	}
+	term := l.successorTerm(l.send, l.rollback)
+	if term == nil || term.firstSeen >= l.rollback.From || !l.mayUseProof() {
+		return nil
+	}
+	return term
+}
+
+// recordFaults adds the faults that destroyed copies, the first fault that made the new leader lag, and
+// the last fault on the writer before the failover. takeover may be nil.
+func (l *observedLoss) recordFaults(takeover *sampledTerm) {
 	var cited []*histories.Strike
 	for fault := range l.run.Timeline.All(l.window()) {
 		var nodes []string
@@ -312,9 +335,13 @@ func (l *observedLoss) recordFaults() {
 	disturbs := func(fault *histories.Strike) bool {
 		return fault.Harm != histories.HarmLeadership && !fault.Has(histories.ChangesConfig)
 	}
+	failover := l.window()
+	if takeover != nil {
+		failover = timeline.Between(min(l.send.Call, takeover.notBefore), takeover.firstSeen)
+	}
 	for _, fault := range []*histories.Strike{
-		l.run.Timeline.First(l.window(), timeline.On(l.rollback.Leader), disturbs),
-		l.run.Timeline.Last(l.window(), timeline.On(l.send.Node), disturbs),
+		l.run.Timeline.First(failover, timeline.On(l.rollback.Leader), disturbs),
+		l.run.Timeline.Last(failover, timeline.On(l.send.Node), disturbs),
 	} {
 		if fault != nil && !slices.Contains(cited, fault) {
 			l.Context, cited = append(l.Context, l.cite(l.explanation, fact.Injected, fault)), append(cited, fault)

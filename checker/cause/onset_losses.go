@@ -169,7 +169,7 @@ func (an *analyzer) narrowToDeletions(w *lostWrite, part int32, o *onset) {
 			continue
 		}
 		nodes, deleted = append(nodes, node), append(deleted,
-			sighting{int64(lines[i].At), node, node + " logged: " + lines[i].Quote()})
+			logSighting(node, lines[i], lines[i].Quote()))
 	}
 	if len(deleted) == 0 {
 		return

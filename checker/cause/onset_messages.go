@@ -138,11 +138,19 @@ func (an *analyzer) untruncatedOnset(s *recorded.Send, offset int64) *onset {
 }
 
 func sentSighting(s *recorded.Send) sighting {
-	sent := sightingf(s.Call, s.Node, "message %d was sent to partition %d", s.Value, s.Part)
-	if s.Offset != histories.Unset {
-		sent.text += fmt.Sprintf(", and %s acknowledged it at offset %d", recorded.OrSystem(s.Node), s.Offset)
+	return sightingf(s.Call, s.Node, "message %d was sent to partition %d", s.Value, s.Part)
+}
+
+// ackSighting describes the acknowledgement of a message.
+func ackSighting(s *recorded.Send) sighting {
+	verb, place := "acknowledged", "in"
+	if s.Type == histories.Weak {
+		verb = "weakly acknowledged"
 	}
-	return sent
+	if s.Offset != histories.Unset {
+		place = fmt.Sprintf("at offset %d of", s.Offset)
+	}
+	return sightingf(s.Return, s.Node, "%s %s message %d %s partition %d", recorded.OrSystem(s.Node), verb, s.Value, place, s.Part)
 }
 
 // messageSearch looks for the first replica without a message.
@@ -191,8 +199,12 @@ func (an *analyzer) messageOnset(a *checker.Anomaly, s *recorded.Send, offset in
 	m.backdateToElection(o)
 	o.part = s.Part
 	m.setLastGood(o)
+	written := sentSighting(s)
+	if s.Offset != histories.Unset {
+		written = ackSighting(s)
+	}
 	o.summary = fmt.Sprintf("at %s %s; %sat %s %s",
-		wording.Seconds(s.Call), sentSighting(s).text, an.writersCrashBefore(s, o.firstBad.at), wording.Seconds(o.firstBad.at), o.firstBad.text)
+		wording.Seconds(written.at), written.text, an.writersCrashBefore(s, o.firstBad.at), wording.Seconds(o.firstBad.at), o.firstBad.text)
 	if scan, _ := m.part.ScanOf(o.firstBad.node); scan.Complete && scan.End <= offset && an.run.InTruth(an.run.SendOf(s.Value)) {
 		return earlierOnset(o, an.laggingOnset(s.Part, o.firstBad.node))
 	}
@@ -225,6 +237,9 @@ func (m *messageSearch) blameDeposedLeader(o *onset) {
 		before = sightingf(conflicting.Return, conflicting.Node, "%s acknowledged message %d at offset %d",
 			recorded.OrSystem(conflicting.Node), conflicting.Value, m.Offset)
 	}
+	if takeover := m.takeoverBeforeAck(); takeover.seen() && before.at >= m.firstSeenAt {
+		before = takeover
+	}
 	if before.at >= m.firstSeenAt || m.lastServedAt == 0 || m.run.InTruth(m.run.SendOf(m.Value)) {
 		return
 	}
@@ -239,6 +254,23 @@ func (m *messageSearch) blameDeposedLeader(o *onset) {
 		o.firstBad.node = m.readsWithMessage[0].Node
 		o.firstBad.text += fmt.Sprintf(" (%s was the first replica seen with message %d)", o.firstBad.node, m.Value)
 	}
+}
+
+// takeoverBeforeAck returns the start of the term that lost the message, if it preceded the
+// acknowledgement.
+func (m *messageSearch) takeoverBeforeAck() sighting {
+	if m.send.Offset != m.Offset || m.run.InTruth(m.run.SendOf(m.Value)) {
+		return sighting{}
+	}
+	end := m.rollbackOf(m.send)
+	if end == nil {
+		return sighting{}
+	}
+	term := m.successorTerm(m.send, end)
+	if term == nil || term.firstSeen >= m.firstSeenAt || !m.mayUseProof() {
+		return sighting{}
+	}
+	return termStep(term.firstSeen, term.leader, "was the leader"+epochSuffix(term.epoch)).sighting
 }
 
 // earlierAck returns the surviving message that was acknowledged at a send's offset before it, or nil.
@@ -326,7 +358,7 @@ func (m *messageSearch) firstReadWithout(rolledBack bool) *onset {
 		default:
 			continue
 		}
-		return &onset{firstBad: sighting{r.Return, r.Node, describeRead(r) + " " + phrase}}
+		return &onset{firstBad: sighting{at: r.Return, node: r.Node, text: describeRead(r) + " " + phrase}}
 	}
 	return nil
 }
@@ -388,6 +420,7 @@ func (m *messageSearch) setLastGood(o *onset) {
 	for _, r := range m.readsWithMessage {
 		held := sightingf(r.Call, r.Node, "%s returned message %d at offset %d of partition %d",
 			describeRead(r), m.Value, m.Offset, m.part.ID)
+		held.answered = r.Return
 		switch {
 		case r.Return >= o.firstBad.at:
 		case r.Node != node:

@@ -36,7 +36,7 @@ func (r *staleRead) missedSighting() sighting {
 	w := r.missed
 	switch {
 	case !r.wasOnlyRead:
-		return writeSighting(w, w.Return)
+		return writeSighting(w)
 	case w.Offset == unknownPosition:
 		return getSighting(r.run.Op(w.Done))
 	}
@@ -62,22 +62,22 @@ func getSighting(done *histories.Op) sighting {
 		done.F, recorded.OrSystem(done.Node), done.Index, found, done.Key)
 }
 
-// writeSighting describes an acknowledged write, as of a time between its request and its response.
-func writeSighting(w *recorded.Send, at int64) sighting {
+// writeSighting describes the acknowledgement of a write.
+func writeSighting(w *recorded.Send) sighting {
 	if w.Offset != unknownPosition {
-		return sighting{at, w.Node, sentSighting(w).text}
+		return ackSighting(w)
 	}
-	return sightingf(at, w.Node, "value %d was written to register %d, and %s acknowledged it (op %d)",
-		w.Value, w.Key, recorded.OrSystem(w.Node), w.Done)
+	return sightingf(w.Return, w.Node, "%s acknowledged the write of value %d to register %d (op %d)",
+		recorded.OrSystem(w.Node), w.Value, w.Key, w.Done)
 }
 
 // onset prefers an isolated writer to the first leader without the write, and that leader to the read that
 // revealed the loss.
 func (l *registerLoss) onset() *onset {
 	w := l.write
-	o := &onset{part: w.Part, lastGood: writeSighting(w, w.Call), firstBad: getSighting(l.revealedBy)}
+	sent := sightingf(w.Call, w.Node, "value %d was sent for register %d", w.Value, w.Key)
+	o := &onset{part: w.Part, lastGood: sent, firstBad: getSighting(l.revealedBy), related: []sighting{writeSighting(w)}}
 	if fault := l.isolationOfWriter(); fault != nil {
-		o.lastGood = sightingf(w.Call, w.Node, "value %d was sent for register %d", w.Value, w.Key)
 		o.activeFault, o.firstBad = fault, sightingf(w.Return, w.Node,
 			"%s acknowledged the write of value %d (op %d) while it was isolated from the majority", w.Node, w.Value, w.Done)
 		return o
@@ -86,7 +86,6 @@ func (l *registerLoss) onset() *onset {
 		o.firstBad = sightingf(end.To, end.Leader, "%s led without value %d of register %d", end.Leader, w.Value, w.Key)
 	}
 	if r, ok := l.lastRead(); ok && r.call > o.lastGood.at && r.call < o.firstBad.at {
-		o.related = append(o.related, o.lastGood)
 		o.lastGood = sightingf(r.call, r.node, "%s still had value %d in register %d", recorded.OrSystem(r.node), w.Value, w.Key)
 	}
 	return o

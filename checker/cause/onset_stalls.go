@@ -5,6 +5,7 @@
 package cause
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,12 +21,114 @@ import (
 // ns.
 const stuckThreshold = int64(5 * time.Second)
 
-func (an *analyzer) stallOnset(a *checker.Anomaly) *onset {
+// stallOnset returns nil if the stall's only evidence is its own time.
+func (an *analyzer) stallOnset(a *checker.Anomaly) (o *onset) {
 	if ops := an.witnessedOps(a); len(ops) > 0 {
-		return an.outageOnset(ops[0], a.Part)
+		o = an.outageOnset(ops[0], a.Part)
+	} else if o = an.sampledStallOnset(); o == nil {
+		o = an.unhealthyNodeOnset(a)
 	}
-	// The cluster did not recover. If a partition has no leader, all its replicas count as lagging.
-	var first *onset
+	if o == nil || o.firstBad.logged {
+		return o
+	}
+	since := o.lastGood.at
+	if fault := an.run.Timeline.Last(timeline.Until(o.firstBad.at), timeline.On(o.firstBad.node)); fault != nil {
+		since = min(since, fault.To)
+	}
+	if first := an.firstError(o.firstBad.node, o.part, since); first.seen() && first.at <= an.witnessSpan(a).until {
+		o.related = append(o.related, first)
+	}
+	return o
+}
+
+// firstError returns a node's first error since a time, or nothing. It skips errors about other partitions,
+// and those that the node also logged before the first fault. It prefers one that no active fault explains.
+func (an *analyzer) firstError(node string, part int32, since int64) (first sighting) {
+	routine := make(map[string]bool)
+	for _, e := range an.notableEntriesOf(node) {
+		isOtherPartition := part >= 0 && len(e.parts) > 0 && !slices.Contains(e.parts, part)
+		switch {
+		case !e.isError || isOtherPartition || routine[e.template]:
+		case e.at < since:
+			routine[e.template] = !an.run.Timeline.Any(timeline.Until(e.at))
+		case !an.run.Timeline.Any(timeline.At(e.at)):
+			return e.sighting
+		case !first.seen():
+			first = e.sighting
+		}
+	}
+	return first
+}
+
+// unhealthyNodeOnset locates a failed recovery that no sample dates, by the records of the first node
+// that the harness found unhealthy. It returns nil if it has nothing to add to the harness's note.
+func (an *analyzer) unhealthyNodeOnset(a *checker.Anomaly) *onset {
+	o, node := an.harnessNoteOnset(a), an.unhealthyNode()
+	if o == nil || node == "" || a.Class != checker.Stall || !an.mayUseProof() {
+		return nil
+	}
+	reportedAt := o.firstBad.at
+	o.firstBad.node = node
+	since := max(o.lastGood.at, an.lastCrashOf(node, reportedAt)) // a restart may have cured earlier errors
+	if lastAppend, overtaken := an.lastAppendOf(node); overtaken.seen() {
+		o.lastGood, o.firstBad = lastAppend, overtaken
+	}
+	first := an.firstError(node, o.part, max(since, o.lastGood.at))
+	switch isUnexplained := first.seen() && !an.run.Timeline.Any(timeline.At(first.at)); {
+	case isUnexplained && first.at < reportedAt && (o.firstBad.at == reportedAt || first.at <= o.firstBad.at+logDelay):
+		o.firstBad = first
+		o.summary = fmt.Sprintf("at %s %s logged an error, with no fault active", wording.Seconds(first.at), node)
+	case o.firstBad.at < reportedAt:
+		o.summary = fmt.Sprintf("by %s %s", wording.Seconds(o.firstBad.at), o.firstBad.text)
+	}
+	return o
+}
+
+// unhealthyNode returns the first node that the harness's notes on a failed recovery single out, or "". A
+// leader may be unavailable through no fault of its own, so it comes last.
+func (an *analyzer) unhealthyNode() (leader string) {
+	for _, n := range an.run.Events.Unwell() {
+		switch mentioned := an.mentionedNodes(n.Err); {
+		case n.Note != histories.NoteUnwell:
+			return n.Node()
+		case n.Node() != "":
+			leader = cmp.Or(leader, n.Node())
+		case len(mentioned) == 1:
+			return mentioned[0]
+		}
+	}
+	return leader
+}
+
+// lastAppendOf returns when a node last opened or extended its log, according to the event logs, and when
+// another member of its replication group then appended beyond it. overtaken is unset if none did.
+func (an *analyzer) lastAppendOf(node string) (last, overtaken sighting) {
+	if an.trace == nil || len(an.trace.Groups) != len(an.groups) { // each partition has its own byte positions
+		return last, overtaken
+	}
+	var peers []string
+	for _, members := range an.groups {
+		if slices.Contains(members, node) {
+			peers = members
+		}
+	}
+	var own histories.NodeEvent
+	for _, e := range an.run.NodeLog().All(histories.NodeOpened, histories.NodeAppended) {
+		isSameLog := last.seen() && slices.Contains(peers, e.Node)
+		switch {
+		case e.Node == node:
+			own, overtaken = *e, sighting{}
+			last = sighting{at: e.Time, node: node, text: node + " opened or extended its log for the last time"}
+		case isSameLog && !overtaken.seen() && e.Kind == histories.NodeAppended && e.End > own.End:
+			overtaken = sightingf(e.Time, node, "%s had stopped advancing at byte %d, while %s was at %d", node, own.End, e.Node, e.End)
+		}
+	}
+	return last, overtaken
+}
+
+// sampledStallOnset locates a failed recovery in the samples, or returns nil. If a partition has no leader,
+// all its replicas count as lagging.
+func (an *analyzer) sampledStallOnset() (first *onset) {
 	for _, part := range slices.Sorted(maps.Keys(an.run.Events.Observations)) {
 		first = earlierOnset(first, an.leaderlessOnset(part))
 		for _, n := range an.run.Events.Unwell() {

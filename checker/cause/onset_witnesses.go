@@ -50,14 +50,16 @@ func opSighting(op *histories.Op) sighting {
 	if op.Node != "" {
 		phrase += " on " + op.Node
 	}
-	return sightingf(op.Time, op.Node, "op %d, %s: %s%s", op.Index, phrase, op.Type, wording.Parenthesize(op.Err))
+	s := sightingf(op.Time, op.Node, "op %d, %s: %s%s", op.Index, phrase, op.Type, wording.Parenthesize(op.Err))
+	s.op = op.Index
+	return s
 }
 
 // invocationSighting is like opSighting, but uses the invocation time, which is the earliest time
 // at which the operation could have taken effect.
 func (an *analyzer) invocationSighting(done *histories.Op) sighting {
 	s := opSighting(done)
-	s.at = cmp.Or(an.run.Invocation(done.Index), done).Time
+	s.at, s.answered = cmp.Or(an.run.Invocation(done.Index), done).Time, done.Time
 	return s
 }
 
@@ -122,7 +124,7 @@ func (an *analyzer) harnessNoteOnset(a *checker.Anomaly) *onset {
 	if at == 0 {
 		return nil
 	}
-	o := &onset{part: a.Part, lastGood: runStart(), firstBad: sighting{at, a.Node, cmp.Or(a.Detail, a.Explanation)}}
+	o := &onset{part: a.Part, lastGood: runStart(), firstBad: sighting{at: at, node: a.Node, text: cmp.Or(a.Detail, a.Explanation)}}
 	if a.Class != checker.Stall {
 		return o
 	}
@@ -149,7 +151,7 @@ func (an *analyzer) violationOnset(a *checker.Anomaly) *onset {
 	if a.At == 0 {
 		return nil
 	}
-	o := &onset{part: a.Part, firstBad: sighting{a.At, a.Node, cmp.Or(a.Detail, a.Explanation)}}
+	o := &onset{part: a.Part, firstBad: sighting{at: a.At, node: a.Node, text: cmp.Or(a.Detail, a.Explanation)}}
 	if ops := an.witnessedOps(a); len(ops) > 1 && ops[0].Time < a.At {
 		o.lastGood = an.invocationSighting(ops[0])
 	} else {
@@ -166,7 +168,7 @@ func (an *analyzer) panicOnset(a *checker.Anomaly, note *histories.Noted) *onset
 	}
 	line, next := an.system.Logs.Find(node, note.Err)
 	if line.At > 0 && int64(line.At) <= o.firstBad.at {
-		o.lastGood = sighting{int64(line.At), node, node + " wrote its last log line before the crash"}
+		o.lastGood = sighting{at: int64(line.At), node: node, text: node + " wrote its last log line before the crash"}
 		if next.Timed {
 			o.firstBad.at = min(o.firstBad.at, int64(max(line.At, next.At)))
 		}

@@ -138,8 +138,8 @@ func TestStaleReadsOfBackups(t *testing.T) {
 
 func TestUnexplainedLossMentionsTheWritersCrash(t *testing.T) {
 	for ackedAt, want := range map[float64]string{
-		2:    "n1 acknowledged it at offset 1; at 3.0 s n1 was killed; at 5.0 s n1 ",
-		3.05: "n1 acknowledged it at offset 1; n1 was killed (the fault began at 3.0 s); at 5.0 s n1 ",
+		2:    "at 2.0 s n1 acknowledged message 2 at offset 1 of partition 0; at 3.0 s n1 was killed; at 5.0 s n1 ",
+		3.05: "at 3.1 s n1 acknowledged message 2 at offset 1 of partition 0; n1 was killed (the fault began at 3.0 s); at 5.0 s n1 ",
 	} {
 		r := newRaftRun(true)
 		if ackedAt < 3 {

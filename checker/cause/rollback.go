@@ -18,10 +18,11 @@ import (
 // partitionView is the state of one partition as clients and samples observed it.
 type partitionView struct {
 	*evidence.Partition
-	replicas   []string
-	terms      []sampledTerm
-	removals   []replicaRemoval                    // the removals that ended in an election
-	isrSamples map[string][]*histories.Observation // by leader: the samples that have its ISR
+	replicas    []string
+	terms       []sampledTerm
+	removals    []replicaRemoval                    // the removals that ended in an election
+	isrSamples  map[string][]*histories.Observation // by leader: the samples that have its ISR
+	mayUseProof func() bool                         // see analyzer.mayUseProof
 
 	// These are filled on demand.
 	ackedBytes  map[string][]int64 // see bytesAcked
@@ -35,7 +36,7 @@ func (an *analyzer) viewOf(part int32) *partitionView {
 	}
 	v := &partitionView{
 		Partition: evidence.Of(an.run, part), isrSamples: make(map[string][]*histories.Observation),
-		ackedBytes: make(map[string][]int64), sampledEnds: make(map[replicaQuery]sampledEnds),
+		ackedBytes: make(map[string][]int64), sampledEnds: make(map[replicaQuery]sampledEnds), mayUseProof: an.mayUseProof,
 	}
 	for i := range v.Samples {
 		if o := &v.Samples[i]; o.ISR != nil {
@@ -132,8 +133,10 @@ func (v *partitionView) rollbackBy(leader *evidence.Leader, s *recorded.Send, fa
 	offsets := v.rollbackOffsets(s, s.Return)
 	// An earlier leader counts only if it had already deposed the writer.
 	inTail := intervals.Between(max(offsets.Low, tail.Offset), offsets.High)
-	if end := leader.SurvivingEnds.First(timeline.Between(since, tail.Return-1), inTail); end != nil {
-		return nil, end
+	for end := range leader.SurvivingEnds.All(timeline.Between(since, tail.Return-1), inTail) {
+		if !v.isOfPredecessor(end, s) {
+			return nil, end
+		}
 	}
 	for from := max(since, min(tail.Return, superseded)); offsets.Low <= offsets.High; {
 		end := leader.Ends.First(timeline.Since(from), offsets)

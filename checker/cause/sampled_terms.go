@@ -132,6 +132,29 @@ func (v *partitionView) writersTerm(s *recorded.Send) int {
 	return -1
 }
 
+// successorTerm returns the term of a rollback's leader, if it directly followed that of another node
+// that acknowledged s. Otherwise it returns nil.
+func (an *analyzer) successorTerm(s *recorded.Send, rollback *evidence.LogEnd) *sampledTerm {
+	view := an.viewOf(s.Part)
+	s = view.WithAckingNode(s)
+	own, next := view.writersTerm(s), view.termOf(rollback, an.run.Timeline)
+	if own < 0 || next != own+1 || next >= view.termsSeenBy(rollback.To) || rollback.Leader == s.Node {
+		return nil
+	}
+	return &view.terms[next]
+}
+
+// isOfPredecessor reports whether a log end belongs to the term before the one in which s was
+// acknowledged. The samples leave the start of a term open, so its time alone does not tell.
+func (v *partitionView) isOfPredecessor(end *evidence.LogEnd, s *recorded.Send) bool {
+	n := v.termsSeenBy(end.To)
+	if n == 0 || n == len(v.terms) {
+		return false
+	}
+	current, next := &v.terms[n-1], &v.terms[n]
+	return current.leader == end.Leader && next.leader == s.Node && next.notBefore <= s.Return && v.mayUseProof()
+}
+
 // termOfAck is writersTerm for sparse samples: a term that was first seen after the writer's next crash
 // is a later one.
 func (an *analyzer) termOfAck(s *recorded.Send) int {

@@ -89,7 +89,7 @@ func (an *analyzer) explainedCause(examples []*diagnosis, subject wording.Anomal
 		return c
 	}
 	if !an.hasCompleteTrace() || first.ruling == judge.Forbidden || c.Name == NotKnown {
-		an.locate(&c, an.onsetOf(first.Anomaly))
+		an.locate(&c, first.Anomaly)
 	}
 	if span := first.account.logSpan; span.Node != "" && an.system.Quote != nil {
 		if c.LogLine = an.system.Quote(span); c.LogLine != "" {
@@ -181,7 +181,7 @@ func (s *causeSummary) causesOf(a *judge.AnomalySummary) (causes []judge.Cause) 
 	}
 	if a.Class == checker.EarlyAck && len(list) > 0 {
 		c := earlyAckCause(list)
-		s.locate(&c, s.onsetOf(firstViolation(list).Anomaly))
+		s.locate(&c, firstViolation(list).Anomaly)
 		return []judge.Cause{c}
 	}
 	totals := countByName(list)

@@ -54,7 +54,9 @@ func (an *analyzer) unexplainedCause(list []*diagnosis, subject wording.Anomalie
 		}
 		c = ex.causeAbout(a, subject.Count, u.Sentence())
 	}
-	an.locate(&c, o)
+	if o != nil {
+		an.locate(&c, a)
+	}
 	return c
 }
 

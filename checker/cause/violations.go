@@ -38,7 +38,7 @@ func (an *analyzer) violationCause(first *diagnosis, n int64, located bool) judg
 	ex.name, ex.at, ex.until = BrokenRule, first.at, first.at
 	c := ex.causeAbout(first.Anomaly, n, wording.Violations(n, first.Anomaly, first.at))
 	if located {
-		an.locate(&c, an.onsetOf(first.Anomaly))
+		an.locate(&c, first.Anomaly)
 	}
 	return c
 }

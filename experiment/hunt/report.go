@@ -6,18 +6,22 @@ package hunt
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
+	"github.com/assay-project/assay/report"
 )
 
 // maxSteps limits the faults that a report lists. The last ones before the failure are kept.
@@ -26,7 +30,8 @@ const maxSteps = 25
 func (h *hunter) writeReport(g *Group) error {
 	var m markdown
 	p := g.Reproducer
-	m.linef("# %s: %s\n", h.result.systemName(), g.Title)
+	title, sections, _ := strings.Cut(p.evidence, "\n")
+	m.linef("# %s: %s\n", h.result.systemName(), title)
 	m.linef("Found by assay, which runs clients against a cluster, injects faults, and checks the responses and replicas. "+
 		"The failure occurred in %s. With the plan below: **%s**.", g.describeRuns(), p.describeRecurrence())
 	for _, r := range g.Resembles {
@@ -38,7 +43,7 @@ func (h *hunter) writeReport(g *Group) error {
 	if note := g.sizeNote(); note != "" {
 		m.linef("\n**Note:** %s", note)
 	}
-	m.WriteString(p.evidence)
+	m.WriteString(sections)
 	m.writeReproduction(g)
 	m.writeOccurrences(g)
 	m.writeOtherSymptoms(g, h.result.Groups)
@@ -98,12 +103,20 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 	}
 }
 
-// describeRun returns the sections of a report that describe one failing run.
+// describeRun returns the title of a report on one line, and then the sections that describe one failing run.
 func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
 	var m markdown
+	summary, shown := f.asReported(res)
+	var files fs.FS
+	if res.Summary.Run != "" {
+		files = os.DirFS(res.Summary.Run)
+	}
+	timeline := report.NewRecording(&res.Document, res.Recorded(), files).Timeline(&shown.anomaly.Anomaly, shown.cause)
+	m.WriteString(f.provenTitle(res) + "\n")
+	m.writeActualResult(shown)
+	m.writeDecisiveSteps(&timeline)
+	m.writeOtherIncidents(summary, shown)
 	m.linef("\n## Expected result\n\n%s", expectedBehavior(f, h.Meanings[string(f.Class)]))
-	summary, shown := f.withProvenCause(res)
-	m.writeActualResult(summary, shown)
 	m.linef("\n## Steps\n\n1. Start %s with the settings below.", text.Count(spec.Nodes, "node"))
 	for i := range h.catalog.Workloads {
 		if w := &h.catalog.Workloads[i]; w.Name == spec.Workload {
@@ -112,10 +125,57 @@ func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experimen
 		}
 	}
 	h.writeFaultSteps(&m, res, f)
-	m.writeTimeline(shown.incident.Cause.Location)
-	m.writeLogExcerpts(&shown.incident.Cause)
+	m.writeTimeline(&timeline, shown.anomaly.Explanation)
+	m.writeLogExcerpts(&timeline, shown.cause)
 	m.writeSettings(res, spec)
 	return m.String()
+}
+
+// asReported returns f with the incident and the example that its report describes. A symptom lacks some
+// proofs, so even a known cause is told as the full analysis has it, unless that is an early acknowledgement.
+func (f *failure) asReported(res *experiment.Result) (*judge.Summary, *failure) {
+	summary, proven := f.withProvenCause(res)
+	shown := *proven
+	i := slices.IndexFunc(res.Findings, func(a report.Finding) bool {
+		return a.Class == f.Class && slices.Equal(a.Values, f.anomaly.Values) && slices.Equal(a.Witnesses, f.anomaly.Witnesses)
+	})
+	if i < 0 {
+		return summary, &shown
+	}
+	if in := &res.Summary.Incidents[res.Findings[i].Incident-1]; in.Cause.Name != cause.EarlyAck && f.cause == &f.incident.Cause {
+		summary, shown.incident = &res.Summary, in
+		if in.Cause.Class == f.Class {
+			shown.cause = &in.Cause
+		}
+	}
+	if c := shown.cause; c != nil && c.Class == f.Class && len(c.Values) > 0 {
+		isExample := func(a report.Finding) bool {
+			return a.Class == c.Class && len(a.Values) > 0 && a.Values[0] == c.Values[0] && symptomDetail(res, &a) == f.Detail
+		}
+		if n := slices.IndexFunc(res.Findings, isExample); n >= 0 {
+			shown.anomaly = res.Findings[n]
+		}
+	}
+	return summary, &shown
+}
+
+// provenTitle is the title of f's symptom, but names a type of fault only if a proven cause cites one.
+// Symptom.After is the most destructive recent fault, which may be irrelevant.
+func (f *failure) provenTitle(res *experiment.Result) string {
+	s := f.Symptom
+	namesFault := !slices.Contains([]string{"", noFault, disksIntact}, s.After)
+	if !namesFault {
+		return s.title()
+	}
+	s.After = ""
+	if _, shown := f.asReported(res); shown.cause != nil && shown.cause.Name != cause.NotKnown && len(shown.cause.Faults) > 0 {
+		var cited []histories.Strike
+		for _, i := range shown.cause.Faults {
+			cited = append(cited, res.Recorded().Events.Strikes[i])
+		}
+		s.After = worstFaultType(cited, settingValue(res, "disk") == "posix")
+	}
+	return s.title()
 }
 
 func expectedBehavior(f *failure, meaning string) string {
@@ -144,7 +204,7 @@ func formatSeconds(ms int64) string { return text.Seconds(time.Duration(ms)*time
 // maxOtherIncidents limits the incidents that a report mentions besides its own.
 const maxOtherIncidents = 3
 
-func (m *markdown) writeActualResult(s *judge.Summary, f *failure) {
+func (m *markdown) writeActualResult(f *failure) {
 	m.linef("\n## Actual result\n\nThe servers are n1, n2 and so on, and a \"process\" is a client. " +
 		"An \"op\" is a line of the recorded history. Times count from the start of the run.\n")
 	namesIncident := f.incident.Cause.Class == f.Class
@@ -158,18 +218,17 @@ func (m *markdown) writeActualResult(s *judge.Summary, f *failure) {
 		m.linef("- **This report is about another cause in that incident:** %s", c.Text)
 	}
 	m.linef("- **Affected nodes:** %s", cmp.Or(text.And(f.nodes()), "the evidence does not single out a node"))
-	if l := f.incident.Cause.Location; l != nil {
-		m.linef("- **Last seen correct at %s:** %s", formatSeconds(l.Intact.AtMS), l.Intact.Text)
-		m.linef("- **First seen wrong at %s:** %s", formatSeconds(l.Damaged.AtMS), l.Damaged.Text)
-	}
-	if namesIncident {
-		m.linef("- **Example:** %s", f.anomaly.Explanation)
-	}
+}
+
+func (m *markdown) writeOtherIncidents(s *judge.Summary, f *failure) {
 	var others []string
 	for i := range s.Incidents {
 		if inc := &s.Incidents[i]; inc.Ruling == judge.Forbidden && inc.Number != f.incident.Number {
 			others = append(others, inc.Cause.Text)
 		}
+	}
+	if len(others) > 0 {
+		m.linef("")
 	}
 	for _, sentence := range others[:min(len(others), maxOtherIncidents)] {
 		m.linef("- Also in this run: %s", sentence)
@@ -249,26 +308,44 @@ func (h *hunter) writeFaultLegend(m *markdown, res *experiment.Result, used map[
 	}
 }
 
-func (m *markdown) writeTimeline(l *judge.Location) {
-	if l == nil {
-		return
-	}
-	m.linef("\n## Timeline\n\nThese events preceded the failure, and need not have caused it.\n\n| Time | Observation |\n|---|---|")
-	events := slices.Concat([]judge.Sighting{l.Intact}, l.Events, []judge.Sighting{l.Damaged})
-	slices.SortStableFunc(events, func(a, b judge.Sighting) int { return cmp.Compare(a.AtMS, b.AtMS) })
-	for _, e := range events {
-		m.linef("| %s | %s |", formatSeconds(e.AtMS), e.Text)
+func (m *markdown) writeDecisiveSteps(t *cause.Timeline) {
+	if steps := report.DecisiveSteps(t); len(steps) > 0 {
+		m.linef("\n## Key steps for %s\n\nThese are observations. An earlier one need not be the cause.", t.Subject)
+		m.writeSteps(steps)
 	}
 }
 
-func (m *markdown) writeLogExcerpts(c *judge.Cause) {
-	var lines []string
-	if c.LogLine != "" {
-		lines = append(lines, c.LogNode+": "+c.LogLine)
+// writeTimeline follows the explanation of an anomaly with its timeline. It leaves the servers' lines to
+// writeLogExcerpts.
+func (m *markdown) writeTimeline(t *cause.Timeline, explanation string) {
+	m.linef("\n## Timeline\n\n**Example:** %s", explanation)
+	steps := slices.DeleteFunc(slices.Clone(t.Steps), func(s cause.Step) bool { return s.Kind == cause.StepLog })
+	if len(steps) == 0 {
+		return
 	}
-	if l := c.Location; l != nil {
-		for _, line := range l.Log {
-			lines = append(lines, fmt.Sprintf("%s at %s: %s", line.Node, formatSeconds(line.AtMS), line.Text))
+	m.linef("\nThis is what the run recorded about %s. Each operation is listed at the time of its response.", t.Subject)
+	m.writeSteps(steps)
+	if t.Omitted > 0 {
+		m.linef("\nThe timeline omits %s, far from the key steps.", text.Count(t.Omitted, "more step"))
+	}
+}
+
+func (m *markdown) writeSteps(steps []cause.Step) {
+	m.linef("\n| Time | Observation |\n|---|---|")
+	for _, s := range steps {
+		m.linef("| %s | %s |", formatSeconds(s.At/1e6), s.Text)
+	}
+}
+
+// writeLogExcerpts quotes the log entries of a timeline, and that of its cause, which may be nil.
+func (m *markdown) writeLogExcerpts(t *cause.Timeline, c *judge.Cause) {
+	var lines []string
+	if c != nil && c.LogLine != "" {
+		lines = append(lines, c.LogNode+" logged: "+c.LogLine)
+	}
+	for _, s := range t.Steps {
+		if s.Kind == cause.StepLog {
+			lines = append(lines, formatSeconds(s.At/1e6)+": "+s.Text)
 		}
 	}
 	m.linef("\n## Log excerpts")

@@ -30,6 +30,7 @@ type Fact struct {
 	Kind     Kind
 	Election Election
 	OneCopy  bool         // no other node had the messages yet
+	Deposed  bool         // another node already led
 	Sampled  bool         // At is the time of a sample, and so only an upper bound
 	Early    checker.Kind // how a response was proven to be an early-ack, if it is one
 	At       int64
@@ -48,7 +49,7 @@ type Kind uint8
 
 // The kinds of Account.Opening.
 const (
-	Acknowledged      Kind = iota // Nodes, OneCopy, Early, Reason
+	Acknowledged      Kind = iota // Nodes, OneCopy, Deposed, Early, Reason
 	AcknowledgedByAll             // by the leaders of several terms
 	Stored                        // Nodes
 	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
@@ -86,6 +87,7 @@ const (
 	TopicDeleted                                   // Nodes
 	MovedLogStart                                  // Nodes, Reason: the retention limits
 	ReplicaRemoved                                 // Nodes, Offset: its log end
+	SeenLeading                                    // Nodes: before the opening
 	ReplicaAdded                                   // Nodes
 	ElectedWhileBehind                             // Nodes
 )
@@ -113,6 +115,7 @@ const (
 	MoreFaults                                             // Count
 	NoFaultActive                                          // At: when the last one was healed, or 0
 	TopicDenied                                            // Nodes, At
+	SuccessorLacked                                        // Nodes: the leader that had already taken over
 	DestructionUnseen                                      // no record shows how the copies were lost
 )
 

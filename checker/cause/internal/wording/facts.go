@@ -58,7 +58,7 @@ func (p pronouns) opening(f *fact.Fact) (c clause, ending string) {
 	node, reason := subjectOf(f), shortfall(f)+describeReason(f.Reason)
 	switch f.Kind {
 	case fact.Acknowledged:
-		return clausef(node, "acknowledged %s%s%s", p.them, onlyIf(f.OneCopy, " with one copy"), reason), ""
+		return clausef(onlyIf(f.Deposed, "the deposed ")+node, "acknowledged %s%s%s", p.them, onlyIf(f.OneCopy, " with one copy"), reason), ""
 	case fact.AcknowledgedByAll:
 		return clausef("", "%s acknowledged", p.theyWere), ""
 	case fact.Stored:
@@ -141,6 +141,8 @@ func (p pronouns) event(f *fact.Fact) clause {
 			at, nodes, p.them, describeReason(f.Reason))
 	case fact.ReplicaRemoved:
 		return clausef(nodes, "lost its log (end offset %d) in a reassignment that removed its replica %s", f.Offset, at)
+	case fact.SeenLeading:
+		return clausef(nodes, "was seen leading %s", at)
 	case fact.ReplicaAdded:
 		return clausef(nodes, "was added again %s", at)
 	case fact.ElectedWhileBehind:
@@ -195,6 +197,8 @@ func (p pronouns) outcome(f *fact.Fact) string {
 		return ", " + text.Count(f.Count, "more fault") + " followed"
 	case fact.NoFaultActive:
 		return ", no fault was active" + onlyIf(f.At > 0, " after "+at)
+	case fact.SuccessorLacked:
+		return ", and " + nodes + " continued the log without " + p.them
 	case fact.DestructionUnseen:
 		return "; the event that destroyed " + p.them + " was not observed"
 	case fact.TopicDenied:

@@ -1,6 +1,5 @@
-// This file lists the faults and cluster events that led up to a failure. They are selected by its
-// onset: the interval from the last good observation to the first bad one. Each event is returned
-// as a sighting, which is a time, a node and a description.
+// This file adds to a timeline the faults on its replicas, and the changes of their roles and log ends
+// that the harness saw.
 
 package cause
 
@@ -12,6 +11,8 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
+	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -19,8 +20,10 @@ import (
 const (
 	// settleTime is how long a cluster may still be reacting to a healed fault, in ns.
 	settleTime = int64(2 * time.Second)
-	// maxChanges is the number of most recent partition state changes that are listed.
+	// maxChanges is the number of most recent partition state changes that a location lists.
 	maxChanges = 16
+	// decisiveFaults is the number of most recent faults that are decisive if no cause cites any.
+	decisiveFaults = 3
 )
 
 // faultsBefore returns the indexes of the faults that affect an onset's partition and began before
@@ -85,20 +88,77 @@ func (an *analyzer) affectsPartition(fault *histories.Strike, part int32, unrela
 		slices.ContainsFunc(fault.Nodes, func(node string) bool { return !slices.Contains(unrelated, node) })
 }
 
-// eventsBefore lists the given faults, and the partition's state changes between from and the
-// damage.
-func (an *analyzer) eventsBefore(o *onset, faults []int, from int64) []sighting {
-	changes := slices.Concat(sampledChanges(an.run.Events.Observations[o.part]),
-		an.harnessNoteEvents(o.part), an.loggedElections(o.part))
-	changes = slices.DeleteFunc(changes, func(s sighting) bool { return s.at < from || s.at > o.firstBad.at })
-	slices.SortStableFunc(changes, compareByTime)
-	changes = slices.CompactFunc(changes, func(a, b sighting) bool { return a.text == b.text })
-	var all []sighting
-	for _, i := range faults {
-		all = append(all, faultEvents(&an.run.Events.Strikes[i], o)...)
+// addFaults adds every fault that affects the subject's partition. cited lists those of a proven cause.
+func (b *timelineBuilder) addFaults(cited []int) {
+	o := b.onset
+	if len(cited) == 0 {
+		cited = b.suspectedFaults()
 	}
-	all = slices.Concat(all, o.related, changes[max(0, len(changes)-maxChanges):])
-	slices.SortStableFunc(all, compareByTime)
+	unrelated := b.nodesWithoutReplica(o.part)
+	for i := range b.run.Events.Strikes {
+		fault, rank := &b.run.Events.Strikes[i], background
+		switch {
+		case slices.Contains(cited, i):
+			rank = decisive
+		case slices.Contains(b.faults, i):
+			rank = nearby
+		case fault.Missed || fault.Refused() || !b.affectsPartition(fault, o.part, unrelated):
+			continue
+		}
+		events := faultEvents(fault, o)
+		b.add(step{sighting: events[0], kind: StepFault, relevance: rank})
+		for _, dropped := range events[1:] {
+			shown := rank
+			if dropped.node != o.firstBad.node {
+				shown = min(shown, nearby)
+			}
+			b.add(step{sighting: dropped, kind: StepFault, relevance: shown})
+		}
+	}
+}
+
+// suspectedFaults returns the last faults before the damage, and the last one on the affected node.
+func (b *timelineBuilder) suspectedFaults() []int {
+	recent := slices.Clone(b.faults[max(0, len(b.faults)-decisiveFaults):])
+	for _, i := range slices.Backward(b.faults) {
+		if slices.Contains(b.run.Events.Strikes[i].Nodes, b.onset.firstBad.node) {
+			return appendNew(recent, i)
+		}
+	}
+	return recent
+}
+
+// addClusterChanges adds the partition's elections, and its other changes of state.
+func (b *timelineBuilder) addClusterChanges() {
+	part := b.subject.part
+	changes := slices.Concat(sampledChanges(b.run.Events.Observations[part]), b.sampledRecoveries(part),
+		b.harnessNoteEvents(part), b.loggedElections(part))
+	slices.SortStableFunc(changes, func(x, y step) int { return compareByTime(x.sighting, y.sighting) })
+	changes = slices.CompactFunc(changes, func(x, y step) bool { return x.text == y.text })
+	room := maxChanges
+	for i := range slices.Backward(changes) {
+		if s := &changes[i]; room > 0 && b.from <= s.at && s.at <= b.onset.firstBad.at {
+			s.relevance = nearby
+			room--
+		}
+	}
+	b.steps = append(b.steps, changes...)
+}
+
+// sampledRecoveries returns the first log end that a replica reported after each of its restarts.
+func (an *analyzer) sampledRecoveries(part int32) (all []step) {
+	view := evidence.Of(an.run, part)
+	for fault := range an.run.Timeline.All(timeline.Ever(), timeline.With(histories.Crashes|histories.Restarts|histories.StopsCleanly)) {
+		for _, node := range fault.Nodes {
+			samples := view.SamplesFrom(fault.To)
+			i := slices.IndexFunc(samples, func(o histories.Observation) bool { return o.Asked >= fault.To && o.Log(node) != nil })
+			if i < 0 || an.lastCrashOf(node, samples[i].Asked) > fault.To {
+				continue
+			}
+			seen := sightingf(samples[i].Answered, node, "%s first reported a log end of %d after its restart", node, samples[i].Log(node).End)
+			all = append(all, step{sighting: seen, kind: StepSeen, change: recovery})
+		}
+	}
 	return all
 }
 
@@ -143,17 +203,18 @@ func describeDropped(f *histories.DroppedFile) string {
 
 // sampledChanges returns the changes between consecutive samples, the harness's periodic snapshots
 // of a partition's leader, ISR and log end offsets.
-func sampledChanges(samples []histories.Observation) (all []sighting) {
+func sampledChanges(samples []histories.Observation) (all []step) {
 	var last histories.Observation // the latest value of each field
 	ends := make(map[string]int64)
 	for i := range samples {
 		o := &samples[i]
 		add := func(node, format string, args ...any) {
-			all = append(all, sightingf(o.Answered, node, format, args...))
+			all = append(all, step{sighting: sightingf(o.Answered, node, format, args...), kind: StepLeader})
 		}
 		for _, l := range o.Logs {
 			if l.End < ends[l.Node] {
-				add(l.Node, "%s's reported log end fell from %d to %d", l.Node, ends[l.Node], l.End)
+				fell := sightingf(o.Answered, l.Node, "%s's reported log end fell from %d to %d", l.Node, ends[l.Node], l.End)
+				all = append(all, step{sighting: fell, kind: StepSeen, change: truncation})
 			}
 			ends[l.Node] = l.End
 		}
@@ -172,7 +233,7 @@ func sampledChanges(samples []histories.Observation) (all []sighting) {
 			add("", "the partition had no leader")
 			last.Leader, last.Leaderless = "", true
 		case o.Leader != "" && (o.Leader != last.Leader || bothEpochs && *o.Epoch > *last.Epoch):
-			add(o.Leader, "%s was the leader%s", o.Leader, epochSuffix(o.Epoch))
+			all = append(all, termStep(o.Answered, o.Leader, "was the leader"+epochSuffix(o.Epoch)))
 			last.Leader, last.Leaderless = o.Leader, false
 		}
 		if changed := slices.Concat(addedNodes(last.ISR, o.ISR), addedNodes(o.ISR, last.ISR)); len(changed) > 0 {
@@ -205,25 +266,29 @@ func addedNodes(before, after []string) []string {
 	return slices.DeleteFunc(slices.Clone(after), func(node string) bool { return slices.Contains(before, node) })
 }
 
+func termStep(at int64, leader, predicate string) step {
+	return step{sighting: sighting{at: at, node: leader, text: leader + " " + predicate}, kind: StepLeader, change: newTerm}
+}
+
 // harnessNoteEvents returns the promotions and catch-ups that the harness recorded.
-func (an *analyzer) harnessNoteEvents(part int32) (all []sighting) {
+func (an *analyzer) harnessNoteEvents(part int32) (all []step) {
 	unrelated := an.nodesWithoutReplica(part)
 	for i := range an.run.Events.Notes {
 		switch n := &an.run.Events.Notes[i]; {
 		case slices.Contains(unrelated, n.Node()):
 		case n.Note == histories.NoteCaughtUp:
-			all = append(all, sighting{n.Time, n.Node(), n.Node() + " reported that it had caught up"})
+			all = append(all, step{sighting: sightingf(n.Time, n.Node(), "%s reported that it had caught up", n.Node()), kind: StepLeader})
 		case n.Promote != nil && n.Promote.Forced:
-			all = append(all, sighting{n.Time, n.Node(), n.Node() + " was promoted by force"})
+			all = append(all, termStep(n.Time, n.Node(), "was promoted by force"))
 		case n.Promote != nil:
-			all = append(all, sighting{n.Time, n.Node(), n.Node() + " was promoted"})
+			all = append(all, termStep(n.Time, n.Node(), "was promoted"))
 		}
 	}
 	return all
 }
 
 // loggedElections returns the elections in the event logs, for a run without samples.
-func (an *analyzer) loggedElections(part int32) (all []sighting) {
+func (an *analyzer) loggedElections(part int32) (all []step) {
 	if an.trace == nil || part < 0 || len(an.run.Events.Observations[part]) > 0 {
 		return nil
 	}
@@ -232,7 +297,7 @@ func (an *analyzer) loggedElections(part int32) (all []sighting) {
 		return nil
 	}
 	for _, t := range batches[0].Writer.Group.Terms {
-		all = append(all, sighting{t.From, t.Leader.Node, t.Leader.Node + " became the leader" + epochSuffix(&t.Epoch)})
+		all = append(all, termStep(t.From, t.Leader.Node, "became the leader"+epochSuffix(&t.Epoch)))
 	}
 	return all
 }
