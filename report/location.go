@@ -34,7 +34,7 @@ type locationRow struct {
 // skip.
 func locationRows(l *judge.Location, omitted int) []locationRow {
 	rows := []locationRow{{l.Intact, "intact", intactLabel}}
-	for _, e := range l.Events[omitted:] {
+	for _, e := range slices.Concat(l.Events[omitted:], l.KeySteps) {
 		rows = append(rows, locationRow{e, "event", ""})
 	}
 	for _, line := range l.Log {

@@ -56,7 +56,7 @@ func (s sighting) export() judge.Sighting {
 	return judge.Sighting{AtMS: s.shownAt() / 1e6, Node: s.node, Text: s.text + describeRepeats(s.count)}
 }
 
-// exportBound returns the observation as one end of an onset.
+// exportBound returns the observation at the time of its request, which bounds an onset.
 func (s sighting) exportBound() judge.Sighting {
 	out := judge.Sighting{AtMS: s.at / 1e6, Node: s.node, Text: s.text}
 	if s.logged {
@@ -160,14 +160,21 @@ func (an *analyzer) locate(c *judge.Cause, a *checker.Anomaly) {
 			l.Episode = cmp.Or(l.Episode, fault.Episode)
 		}
 	}
+	var events []*step
 	for i := range b.steps {
 		switch s := &b.steps[i]; {
 		case s.relevance == background || s.lastIntact || s.firstWrong:
 		case s.kind == StepLog:
 			l.Log = append(l.Log, s.export())
-		case s.at <= o.firstBad.at || s.kind == StepFault: // an outage may be detected after its damage
-			l.Events = append(l.Events, s.export())
+		case s.duringOnset:
+			events = append(events, s)
+		case s.relevance == decisive && s.kind != StepFault:
+			l.KeySteps = append(l.KeySteps, s.export())
 		}
+	}
+	slices.SortStableFunc(events, func(x, y *step) int { return compareByTime(x.sighting, y.sighting) })
+	for _, s := range events {
+		l.Events = append(l.Events, s.exportBound())
 	}
 	c.Location = l
 	if c.Name == NotKnown { // no fault is proven to be the cause, so list the candidates

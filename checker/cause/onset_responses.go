@@ -76,7 +76,7 @@ func writeSighting(w *recorded.Send) sighting {
 func (l *registerLoss) onset() *onset {
 	w := l.write
 	sent := sightingf(w.Call, w.Node, "value %d was sent for register %d", w.Value, w.Key)
-	o := &onset{part: w.Part, lastGood: sent, firstBad: getSighting(l.revealedBy), related: []sighting{writeSighting(w)}}
+	o := &onset{part: w.Part, lastGood: sent, firstBad: getSighting(l.revealedBy)}
 	if fault := l.isolationOfWriter(); fault != nil {
 		o.activeFault, o.firstBad = fault, sightingf(w.Return, w.Node,
 			"%s acknowledged the write of value %d (op %d) while it was isolated from the majority", w.Node, w.Value, w.Done)
@@ -86,6 +86,7 @@ func (l *registerLoss) onset() *onset {
 		o.firstBad = sightingf(end.To, end.Leader, "%s led without value %d of register %d", end.Leader, w.Value, w.Key)
 	}
 	if r, ok := l.lastRead(); ok && r.call > o.lastGood.at && r.call < o.firstBad.at {
+		o.related = append(o.related, sent)
 		o.lastGood = sightingf(r.call, r.node, "%s still had value %d in register %d", recorded.OrSystem(r.node), w.Value, w.Key)
 	}
 	return o

@@ -89,13 +89,13 @@ func (t *Timelines) Of(a *checker.Anomaly, c *judge.Cause) (timeline Timeline) {
 	return b.export()
 }
 
-// relevance says where a step is shown.
+// relevance ranks the steps.
 type relevance uint8
 
 const (
-	background relevance = iota // only in the whole timeline
-	nearby                      // also in a location
-	decisive                    // also on the first screen of a report
+	background relevance = iota // the first to be omitted
+	nearby                      // close to the onset
+	decisive                    // on the first screen of a report
 )
 
 // step is a Step during the search.
@@ -105,6 +105,7 @@ type step struct {
 	relevance              relevance
 	change                 change
 	witness                bool
+	duringOnset            bool // a location lists it among its events
 	ofOnset                bool // the search for the onset found it
 	lastIntact, firstWrong bool
 }
@@ -144,10 +145,10 @@ func (an *analyzer) buildTimeline(a *checker.Anomaly, o *onset, c *judge.Cause) 
 	if b.faults = an.faultsBefore(o, c.Faults); len(b.faults) > 0 {
 		b.from = min(b.from, an.run.Events.Strikes[b.faults[0]].From)
 	}
+	b.addFaults(cited)
 	b.addOnset()
 	b.addResponses()
 	b.addWitnesses()
-	b.addFaults(cited)
 	b.addClusterChanges()
 	b.addDiskWrites()
 	b.addNodeEvents()
@@ -170,7 +171,7 @@ func (b *timelineBuilder) addOnset() {
 		} else if s.logged {
 			kind = StepLog
 		}
-		return step{sighting: s, kind: kind, relevance: decisive, ofOnset: true}
+		return step{sighting: s, kind: kind, relevance: decisive, ofOnset: true, duringOnset: true}
 	}
 	intact, wrong := stepOf(b.onset.lastGood), stepOf(b.onset.firstBad)
 	intact.lastIntact, wrong.firstWrong = true, true
@@ -272,6 +273,7 @@ func (s *step) repeats(earlier step) bool {
 
 func (s *step) merge(repeat *step) {
 	s.relevance, s.witness = max(s.relevance, repeat.relevance), s.witness || repeat.witness
+	s.duringOnset = s.duringOnset || repeat.duringOnset
 	if repeat.change != noChange {
 		s.kind, s.change = repeat.kind, repeat.change
 	}

@@ -105,14 +105,14 @@ func (b *timelineBuilder) addFaults(cited []int) {
 		case fault.Missed || fault.Refused() || !b.affectsPartition(fault, o.part, unrelated):
 			continue
 		}
-		events := faultEvents(fault, o)
-		b.add(step{sighting: events[0], kind: StepFault, relevance: rank})
+		events, isListed := faultEvents(fault, o), slices.Contains(b.faults, i)
+		b.add(step{sighting: events[0], kind: StepFault, relevance: rank, duringOnset: isListed})
 		for _, dropped := range events[1:] {
 			shown := rank
 			if dropped.node != o.firstBad.node {
 				shown = min(shown, nearby)
 			}
-			b.add(step{sighting: dropped, kind: StepFault, relevance: shown})
+			b.add(step{sighting: dropped, kind: StepFault, relevance: shown, duringOnset: isListed})
 		}
 	}
 }
@@ -131,18 +131,17 @@ func (b *timelineBuilder) suspectedFaults() []int {
 // addClusterChanges adds the partition's elections, and its other changes of state.
 func (b *timelineBuilder) addClusterChanges() {
 	part := b.subject.part
-	changes := slices.Concat(sampledChanges(b.run.Events.Observations[part]), b.sampledRecoveries(part),
-		b.harnessNoteEvents(part), b.loggedElections(part))
+	changes := slices.Concat(sampledChanges(b.run.Events.Observations[part]), b.harnessNoteEvents(part), b.loggedElections(part))
 	slices.SortStableFunc(changes, func(x, y step) int { return compareByTime(x.sighting, y.sighting) })
-	changes = slices.CompactFunc(changes, func(x, y step) bool { return x.text == y.text })
+	changes = slices.CompactFunc(changes, func(x, y step) bool { return x.text == y.text && (x.at < b.from) == (y.at < b.from) })
 	room := maxChanges
 	for i := range slices.Backward(changes) {
 		if s := &changes[i]; room > 0 && b.from <= s.at && s.at <= b.onset.firstBad.at {
-			s.relevance = nearby
+			s.relevance, s.duringOnset = nearby, true
 			room--
 		}
 	}
-	b.steps = append(b.steps, changes...)
+	b.steps = slices.Concat(b.steps, changes, b.sampledRecoveries(part))
 }
 
 // sampledRecoveries returns the first log end that a replica reported after each of its restarts.

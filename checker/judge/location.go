@@ -17,7 +17,10 @@ type Location struct {
 	// Events are those faults, and the elections, reassignments, catch-ups and dropped files of the
 	// partition, in order of time.
 	Events []Sighting `json:"events"`
-	// Log has the servers' first unusual log lines about the partition, in order of time.
+	// KeySteps are the other decisive steps in the timeline of the affected data, in order of time: its
+	// acknowledgements, and the nearest terms, truncations and recoveries of its replicas.
+	KeySteps []Sighting `json:"key_steps,omitempty"`
+	// Log has the servers' unusual and decisive log lines about the partition, in order of time.
 	Log []Sighting `json:"log,omitempty"`
 }
 
