@@ -96,6 +96,7 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	}
 	run.keptAs = g.Reproducer.Run
 	h.result.Groups = append(h.result.Groups, g)
+	g.Title = f.provenTitle(run.Result)
 	if g.WithoutFaults = run.isControl(); g.WithoutFaults {
 		g.Title = g.Symptom.titleWithoutFaults()
 	}

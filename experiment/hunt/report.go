@@ -30,8 +30,7 @@ const maxSteps = 25
 func (h *hunter) writeReport(g *Group) error {
 	var m markdown
 	p := g.Reproducer
-	title, sections, _ := strings.Cut(p.evidence, "\n")
-	m.linef("# %s: %s\n", h.result.systemName(), title)
+	m.linef("# %s: %s\n", h.result.systemName(), g.Title)
 	m.linef("Found by assay, which runs clients against a cluster, injects faults, and checks the responses and replicas. "+
 		"The failure occurred in %s. With the plan below: **%s**.", g.describeRuns(), p.describeRecurrence())
 	for _, r := range g.Resembles {
@@ -43,7 +42,7 @@ func (h *hunter) writeReport(g *Group) error {
 	if note := g.sizeNote(); note != "" {
 		m.linef("\n**Note:** %s", note)
 	}
-	m.WriteString(sections)
+	m.WriteString(p.evidence)
 	m.writeReproduction(g)
 	m.writeOccurrences(g)
 	m.writeOtherSymptoms(g, h.result.Groups)
@@ -103,7 +102,7 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 	}
 }
 
-// describeRun returns the title of a report on one line, and then the sections that describe one failing run.
+// describeRun returns the sections of a report that describe one failing run.
 func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
 	var m markdown
 	summary, shown := f.asReported(res)
@@ -112,7 +111,6 @@ func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experimen
 		files = os.DirFS(res.Summary.Run)
 	}
 	timeline := report.NewRecording(&res.Document, res.Recorded(), files).Timeline(&shown.anomaly.Anomaly, shown.cause)
-	m.WriteString(f.provenTitle(res) + "\n")
 	m.writeActualResult(shown)
 	m.writeDecisiveSteps(&timeline)
 	m.writeOtherIncidents(summary, shown)

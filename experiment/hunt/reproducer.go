@@ -99,6 +99,6 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 		return err
 	}
 	g.Original, g.Reproducer, g.NotShrunk = original, p, ""
-	g.Title, g.Resembles = f.title(), h.known.resemblances(smaller, f) // they describe the reported run
+	g.Title, g.Resembles = f.provenTitle(smaller), h.known.resemblances(smaller, f) // they describe the reported run
 	return nil
 }

@@ -56,10 +56,6 @@ func (r *Result) status(g *Group) string {
 	return "new"
 }
 
-func (r *Result) groupByID(id string) *Group {
-	return r.Groups[slices.IndexFunc(r.Groups, func(g *Group) bool { return g.ID == id })]
-}
-
 func (g *Group) describeRuns() string {
 	var parts []string
 	if g.Count > 0 {
@@ -256,8 +252,7 @@ var indexTemplate string
 func writeIndex(file string, r *Result) error {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
-		"list": r.List.table, "group": r.groupByID,
-		"pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
+		"list": r.List.table, "pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "sizeNote": (*Group).sizeNote, "size": Occurrence.describeSize, "exemption": describeExemption,
 		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
