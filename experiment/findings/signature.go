@@ -25,14 +25,14 @@ type Signature struct {
 	RecentLog string `yaml:"recent_log"`
 	// LogDuring is text that a server logged between the first and the last operation that show the failure.
 	LogDuring string `yaml:"log_during"`
-	// LogBeforeAck is a regular expression for a line of the node that acknowledged one of the failure's
-	// messages. It logged the line after the preceding faults began, and at most 500 ms after that response.
+	// LogBeforeAck is a regular expression for a line that precedes each acknowledgement of the failure's
+	// messages. The acknowledging node logged it after the preceding faults began, and at most 500 ms after that response.
 	// NotFollowedBy is text that it did not log after the last such line, until another node acknowledged
 	// a message.
 	LogBeforeAck  string `yaml:"log_before_ack"`
 	NotFollowedBy string `yaml:"not_followed_by"`
 	// TruncatedTail requires that a former leader rejoined as a follower, and then crashed
-	// before it had replicated up to the old end of its truncated log.
+	// before it had replicated up to the old end of its truncated log. A truncated message was read again afterwards.
 	TruncatedTail bool `yaml:"truncated_tail"`
 	// Needs names steps of the bug's mechanism, such as "all-crashed". The history must show them all.
 	Needs []string

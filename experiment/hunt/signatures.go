@@ -104,7 +104,7 @@ func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) boo
 	hasFaultType := len(s.After) == 0 || slices.Contains(s.After, f.faultType)
 	hasDropped := s.Dropped == "" || f.followsFileDataLoss(res, s.Dropped)
 	hasUnlinked := s.Unlinked == "" || f.followsSyncedFileLoss(res, s.Unlinked)
-	hasTail := !s.TruncatedTail || f.followsCrashInTruncatedTail(res)
+	hasTail := !s.TruncatedTail || f.followsRevivedTail(res)
 	if !hasFaultType || !hasDropped || !hasUnlinked || !hasTail || !f.showsSteps(res, s.Needs) {
 		return false
 	}
@@ -152,35 +152,6 @@ func (f *failure) dependsOnFile(res *experiment.Result, file *histories.DroppedF
 	return hasPath && (!f.hasPartition(res) || isShared || slices.Contains(file.Parts, f.anomaly.Part))
 }
 
-// followsCrashInTruncatedTail looks for the evidence of findings.Signature.TruncatedTail. The log that the
-// node had replicated before the crash must be intact, because a wrong truncation would damage that too.
-func (f *failure) followsCrashInTruncatedTail(res *experiment.Result) bool {
-	run := res.Recorded()
-	for _, crash := range precedingFaults(res, f) {
-		if crash.Traits&(histories.Crashes|histories.Restarts) == 0 {
-			continue
-		}
-		for _, node := range crash.Nodes {
-			end, _ := lastLogEnd(run, node, f.anomaly.Part, crash.From)
-			isReplicatedLogIntact := len(f.anomaly.Offsets) == 0 || slices.Min(f.anomaly.Offsets) >= end
-			if isReplicatedLogIntact && !f.concernsOnlyAcksOf(run, node, crash.From) && hadTruncatedTail(run, node, crash) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// concernsOnlyAcksOf reports whether a node acknowledged all of f's messages before a time (ns). Their loss is
-// due to its truncation, and not to a later crash.
-func (f *failure) concernsOnlyAcksOf(run *recorded.Run, node string, before int64) bool {
-	isOther := func(value int64) bool {
-		send := acknowledgedSend(run, value)
-		return send == nil || send.Node != node || send.Return > before
-	}
-	return len(f.anomaly.Values) > 0 && !slices.ContainsFunc(f.anomaly.Values, isOther)
-}
-
 // acknowledgedSend returns the send of a message if a known node acknowledged it, or else nil.
 func acknowledgedSend(run *recorded.Run, value int64) *recorded.Send {
 	if i := run.SendOf(value); i >= 0 && run.Sends[i].Type == histories.OK && run.Sends[i].Node != "" {
@@ -189,73 +160,41 @@ func acknowledgedSend(run *recorded.Run, value int64) *recorded.Send {
 	return nil
 }
 
-// hadTruncatedTail reports whether a node crashed with a truncated message beyond its log end. The message
-// may be in any partition, because partitions can share a file.
-func hadTruncatedTail(run *recorded.Run, node string, crash histories.Strike) bool {
-	type position struct {
-		part   int32
-		offset int64
-	}
-	ackedByOthers := make(map[position]bool)
-	for i := range run.Sends {
-		if s := &run.Sends[i]; s.Type == histories.OK && s.Node != node && s.Offset != histories.Unset {
-			ackedByOthers[position{s.Part, s.Offset}] = true
-		}
-	}
-	return slices.ContainsFunc(run.Sends, func(s recorded.Send) bool {
-		wasReplaced := s.Node == node && s.Return < crash.From && ackedByOthers[position{s.Part, s.Offset}]
-		if !wasReplaced {
-			return false
-		}
-		end, isKnown := lastLogEnd(run, node, s.Part, crash.From)
-		return isKnown && end <= s.Offset && hasRejoined(run, node, s.Part, s.Return, crash)
-	})
-}
-
-// lastLogEnd returns the last log end offset that a node reported before a time (ns).
-func lastLogEnd(run *recorded.Run, node string, part int32, before int64) (end int64, isKnown bool) {
-	for _, o := range run.Events.Observations[part] {
-		if log := o.Log(node); log != nil && o.Asked < before {
-			end, isKnown = log.End, true
-		}
-	}
-	return end, isKnown
-}
-
-// hasRejoined reports whether a node followed another leader between a time (ns) and its crash. It cannot
-// join the ISR while it is down, so the samples of that period count too.
-func hasRejoined(run *recorded.Run, node string, part int32, since int64, crash histories.Strike) bool {
-	return slices.ContainsFunc(run.Events.Observations[part], func(o histories.Observation) bool {
-		if o.Asked < since || o.Answered > crash.To || o.Leader == "" || o.Leader == node {
-			return false
-		}
-		log := o.Log(node)
-		hasLeaderEpoch := log != nil && log.Epoch != nil && o.Epoch != nil && *log.Epoch == *o.Epoch
-		return hasLeaderEpoch || slices.Contains(o.ISR, node)
-	})
-}
-
 func (f *failure) hasLogSinceFaults(res *experiment.Result, text string) bool {
 	return hasLogged(res, "", text, f.faultsBegin(res), histories.Never)
 }
 
+// hasLogBeforeAck requires the line for every acknowledged message of f, so that a known loss covers no other.
 func (f *failure) hasLogBeforeAck(res *experiment.Result, s *findings.Signature) bool {
 	pattern, err := regexp.Compile(s.LogBeforeAck)
 	if err != nil { // package findings rejects bad patterns
 		return false
 	}
 	run, from := res.Recorded(), f.faultsBegin(res)
-	return slices.ContainsFunc(f.anomaly.Values, func(value int64) bool {
+	type nodeLog struct{ lines, refutations []int64 } // times
+	logs := make(map[string]nodeLog)
+	for _, value := range f.anomaly.Values {
 		send := acknowledgedSend(run, value)
 		if send == nil {
+			continue
+		}
+		log, isRead := logs[send.Node]
+		if !isRead {
+			refutes := func(line string) bool { return s.NotFollowedBy != "" && strings.Contains(line, s.NotFollowedBy) }
+			log.lines = slices.Sorted(loggedAt(res, send.Node, pattern.MatchString, from, run.End()+maxLogSkew))
+			log.refutations = slices.Collect(loggedAt(res, send.Node, refutes, from, histories.Never))
+			logs[send.Node] = log
+		}
+		earlierLines, _ := slices.BinarySearch(log.lines, send.Return+maxLogSkew+1)
+		if earlierLines == 0 {
 			return false
 		}
-		times := slices.Collect(loggedAt(res, send.Node, pattern.MatchString, from, send.Return+maxLogSkew))
-		if len(times) == 0 {
+		since, until := log.lines[earlierLines-1], nextAckElsewhere(run, send)
+		if slices.ContainsFunc(log.refutations, func(at int64) bool { return since <= at && at <= until }) {
 			return false
 		}
-		return s.NotFollowedBy == "" || !hasLogged(res, send.Node, s.NotFollowedBy, slices.Max(times), nextAckElsewhere(run, send))
-	})
+	}
+	return len(logs) > 0
 }
 
 // nextAckElsewhere returns the time (ns) at which another node first acknowledged a later message of the

@@ -371,6 +371,8 @@ func TestLineBeforeAnAckNeedsItsNodeAndOrder(t *testing.T) {
 		f.anomaly.Values, f.anomaly.At = []int64{7}, int64(time.Minute)
 		s := findings.Signature{Class: f.Class, LogBeforeAck: `set is \[\d+\]`, NotFollowedBy: "accepted"}
 		require.Equal(t, c.want, f.matches(&s, res), name)
+		f.anomaly.Values = []int64{7, 8}
+		require.False(t, f.matches(&s, res), "%s: the line does not precede both acknowledgements", name)
 	}
 }
 
@@ -381,9 +383,10 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		isr                    []string
 		traits                 histories.Traits
 		value, offset          int64 // of the anomaly
+		read                   int64 // at offset 5, after the crash
 	}
 	matches := func(change func(*input)) bool {
-		in := input{replacedAt: 5, end: 3, epoch: 2, isr: []string{"n2"}, traits: histories.Crashes, value: 8, offset: 5}
+		in := input{replacedAt: 5, end: 4, epoch: 2, isr: []string{"n2"}, traits: histories.Crashes, value: 8, offset: 5, read: 7}
 		change(&in)
 		b, leaderEpoch := histtest.New(), int64(2)
 		b.At(time.Second).Send(0, 0, 7).On("n1").OK(5)
@@ -393,6 +396,7 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		}}}))
 		b.At(4 * time.Second).Did(histories.NewInject("fault", histories.Event{Strike: 1, Traits: in.traits}, "n1"))
 		b.Send(1, 0, 8).On("n2").OK(in.replacedAt)
+		b.Poll(2, 0, 5).On("n1").OK(6, histories.Message{Offset: 5, Value: in.read})
 		f := natsLoss(detailLaterOffsets, "restart")
 		f.anomaly.Values, f.anomaly.Offsets, f.anomaly.At = []int64{in.value}, []int64{in.offset}, int64(time.Minute)
 		return f.matches(&findings.Signature{Class: f.Class, TruncatedTail: true}, &experiment.Result{History: b.History()})
@@ -405,6 +409,7 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		"the tail was overwritten":      func(in *input) { in.end, in.offset = 6, 6 },
 		"it had not rejoined":           func(in *input) { in.epoch = 1 },
 		"the replicated log is damaged": func(in *input) { in.offset = 2 },
+		"the tail did not return":       func(in *input) { in.read = 8 },
 		"the truncation lost a message": func(in *input) { in.value = 7 },
 	} {
 		require.False(t, matches(change), name)
