@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
@@ -100,9 +101,12 @@ func trimUnstartedEpisodes(plan harness.Plan, events *histories.Events) harness.
 // reportEpisodes lists the episodes, and warns of those that did not take place. If no episode of a
 // user-supplied plan took place, the run is inconclusive.
 func (r *Result) reportEpisodes(plan *harness.Plan, generated bool) {
-	s := &r.Summary
+	s, expired := &r.Summary, make(map[int][]string)
 	for i := range r.run.Events.Notes {
 		n := &r.run.Events.Notes[i]
+		if n.Note == histories.NoteWaitExpired {
+			expired[n.Episode] = append(expired[n.Episode], n.Err)
+		}
 		if n.Note == histories.NoteFaultsHalted {
 			r.Warnings = append(r.Warnings, "the faults and the load were ended, because "+n.Err)
 		}
@@ -115,6 +119,7 @@ func (r *Result) reportEpisodes(plan *harness.Plan, generated bool) {
 			Scenario:  plan.Strikes[first].Scenario,
 			TookPlace: n.Err == "",
 			Reason:    n.Err,
+			Expired:   strings.Join(expired[n.Episode], "; "),
 		}
 		s.Episodes = append(s.Episodes, e)
 		name := fmt.Sprint("episode ", e.Episode)

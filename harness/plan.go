@@ -89,6 +89,9 @@ type Plan struct {
 	// justifies that, injections are skipped and heals are delayed. If the cluster has not
 	// recovered before an injection that has Calm set, injections are also skipped until it has.
 	Patient bool `json:"patient,omitempty"`
+	// Scans makes a simulation scan the replicas and reread the partitions between faults, as a run in
+	// real time always does.
+	Scans bool `json:"scans,omitempty"`
 	// Load lists the time windows in which clients start operations. Empty: the whole load phase.
 	Load []Window `json:"load,omitempty"`
 	// Hardware describes the links and disks of a simulation. It needs a Simulator. nil: the

@@ -33,12 +33,9 @@ type rereader struct {
 	positions sync.Map // partition number to the offset at which its last reread ended
 }
 
-// enableRereads sets Stage.Reread and Stage.DeleteRecords if the workload polls. Like scans, they
-// are not available in a simulation or on an external cluster.
+// enableRereads sets Stage.Reread and Stage.DeleteRecords if the workload polls.
 func (r *run) enableRereads(stage *Stage) {
-	_, simulated := Can[Simulator](r.test.Cluster)
-	_, external := Can[Witness](r.test.Cluster)
-	if simulated || external || !r.functions[histories.Poll].ReadOnly {
+	if !r.readsBetweenFaults() || !r.functions[histories.Poll].ReadOnly {
 		return
 	}
 	rr := &rereader{r: r}

@@ -55,3 +55,22 @@ func TestServeExposesLatentDamage(t *testing.T) {
 	require.Equal(t, judge.ExitInvalid, j.Exit)
 	require.Regexp(t, `n3 is the leader. \d{3} messages reread`, r.injections()[1].Effect)
 }
+
+func TestClientsReadBeforeAnyNewWrite(t *testing.T) {
+	r, j := runSteps(t, fakecluster.NewElected(fakecluster.Options{}, 3), `fault: "kill:all", at: 2s, for: 1s, reads_first: 2s`)
+	require.Equal(t, judge.ExitValid, j.Exit)
+	healed := histories.EventsOf(r.h).Strikes[0].To
+	var readMessages int
+	for inv, done := range histories.Pairs(r.h) {
+		if done == nil || done.Time < healed || done.Type != histories.OK {
+			continue
+		}
+		if inv.F == histories.Send {
+			require.Greater(t, readMessages, 10)
+			require.GreaterOrEqual(t, time.Duration(inv.Time-healed), 2*time.Second)
+			return
+		}
+		readMessages += len(done.Msgs)
+	}
+	require.Fail(t, "the writes never resumed")
+}

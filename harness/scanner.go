@@ -52,12 +52,17 @@ type scanCursor struct {
 	complete  bool  // the last round reached the replica's end
 }
 
-// enableScans sets Stage.Scan, except in a simulation, where scans would change the run that a seed
-// produces, and on an external cluster, where they would add load.
-func (r *run) enableScans(stage *Stage) {
+// readsBetweenFaults is false on an external cluster, where such reads would add load. In a simulation they
+// change the run that a seed produces, so the test must ask for them.
+func (r *run) readsBetweenFaults() bool {
 	_, simulated := Can[Simulator](r.test.Cluster)
 	_, external := Can[Witness](r.test.Cluster)
-	if simulated || external || !r.functions[histories.Scan].ReadOnly {
+	return !external && (!simulated || r.test.Scans)
+}
+
+// enableScans sets Stage.Scan if the workload scans.
+func (r *run) enableScans(stage *Stage) {
+	if !r.readsBetweenFaults() || !r.functions[histories.Scan].ReadOnly {
 		return
 	}
 	s := &scanner{

@@ -38,6 +38,8 @@ type Test struct {
 	// CommittedScans means that scans return committed entries only. Otherwise Stage.Scan reads each
 	// replica twice, to detect a truncation during the read.
 	CommittedScans bool
+	// Scans enables Stage.Scan and Stage.Reread in a simulation. See Plan.Scans.
+	Scans bool
 	// OpTimeout is the timeout of an op under load. 0 means DefaultOpTimeout.
 	OpTimeout time.Duration
 	// Divergence reports whether the configuration allows a leader to still reject one of the

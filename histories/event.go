@@ -62,6 +62,9 @@ const (
 	// NoteEpisode records the end of an episode, which is a numbered sequence of steps in the fault
 	// plan. Event.Episode is its number. If Op.Err is set, the episode was skipped.
 	NoteEpisode = "episode"
+	// NoteWaitExpired records that episode Event.Episode continued without a state for which it had waited.
+	// Op.Err names the step and the state.
+	NoteWaitExpired = "wait-expired"
 	// NoteDiskUnused records that the nodes Op.Node stored no message on the disks that faults affect.
 	// Op.Err has the measurement.
 	NoteDiskUnused = "disk-unused"

@@ -113,7 +113,7 @@ type Noted struct {
 	Setting string         // set for NoteSetting
 	Version *VersionChange // set for NoteVersion
 	Age     int64          // set for NoteUserTopicGone
-	Episode int            // set for NoteEpisode
+	Episode int            // set for NoteEpisode and NoteWaitExpired
 	Err     string
 }
 

@@ -42,6 +42,8 @@ type DecisiveEpisode struct {
 	Name, Why string
 	// Omitted says why the plan does not have the episode, or is empty.
 	Omitted string
+	// Weakened says why the episode has kills instead of power losses, or is empty.
+	Weakened string
 	// Duration is an estimate. It excludes the time for Restarts, which follow one another.
 	Duration time.Duration
 	Restarts int
@@ -56,7 +58,7 @@ func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode,
 		return plan, nil, err
 	}
 	if hasCapability[harness.Simulator](cfg.Cluster) {
-		plan.Hardware = randomHardware(cfg.SwarmConfig)
+		plan.Hardware, plan.Scans = randomHardware(cfg.SwarmConfig), true
 	}
 	described := make([]DecisiveEpisode, len(selected))
 	for _, isFinal := range []bool{false, true} {
@@ -96,12 +98,16 @@ func (s *Set) addDecisive(plan *harness.Plan, cfg *DecisiveConfig, definition de
 		d := s.newDraft(plan, cfg, definition.name, crash)
 		definition.write(d)
 		steps := slices.Concat(plan.Strikes, d.injections())
+		withPowerLoss := omitted
 		if omitted = d.err; omitted == nil && !cfg.Covers(steps, !definition.isFinal) {
 			omitted = errNotCovered
 		}
 		if omitted == nil {
 			plan.Strikes = steps
 			described.Duration, described.Restarts = d.now+d.waits, d.restarts
+			if withPowerLoss != nil {
+				described.Weakened = withPowerLoss.Error()
+			}
 			return described
 		}
 	}

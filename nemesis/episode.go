@@ -223,10 +223,20 @@ func (e *episode) prepare(runCtx, ctx context.Context, a action, gap time.Durati
 	}
 	err := e.awaitReady(ctx, a)
 	if isOptional := a.when != nil && a.when.Optional; isOptional && errors.Is(err, harness.ErrNotNow) && ctx.Err() == nil {
-		a.when = nil
-		return e.awaitReady(ctx, a)
+		return e.continueWithoutState(ctx, a, err)
 	}
 	return err
+}
+
+// continueWithoutState prepares an action whose optional wait has expired, and records that.
+func (e *episode) continueWithoutState(ctx context.Context, a action, expired error) error {
+	note := histories.NewNote(histories.NoteWaitExpired)
+	note.Event, note.Err = &histories.Event{Episode: e.number}, fmt.Sprintf("%v: %s", a, reasonOf(expired))
+	if _, err := e.stage.Record(note); err != nil {
+		return err
+	}
+	a.when = nil
+	return e.awaitReady(ctx, a)
 }
 
 // awaitReady repeats tryPrepare until it succeeds or the action's time limit is reached.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -230,6 +231,10 @@ func TestOptionalWaitDoesNotEndTheEpisode(t *testing.T) {
 	never.run(t, steps...)
 	require.Equal(t, []string{"pause n1 0s-4s", "kill n2 5s-6s"}, never.timeline())
 	require.Equal(t, []string{""}, never.outcomes())
+	isExpiry := func(n histories.Noted) bool { return n.Note == histories.NoteWaitExpired }
+	require.False(t, slices.ContainsFunc(observed.events.Notes, isExpiry))
+	expiry := never.events.Notes[slices.IndexFunc(never.events.Notes, isExpiry)]
+	require.Equal(t, "the heal of step 1 (pause): the state new-leader was not observed (waited 3s)", expiry.Err)
 
 	reread, err := builtinSet(t).ReadPlan(bytes.NewReader(planfile.Marshal(never.plan)), time.Minute)
 	require.NoError(t, err)

@@ -8,4 +8,6 @@ type EpisodeRecord struct {
 	Scenario  string `json:"scenario,omitempty"`
 	TookPlace bool   `json:"took_place"`
 	Reason    string `json:"reason,omitempty"` // why the episode did not take place
+	// Expired lists the optional waits after which it continued without the awaited state.
+	Expired string `json:"expired,omitempty"`
 }

@@ -83,7 +83,7 @@ func newGenerator(cfg *Config, groups int, seed uint64) *generator {
 // While no message can be sent, all ops are polls.
 func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	g.rngSource.Seed(g.seed^genStream, uint64(c.Number/2))
-	if g.rng.IntN(2) == int(c.Number%2) {
+	if isSend := g.rng.IntN(2) == int(c.Number%2); isSend && !c.WritesSuspended {
 		g.rngSource.Seed(g.seed^genStream, ^uint64(c.Number))
 		if key, part := g.chooseSend(c.Now); part >= 0 {
 			return g.send(key, part), harness.Ready
