@@ -31,6 +31,7 @@ func TestPlansCatchTheirMutants(t *testing.T) {
 	testHuntReportsEachMutant(t, shared)
 	testEarlyAcksInDocker(t, shared)
 	testEarlyAcksWithoutEventLogs(t, shared)
+	testDecisiveEpisodes(t, shared)
 	caught := make(map[string]bool)
 	for _, m := range all {
 		i := slices.Index(m.Run, "--plan")
