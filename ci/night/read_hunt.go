@@ -33,6 +33,7 @@ type huntResult struct {
 	Unknown                      []string
 	Runs                         huntCounts
 	Groups                       []huntGroup
+	List                         hunt.List
 	Problems                     []struct{ Verdict, Why, Run string }
 	Configurations               []struct {
 		Workload string
@@ -119,6 +120,9 @@ func (it *workItem) readHunt(out *series.Output) (all []outcome, err error) {
 	if !isImplied {
 		reason := cmp.Or(h.Error, strings.Join(h.Unknown, "; "))
 		all = append(all, outcome{Name: "the hunt", Mode: it.mode(), Kind: verdict, Reason: reason, RerunArgs: it.Args})
+	}
+	if !h.List.Finished && len(h.List.Entries) > 0 {
+		all = append(all, outcome{Name: "decisive episodes", Mode: it.mode(), Kind: series.Skipped, Reason: h.List.String()})
 	}
 	return all, nil
 }

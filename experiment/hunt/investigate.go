@@ -109,7 +109,7 @@ func (h *hunter) rerunShorter(ctx context.Context, a *timeAccount, plan *harness
 				continue
 			}
 			if err = h.replaceReproducer(g, run.Result); err == nil {
-				err = h.countRerun(run, []*Group{g})
+				err = h.writeReport(g) // this run selected the plan, so it is not counted as a rerun
 				h.logf("%s: recurred with only %s", g.ID, text.Count(g.Reproducer.Faults, "fault"))
 			}
 		}

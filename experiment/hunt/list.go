@@ -91,7 +91,7 @@ func (l List) String() string {
 type listTable struct {
 	Columns []*ListEntry // the first entry of each
 	Rows    []listRow
-	Notes   []*ListEntry // the entries that were planned, have not passed, and say why
+	Notes   []*ListEntry // the applicable entries that have an explanation
 }
 
 type listRow struct {
@@ -114,7 +114,7 @@ func (l *List) table() (t listTable) {
 			i, t.Rows = len(t.Rows), append(t.Rows, listRow{e.Episode, e.Purpose, make([]*ListEntry, len(t.Columns))})
 		}
 		t.Rows[i].Cells[column(e)] = e
-		if e.Why != "" && e.Status != statusPassed && e.Status != statusNotApplicable {
+		if e.Why != "" && e.Status != statusNotApplicable {
 			t.Notes = append(t.Notes, e)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
@@ -97,11 +98,13 @@ func (h *hunter) applicable(t *listTask, seed uint64, entries []*ListEntry) []*L
 	}
 	episodes, _ := h.catalog.DecisiveEpisodes(t.spec(seed, entries)) // the run reports an error
 	return slices.DeleteFunc(entries, func(entry *ListEntry) bool {
-		i := slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == entry.Episode && e.Omitted != "" })
-		if i >= 0 {
-			entry.finish(statusNotApplicable, episodes[i].Omitted)
+		if i := slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == entry.Episode }); i >= 0 {
+			entry.planned = episodes[i]
 		}
-		return i >= 0
+		if entry.planned.Omitted != "" {
+			entry.finish(statusNotApplicable, entry.planned.Omitted)
+		}
+		return entry.isDone
 	})
 }
 
@@ -114,6 +117,9 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		hasFailed := s.Exit == judge.ExitInvalid || s.Exit == judge.ExitError
 		if hasFailed || !run.isControl() { // a pass without faults says too little to count as a run
 			err = h.recordRun(ctx, run)
+		}
+		if run.isControl() && s.Exit == judge.ExitInvalid && !mayHideViolations(run.Result) {
+			h.result.failedControls++
 		}
 		h.list.longest = max(h.list.longest, run.duration)
 		if run.isControl() && !hasFailed {
@@ -178,16 +184,14 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 	e.Groups = e.groupsIn(run)
 	took, hasStarted := e.episodeIn(run)
 	hasPassed := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted
-	othersFailed := s.Exit == judge.ExitInvalid && !run.isStarved && !mayHideViolations(run.Result) && !lacksEvidence(run.Result)
+	othersFailed := s.Exit == judge.ExitInvalid && !run.isStarved && !mayHideViolations(run.Result) && !testedTooLittle(run.Result)
 	switch {
 	case len(e.Groups) > 0:
 		e.finish(statusFailed, "")
 	case isCanceled:
 		e.Status, e.Why = statusNotRun, "the hunt ended during its run"
-	case took.TookPlace && s.Exit == judge.ExitPermitted:
-		e.finish(statusPassed, "its run had anomalies that the configuration allows")
 	case took.TookPlace && (hasPassed || othersFailed):
-		e.finish(statusPassed, "")
+		e.finish(statusPassed, e.describeLimits(s, took))
 	case !hasStarted && len(run.Recorded().Events.Struck()) > 0: // an earlier episode has ended the run
 		e.Status, e.Why = statusNotRun, took.Reason
 	default:
@@ -197,10 +201,27 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 	}
 }
 
-// lacksEvidence reports whether a run could not be read back, as after a stall. A loss in an earlier episode
-// would then be unnoticed.
-func lacksEvidence(res *experiment.Result) bool {
-	return slices.Contains(res.Gaps(), judge.ReasonMissingEvidence)
+// describeLimits says in which ways a pass means less than the episode's purpose suggests.
+func (e *ListEntry) describeLimits(s *judge.Summary, took judge.EpisodeRecord) string {
+	var limits []string
+	if e.planned.Weakened != "" {
+		limits = append(limits, "its crashes were kills, because with power losses "+e.planned.Weakened)
+	}
+	if took.Expired != "" {
+		limits = append(limits, "it continued after a wait for "+took.Expired)
+	}
+	if s.Exit == judge.ExitPermitted {
+		limits = append(limits, "its run had anomalies that the configuration allows")
+	}
+	return strings.Join(limits, "; ")
+}
+
+// testedTooLittle reports whether a run would be inconclusive without its failures. After a stall, for example, it
+// may not have been read back, and a loss in an earlier episode would be unnoticed.
+func testedTooLittle(res *experiment.Result) bool {
+	return slices.ContainsFunc(res.Gaps(), func(gap judge.Reason) bool {
+		return gap == judge.ReasonMissingEvidence || gap == judge.ReasonTooLittleLoad || gap == judge.ReasonNoFaultEffect
+	})
 }
 
 // episodeIn returns the record of an entry's episode, and whether any of its faults was injected.

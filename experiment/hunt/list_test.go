@@ -2,6 +2,7 @@ package hunt
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -58,6 +59,9 @@ func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
 	require.Equal(t, statusNotRun, statuses(r)["isr crash-all"])
 	require.Zero(t, r.List.count(statusNoVerdict), "no episode is cut off")
 	require.Regexp(t, `about --budget \d+m would finish the list(?s:.*)of the decisive list are untested`, r.Text())
+	var junit strings.Builder
+	require.NoError(t, r.JUnit(&junit))
+	require.Regexp(t, `name="decisive-episodes"(?s:.*)<skipped`, junit.String())
 
 	short := o.Budget
 	o.Out, o.Budget = t.TempDir(), time.Duration(r.List.NeededBudgetMS)*time.Millisecond
@@ -90,6 +94,16 @@ func TestFailureWithoutFaultsIsOneReport(t *testing.T) {
 	o.Out, o.Accept, o.Budget = t.TempDir(), []string{g.ID}, 2*time.Minute
 	r = (&fakeSystem{options: func(int64) fakecluster.Options { return withBugs(3, true) }}).runHunt(t, o, time.Hour)
 	require.Equal(t, judge.ExitInvalid, r.Exit, "one ID does not accept the other symptoms")
+
+	o.Out, o.Accept, o.Budget = t.TempDir(), append(slices.Collect(maps.Keys(g.Also)), g.ID), 2*time.Minute
+	r = (&fakeSystem{options: func(cluster int64) fakecluster.Options {
+		if cluster == 1 {
+			return withBugs(3, true)
+		}
+		return fakecluster.Options{Idle: true}
+	}}).runHunt(t, o, 10*time.Second)
+	require.Equal(t, 1, r.Runs.Invalid)
+	require.Equal(t, judge.ExitUnknown, r.Exit, "an accepted failure without faults is no pass")
 }
 
 func TestControlFailureThatDoesNotRecurStopsNothing(t *testing.T) {

@@ -53,9 +53,11 @@ type Result struct {
 	SearchMS        int64 `json:"search_ms"`
 	InvestigationMS int64 `json:"investigation_ms"`
 
-	openFailures int   // in all runs; --accept covers none of them
-	skipped      []Gap // modes and workloads that are not searched
-	pastErr      error // why the history was not saved
+	openFailures int // in all runs; --accept covers none of them
+	// failedControls counts the conclusive runs without faults. Their failures may be accepted, but they prove no pass.
+	failedControls int
+	skipped        []Gap // modes and workloads that are not searched
+	pastErr        error // why the history was not saved
 }
 
 // ExemptionRun is a kept run with an anomaly that an exemption covers.
@@ -261,7 +263,9 @@ func (r *Result) inconclusiveReason() string {
 		return ""
 	case r.Runs.Total == 0:
 		return "no run finished within the budget"
-	case r.Runs.conclusive() <= r.Runs.inconclusive():
+	case r.Runs.Total == r.failedControls:
+		return "no run with faults finished within the budget"
+	case r.Runs.conclusive()-r.failedControls <= r.Runs.inconclusive():
 		return fmt.Sprintf("%d of %s had no verdict", r.Runs.inconclusive(), text.Count(r.Runs.Total, "run"))
 	}
 	return ""

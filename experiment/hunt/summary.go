@@ -220,7 +220,7 @@ func (r *Result) Text() string {
 
 // JUnit writes a test case for the verdict, one for each group of failures with the same symptom,
 // and one for each reason why runs had no verdict. Groups named with --accept and inconclusive runs
-// are skipped cases.
+// are skipped cases, and so is an unfinished list.
 func (r *Result) JUnit(w io.Writer) error {
 	suite := report.JUnitSuite{Name: "assay hunt " + r.systemName()}
 	suite.Add("verdict", "", series.OutcomeOf(r.Exit).Status(),
@@ -235,6 +235,9 @@ func (r *Result) JUnit(w io.Writer) error {
 			Details: strings.TrimSpace(strings.Join([]string{p.Explanation, p.describeRecurrence(),
 				filepath.Join(r.Out, g.Report), p.Command, g.twinNote()}, "\n")),
 		})
+	}
+	if !r.List.Finished && len(r.List.Entries) > 0 {
+		suite.Add("decisive-episodes", "", report.RowUnsupported, report.JUnitReason{Message: r.List.String()})
 	}
 	for i, p := range r.Problems {
 		status := report.RowError
