@@ -25,7 +25,7 @@ func testDecisiveEpisodes(t *testing.T, shared sharedBinary) {
 	}
 	for _, mode := range []string{"master-slave", "master-slave --set failover=controller", "dledger", "isr"} {
 		for seed := range *decisiveSeeds {
-			t.Run(fmt.Sprint("decisive/", mode, "/", seed+1), func(t *testing.T) {
+			t.Run(fmt.Sprint(mode, "/", seed+1), func(t *testing.T) {
 				t.Parallel()
 				o := broker(t, unmodifiedID).runSeed(t.Context(), strings.Fields("--nemesis swarm/decisive --mode "+mode), seed+1)
 				passes := []int{judge.ExitValid, judge.ExitPermitted}
@@ -39,7 +39,7 @@ func testDecisiveEpisodes(t *testing.T, shared sharedBinary) {
 		"plain-never-syncs":                     "--mode dledger --nemesis swarm/crash-all",
 		"plain-quorum-of-one":                   "--mode dledger --nemesis swarm/deposed-leader",
 	} {
-		t.Run("decisive/"+id, func(t *testing.T) {
+		t.Run(id, func(t *testing.T) {
 			t.Parallel()
 			b := broker(t, id)
 			require.True(t, slices.ContainsFunc([]uint64{1, 2, 3, 4}, func(seed uint64) bool {

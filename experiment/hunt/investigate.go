@@ -158,6 +158,7 @@ func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Gr
 				return
 			}
 			run := h.runExperiment(ctx, kindRerun, p.spec, hooks)
+			run.isShrunk = groups[0].Original != nil
 			counts := !wasCanceled(ctx, &run.Summary) || hasAllSymptoms(run.Result, groups)
 			h.update(func() error {
 				_, err := h.addFailures(ctx, run)

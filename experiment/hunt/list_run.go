@@ -34,7 +34,7 @@ func (r *completedRun) isListed() bool {
 // isControl reports whether the run was planned without faults: a control run, or its rerun.
 func (r *completedRun) isControl() bool {
 	plan := r.spec.Plan.Plan
-	return slices.Contains(r.spec.Nemesis, nemesis.SwarmControl) || plan != nil && len(plan.Strikes) == 0
+	return slices.Contains(r.spec.Nemesis, nemesis.SwarmControl) || plan != nil && len(plan.Strikes) == 0 && !r.isShrunk
 }
 
 // runList returns when no further entry fits into the budget, and all runs and their first reruns are over.

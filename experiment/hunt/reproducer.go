@@ -100,5 +100,8 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	}
 	g.Original, g.Reproducer, g.NotShrunk = original, p, ""
 	g.Title, g.Resembles = f.provenTitle(smaller), h.known.resemblances(smaller, f) // they describe the reported run
+	if p.Faults == 0 {
+		g.Title = f.titleWithoutFaults()
+	}
 	return nil
 }
