@@ -1,5 +1,15 @@
 package judge
 
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+)
+
 // Location says where and when a failure first became visible. It holds observations only: a fault
 // or event that it lists preceded the failure, and need not have caused it. Times are in
 // milliseconds since the start of the run.
@@ -22,6 +32,8 @@ type Location struct {
 	KeySteps []Sighting `json:"key_steps,omitempty"`
 	// Log has the servers' unusual and decisive log lines about the partition, in order of time.
 	Log []Sighting `json:"log,omitempty"`
+	// Anomaly is the Fingerprint of the located anomaly. Verdicts of older versions lack it.
+	Anomaly string `json:"anomaly,omitempty"`
 }
 
 // Sighting is one timestamped piece of evidence, such as an election or a server log line.
@@ -29,4 +41,30 @@ type Sighting struct {
 	AtMS int64  `json:"at_ms"`
 	Node string `json:"node,omitempty"`
 	Text string `json:"text"` // without the time
+}
+
+// Fingerprint identifies an anomaly among those of its run. It does not depend on the wording.
+func Fingerprint(a *checker.Anomaly) string {
+	hash := fnv.New64a()
+	fmt.Fprintln(hash, a.Class, a.Kind, a.Rule, a.At, a.Node, a.Part, a.Values, a.Offsets, a.Txns, a.Witnesses)
+	return fmt.Sprintf("%016x", hash.Sum64())
+}
+
+// Describes reports whether an anomaly is the example in the cause's sentence.
+func (c *Cause) Describes(a *checker.Anomaly) bool {
+	switch {
+	case a.Class != c.Class:
+		return false
+	case c.Location != nil && c.Location.Anomaly != "":
+		return c.Location.Anomaly == Fingerprint(a)
+	case len(c.Values) > 0:
+		return len(a.Values) > 0 && a.Values[0] == c.Values[0]
+	case a.Part != c.Part || !slices.Equal(a.Txns, c.Txns):
+		return false
+	case len(c.Txns) > 0:
+		return true
+	}
+	// Only the sentence tells such anomalies apart.
+	sentence := cmp.Or(a.Detail, a.Explanation)
+	return sentence != "" && strings.Contains(strings.ToLower(c.Text), strings.ToLower(sentence))
 }
