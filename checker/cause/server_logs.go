@@ -79,13 +79,12 @@ func (an *analyzer) partitionsIn(e *serverlog.Entry) (parts []int32) {
 	return parts
 }
 
-// changeIn classifies a line. Kafka also logs a truncation that had nothing to discard.
+// changeIn classifies a line.
 func changeIn(line string) change {
-	line = strings.ToLower(line)
 	switch {
-	case strings.Contains(line, "truncat") && !strings.Contains(line, "has no effect"):
+	case serverlog.ReportsTruncation(line):
 		return truncation
-	case strings.Contains(line, "recover") && positionPattern.MatchString(line):
+	case strings.Contains(strings.ToLower(line), "recover") && positionPattern.MatchString(line):
 		return recovery
 	}
 	return noChange
@@ -105,5 +104,8 @@ func isError(e *serverlog.Entry) bool {
 
 // namesOffset reports whether a line has a number as a place in a log.
 func namesOffset(line, number string) bool {
+	if !strings.Contains(line, number) { // far cheaper than the pattern
+		return false
+	}
 	return slices.ContainsFunc(positionPattern.FindAllStringSubmatch(line, -1), func(match []string) bool { return match[1] == number })
 }

@@ -1,6 +1,10 @@
 package serverlog
 
-import "regexp"
+import (
+	"iter"
+	"regexp"
+	"strings"
+)
 
 var (
 	deletionPattern = regexp.MustCompile(`(?i)\b(delet(e|ed|ing)|clean(ed|ing)? ?up)\b`)
@@ -11,6 +15,21 @@ var (
 // partition number. partitionsByName maps a word in the log, such as "orders-3", to the partitions
 // that it may refer to. The wording alone does not prove that data was deleted.
 func (logs Logs) Deletions(node string, partitionsByName map[string][]int32) map[int32][]Line {
+	return logs.deletions(node, partitionsByName, func(line Line) iter.Seq[string] { return names(line.Text) })
+}
+
+// PlainDeletions is like Deletions, but has only the lines with a timestamp that name their partition in
+// one word. The IDs of a hunt's groups depend on this selection, so it must not change.
+func (logs Logs) PlainDeletions(node string, partitionsByName map[string][]int32) map[int32][]Line {
+	return logs.deletions(node, partitionsByName, func(line Line) iter.Seq[string] {
+		if line.byArrival {
+			return words("")
+		}
+		return words(line.Text)
+	})
+}
+
+func (logs Logs) deletions(node string, partitionsByName map[string][]int32, namesIn func(Line) iter.Seq[string]) map[int32][]Line {
 	found := make(map[int32][]Line)
 	if logs[node] == nil {
 		return found
@@ -19,11 +38,18 @@ func (logs Logs) Deletions(node string, partitionsByName map[string][]int32) map
 		if !line.Timed || !hasWarningLevel(line.Text) || !deletionPattern.MatchString(line.Text) || negationPattern.MatchString(line.Text) {
 			continue
 		}
-		for word := range names(line.Text) {
+		for word := range namesIn(line) {
 			for _, part := range partitionsByName[word] {
 				found[part] = append(found[part], line)
 			}
 		}
 	}
 	return found
+}
+
+// ReportsTruncation reports whether a line says that a replica discarded records. Kafka logs that at the
+// INFO level, and also when there was nothing to discard.
+func ReportsTruncation(line string) bool {
+	line = strings.ToLower(line)
+	return strings.Contains(line, "truncat") && !strings.Contains(line, "has no effect")
 }

@@ -45,8 +45,8 @@ func head(line string) string { return line[:min(len(line), maxHead)] }
 
 var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
-// withoutColors removes the escape sequences that color a line, because they stick to its words.
-func withoutColors(line string) string {
+// WithoutColors removes the escape sequences that color a line, because they stick to its words.
+func WithoutColors(line string) string {
 	if !strings.Contains(line, "\x1b") {
 		return line
 	}

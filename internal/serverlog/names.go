@@ -36,7 +36,7 @@ func (e Entry) Names(yield func(string) bool) {
 // "queueId=3, topic=T" and `"topic":"T","partition":3`. It omits the topic of such a pair, because
 // the topic "log-2" is not partition 2 of "log".
 func names(line string) iter.Seq[string] {
-	all := slices.Collect(words(withoutColors(line)))
+	all := slices.Collect(words(WithoutColors(line)))
 	var topics, indexes []int // positions in all
 	for i := 1; i < len(all); i++ {
 		switch label := all[i-1]; {

@@ -130,5 +130,5 @@ func hasWarningLevel(line string) bool {
 			return warningPattern.MatchString(r.level)
 		}
 	}
-	return warningPattern.MatchString(withoutColors(head(line)))
+	return warningPattern.MatchString(WithoutColors(head(line)))
 }
