@@ -35,22 +35,23 @@ func (an *analyzer) stallOnset(a *checker.Anomaly) (o *onset) {
 	if fault := an.run.Timeline.Last(timeline.Until(o.firstBad.at), timeline.On(o.firstBad.node)); fault != nil {
 		since = min(since, fault.To)
 	}
-	if first := an.firstError(o.firstBad.node, o.part, since); first.seen() && first.at <= an.witnessSpan(a).until {
+	if first := an.firstError(o.firstBad.node, o.part, since, an.witnessSpan(a).until); first.seen() {
 		o.related = append(o.related, first)
 	}
 	return o
 }
 
-// firstError returns a node's first error since a time, or nothing. It skips errors about other partitions,
-// and those that the node also logged before the first fault. It prefers one that no active fault explains.
-func (an *analyzer) firstError(node string, part int32, since int64) (first sighting) {
-	routine := make(map[string]bool)
+// firstError returns a node's first error between two times, or nothing. It skips errors about other
+// partitions, and routine ones. It prefers one that no active fault explains.
+func (an *analyzer) firstError(node string, part int32, since, until int64) (first sighting) {
+	routine, routineUntil := make(map[string]bool), an.routineUntil(since, until)
 	for _, e := range an.notableEntriesOf(node) {
 		isOtherPartition := part >= 0 && len(e.parts) > 0 && !slices.Contains(e.parts, part)
 		switch {
 		case !e.isError || isOtherPartition || routine[e.template]:
-		case e.at < since:
-			routine[e.template] = !an.run.Timeline.Any(timeline.Until(e.at))
+		case e.at < routineUntil:
+			routine[e.template] = true
+		case e.at < since || e.at > until:
 		case !an.run.Timeline.Any(timeline.At(e.at)):
 			return e.sighting
 		case !first.seen():
@@ -58,6 +59,15 @@ func (an *analyzer) firstError(node string, part int32, since int64) (first sigh
 		}
 	}
 	return first
+}
+
+// routineUntil returns the time before which a node's errors belong to its normal operation. That is the
+// start of the first fault. If no fault precedes until, it is the start of the load, or since if that is later.
+func (an *analyzer) routineUntil(since, until int64) int64 {
+	for fault := range an.run.Timeline.All(timeline.Until(until)) {
+		return fault.From
+	}
+	return max(since, an.run.LoadFrom)
 }
 
 // unhealthyNodeOnset locates a failed recovery that no sample dates, by the records of the first node
@@ -73,7 +83,7 @@ func (an *analyzer) unhealthyNodeOnset(a *checker.Anomaly) *onset {
 	if lastAppend, overtaken := an.lastAppendOf(node); overtaken.seen() {
 		o.lastGood, o.firstBad = lastAppend, overtaken
 	}
-	first := an.firstError(node, o.part, max(since, o.lastGood.at))
+	first := an.firstError(node, o.part, max(since, o.lastGood.at), reportedAt)
 	switch isUnexplained := first.seen() && !an.run.Timeline.Any(timeline.At(first.at)); {
 	case isUnexplained && first.at < reportedAt && (o.firstBad.at == reportedAt || first.at <= o.firstBad.at+logDelay):
 		o.firstBad = first

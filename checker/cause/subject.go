@@ -30,7 +30,9 @@ func (an *analyzer) subjectOf(a *checker.Anomaly, o *onset) subject {
 	if send != nil {
 		s.writer = send.Node
 	}
-	if send == nil || a.Class == checker.NonmonotonicKey {
+	isStall := a.Class == checker.Stall || a.Class == checker.StuckGroup // its witnesses' keys are arbitrary
+	isAboutKey := send == nil || a.Class == checker.NonmonotonicKey
+	if isAboutKey && !isStall {
 		s.key = an.keyOf(a)
 	}
 	switch {
