@@ -52,6 +52,7 @@ func (an *analyzer) unexplainedCause(list []*diagnosis, subject wording.Anomalie
 		if note := an.topicGoneDuring(a); note != nil {
 			u.TopicDenied = new(ex.attributeToTopicGone(note))
 		}
+		u.RevivedTail = an.revivedTailOf(a, o)
 		c = ex.causeAbout(a, subject.Count, u.Sentence())
 	}
 	if o != nil {

@@ -31,6 +31,8 @@ type Unexplained struct {
 	Error       histories.Code
 	FailedSends int
 	TopicDenied *fact.Fact
+
+	RevivedTail *RevivedTail // for a divergence; may be nil
 }
 
 // LossSentence describes lost messages.
@@ -54,6 +56,9 @@ func (u *Unexplained) Sentence() string {
 	}
 	if u.TopicDenied != nil {
 		return s + "; " + topicDenied(u.TopicDenied)
+	}
+	if u.RevivedTail != nil {
+		return s + "; " + u.RevivedTail.clause() + unknownCause
 	}
 	return s + onlyIf(u.Evidence != "", "; the first evidence: "+u.Evidence) + unknownCause
 }
