@@ -38,7 +38,11 @@ func locationRows(l *judge.Location, omitted int) []locationRow {
 		rows = append(rows, locationRow{e, "event", ""})
 	}
 	for _, line := range l.Log {
-		rows = append(rows, locationRow{line, "logged", line.Node + " logged: "})
+		label := line.Node + " logged: "
+		isEvent := slices.Contains(l.Events[omitted:], judge.Sighting{AtMS: line.AtMS, Node: line.Node, Text: label + line.Text})
+		if !isEvent {
+			rows = append(rows, locationRow{line, "logged", label})
+		}
 	}
 	rows = append(rows, locationRow{l.Damaged, "damaged", damagedLabel})
 	slices.SortStableFunc(rows, func(a, b locationRow) int { return cmp.Compare(a.AtMS, b.AtMS) })

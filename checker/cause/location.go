@@ -80,6 +80,23 @@ type onset struct {
 	summary            string            // extra text for the anomaly's explanation
 }
 
+// withBoundsOf returns a copy of o that agrees with a stored location. The analysis of a whole run knows
+// more than that of one anomaly, such as an earlier divergence, or logs that are no longer available.
+func (o *onset) withBoundsOf(l *judge.Location) *onset {
+	agreeing := func(found sighting, stored judge.Sighting) sighting {
+		if stored.Text == "" || stored == found.exportBound() {
+			return found
+		}
+		return sighting{at: stored.AtMS * 1e6, node: stored.Node, text: stored.Text}
+	}
+	out := *o
+	out.lastGood, out.firstBad = agreeing(o.lastGood, l.Intact), agreeing(o.firstBad, l.Damaged)
+	if out.firstBad != o.firstBad {
+		out.nodes = l.Nodes
+	}
+	return &out
+}
+
 // earlierOnset returns the onset whose damage was seen first. Either may be nil.
 func earlierOnset(a, b *onset) *onset {
 	if a == nil || b != nil && b.firstBad.precedes(a.firstBad) {
@@ -150,7 +167,7 @@ func (an *analyzer) locate(c *judge.Cause, a *checker.Anomaly) {
 	b := an.buildTimeline(a, o, c)
 	l := &judge.Location{
 		Nodes: append([]string{}, o.nodes...), Intact: o.lastGood.exportBound(), Damaged: o.firstBad.exportBound(),
-		Faults: b.faults, Events: []judge.Sighting{},
+		Faults: b.faults, Events: []judge.Sighting{}, Anomaly: judge.Fingerprint(a),
 	}
 	if len(l.Nodes) == 0 && o.firstBad.node != "" {
 		l.Nodes = append(l.Nodes, o.firstBad.node)
@@ -166,6 +183,9 @@ func (an *analyzer) locate(c *judge.Cause, a *checker.Anomaly) {
 		case s.relevance == background || s.lastIntact || s.firstWrong:
 		case s.kind == StepLog:
 			l.Log = append(l.Log, s.export())
+			if s.duringOnset { // such as a logged deletion
+				events = append(events, s)
+			}
 		case s.duringOnset:
 			events = append(events, s)
 		case s.relevance == decisive && s.kind != StepFault:

@@ -16,8 +16,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// maxSteps limits a timeline. It omits the steps that are furthest from a decisive one.
-const maxSteps = 60
+const (
+	// maxSteps limits a timeline. It omits the steps that are furthest from a decisive one.
+	maxSteps = 60
+	// maxDecisiveSteps is the number of steps that fit on the first screen of a report.
+	maxDecisiveSteps = 10
+)
 
 // Timeline lists what a run recorded about the offset, key or transaction that an anomaly affects,
 // and about its replicas. It holds observations: an earlier step need not be a cause.
@@ -72,7 +76,8 @@ func NewTimelines(run *recorded.Run, anomalies []checker.Anomaly, system System)
 	return &Timelines{an: an}
 }
 
-// Of returns the timeline of an anomaly. c is the cause that describes this anomaly, or nil.
+// Of returns the timeline of an anomaly. c is the cause that describes this anomaly, or nil. If it
+// has a location, the timeline has the same evidence on either side of the failure.
 func (t *Timelines) Of(a *checker.Anomaly, c *judge.Cause) (timeline Timeline) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,7 +88,11 @@ func (t *Timelines) Of(a *checker.Anomaly, c *judge.Cause) (timeline Timeline) {
 	}()
 	c = cmp.Or(c, &judge.Cause{Name: NotKnown})
 	t.an.byRetention[a] = c.Name == RemovedByRetention
-	b := t.an.buildTimeline(a, cmp.Or(t.an.findOnset(a), &onset{part: a.Part}), c)
+	o := cmp.Or(t.an.findOnset(a), &onset{part: a.Part})
+	if c.Location != nil {
+		o = o.withBoundsOf(c.Location)
+	}
+	b := t.an.buildTimeline(a, o, c)
 	b.addRequests()
 	b.addLinesNamingSubject()
 	return b.export()
@@ -153,7 +162,11 @@ func (an *analyzer) buildTimeline(a *checker.Anomaly, o *onset, c *judge.Cause) 
 	b.addDiskWrites()
 	b.addNodeEvents()
 	b.addLogLines(c.Name == NotKnown)
+	if c.Location != nil && len(an.system.Logs) == 0 {
+		b.addStoredLines(c.Location.Log)
+	}
 	b.markChanges()
+	b.limitDecisive()
 	return b
 }
 
@@ -205,13 +218,61 @@ func (b *timelineBuilder) markChanges() {
 		truncatedBy = histories.Never
 	}
 	for _, node := range b.affected {
-		for _, source := range []StepKind{StepEvent, StepLog, StepSeen} {
-			shows := func(c change) func(*step) bool {
-				return func(s *step) bool { return s.node == node && s.kind == source && s.change == c }
-			}
-			markDecisive(b.last(termStart, intact, shows(truncation)), b.first(intact, truncatedBy, shows(truncation)),
-				b.last(min(termStart, b.from), wrong, shows(recovery)))
+		markDecisive(
+			mostDirect(b.last, termStart, intact, node, truncation),
+			mostDirect(b.first, intact, truncatedBy, node, truncation),
+			mostDirect(b.last, min(termStart, b.from), wrong, node, recovery))
+	}
+}
+
+// stepSearch is timelineBuilder.first or timelineBuilder.last.
+type stepSearch func(from, to int64, matches func(*step) bool) *step
+
+// mostDirect returns a step that shows a change of a node between two times, or nil. Several sources may
+// report one change, so it prefers the event log to the server's log, and that to a sample.
+func mostDirect(find stepSearch, from, to int64, node string, c change) *step {
+	for _, source := range []StepKind{StepEvent, StepLog, StepSeen} {
+		if found := find(from, to, func(s *step) bool { return s.node == node && s.kind == source && s.change == c }); found != nil {
+			return found
 		}
+	}
+	return nil
+}
+
+// limitDecisive leaves at most maxDecisiveSteps decisive. After the bounds of the onset, each kind of step
+// and of change gets an equal share, beginning with the steps that are nearest to the damage.
+func (b *timelineBuilder) limitDecisive() {
+	var candidates []*step
+	room := maxDecisiveSteps
+	for i := range b.steps {
+		switch s := &b.steps[i]; {
+		case s.lastIntact || s.firstWrong:
+			room--
+		case s.relevance == decisive:
+			candidates = append(candidates, s)
+		}
+	}
+	if len(candidates) <= room {
+		return
+	}
+	distance := func(s *step) int64 {
+		gap := s.shownAt() - b.onset.firstBad.shownAt()
+		return max(gap, -gap)
+	}
+	slices.SortStableFunc(candidates, func(x, y *step) int { return cmp.Compare(distance(x), distance(y)) })
+	type category struct {
+		StepKind
+		change
+	}
+	turn, counts := make(map[*step]int), make(map[category]int)
+	for _, s := range candidates {
+		c := category{s.kind, s.change}
+		turn[s] = counts[c]
+		counts[c]++
+	}
+	slices.SortStableFunc(candidates, func(x, y *step) int { return turn[x] - turn[y] })
+	for _, s := range candidates[room:] {
+		s.relevance = nearby
 	}
 }
 
@@ -282,6 +343,7 @@ func (s *step) merge(repeat *step) {
 // export returns the timeline, shortened to maxSteps.
 func (b *timelineBuilder) export() Timeline {
 	b.sort()
+	b.limitDecisive()
 	kept := b.mostRelevant()
 	t := Timeline{Subject: b.subject.name, Omitted: len(b.steps) - len(kept)}
 	for _, i := range kept {

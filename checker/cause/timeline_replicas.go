@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/disktrace"
@@ -138,6 +139,14 @@ func (b *timelineBuilder) addLogLines(isUnexplained bool) {
 	}
 }
 
+// addStoredLines adds the log lines of a location, in place of logs that are not available.
+func (b *timelineBuilder) addStoredLines(lines []judge.Sighting) {
+	for _, l := range lines {
+		line := sighting{at: l.AtMS * 1e6, node: l.Node, text: l.Text, logged: true}
+		b.add(step{sighting: line, kind: StepLog, relevance: nearby, change: changeIn(l.Text)})
+	}
+}
+
 // addUnusualLines searches from the first fault that matters until the damage. It never reads past the
 // start of the next fault.
 func (b *timelineBuilder) addUnusualLines(isUnexplained bool) {
@@ -191,14 +200,18 @@ func describeRepeats(count int) string {
 
 // addLinesNamingSubject adds the log entries that name both the subject's partition and its offset.
 func (b *timelineBuilder) addLinesNamingSubject() {
-	s := &b.subject
-	for _, offset := range s.offsets {
-		number := strconv.FormatInt(offset, 10)
-		for _, node := range slices.Sorted(maps.Keys(b.system.Logs)) {
-			for e := range serverlog.Entries(b.system.Logs[node]) {
-				if e.Timed && strings.Contains(e.Text, number) && namesOffset(e.Text, number) && slices.Contains(b.partitionsIn(&e), s.part) {
-					b.add(step{sighting: logSighting(node, e.Line, e.Quote()), kind: StepLog})
-				}
+	var numbers []string
+	for _, offset := range b.subject.offsets {
+		numbers = append(numbers, strconv.FormatInt(offset, 10))
+	}
+	if len(numbers) == 0 {
+		return
+	}
+	for _, node := range slices.Sorted(maps.Keys(b.system.Logs)) {
+		for e := range serverlog.Entries(b.system.Logs[node]) {
+			hasOffset := slices.ContainsFunc(numbers, func(number string) bool { return namesOffset(e.Text, number) })
+			if e.Timed && hasOffset && slices.Contains(b.partitionsIn(&e), b.subject.part) {
+				b.add(step{sighting: logSighting(node, e.Line, e.Quote()), kind: StepLog})
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -96,8 +97,9 @@ func TestPredecessorIsNotNamedAsSuccessor(t *testing.T) {
 
 	c := cause.Of(run, j, nil)[0]
 	require.Equal(t, []int64{9}, c.Values)
-	require.NotContains(t, c.Text, "by 1.8 s")
-	require.NotContains(t, c.Text, "at 1.8 s n1 led")
+	require.Equal(t, "1 message was lost: at 4.0 s n2 acknowledged message 9 at offset 1 of partition 0; "+
+		"at 4.0 s n2 acknowledged message 9 at offset 1, although at 1.8 s n1 acknowledged message 8 at offset 1; "+
+		"the cause could not be determined.", c.Text)
 	require.NotContains(t, fmt.Sprint(c.Location), "n1 led without")
 }
 
@@ -142,7 +144,7 @@ func TestTimelineHasEverythingAboutAnOffset(t *testing.T) {
 *3.0 n2 was killed (kill, for 0.5 s)
 *3.6 INFO recovered to offset 30
 *4.0 n1 was the leader
-*4.0 n2 first reported a log end of 1 after its restart
+4.0 n2 first reported a log end of 1 after its restart
 *5.0 message 8 was sent, and never acknowledged
 5.0 the send of message 8 to partition 0 ended with an unknown outcome
 *6.0 a read from n2 returned 1 unacknowledged message from offset 0 instead, sent at 5.0 s
@@ -218,5 +220,99 @@ func TestStallNamesItsNodeStartAndFirstError(t *testing.T) {
 				require.Contains(t, steps, "*4.0 ERROR the logs diverged")
 			}
 		})
+	}
+}
+
+func TestStallIgnoresErrorsOutsideItsPeriod(t *testing.T) {
+	const second = time.Second
+	for name, c := range map[string]struct {
+		lines map[time.Duration]string
+		want  string // the decisive error
+	}{
+		"at the start": {lines: map[time.Duration]string{second / 2: "ERROR no metrics endpoint", 4 * second: "ERROR diverged"}, want: "*4.0 ERROR diverged"},
+		"at shutdown":  {lines: map[time.Duration]string{2200 * time.Millisecond: "ERROR diverged", 60 * second: "ERROR closed"}, want: "*2.2 ERROR diverged"},
+	} {
+		s := newScenario()
+		s.injectFault(2*second, "partition", histories.HarmNone, "n2")
+		note := histories.NewNote(histories.NoteUnwell, "")
+		note.Err = "n2 is rejected"
+		s.At(8 * second).Did(note)
+		s.Recovered("not healthy")
+		s.reportAnomaly(checker.Stall, -1, "")
+		s.events = nil
+		run, j := s.finishAndCheck(t, 7)
+		system := cause.System{Logs: logOf(c.lines)}
+		l := cause.Explain(run, j, system)[0].Location
+		require.Greater(t, l.Damaged.AtMS, int64(2000), name)
+		require.Contains(t, describeSteps(cause.NewTimelines(run, nil, system).Of(&s.extraAnomalies[0], nil)), c.want, name)
+		if l.Damaged.AtMS > 4000 {
+			require.Contains(t, fmt.Sprint(l.Events), "ERROR diverged", name)
+		}
+	}
+}
+
+func TestStallIsNotAboutTheKeyOfItsWitness(t *testing.T) {
+	s := newScenario()
+	s.At(2*time.Second).Send(0, 0, 8).Of(5, 1).Info()
+	witnesses := []int64{int64(s.Len() - 1)}
+	timelines := cause.NewTimelines(recorded.Of(s.History()), nil, cause.System{})
+	for _, class := range []checker.Class{checker.Stall, checker.StuckGroup} {
+		require.Equal(t, "partition 0", timelines.Of(&checker.Anomaly{Class: class, Witnesses: witnesses}, nil).Subject)
+	}
+}
+
+func TestTimelineAgreesWithTheStoredLocation(t *testing.T) {
+	c := &judge.Cause{Name: cause.NotKnown, Location: &judge.Location{
+		Nodes:   []string{"n2"},
+		Intact:  judge.Sighting{AtMS: 1500, Node: "n2", Text: "n2 agreed with n1"},
+		Damaged: judge.Sighting{AtMS: 4000, Node: "n2", Text: "n2 logged: ERROR diverged"},
+		Log:     []judge.Sighting{{AtMS: 3000, Node: "n2", Text: "WARN a short read"}},
+	}}
+	timeline := cause.NewTimelines(recorded.Of(newScenario().History()), nil, cause.System{}).Of(&checker.Anomaly{Class: checker.Stall, Part: -1}, c)
+	require.Equal(t, "*1.5 n2 agreed with n1\n3.0 WARN a short read\n*4.0 n2 logged: ERROR diverged", describeSteps(timeline))
+}
+
+func TestKeyStepsAreLimited(t *testing.T) {
+	s := newScenario()
+	c := &judge.Cause{Name: cause.CutOff, Location: &judge.Location{Damaged: judge.Sighting{AtMS: 30000, Text: "it was gone"}}}
+	for i := range 20 {
+		s.injectFault(time.Duration(2+i)*time.Second, "kill", histories.HarmNone, "n2")
+		c.Faults = append(c.Faults, i)
+	}
+	steps := describeSteps(cause.NewTimelines(recorded.Of(s.History()), nil, cause.System{}).Of(&checker.Anomaly{Class: checker.Stall, Part: -1}, c))
+	require.LessOrEqual(t, strings.Count(steps, "*"), 10)
+	require.Contains(t, steps, "*21.0 n2 was killed")
+	require.Contains(t, steps, "*30.0 it was gone")
+}
+
+func TestCauseStatesARevivedTail(t *testing.T) {
+	const second = time.Second
+	for name, c := range map[string]struct {
+		formerEnd, endAtCrash, recoveredEnd int64
+		isRevived                           bool
+	}{
+		"the old end is back":                {5, 0, 5, true},
+		"it reports another end":             {5, 0, 4, false},
+		"it never truncated":                 {0, 0, 5, false},
+		"it rewrote the divergent offset":    {5, 2, 5, false},
+		"it had caught up before it crashed": {5, 5, 5, false},
+	} {
+		s := newScenario()
+		s.sampleLogEnds(2*second, 9, c.formerEnd)
+		s.sampleLogEnds(3*second, 9, 0)
+		s.sampleLogEnds(4*second, 9, c.endAtCrash)
+		s.injectFault(5*second, "kill", histories.HarmNone, "n2")
+		s.sampleLogEnds(6*second, 9, c.recoveredEnd)
+		s.addScan(7*second, "n1", 7)
+		s.addScan(8*second, "n2", 8)
+		s.reportAnomaly(checker.ReplicaDivergence, 0, "")
+		s.extraAnomalies[0].Offsets = []int64{0}
+		s.events = nil
+		run, j := s.finishAndCheck(t, 7)
+		analysis := cause.Analyze(t.Context(), run, j, cause.System{})
+		require.Equal(t, c.isRevived, strings.Contains(fmt.Sprint(analysis.Causes), "with the old end of 5"), name)
+		if c.isRevived {
+			require.NotContains(t, fmt.Sprint(analysis.ByEvent.Causes), "old end")
+		}
 	}
 }
