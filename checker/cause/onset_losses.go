@@ -7,6 +7,7 @@ package cause
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -157,10 +158,7 @@ func (an *analyzer) narrowToDeletions(w *lostWrite, part int32, o *onset) {
 			continue
 		}
 		held = append(held, reached)
-		if an.deletions[node] == nil {
-			an.deletions[node] = an.system.Logs.Deletions(node, an.system.PartitionNames)
-		}
-		lines := an.deletions[node][part]
+		lines := an.deletionsOf(node)[part]
 		i := slices.IndexFunc(lines, func(l serverlog.Line) bool {
 			return int64(l.At) > reached.at && int64(l.At) < o.firstBad.at
 		})
@@ -181,4 +179,23 @@ func (an *analyzer) narrowToDeletions(w *lostWrite, part int32, o *onset) {
 	}
 	held = slices.DeleteFunc(held, func(s sighting) bool { return s.at == o.lastGood.at && s.node == o.lastGood.node })
 	o.related = slices.Concat(o.related, held, deleted)
+}
+
+// deletionsOf returns the deletions that a node logged, by partition. They can move the bounds of an onset,
+// which select the fault type in a group's ID, so the analysis for IDs gets only the plain ones.
+func (an *analyzer) deletionsOf(node string) map[int32][]serverlog.Line {
+	if found, known := an.deletions[node]; known {
+		return found
+	}
+	logs, names := an.system.Logs, an.system.PartitionNames
+	found := logs.Deletions(node, names)
+	if an.forGroupIDs {
+		plain := logs.PlainDeletions(node, names)
+		differs := !maps.EqualFunc(found, plain, slices.Equal)
+		if differs && !an.mayUseProof() {
+			found = plain
+		}
+	}
+	an.deletions[node] = found
+	return found
 }

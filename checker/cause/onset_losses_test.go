@@ -94,3 +94,19 @@ func TestShortLeaderLogNarrowsLossOnsetWithoutOffsets(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionsInSeparateFieldsDoNotChangeGroupIDs(t *testing.T) {
+	const deleted = "[WRN] deleting topic=log partition=0"
+	s := newScenario()
+	s.sampleLogEnds(2*time.Second, 1, 1)
+	s.events = nil
+	run, j := s.finishAndCheck(t)
+	lines := slices.Values([]serverlog.Line{{At: 4 * time.Second, Timed: true, Text: deleted}})
+	system := cause.System{Logs: serverlog.Logs{"n1": lines, "n2": lines}, PartitionNames: map[string][]int32{"log-0": {0}}}
+
+	analysis := cause.Analyze(t.Context(), run, j, system)
+	l := analysis.Causes[0].Location
+	require.EqualValues(t, 4000, l.Damaged.AtMS)
+	require.Contains(t, fmt.Sprint(l.Events), "n1 logged: "+deleted)
+	require.Equal(t, cause.Of(run, j, nil)[0].Location.Damaged, analysis.ByEvent.Causes[0].Location.Damaged)
+}
