@@ -31,6 +31,8 @@ type evidenceSection struct {
 	Entries []WindowEntry `json:"entries,omitempty"`
 	// Omitted is the number of further entries.
 	Omitted int `json:"omitted,omitempty"`
+
+	key, txn int64 // its subject, if the JSON form lists the operations on it; see jsonEvidence
 }
 
 // incidentEvidence returns the evidence for the anomaly that an incident's cause describes. It may be empty.
@@ -45,7 +47,7 @@ func (r *Recording) findingsOf(in *judge.Incident) []*Finding {
 	for i := range r.doc.Findings {
 		switch f := &r.doc.Findings[i]; {
 		case f.Incident != in.Number:
-		case describes(&in.Cause, &f.Anomaly):
+		case in.Cause.Describes(&f.Anomaly):
 			cited = append(cited, f)
 		case i+1 == in.Finding:
 			named = slices.Insert(named, 0, f)
@@ -72,7 +74,12 @@ func (r *Recording) evidence(findings []*Finding, c *judge.Cause) (timeline caus
 
 // subjectFacts returns what a timeline does not show about some anomalies. Only the first one's key,
 // transaction or consumer group is described.
-func (r *Recording) subjectFacts(findings []*Finding) (sections []evidenceSection) {
+func (r *Recording) subjectFacts(findings []*Finding) []evidenceSection {
+	return withoutEmpty(r.subjectSections(findings))
+}
+
+// subjectSections is like subjectFacts, but keeps the empty sections.
+func (r *Recording) subjectSections(findings []*Finding) (sections []evidenceSection) {
 	for _, f := range firstViolations(findings) {
 		sections = append(sections, r.invariantEvidence(f)...)
 	}
@@ -102,6 +109,10 @@ func (r *Recording) subjectFacts(findings []*Finding) (sections []evidenceSectio
 			s.Facts[j] = sanitize(s.Facts[j])
 		}
 	}
+	return sections
+}
+
+func withoutEmpty(sections []evidenceSection) []evidenceSection {
 	return slices.DeleteFunc(sections, func(s evidenceSection) bool { return len(s.Facts)+len(s.Entries) == 0 })
 }
 

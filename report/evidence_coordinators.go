@@ -75,7 +75,10 @@ func (r *Recording) txnEvidence(number int64) []evidenceSection {
 		parts = append(parts, r.run.Sends[i].Part)
 	}
 	span := r.periodOf(own)
-	late := evidenceSection{Title: fmt.Sprintf("Delayed requests of the producer of transaction %d", number), Facts: r.describeLateRequests(txn.By.ID, span)}
+	late := evidenceSection{
+		Title: fmt.Sprintf("Delayed requests of the producer of transaction %d", number),
+		Facts: r.describeLateRequests(txn.By.ID, span), txn: number,
+	}
 	coordinator := r.coordinatorEvidence(coordinators, span, replay.Topic.HoldsTransactions, parts)
 	coordinator.Title = fmt.Sprintf("The coordinator of transaction %d", number)
 	return []evidenceSection{late, coordinator}

@@ -123,7 +123,7 @@ func (r *Recording) keyEvidence(key int64, witnesses []int64) evidenceSection {
 			k.add(invoke, done, newRequest(invoke, done, witnesses).isWitness)
 		}
 	}
-	s := evidenceSection{Title: fmt.Sprintf("Key %d: what each replica holds", key)}
+	s := evidenceSection{Title: fmt.Sprintf("Key %d: what each replica holds", key), key: key}
 	for _, part := range slices.Sorted(maps.Keys(k.disputed)) {
 		prefix := clause(len(k.disputed) > 1, fmt.Sprintf("Partition %d: ", part))
 		describe := func(found []histories.Message) string { return k.describe(part, found) }

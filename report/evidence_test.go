@@ -279,3 +279,27 @@ func TestMessageDoesNotBorrowItsIncidentsCause(t *testing.T) {
 		require.Equal(t, own == "", strings.Contains(shown.String(), "not proven for this message"), shown.String())
 	}
 }
+
+func TestJSONEvidenceKeepsItsSections(t *testing.T) {
+	b := histtest.New()
+	txn := b.Txn(0, 1).By(histories.Transactor{ID: "tx-a"})
+	txn.Send(0, 7).OK(0)
+	txn.Commit().On("n1").Done()
+	torn := checker.Anomaly{Class: checker.TornTransaction, Txns: []int64{1}, Witnesses: []int64{lastOp(b)}}
+	b.Put(1, 5, 10).Done()
+	stale := checker.Anomaly{Class: checker.StaleRead, Witnesses: []int64{lastOp(b)}}
+	b.Replica("n1", 0, 7)
+	diverged := checker.Anomaly{Class: checker.ReplicaDivergence, Offsets: []int64{0}, Witnesses: []int64{lastOp(b)}}
+	d := documentOf(torn, stale, diverged)
+	r := NewRecording(d, recorded.Of(b.History()), nil)
+
+	for i, title := range []string{
+		"Requests of transaction 1 and its producer", "Key 5: what each replica holds, and its operations",
+		"Offset 0 of partition 0, at the end of the run",
+	} {
+		view, err := r.Incident(t.Context(), &d.Summary.Incidents[i], WindowQuery{})
+		require.NoError(t, err)
+		require.Equal(t, title, view.Evidence[0].Title)
+		require.Equal(t, i < 2, len(view.Evidence[0].Entries) > 0, title)
+	}
+}

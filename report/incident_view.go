@@ -25,6 +25,7 @@ type IncidentView struct {
 
 	recording *Recording
 	timeline  cause.Timeline
+	sections  []evidenceSection // the evidence in the text
 }
 
 // Incident returns the view of one of the verdict's incidents. It has the errors of Window.
@@ -34,8 +35,9 @@ func (r *Recording) Incident(ctx context.Context, in *judge.Incident, q WindowQu
 	if err != nil {
 		return nil, err
 	}
-	timeline, evidence := r.incidentEvidence(in)
-	return &IncidentView{Incident: in, Evidence: append([]evidenceSection{}, evidence...), Window: *w, recording: r, timeline: timeline}, nil
+	timeline, sections := r.incidentEvidence(in)
+	evidence := r.jsonEvidence(r.findingsOf(in), &timeline)
+	return &IncidentView{Incident: in, Evidence: evidence, Window: *w, recording: r, timeline: timeline, sections: sections}, nil
 }
 
 // WriteText writes the view for a terminal.
@@ -56,7 +58,7 @@ func (v *IncidentView) WriteText(w io.Writer, term Terminal) error {
 		}
 		p.printTxnWitnesses(2, first.Transactions, maxSummaryRecords)
 	}
-	p.printEvidence(v.Evidence)
+	p.printEvidence(v.sections)
 	p.blankLine()
 	p.printWindow(&v.Window)
 	return p.flush(w)

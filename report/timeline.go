@@ -5,7 +5,6 @@ package report
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/checker"
@@ -28,7 +27,7 @@ const (
 // be understood. c is the cause of the anomaly's incident, or nil. It counts only if it describes this
 // anomaly.
 func (r *Recording) Timeline(a *checker.Anomaly, c *judge.Cause) cause.Timeline {
-	if c != nil && !describes(c, a) {
+	if c != nil && !c.Describes(a) {
 		c = nil
 	}
 	t := r.timelines().Of(a, c)
@@ -38,14 +37,6 @@ func (r *Recording) Timeline(a *checker.Anomaly, c *judge.Cause) cause.Timeline 
 		s.Node, s.Text = sanitize(s.Node), r.describeStep(s, a)
 	}
 	return t
-}
-
-// describes reports whether an anomaly is the example in a cause's sentence.
-func describes(c *judge.Cause, a *checker.Anomaly) bool {
-	if len(c.Values) > 0 {
-		return a.Class == c.Class && len(a.Values) > 0 && a.Values[0] == c.Values[0]
-	}
-	return a.Class == c.Class && a.Part == c.Part && slices.Equal(a.Txns, c.Txns) && restates(c.Text, a)
 }
 
 func (r *Recording) newTimelines() *cause.Timelines {
@@ -65,7 +56,7 @@ func (r *Recording) describeStep(s *cause.Step, a *checker.Anomaly) string {
 	description := s.Text
 	switch s.Kind {
 	case cause.StepLog:
-		description = s.Node + " logged: " + colorPattern.ReplaceAllString(description, "")
+		description = s.Node + " logged: " + serverlog.WithoutColors(description)
 	case cause.StepRequest:
 		description = r.describeWholeOp(r.run.Op(s.Op), findingFocus(&Finding{Anomaly: *a}))
 	default:

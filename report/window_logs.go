@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -147,11 +146,8 @@ func (l *serverLogs) readNode(ctx context.Context, node string, visit func(strin
 	return ""
 }
 
-// colorPattern matches the escape sequences with which servers color their logs.
-var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-
 func logEntry(node string, logged *serverlog.Entry) WindowEntry {
-	lines := strings.Split(colorPattern.ReplaceAllString(logged.Full(), ""), "\n")
+	lines := strings.Split(serverlog.WithoutColors(logged.Full()), "\n")
 	for i, line := range lines {
 		lines[i] = strings.TrimRight(sanitize(strings.ReplaceAll(line, "\t", "    ")), " ")
 	}
@@ -172,14 +168,6 @@ func (l *serverLogs) entry(node string, logged *serverlog.Entry) WindowEntry {
 	return e
 }
 
-// reportsTruncation reports whether a log line says that a replica discarded records. Kafka logs that
-// at the INFO level, and also when there was nothing to discard.
-func reportsTruncation(line string) bool {
-	line = strings.ToLower(line)
-	truncates := strings.Contains(line, "truncating ") || strings.Contains(line, "truncated ")
-	return truncates && !strings.Contains(line, "has no effect")
-}
-
 func (r *Recording) addLogs(ctx context.Context, all windowBuilders) (notes []string) {
 	logs, order := r.logs(), int64(0)
 	return logs.read(ctx, func(node string, logged *serverlog.Entry) {
@@ -190,7 +178,7 @@ func (r *Recording) addLogs(ctx context.Context, all windowBuilders) (notes []st
 		e, class := logs.entry(node, logged), classLog
 		e.order = order
 		switch {
-		case reportsTruncation(logged.Text):
+		case serverlog.ReportsTruncation(logged.Text):
 			class = classLogTruncation
 			e.Warning = true
 		case e.Warning:
