@@ -180,18 +180,25 @@ func (f *failure) withOwnCause(res *experiment.Result) failure {
 // withProvenCause returns f as a report presents it, with the summary that has its incident. A symptom
 // lacks the causes that group IDs do not depend on, so the incident may be that of the full analysis.
 func (f *failure) withProvenCause(res *experiment.Result) (*judge.Summary, *failure) {
-	i := slices.IndexFunc(res.Findings, func(a report.Finding) bool {
-		return a.Class == f.Class && slices.Equal(a.Values, f.anomaly.Values) && slices.Equal(a.Witnesses, f.anomaly.Witnesses)
-	})
+	i := f.indexIn(res)
 	if i < 0 || f.incident.Cause.Name != cause.NotKnown {
 		return &res.ByEvent().Summary, f
 	}
 	shown := *f
 	shown.incident = &res.Summary.Incidents[res.Findings[i].Incident-1]
-	if shown.incident.Cause.Class == f.Class {
+	hasOtherCause := f.cause != nil && f.cause.Name != cause.NotKnown
+	if shown.incident.Cause.Class == f.Class && !hasOtherCause {
 		shown.cause = &shown.incident.Cause
 	}
 	return &res.Summary, &shown
+}
+
+// indexIn returns the position of f's anomaly among the findings of the full analysis, or -1.
+func (f *failure) indexIn(res *experiment.Result) int {
+	own := judge.Fingerprint(&f.anomaly.Anomaly)
+	return slices.IndexFunc(res.Findings, func(a report.Finding) bool {
+		return a.Class == f.Class && judge.Fingerprint(&a.Anomaly) == own
+	})
 }
 
 // isCoveredBy reports whether a cause of the run's summary cites a violation of f's incident, or

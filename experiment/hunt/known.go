@@ -158,7 +158,7 @@ func (k *knownFailures) newGroup(res *experiment.Result, f *failure) *Group {
 func (k *knownFailures) groupOf(s Symptom, resembles []Resemblance) *Group {
 	g := &Group{
 		ID:            s.id(),
-		Title:         s.title(),
+		Title:         s.neutralTitle(),
 		Symptom:       s,
 		Resembles:     resembles,
 		Also:          make(map[string]string),

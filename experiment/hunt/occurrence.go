@@ -119,7 +119,7 @@ func (g *Group) addOtherSymptoms(bySymptom map[Symptom]*Group) (added bool) {
 		}
 		id := s.id()
 		added = added || g.Also[id] == "" && !other.Accepted
-		g.Also[id] = s.title()
+		g.Also[id] = other.titleOf(s)
 		for _, known := range other.Resembles {
 			if !slices.Contains(g.AlsoResembles[id], known) {
 				g.AlsoResembles[id] = append(g.AlsoResembles[id], known)

@@ -32,13 +32,14 @@ func NewRecurrence(id string) (*Recurrence, error) {
 
 // Add looks for the symptom in a run.
 func (r *Recurrence) Add(res *experiment.Result) {
-	sizes := make(map[Symptom]int64)
-	for _, f := range allFailures(res) {
-		sizes[f.Symptom] = f.size
+	examples := make(map[Symptom]failure)
+	for _, f := range slices.Backward(allFailures(res)) { // the first one gives a group its title
+		examples[f.Symptom] = f
 	}
 	independent, recurred := independentFailures(res), false
-	for s, size := range sizes {
-		description := fmt.Sprintf("%s (%s in seed %d)", s.title(), Occurrence{Class: s.Class, Size: size}.describeSize(), res.Summary.Seed)
+	for s, example := range examples {
+		size := Occurrence{Class: s.Class, Size: example.size}.describeSize()
+		description := fmt.Sprintf("%s (%s in seed %d)", example.provenTitle(res), size, res.Summary.Seed)
 		if s.isRecurrenceOf(r.ID) {
 			r.Matching[s.id()] = description
 			recurred = true

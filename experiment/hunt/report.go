@@ -92,9 +92,10 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 		m.linef("\nOther symptoms of the same runs:\n")
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.Also)) {
-		m.linef("- `%s`: %s", id, g.Also[id])
 		if i := slices.IndexFunc(all, func(other *Group) bool { return other.Symptom.id() == id }); i >= 0 {
-			m.linef("  - It has [its own report](../%s).", all[i].Report)
+			m.linef("- `%s`: %s\n  - It has [its own report](../%s).", id, all[i].Title, all[i].Report)
+		} else {
+			m.linef("- `%s`: %s", id, g.Also[id])
 		}
 		for _, r := range g.AlsoResembles[id] {
 			m.linef("  - It resembles the known finding %s: %s. %s", r.Name, r.Title, r.Source)
@@ -134,9 +135,7 @@ func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experimen
 func (f *failure) asReported(res *experiment.Result) (*judge.Summary, *failure) {
 	summary, proven := f.withProvenCause(res)
 	shown := *proven
-	i := slices.IndexFunc(res.Findings, func(a report.Finding) bool {
-		return a.Class == f.Class && slices.Equal(a.Values, f.anomaly.Values) && slices.Equal(a.Witnesses, f.anomaly.Witnesses)
-	})
+	i := f.indexIn(res)
 	if i < 0 {
 		return summary, &shown
 	}
@@ -146,10 +145,11 @@ func (f *failure) asReported(res *experiment.Result) (*judge.Summary, *failure) 
 			shown.cause = &in.Cause
 		}
 	}
-	if c := shown.cause; c != nil && c.Class == f.Class && len(c.Values) > 0 {
-		isExample := func(a report.Finding) bool {
-			return a.Class == c.Class && len(a.Values) > 0 && a.Values[0] == c.Values[0] && symptomDetail(res, &a) == f.Detail
-		}
+	isExample := func(a report.Finding) bool {
+		hasSameCause := a.CauseName == res.Findings[i].CauseName
+		return hasSameCause && shown.cause.Describes(&a.Anomaly) && symptomDetail(res, &a) == f.Detail
+	}
+	if shown.cause != nil {
 		if n := slices.IndexFunc(res.Findings, isExample); n >= 0 {
 			shown.anomaly = res.Findings[n]
 		}
@@ -157,12 +157,43 @@ func (f *failure) asReported(res *experiment.Result) (*judge.Summary, *failure) 
 	return summary, &shown
 }
 
+// affectedNodes returns the nodes on which f's own anomaly was observed, if they are known.
+func (f *failure) affectedNodes() []string {
+	if f.anomaly.Node != "" {
+		return []string{f.anomaly.Node}
+	}
+	if l := f.location(); l != nil && f.cause.Describes(&f.anomaly.Anomaly) {
+		return l.Nodes
+	}
+	return nil
+}
+
+// namesFault reports whether a symptom has the type of a fault, which may be irrelevant.
+func (s Symptom) namesFault() bool {
+	return !slices.Contains([]string{"", noFault, disksIntact}, s.After)
+}
+
+// neutralTitle is the title of a symptom for which no fault is proven to matter.
+func (s Symptom) neutralTitle() string {
+	if s.namesFault() {
+		s.After = ""
+	}
+	return s.title()
+}
+
+// titleOf returns the title of one of g's symptoms.
+func (g *Group) titleOf(s Symptom) string {
+	if s == g.Symptom {
+		return g.Title
+	}
+	return s.neutralTitle()
+}
+
 // provenTitle is the title of f's symptom, but names a type of fault only if a proven cause cites one.
 // Symptom.After is the most destructive recent fault, which may be irrelevant.
 func (f *failure) provenTitle(res *experiment.Result) string {
 	s := f.Symptom
-	namesFault := !slices.Contains([]string{"", noFault, disksIntact}, s.After)
-	if !namesFault {
+	if !s.namesFault() {
 		return s.title()
 	}
 	s.After = ""
@@ -215,7 +246,7 @@ func (m *markdown) writeActualResult(f *failure) {
 	if c := f.cause; c != nil && c.Class == f.incident.Cause.Class && c.Name != f.incident.Cause.Name {
 		m.linef("- **This report is about another cause in that incident:** %s", c.Text)
 	}
-	m.linef("- **Affected nodes:** %s", cmp.Or(text.And(f.nodes()), "the evidence does not single out a node"))
+	m.linef("- **Affected nodes:** %s", cmp.Or(text.And(f.affectedNodes()), "the evidence does not single out a node"))
 }
 
 func (m *markdown) writeOtherIncidents(s *judge.Summary, f *failure) {

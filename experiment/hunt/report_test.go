@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
 )
 
 func TestActualResultIsTheIncidentsSentence(t *testing.T) {
@@ -65,4 +66,45 @@ func TestTitleNamesOnlyAFaultThatTheCauseCites(t *testing.T) {
 	f.incident = &judge.Incident{Cause: judge.Cause{Name: cause.CutOff}}
 	f.cause = &judge.Cause{Name: cause.CutOff, Faults: []int{promotion}}
 	require.Contains(t, f.provenTitle(res), "after faults that restart no node")
+}
+
+func TestReportShowsTheIncidentOfItsOwnRule(t *testing.T) {
+	res := new(experiment.Result)
+	for i, rule := range []string{"commit-quorum", "leader-completeness"} {
+		res.Findings = append(res.Findings, report.Finding{Anomaly: checker.Anomaly{Class: checker.Invariant, Rule: rule}, Incident: i + 1})
+		res.Summary.Incidents = append(res.Summary.Incidents, judge.Incident{Number: i + 1, Cause: judge.Cause{Name: cause.NotKnown}})
+	}
+	own := &res.Summary.Incidents[1]
+	f := failure{Symptom: Symptom{Class: checker.Invariant}, anomaly: res.Findings[1], incident: own, cause: &own.Cause}
+	_, shown := f.asReported(res)
+	require.Equal(t, 2, shown.incident.Number)
+}
+
+func TestReportKeepsAnExampleWithAnotherCause(t *testing.T) {
+	h, check := storedRun(t, "5185948e-hunt-queue-register", "lost-write-a1b9b0c9/run")
+	res := check(h)
+	f := independentFailures(res)[0]
+	f.anomaly.Values, f.anomaly.CauseName, f.cause = []int64{-1}, cause.Overwritten, &f.incident.Cause
+	res.Findings = append(res.Findings, f.anomaly)
+	_, shown := f.asReported(res)
+	require.Equal(t, []int64{-1}, shown.anomaly.Values)
+	require.Empty(t, shown.affectedNodes(), "the location is that of another write")
+}
+
+func TestSymptomHasOneTitle(t *testing.T) {
+	h, check := storedRun(t, "5185948e-hunt-queue-register", "lost-write-a1b9b0c9/run")
+	res := check(h)
+	f := independentFailures(res)[0]
+	own, other := new(knownFailures).groupOf(f.Symptom, nil), new(knownFailures).groupOf(Symptom{Class: checker.Stall}, nil)
+	require.NotContains(t, own.Title, "power loss")
+	recurrence, err := NewRecurrence(own.ID)
+	require.NoError(t, err)
+	recurrence.Add(res)
+	require.Contains(t, recurrence.Matching[own.ID], f.provenTitle(res))
+
+	own.Title = "a proven title"
+	other.addOtherSymptoms(map[Symptom]*Group{f.Symptom: own})
+	require.Equal(t, own.Title, other.Also[own.ID])
+	require.Equal(t, own.Title, newSighting(f.Symptom, own).Title)
+	require.NotContains(t, newSighting(f.Symptom, other).Title, "power loss")
 }

@@ -28,6 +28,7 @@ func Sightings(ctx context.Context, catalog experiment.Catalog, run string) (all
 	}
 	for _, a := range new(knownFailures).groupRun(res, independentFailures(res), nil, kindSearch).assignments {
 		origin, related := a.origin(res)
+		a.group.Title = a.failures[0].provenTitle(res)
 		s := newSighting(origin, a.group)
 		s.Count, s.Related, s.Report, s.Plan = 1, related, "report.html", savedPlan(&spec, origin)
 		all = append(all, s)
@@ -69,7 +70,7 @@ func (s Symptom) stored() memory.Symptom {
 }
 
 func newSighting(s Symptom, g *Group) memory.Sighting {
-	return memory.Sighting{ID: s.id(), Title: s.title(), Symptom: s.stored(), Group: g.ID, Accepted: g.Accepted, Report: g.Report}
+	return memory.Sighting{ID: s.id(), Title: g.titleOf(s), Symptom: s.stored(), Group: g.ID, Accepted: g.Accepted, Report: g.Report}
 }
 
 // savedPlan takes a spec from experiment.RerunSpec. The plan is for any version of the target.
