@@ -144,15 +144,19 @@ func (an *analyzer) successorTerm(s *recorded.Send, rollback *evidence.LogEnd) *
 	return &view.terms[next]
 }
 
-// isOfPredecessor reports whether a log end belongs to the term before the one in which s was
-// acknowledged. The samples leave the start of a term open, so its time alone does not tell.
+// isOfPredecessor reports whether a log end belongs to a term before the one in which s was acknowledged. Its
+// time alone does not tell: the samples leave the start of a term open, and a deposed leader can still respond.
 func (v *partitionView) isOfPredecessor(end *evidence.LogEnd, s *recorded.Send) bool {
 	n := v.termsSeenBy(end.To)
-	if n == 0 || n == len(v.terms) {
+	if n == 0 {
 		return false
 	}
-	current, next := &v.terms[n-1], &v.terms[n]
-	return current.leader == end.Leader && next.leader == s.Node && next.notBefore <= s.Return && v.mayUseProof()
+	mayContainAck := func(t sampledTerm) bool { return t.notBefore <= s.Return }
+	writerLedLater := slices.ContainsFunc(v.terms[n:], func(t sampledTerm) bool { return t.leader == s.Node && mayContainAck(t) })
+	isCurrentLeader := v.terms[n-1].leader == end.Leader
+	wasDeposedByWriter := n > 1 && v.terms[n-2].leader == end.Leader && v.writersTerm(s) == n-1
+	writerKeptLeading := end.To < s.Call && !slices.ContainsFunc(v.terms[n:], mayContainAck)
+	return (writerLedLater && (isCurrentLeader || end.To < s.Call) || wasDeposedByWriter && writerKeptLeading) && v.mayUseProof()
 }
 
 // termOfAck is writersTerm for sparse samples: a term that was first seen after the writer's next crash

@@ -103,6 +103,25 @@ func TestPredecessorIsNotNamedAsSuccessor(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(c.Location), "n1 led without")
 }
 
+// n1 is deposed, and still acknowledges a message. Its successor n2 reuses that offset, and later loses it.
+func TestDeposedPredecessorIsNotNamedAsSuccessor(t *testing.T) {
+	s := newScenario()
+	s.sampleBounds(1500*time.Millisecond, "n1", 1, 1, 1)
+	s.sampleBounds(3*time.Second, "n2", 2, 1, 1)
+	s.At(3200*time.Millisecond).Send(0, 0, 8).On("n1").OK(1)
+	s.injectFault(3500*time.Millisecond, "kill", histories.HarmNone, "n1")
+	s.At(4*time.Second).Send(0, 0, 9).On("n2").OK(1)
+	s.sampleBounds(4500*time.Millisecond, "n2", 2, 0, 2)
+	s.injectFault(5*time.Second, "kill", histories.HarmNone, "n2")
+	s.sampleBounds(6*time.Second, "n1", 3, 2, 0)
+	s.events = nil
+	run, j := s.finishAndCheck(t, 7, 8)
+
+	c := cause.Of(run, j, nil)[0]
+	require.Equal(t, []int64{9}, c.Values)
+	require.Equal(t, cause.NotKnown, c.Name, c.Text)
+}
+
 func TestTimelineHasEverythingAboutAnOffset(t *testing.T) {
 	const second = time.Second
 	s := newScenario()

@@ -193,11 +193,15 @@ func (g *Group) titleOf(s Symptom) string {
 // Symptom.After is the most destructive recent fault, which may be irrelevant.
 func (f *failure) provenTitle(res *experiment.Result) string {
 	s := f.Symptom
+	_, shown := f.asReported(res)
+	if shown.cause != nil && shown.cause.Name != s.Cause { // the full analysis has refuted the cause in the group's ID
+		s.Cause = ""
+	}
 	if !s.namesFault() {
 		return s.title()
 	}
 	s.After = ""
-	if _, shown := f.asReported(res); shown.cause != nil && shown.cause.Name != cause.NotKnown && len(shown.cause.Faults) > 0 {
+	if shown.cause != nil && shown.cause.Name != cause.NotKnown && len(shown.cause.Faults) > 0 {
 		var cited []histories.Strike
 		for _, i := range shown.cause.Faults {
 			cited = append(cited, res.Recorded().Events.Strikes[i])
