@@ -39,14 +39,14 @@ func findLogLine(log io.Reader, patterns []*regexp.Regexp, start time.Time, from
 func serverLogs(dir *histories.Run, start time.Time) serverlog.Logs {
 	logs, nodesDir := make(serverlog.Logs), os.DirFS(dir.NodesDir())
 	for node, file := range serverlog.Files(nodesDir, ".") {
-		logs[node] = func(yield func(serverlog.Line) bool) {
+		logs[node] = serverlog.Cached(func(yield func(serverlog.Line) bool) {
 			log, err := nodesDir.Open(file)
 			if err != nil {
 				return
 			}
 			defer log.Close()
 			serverlog.Lines(log, start)(yield)
-		}
+		})
 	}
 	return logs
 }

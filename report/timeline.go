@@ -43,7 +43,7 @@ func (r *Recording) newTimelines() *cause.Timelines {
 	logs := r.logs()
 	system := cause.System{Logs: make(serverlog.Logs), PartitionNames: logs.partitions}
 	for node := range logs.paths {
-		system.Logs[node] = logs.lines(node)
+		system.Logs[node] = serverlog.Cached(logs.lines(node))
 	}
 	anomalies := make([]checker.Anomaly, len(r.doc.Findings))
 	for i := range anomalies {

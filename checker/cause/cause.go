@@ -144,7 +144,7 @@ func (an *analyzer) buildIndexes() {
 	an.attemptedFaults, an.costlyFaults = timeline.Attempts(run.Events), run.Timeline.Where(mayCostCopy)
 	an.views, an.onsets = make(map[int32]*partitionView), make(map[*checker.Anomaly]*onset)
 	an.reads, an.lost = make(map[int32][]*recorded.Read), make(map[int32][]*recorded.Send)
-	an.notable = make(map[string][]notableEntry)
+	an.notable, an.logIndex = make(map[string][]notableEntry), serverlog.NewIndex(an.system.Logs)
 	an.finalHolders, an.deletions = make(map[int32]map[int64][]string), make(map[string]map[int32][]serverlog.Line)
 }
 
@@ -215,11 +215,12 @@ type analyzer struct {
 	registers    *registerIndex
 	nodeAcks     map[replicaID][]*recorded.Send // see acksBy
 	onsets       map[*checker.Anomaly]*onset
-	finalHolders map[int32]map[int64][]string          // by partition and value: the nodes that still have a lost message
-	servedAt     map[int64]int64                       // see lastServed
-	compacted    map[int64]*recorded.Send              // see compactedWrites
-	logChanges   []histories.NodeEvent                 // see replicaEvents
-	notable      map[string][]notableEntry             // see notableEntriesOf
+	finalHolders map[int32]map[int64][]string // by partition and value: the nodes that still have a lost message
+	servedAt     map[int64]int64              // see lastServed
+	compacted    map[int64]*recorded.Send     // see compactedWrites
+	logChanges   []histories.NodeEvent        // see replicaEvents
+	notable      map[string][]notableEntry    // see notableEntriesOf
+	logIndex     serverlog.Index
 	deletions    map[string]map[int32][]serverlog.Line // by node and partition
 }
 

@@ -170,7 +170,7 @@ func (b *timelineBuilder) addUnusualLines(isUnexplained bool) {
 		}
 	}
 	room := decisiveUnusualLines
-	for _, e := range b.system.Logs.Unusual(query) {
+	for _, e := range b.logIndex.Unusual(query) {
 		line := step{sighting: logSighting(e.Node, e.Line, e.Quote()), kind: StepLog, relevance: nearby}
 		line.count = e.Count
 		isSuspect := serverlog.Entry{Line: e.Line}.IsWarning() && slices.Contains(query.Nodes, e.Node) && int64(e.At) >= o.lastGood.at

@@ -81,7 +81,7 @@ type templateUsage struct {
 
 // Unusual returns the most relevant lines whose template no node logged before q.Healthy, in order
 // of time. It omits lines that name only unaffected partitions.
-func (logs Logs) Unusual(q Query) []Excerpt {
+func (logs Index) Unusual(q Query) []Excerpt {
 	usages := make(map[string]templateUsage)
 	var all []Excerpt
 	for _, node := range slices.Sorted(maps.Keys(logs)) {
@@ -112,14 +112,14 @@ func (logs Logs) Unusual(q Query) []Excerpt {
 	return best
 }
 
+// Unusual is Index.Unusual for a single query.
+func (logs Logs) Unusual(q Query) []Excerpt { return NewIndex(logs).Unusual(q) }
+
 // collect returns the candidates in one log, and adds all its lines to usages.
-func (q *Query) collect(node string, log iter.Seq[Line], usages map[string]templateUsage) (found []Excerpt) {
+func (q *Query) collect(node string, log iter.Seq[indexedEntry], usages map[string]templateUsage) (found []Excerpt) {
 	index := make(map[string]int) // position in found, by template
-	for line := range Entries(log) {
-		if !line.Timed && !beginsEntry(line.Text, true) { // such as the rest of a long thread dump
-			continue
-		}
-		template := Template(line.Text)
+	for line := range log {
+		template := line.template
 		u := usages[template]
 		u.healthy = u.healthy || line.Timed && line.At < q.Healthy
 		u.outsidePeriod = u.outsidePeriod || line.At < q.From || line.At > q.To
@@ -130,21 +130,21 @@ func (q *Query) collect(node string, log iter.Seq[Line], usages map[string]templ
 		if u.healthy || line.At < q.From {
 			continue
 		}
-		affected, other := q.partitionsIn(line.Text)
+		affected, other := q.partitionsIn(line.names)
 		switch i, seen := index[template]; {
 		case other && !affected:
 		case seen:
 			found[i].Count++
 		case line.At <= q.To:
 			index[template] = len(found)
-			found = append(found, Excerpt{Line: line.Line, entry: line, Node: node, Count: 1, template: template, namesPartition: affected})
+			found = append(found, Excerpt{Line: line.Line, entry: line.Entry, Node: node, Count: 1, template: template, namesPartition: affected})
 		}
 	}
 	return found
 }
 
-func (q *Query) partitionsIn(line string) (affected, other bool) {
-	for word := range names(line) {
+func (q *Query) partitionsIn(words []string) (affected, other bool) {
+	for _, word := range words {
 		if isAffected, known := q.Partitions[word]; known {
 			affected, other = affected || isAffected, other || !isAffected
 		}
