@@ -16,11 +16,12 @@ import (
 // SyncStateSet and of the log end. Most have the faults of both bugs, but the failures of only one.
 func TestRecordedRocketMQFailuresResembleOnlyTheirOwnFinding(t *testing.T) {
 	for run, want := range map[string]string{
-		"rocketmq-controller-down":    "rocketmq-acks-alone",
-		"rocketmq-isolated-master":    "rocketmq-acks-alone",
-		"rocketmq-deposed-master":     "rocketmq-acks-alone", // also killed after its truncation
-		"rocketmq-stale-tail":         "rocketmq-10666",      // an instrumented build; no server logs
-		"rocketmq-stale-tail-elected": "rocketmq-10666",      // the controller also rejects harmless changes
+		"rocketmq-controller-down":         "rocketmq-acks-alone",
+		"rocketmq-isolated-master":         "rocketmq-acks-alone",
+		"rocketmq-deposed-master":          "rocketmq-acks-alone", // also killed after its truncation
+		"rocketmq-stale-tail":              "rocketmq-10666",      // an instrumented build; no server logs
+		"rocketmq-stale-tail-elected":      "rocketmq-10666",      // the controller also rejects harmless changes
+		"rocketmq-stale-tail-acknowledged": "rocketmq-10666",      // its acknowledged tail returns; no server logs
 	} {
 		got, err := hunt.KnownFindings(t.Context(), systems.Catalog(), filepath.Join("testdata", run))
 		require.NoError(t, err, run)

@@ -5,6 +5,7 @@ package hunt
 import (
 	"slices"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
@@ -19,7 +20,7 @@ func (f *failure) followsRevivedTail(res *experiment.Result) bool {
 		}
 		for _, node := range crash.Nodes {
 			isRevived := isReadAfter(run, truncatedTail(run, node, crash), crash.From)
-			if isRevived && f.sparesReplicatedLog(run, node, crash) && !f.concernsOnlyAcksOf(run, node, crash.From) {
+			if isRevived && f.sparesReplicatedLog(run, node, crash) && !f.losesOnlyAcksOf(run, node, crash.From) {
 				return true
 			}
 		}
@@ -34,33 +35,33 @@ func (f *failure) sparesReplicatedLog(run *recorded.Run, node string, crash hist
 	return isKnown && (len(f.anomaly.Offsets) == 0 || slices.Min(f.anomaly.Offsets) >= end)
 }
 
-// concernsOnlyAcksOf reports whether a node acknowledged all of f's messages before a time (ns). Their loss is
+// losesOnlyAcksOf reports whether f is a loss of messages that a node acknowledged before a time (ns). That is
 // due to its truncation, and not to a later crash.
-func (f *failure) concernsOnlyAcksOf(run *recorded.Run, node string, before int64) bool {
+func (f *failure) losesOnlyAcksOf(run *recorded.Run, node string, before int64) bool {
 	isOther := func(value int64) bool {
 		send := acknowledgedSend(run, value)
 		return send == nil || send.Node != node || send.Return > before
 	}
-	return len(f.anomaly.Values) > 0 && !slices.ContainsFunc(f.anomaly.Values, isOther)
+	return f.Class == checker.LostWrite && len(f.anomaly.Values) > 0 && !slices.ContainsFunc(f.anomaly.Values, isOther)
 }
 
-// truncatedTail returns the messages that a node had stored as the leader, that another leader replaced, and
+// truncatedTail returns the messages that a node had stored as the leader, whose offsets were reused, and
 // that lay beyond the node's log end when it crashed. It covers all partitions, because they can share a file.
 func truncatedTail(run *recorded.Run, node string, crash histories.Strike) (values map[int64]bool) {
 	type position struct {
 		part   int32
 		offset int64
 	}
-	ackedByOthers := make(map[position]bool)
+	sendsAt := make(map[position]int)
 	for i := range run.Sends {
-		if s := &run.Sends[i]; s.Type == histories.OK && s.Node != node && s.Offset != histories.Unset {
-			ackedByOthers[position{s.Part, s.Offset}] = true
+		if s := &run.Sends[i]; s.Offset != histories.Unset {
+			sendsAt[position{s.Part, s.Offset}]++
 		}
 	}
 	values = make(map[int64]bool)
 	for i := range run.Sends {
 		s := &run.Sends[i]
-		wasReplaced := s.Node == node && s.Return < crash.From && ackedByOthers[position{s.Part, s.Offset}]
+		wasReplaced := s.Node == node && s.Return < crash.From && sendsAt[position{s.Part, s.Offset}] > 1
 		if !wasReplaced {
 			continue
 		}

@@ -19,6 +19,11 @@ signatures:
   - class: replica-divergence
     set: {flush.messages: "1"}
     log: largestRecordTimestamp=0) due to log retention time
+  # A lookup by timestamp skips the segment.
+  - class: wrong-list-offset
+    set: {flush.messages: "1"}
+    dropped: data/*/*.timeindex
+    needs: [timestamp-lookup]
 bad: {target: kafka@4.4.0, label: default retention, seen: 1/1}
 fixed: {target: kafka@4.4.0, run: --set retention.ms=-1, label: retention.ms=-1, seen: 0/1}
 affects:

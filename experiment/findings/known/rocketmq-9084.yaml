@@ -13,6 +13,11 @@ signatures:
   - {class: lost-write, detail: [later-offsets, displaced], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   - {class: duplicate, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   - {class: replica-divergence, detail: [displaced], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  # Consumers and scans both read through the queues.
+  - {class: poll-skip, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: uncommitted-read, detail: [across-responses], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: inconsistent-offsets, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: weak-ack-lie, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   # After a posix-power-loss, the other forms may be rocketmq-unsynced-directory.
   - class: lost-write
     after: [restart, no-restart, power-loss, membership, disk-fault]

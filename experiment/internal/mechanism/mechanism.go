@@ -33,6 +33,7 @@ func steps() map[string]func(*Failure) bool {
 		"rejected-write":    (*Failure).followsRejectedWrite,
 		"uncommitted-entry": (*Failure).hasUncommittedEntry,
 		"syncs-promptly":    (*Failure).syncsPromptly,
+		"timestamp-lookup":  (*Failure).hasTimestampLookup,
 		"wrong-partition":   (*Failure).isInWrongPartition,
 	}
 }
@@ -77,6 +78,12 @@ func (f *Failure) wasAckedAfterCrash() bool {
 func (f *Failure) followsBackwardClockJump() bool {
 	return slices.ContainsFunc(f.Faults, func(s histories.Strike) bool {
 		return s.Traits.Has(histories.ShiftsClock) && (s.ClockOffset <= 0 || s.To < f.Anomaly.At) // a heal undoes a forward jump
+	})
+}
+
+func (f *Failure) hasTimestampLookup() bool {
+	return slices.ContainsFunc(f.Run.Lists, func(l recorded.List) bool {
+		return l.Stamp != histories.Latest && l.Stamp != histories.Earliest && slices.Contains(f.Anomaly.Witnesses, l.Done)
 	})
 }
 
