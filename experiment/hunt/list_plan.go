@@ -26,6 +26,7 @@ type listTask struct {
 	config  *Configuration
 	nodes   int
 	entries []*ListEntry
+	runs    int  // with faults, so far
 	isBusy  bool // a run or its rerun is in progress
 }
 
@@ -40,6 +41,14 @@ type listProgress struct {
 
 func (t *listTask) pending() []*ListEntry {
 	return slices.DeleteFunc(slices.Clone(t.entries), func(e *ListEntry) bool { return e.isDone })
+}
+
+// turn orders the tasks: all controls come first, and then the tasks that have had the fewest runs.
+func (t *listTask) turn() int {
+	if pending := t.pending(); len(pending) > 0 && pending[0].isControl() {
+		return -1
+	}
+	return t.runs
 }
 
 func (t *listTask) spec(seed uint64, entries []*ListEntry) experiment.Spec {
@@ -157,7 +166,8 @@ func (h *hunter) estimate(entries ...*ListEntry) time.Duration {
 }
 
 // nextEntries returns the entries for a task's next run: its control, or as many episodes as can run to their
-// end. A control must leave time for an episode.
+// end. A control must leave time for an episode. If the list does not fit into the budget, each task gets its
+// share, so that no mode or workload is left out.
 func (h *hunter) nextEntries(t *listTask) []*ListEntry {
 	pending := t.pending()
 	if len(pending) > 0 && pending[0].isControl() {
@@ -166,10 +176,28 @@ func (h *hunter) nextEntries(t *listTask) []*ListEntry {
 		}
 		return nil
 	}
-	for len(pending) > 0 && !h.fitsInBudget(h.estimate(pending...)) {
+	share := time.Duration(float64(h.timeLeft()) * float64(h.estimate(pending...)) / float64(max(1, h.estimateRemaining())))
+	for len(pending) > 1 && h.estimate(pending...) > share {
 		pending = pending[:len(pending)-1]
 	}
+	if !h.fitsInBudget(h.estimate(pending...)) {
+		return nil
+	}
 	return pending
+}
+
+// estimateRemaining returns the expected duration of all pending entries.
+func (h *hunter) estimateRemaining() (total time.Duration) {
+	for _, t := range h.list.tasks {
+		pending := t.pending()
+		if len(pending) > 0 && pending[0].isControl() {
+			total, pending = total+h.estimate(), pending[1:]
+		}
+		if len(pending) > 0 {
+			total += h.estimate(pending...)
+		}
+	}
+	return total
 }
 
 // updateList updates the totals of the list. The caller holds the lock.
@@ -178,22 +206,11 @@ func (h *hunter) updateList() {
 	if h.isListDone() || l.Skipped != "" {
 		return
 	}
-	var remaining time.Duration
-	l.Finished = true
-	for _, t := range h.list.tasks {
-		pending := t.pending()
-		l.Finished = l.Finished && len(pending) == 0
-		if len(pending) > 0 && pending[0].isControl() {
-			remaining, pending = remaining+h.estimate(), pending[1:]
-		}
-		if len(pending) > 0 {
-			remaining += h.estimate(pending...)
-		}
-	}
+	l.Finished = !slices.ContainsFunc(l.Entries, func(e *ListEntry) bool { return !e.isDone })
 	elapsed := time.Since(h.start)
 	l.WallMS, l.NeededBudgetMS = elapsed.Milliseconds(), 0
 	if !l.Finished {
 		const margin = 1.2 // for first reruns, and for stopping the hunt
-		l.NeededBudgetMS = int64(margin * float64(max(elapsed+remaining, h.Budget).Milliseconds()))
+		l.NeededBudgetMS = int64(margin * float64(max(elapsed+h.estimateRemaining(), h.Budget).Milliseconds()))
 	}
 }

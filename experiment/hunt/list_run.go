@@ -75,7 +75,8 @@ func (h *hunter) runList(ctx context.Context) {
 
 // nextListRun returns nil if no task can start a run now. The caller holds the lock.
 func (h *hunter) nextListRun() *listRun {
-	for _, t := range h.list.tasks {
+	byTurn := func(a, b *listTask) int { return a.turn() - b.turn() }
+	for _, t := range slices.SortedStableFunc(slices.Values(h.list.tasks), byTurn) {
 		isWaiting := slices.ContainsFunc(h.list.tasks, func(other *listTask) bool { return other.config == t.config && other.isBusy })
 		if isWaiting || h.result.countNewGroups() >= maxGroups {
 			continue
@@ -83,6 +84,9 @@ func (h *hunter) nextListRun() *listRun {
 		seed := h.nextSeed()
 		entries := h.applicable(t, seed, h.nextEntries(t))
 		if len(entries) > 0 {
+			if !entries[0].isControl() {
+				t.runs++
+			}
 			t.isBusy = true
 			h.startedRuns++
 			return &listRun{task: t, entries: entries, spec: t.spec(seed, entries)}

@@ -38,7 +38,7 @@ func readRecords(t *testing.T, r *Result) (all []Record) {
 
 func TestListRunsInEveryModeBeforeTheSearch(t *testing.T) {
 	o := testOptions(t)
-	o.Modes, o.Budget = nil, 2*time.Minute
+	o.Modes, o.Budget = nil, 4*time.Minute
 	r := new(fakeSystem).runHunt(t, o, time.Hour)
 	require.True(t, r.List.Finished)
 	for _, mode := range []string{"master-slave", "dledger", "isr"} {
@@ -56,15 +56,23 @@ func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
 	o.Modes, o.Budget = nil, 2*time.Minute
 	r := (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour)
 	require.False(t, r.List.Finished)
-	require.Equal(t, statusNotRun, statuses(r)["isr crash-all"])
+	require.Positive(t, r.List.count(statusNotRun))
+	for _, mode := range []string{"master-slave", "dledger", "isr"} {
+		require.Equal(t, statusPassed, statuses(r)[mode+" control"])
+	}
 	require.Zero(t, r.List.count(statusNoVerdict), "no episode is cut off")
 	require.Regexp(t, `about --budget \d+m would finish the list(?s:.*)of the decisive list are untested`, r.Text())
 	var junit strings.Builder
 	require.NoError(t, r.JUnit(&junit))
 	require.Regexp(t, `name="decisive-episodes"(?s:.*)<skipped`, junit.String())
 
-	short := o.Budget
-	o.Out, o.Budget = t.TempDir(), time.Duration(r.List.NeededBudgetMS)*time.Millisecond
+	short, needed := o.Budget, time.Duration(r.List.NeededBudgetMS)*time.Millisecond
+	o.Out, o.Budget = t.TempDir(), needed*2/3
+	r = (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour)
+	require.False(t, r.List.Finished)
+	require.Equal(t, statusPassed, statuses(r)["isr crash-all"], "the last mode gets its share")
+
+	o.Out, o.Budget = t.TempDir(), needed
 	require.True(t, (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour).List.Finished)
 
 	o.Out, o.Budget, o.ExtendForList = t.TempDir(), short, true
