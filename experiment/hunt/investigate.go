@@ -273,7 +273,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	h.update(func() error {
 		switch {
 		case smallest != nil && err == nil:
-			if err := cmp.Or(h.replaceReproducer(g, smallest.Result), os.RemoveAll(smallest.Result.Summary.Run)); err != nil {
+			if err := cmp.Or(h.replaceReproducer(g, smallest.Result), os.RemoveAll(smallest.Summary.Run)); err != nil {
 				return err
 			}
 			shrunk = true
