@@ -62,9 +62,13 @@ func (an *analyzer) firstError(node string, part int32, since, until int64) (fir
 }
 
 // routineUntil returns the time before which a node's errors belong to its normal operation. That is the
-// start of the first fault. If no fault precedes until, it is the start of the load, or since if that is later.
+// start of the first fault, unless the node was last seen intact before it, under load. If no fault precedes until,
+// it is the start of the load, or since if that is later.
 func (an *analyzer) routineUntil(since, until int64) int64 {
 	for fault := range an.run.Timeline.All(timeline.Until(until)) {
+		if since > an.run.LoadFrom {
+			return min(fault.From, since)
+		}
 		return fault.From
 	}
 	return max(since, an.run.LoadFrom)

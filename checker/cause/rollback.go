@@ -146,7 +146,7 @@ func (v *partitionView) rollbackBy(leader *evidence.Leader, s *recorded.Send, fa
 		switch offsets = v.rollbackOffsets(s, end.To); {
 		case end.Offset < offsets.Low:
 			from = end.To
-		case end.To < s.Call && v.isOfPredecessor(end, s):
+		case v.isOfPredecessor(end, s):
 			from = end.To + 1
 		case v.crashedInEpoch(end, faults), mayNotHaveTakenOver(end, faults, settleTime):
 			ambiguous, from = cmp.Or(ambiguous, end), end.To+1

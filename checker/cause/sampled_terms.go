@@ -155,7 +155,9 @@ func (v *partitionView) isOfPredecessor(end *evidence.LogEnd, s *recorded.Send) 
 	writerLedLater := slices.ContainsFunc(v.terms[n:], func(t sampledTerm) bool { return t.leader == s.Node && mayContainAck(t) })
 	isCurrentLeader := v.terms[n-1].leader == end.Leader
 	wasDeposedByWriter := n > 1 && v.terms[n-2].leader == end.Leader && v.writersTerm(s) == n-1
-	writerKeptLeading := end.To < s.Call && !slices.ContainsFunc(v.terms[n:], mayContainAck)
+	// The samples must show the writer's term after both, because a successor may not have been sampled yet.
+	later := v.SamplesFrom(max(end.To, s.Return))
+	writerKeptLeading := len(later) > 0 && later[0].Leader == s.Node && v.termsSeenBy(later[0].Answered) == n
 	return (writerLedLater && (isCurrentLeader || end.To < s.Call) || wasDeposedByWriter && writerKeptLeading) && v.mayUseProof()
 }
 

@@ -103,23 +103,26 @@ func TestPredecessorIsNotNamedAsSuccessor(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(c.Location), "n1 led without")
 }
 
-// n1 is deposed, and still acknowledges a message. Its successor n2 reuses that offset, and later loses it.
+// n1 is deposed, and still acknowledges a message. Its successor n2 uses the same offset, and later loses it.
 func TestDeposedPredecessorIsNotNamedAsSuccessor(t *testing.T) {
-	s := newScenario()
-	s.sampleBounds(1500*time.Millisecond, "n1", 1, 1, 1)
-	s.sampleBounds(3*time.Second, "n2", 2, 1, 1)
-	s.At(3200*time.Millisecond).Send(0, 0, 8).On("n1").OK(1)
-	s.injectFault(3500*time.Millisecond, "kill", histories.HarmNone, "n1")
-	s.At(4*time.Second).Send(0, 0, 9).On("n2").OK(1)
-	s.sampleBounds(4500*time.Millisecond, "n2", 2, 0, 2)
-	s.injectFault(5*time.Second, "kill", histories.HarmNone, "n2")
-	s.sampleBounds(6*time.Second, "n1", 3, 2, 0)
-	s.events = nil
-	run, j := s.finishAndCheck(t, 7, 8)
+	for _, ackers := range [][]string{{"n1", "n2"}, {"n2", "n1"}} {
+		s := newScenario()
+		s.sampleBounds(1500*time.Millisecond, "n1", 1, 1, 1)
+		s.sampleBounds(3*time.Second, "n2", 2, 1, 1)
+		for i, node := range ackers {
+			s.At(time.Duration(3200+500*i)*time.Millisecond).Send(0, 0, map[string]int64{"n1": 8, "n2": 9}[node]).On(node).OK(1)
+		}
+		s.injectFault(4*time.Second, "kill", histories.HarmNone, "n1")
+		s.sampleBounds(4500*time.Millisecond, "n2", 2, 0, 2)
+		s.injectFault(5*time.Second, "kill", histories.HarmNone, "n2")
+		s.sampleBounds(6*time.Second, "n1", 3, 2, 0)
+		s.events = nil
+		run, j := s.finishAndCheck(t, 7, 8)
 
-	c := cause.Of(run, j, nil)[0]
-	require.Equal(t, []int64{9}, c.Values)
-	require.Equal(t, cause.NotKnown, c.Name, c.Text)
+		c := cause.Of(run, j, nil)[0]
+		require.Equal(t, []int64{9}, c.Values)
+		require.Equal(t, cause.NotKnown, c.Name, c.Text)
+	}
 }
 
 func TestTimelineHasEverythingAboutAnOffset(t *testing.T) {
@@ -268,6 +271,21 @@ func TestStallIgnoresErrorsOutsideItsPeriod(t *testing.T) {
 			require.Contains(t, fmt.Sprint(l.Events), "ERROR diverged", name)
 		}
 	}
+}
+
+func TestStallThatPrecedesAllFaultsKeepsItsFirstError(t *testing.T) {
+	s := newScenario()
+	s.At(3 * time.Second).Did(histories.NewNote(histories.NoteWell, ""))
+	s.injectFault(6*time.Second, "partition", histories.HarmNone, "n1")
+	note := histories.NewNote(histories.NoteUnwell, "")
+	note.Err = "n2 is rejected"
+	s.At(8 * time.Second).Did(note)
+	s.Recovered("not healthy")
+	s.reportAnomaly(checker.Stall, -1, "")
+	s.events = nil
+	run, _ := s.finishAndCheck(t, 7)
+	system := cause.System{Logs: logOf(map[time.Duration]string{4 * time.Second: "ERROR diverged"})}
+	require.Contains(t, describeSteps(cause.NewTimelines(run, nil, system).Of(&s.extraAnomalies[0], nil)), "*4.0 ERROR diverged")
 }
 
 func TestStallIsNotAboutTheKeyOfItsWitness(t *testing.T) {
