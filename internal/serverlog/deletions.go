@@ -47,9 +47,11 @@ func (logs Logs) deletions(node string, partitionsByName map[string][]int32, nam
 	return found
 }
 
-// ReportsTruncation reports whether a line says that a replica discarded records. Kafka logs that at the
+// ReportsTruncation reports whether a line says that a replica discarded records. Kafka and RocketMQ log that at the
 // INFO level, and also when there was nothing to discard.
 func ReportsTruncation(line string) bool {
 	line = strings.ToLower(line)
-	return strings.Contains(line, "truncat") && !strings.Contains(line, "has no effect")
+	return strings.Contains(line, "truncat") && !noTruncationPattern.MatchString(line)
 }
+
+var noTruncationPattern = regexp.MustCompile(`has no effect|(skip\w*|no need to|nothing to) truncat`)
