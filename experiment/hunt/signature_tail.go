@@ -20,7 +20,9 @@ func (f *failure) followsRevivedTail(res *experiment.Result) bool {
 		}
 		for _, node := range crash.Nodes {
 			isRevived := isReadAfter(run, truncatedTail(run, node, crash), crash.From)
-			if isRevived && f.sparesReplicatedLog(run, node, crash) && !f.losesOnlyAcksOf(run, node, crash.From) {
+			isOnReplicaOnly := f.Class == checker.ReplicaDivergence || f.Class == checker.Phantom
+			reachedClients := isOnReplicaOnly || hasLedSince(run, node, f.anomaly.Part, crash.From)
+			if isRevived && reachedClients && f.sparesReplicatedLog(run, node, crash) && !f.losesOnlyAcksOf(run, node, crash.From) {
 				return true
 			}
 		}
@@ -79,6 +81,11 @@ func isReadAfter(run *recorded.Run, values map[int64]bool, after int64) bool {
 	}
 	wasScanned := func(p *recorded.Part) bool { return slices.ContainsFunc(p.Interim, returnsOne) }
 	return len(values) > 0 && (slices.ContainsFunc(run.Reads, returnsOne) || slices.ContainsFunc(run.Parts, wasScanned))
+}
+
+// hasLedSince reports whether a sample after a time (ns) names a node as the leader of a partition.
+func hasLedSince(run *recorded.Run, node string, part int32, since int64) bool {
+	return slices.ContainsFunc(run.Events.Observations[part], func(o histories.Observation) bool { return o.Asked > since && o.Leader == node })
 }
 
 // lastLogEnd returns the last log end offset that a node reported before a time (ns).

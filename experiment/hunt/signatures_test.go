@@ -384,9 +384,10 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		traits                 histories.Traits
 		value, offset          int64 // of the anomaly
 		read                   int64 // at offset 5, after the crash
+		lastLeader             string
 	}
 	matches := func(change func(*input)) bool {
-		in := input{replacedAt: 5, end: 4, epoch: 2, isr: []string{"n2"}, traits: histories.Crashes, value: 8, offset: 5, read: 7}
+		in := input{replacedAt: 5, end: 4, epoch: 2, isr: []string{"n2"}, traits: histories.Crashes, value: 8, offset: 5, read: 7, lastLeader: "n1"}
 		change(&in)
 		b, leaderEpoch := histtest.New(), int64(2)
 		b.At(time.Second).Send(0, 0, 7).On("n1").OK(5)
@@ -396,6 +397,7 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		}}}))
 		b.At(4 * time.Second).Did(histories.NewInject("fault", histories.Event{Strike: 1, Traits: in.traits}, "n1"))
 		b.Send(1, 0, 8).On("n2").OK(in.replacedAt)
+		b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{{Asked: 9e9, Answered: 9e9, Leader: in.lastLeader}}}))
 		b.Poll(2, 0, 5).On("n1").OK(6, histories.Message{Offset: 5, Value: in.read})
 		f := natsLoss(detailLaterOffsets, "restart")
 		f.anomaly.Values, f.anomaly.Offsets, f.anomaly.At = []int64{in.value}, []int64{in.offset}, int64(time.Minute)
@@ -409,6 +411,7 @@ func TestTruncatedTailNeedsEveryStep(t *testing.T) {
 		"the tail was overwritten":      func(in *input) { in.end, in.offset = 6, 6 },
 		"it had not rejoined":           func(in *input) { in.epoch = 1 },
 		"the replicated log is damaged": func(in *input) { in.offset = 2 },
+		"it never led again":            func(in *input) { in.lastLeader = "n2" },
 		"the tail did not return":       func(in *input) { in.read = 8 },
 		"the truncation lost a message": func(in *input) { in.value = 7 },
 	} {

@@ -23,7 +23,7 @@ signatures:
   - class: wrong-list-offset
     set: {flush.messages: "1"}
     dropped: data/*/*.timeindex
-    needs: [timestamp-lookup]
+    needs: [skipping-lookup]
 bad: {target: kafka@4.4.0, label: default retention, seen: 1/1}
 fixed: {target: kafka@4.4.0, run: --set retention.ms=-1, label: retention.ms=-1, seen: 0/1}
 affects:

@@ -14,10 +14,10 @@ signatures:
   - {class: duplicate, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   - {class: replica-divergence, detail: [displaced], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
   # Consumers and scans both read through the queues.
-  - {class: poll-skip, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
-  - {class: uncommitted-read, detail: [across-responses], mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
-  - {class: inconsistent-offsets, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
-  - {class: weak-ack-lie, mode: dledger, log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: poll-skip, mode: dledger, needs: [earlier-crash], log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: uncommitted-read, detail: [across-responses], mode: dledger, needs: [earlier-crash], log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: inconsistent-offsets, mode: dledger, needs: [earlier-crash], log: dledger maxPhyOffsetOfConsumeQueue}
+  - {class: weak-ack-lie, mode: dledger, needs: [earlier-crash], log: dledger maxPhyOffsetOfConsumeQueue}
   # After a posix-power-loss, the other forms may be rocketmq-unsynced-directory.
   - class: lost-write
     after: [restart, no-restart, power-loss, membership, disk-fault]

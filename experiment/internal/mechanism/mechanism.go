@@ -24,6 +24,7 @@ type Failure struct {
 func steps() map[string]func(*Failure) bool {
 	return map[string]func(*Failure) bool{
 		"crash":             (*Failure).followsCrash,
+		"earlier-crash":     (*Failure).followsAnyCrash,
 		"all-crashed":       (*Failure).followsCrashOfAllNodes,
 		"acked-after-crash": (*Failure).wasAckedAfterCrash,
 		"clock-set-back":    (*Failure).followsBackwardClockJump,
@@ -33,7 +34,7 @@ func steps() map[string]func(*Failure) bool {
 		"rejected-write":    (*Failure).followsRejectedWrite,
 		"uncommitted-entry": (*Failure).hasUncommittedEntry,
 		"syncs-promptly":    (*Failure).syncsPromptly,
-		"timestamp-lookup":  (*Failure).hasTimestampLookup,
+		"skipping-lookup":   (*Failure).hasSkippingLookup,
 		"wrong-partition":   (*Failure).isInWrongPartition,
 	}
 }
@@ -54,6 +55,13 @@ func isCrash(s histories.Strike) bool {
 }
 
 func (f *Failure) followsCrash() bool { return slices.ContainsFunc(f.Faults, isCrash) }
+
+// followsAnyCrash also counts earlier episodes, whose damage may have stayed latent.
+func (f *Failure) followsAnyCrash() bool {
+	return len(f.Faults) > 0 && slices.ContainsFunc(f.Run.Events.Struck(), func(s histories.Strike) bool {
+		return isCrash(s) && s.From <= f.Faults[len(f.Faults)-1].From
+	})
+}
 
 func (f *Failure) followsCrashOfAllNodes() bool {
 	return slices.ContainsFunc(f.Faults, func(last histories.Strike) bool {
@@ -81,9 +89,12 @@ func (f *Failure) followsBackwardClockJump() bool {
 	})
 }
 
-func (f *Failure) hasTimestampLookup() bool {
-	return slices.ContainsFunc(f.Run.Lists, func(l recorded.List) bool {
-		return l.Stamp != histories.Latest && l.Stamp != histories.Earliest && slices.Contains(f.Anomaly.Witnesses, l.Done)
+func (f *Failure) hasSkippingLookup() bool {
+	send := f.send()
+	return send != nil && slices.ContainsFunc(f.Run.Lists, func(l recorded.List) bool {
+		isByTimestamp := l.Stamp != histories.Latest && l.Stamp != histories.Earliest
+		skips := l.Offset == histories.Unset || l.Offset > send.Offset
+		return isByTimestamp && skips && slices.Contains(f.Anomaly.Witnesses, l.Done)
 	})
 }
 

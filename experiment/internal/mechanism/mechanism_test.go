@@ -47,9 +47,15 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 			b.Replica("n2", 0, value)
 		}
 	}
-	lookup := func(stamp int64) history { return func(b *histtest.Builder) { b.List(0, 0, stamp).OK(0) } }
+	lookup := func(stamp int64) history {
+		return func(b *histtest.Builder) {
+			b.Send(0, 0, 7).OK(0)
+			b.List(0, 0, stamp).OK(1)
+		}
+	}
 	cases := map[string]struct{ with, without history }{
 		"crash":             {crash, fault(histories.Restarts|histories.StopsCleanly, "n1")},
+		"earlier-crash":     {crash, fault(histories.ShiftsClock, "n1")},
 		"all-crashed":       {fault(histories.Crashes, "n1,n2"), crash},
 		"acked-after-crash": {crash, fault(histories.Crashes, "n2")},
 		"clock-set-back":    {fault(histories.ShiftsClock, "n1"), crash},
@@ -58,7 +64,7 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 		"concurrent-cas":    {putThenCAS((*histtest.Pending).Info), sequential},
 		"rejected-write":    {putThenCAS((*histtest.Pending).Fail), sequential},
 		"uncommitted-entry": {keeps(8), keeps(7)},
-		"timestamp-lookup":  {lookup(1_800_000_000_000), lookup(histories.Latest)},
+		"skipping-lookup":   {lookup(1_800_000_000_000), lookup(histories.Latest)},
 		"wrong-partition":   {readFrom(1), readFrom(0)},
 	}
 	for _, name := range Names() {
