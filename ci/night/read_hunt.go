@@ -121,7 +121,7 @@ func (it *workItem) readHunt(out *series.Output) (all []outcome, err error) {
 		reason := cmp.Or(h.Error, strings.Join(h.Unknown, "; "))
 		all = append(all, outcome{Name: "the hunt", Mode: it.mode(), Kind: verdict, Reason: reason, RerunArgs: it.Args})
 	}
-	if !h.List.Finished && len(h.List.Entries) > 0 {
+	if h.List.Untested() > 0 {
 		all = append(all, outcome{Name: "decisive episodes", Mode: it.mode(), Kind: series.Skipped, Reason: h.List.String()})
 	}
 	return all, nil

@@ -65,6 +65,9 @@ func (l *List) count(status string) (n int) {
 	return n
 }
 
+// Untested counts the applicable entries that have neither passed nor failed.
+func (l *List) Untested() int { return l.count(statusNotRun) + l.count(statusNoVerdict) }
+
 func (l *List) describeCounts() string {
 	parts := []string{fmt.Sprint(l.count(statusPassed), " ", statusPassed)}
 	for _, status := range []string{statusFailed, statusNoVerdict, statusNotRun} {

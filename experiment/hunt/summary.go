@@ -129,7 +129,7 @@ func (r *Result) headline() string {
 	if n := r.Runs.inconclusive() + r.Runs.Error; n > 0 {
 		s += fmt.Sprintf("; %d had no verdict", n)
 	}
-	if n := r.List.count(statusNotRun) + r.List.count(statusNoVerdict); n > 0 && r.Exit != judge.ExitInvalid {
+	if n := r.List.Untested(); n > 0 && r.Exit != judge.ExitInvalid {
 		s += "; " + text.CountOf(n, "entry of the decisive list is", "entries of the decisive list are") + " untested"
 	}
 	return s
@@ -220,7 +220,7 @@ func (r *Result) Text() string {
 
 // JUnit writes a test case for the verdict, one for each group of failures with the same symptom,
 // and one for each reason why runs had no verdict. Groups named with --accept and inconclusive runs
-// are skipped cases, and so is an unfinished list.
+// are skipped cases, and so is a list with untested entries.
 func (r *Result) JUnit(w io.Writer) error {
 	suite := report.JUnitSuite{Name: "assay hunt " + r.systemName()}
 	suite.Add("verdict", "", series.OutcomeOf(r.Exit).Status(),
@@ -236,7 +236,7 @@ func (r *Result) JUnit(w io.Writer) error {
 				filepath.Join(r.Out, g.Report), p.Command, g.twinNote()}, "\n")),
 		})
 	}
-	if !r.List.Finished && len(r.List.Entries) > 0 {
+	if r.List.Untested() > 0 {
 		suite.Add("decisive-episodes", "", report.RowUnsupported, report.JUnitReason{Message: r.List.String()})
 	}
 	for i, p := range r.Problems {
