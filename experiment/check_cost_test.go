@@ -36,7 +36,7 @@ func TestDefaultCheckTimeoutScalesWithHistory(t *testing.T) {
 // A run with faults and anomalies is indexed once. The checkers and reports share that index, and
 // few of them iterate over the operations again.
 func TestHistoryIsIndexedOnce(t *testing.T) {
-	const maxPasses = 17 // the HTML report needs eight, and the copies and the untested promises one each
+	const maxPasses = 18 // the HTML report needs nine, and the copies and the untested promises one each
 	c, spy := Standard(), &spyChecker{}
 	for i, w := range c.Workloads {
 		c.Workloads[i].Judging = func(terms contract.Terms) judge.Rules {
