@@ -25,20 +25,17 @@ type Coverage struct {
 
 // Gap is a coverage item that the search never reached.
 type Gap struct {
-	Kind string `json:"kind"` // mode, workload, scenario, fault, state, event or combination
+	Kind string `json:"kind"` // workload, scenario, fault, state, event or combination
 	Mode string `json:"mode"`
 	Name string `json:"name"`
 	Why  string `json:"why,omitempty"`
 }
 
-const gapMode, gapWorkload = "mode", "workload"
+const gapWorkload = "workload"
 
 // String returns the gap in one line.
 func (g Gap) String() string {
-	s := g.Kind + " " + g.Name
-	if g.Kind != gapMode {
-		s += " in " + g.Mode + " mode"
-	}
+	s := g.Kind + " " + g.Name + " in " + g.Mode + " mode"
 	if g.Why != "" {
 		s += ": " + g.Why
 	}
