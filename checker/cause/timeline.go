@@ -264,16 +264,21 @@ func (b *timelineBuilder) limitDecisive() {
 		StepKind
 		change
 	}
-	turn, counts := make(map[*step]int), make(map[category]int)
-	for _, s := range candidates {
-		c := category{s.kind, s.change}
-		turn[s] = counts[c]
-		counts[c]++
-	}
-	slices.SortStableFunc(candidates, func(x, y *step) int { return turn[x] - turn[y] })
+	interleave(candidates, func(s *step) category { return category{s.kind, s.change} })
 	for _, s := range candidates[room:] {
 		s.relevance = nearby
 	}
+}
+
+// interleave reorders distinct items so that their categories take turns. Each category keeps its order.
+func interleave[T, C comparable](items []T, categoryOf func(T) C) {
+	turn, counts := make(map[T]int), make(map[C]int)
+	for _, item := range items {
+		c := categoryOf(item)
+		turn[item] = counts[c]
+		counts[c]++
+	}
+	slices.SortStableFunc(items, func(x, y T) int { return turn[x] - turn[y] })
 }
 
 func markDecisive(steps ...*step) {
@@ -380,12 +385,7 @@ func (b *timelineBuilder) mostRelevant() (kept []int) {
 		}
 	}
 	slices.SortStableFunc(others, func(i, j int) int { return cmp.Compare(distance[i], distance[j]) })
-	turn, counts := make([]int, len(b.steps)), make(map[StepKind]int)
-	for _, i := range others {
-		turn[i] = counts[b.steps[i].kind]
-		counts[b.steps[i].kind]++
-	}
-	slices.SortStableFunc(others, func(i, j int) int { return turn[i] - turn[j] })
+	interleave(others, func(i int) StepKind { return b.steps[i].kind })
 	room := min(len(others), max(0, maxSteps-len(anchors)))
 	return sorted(append(anchors, others[:room]...))
 }
