@@ -46,7 +46,7 @@ func (s *Server) Begin(members []Member) error {
 }
 
 // restartWithMembers stops Raft, appends a configuration entry in an unused term, and starts Raft
-// again. The caller holds lifecycleLock.
+// again. It waits while the disk is full. The caller holds lifecycleLock.
 func (s *Server) restartWithMembers(term uint64, members []Member) error {
 	if s.ctx.Err() != nil {
 		return errClosed

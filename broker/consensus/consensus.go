@@ -194,7 +194,9 @@ type Server struct {
 
 	writeActivity, flushActivity diskActivity
 
-	ctx                context.Context // canceled by Close
+	closing            context.Context // canceled when Close is called
+	beginClose         context.CancelFunc
+	ctx                context.Context // canceled by Close, once Raft has stopped
 	cancel             context.CancelFunc
 	wg                 sync.WaitGroup  // tracks the server's goroutines; see spawn
 	flushRequests      chan struct{}   // wakes flushLoop; capacity 1
@@ -208,6 +210,7 @@ type Server struct {
 
 	mu          sync.Mutex    // guards the fields below; never held during I/O
 	instance    *raftInstance // nil while Raft is not running
+	writer      *raftInstance // like instance, but set until its shutdown has completed
 	leaderState Leadership
 	diskErr     error // the first disk failure
 	closed      bool

@@ -23,21 +23,28 @@ func (s *Server) retryWrite(write func() error) error {
 		if vfs.CauseOf(err) == vfs.MediaFailure || errors.Is(err, commitlog.ErrFailed) {
 			return err
 		}
-		s.mu.Lock()
-		r := s.instance
-		s.mu.Unlock()
-		if r == nil { // Raft is not running
-			return err
-		}
 		if !logged {
 			s.cfg.Logger.Error("cannot write to the log; retrying", "err", err)
 		}
 		select {
-		case <-r.stopping:
+		case <-s.writerStopping():
+			return fmt.Errorf("%w: %w", errStopping, err)
+		case <-s.failed:
 			return fmt.Errorf("%w: %w", errStopping, err)
 		case <-time.After(durable.RetryGap):
 		}
 	}
+}
+
+// writerStopping returns a channel that is closed when the current writer must give up. That is a
+// Raft instance until it has shut down, and otherwise a bootstrap or an unsafe recovery.
+func (s *Server) writerStopping() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writer != nil {
+		return s.writer.stopping
+	}
+	return s.closing.Done()
 }
 
 // shouldTransferForFullDisk reports whether this server should give up leadership because its disk

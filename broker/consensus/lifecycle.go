@@ -115,6 +115,7 @@ func Open(cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.log.Close())
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.closing, s.beginClose = context.WithCancel(s.ctx)
 	if cfg.Unflushed {
 		s.flushWaiters.disable()
 	} else {
@@ -159,7 +160,7 @@ func (s *Server) Start() error {
 func (s *Server) startRaft() error {
 	r := &raftInstance{trans: newTransport(s), stopping: make(chan struct{})}
 	s.mu.Lock()
-	s.instance = r
+	s.instance, s.writer = r, r
 	s.mu.Unlock()
 	s.store.beginStartupScan()
 	raftNode, err := raft.NewRaft(s.raftConfig(), fsm{s}, s.store, s.vote, snapshotStore{s}, r.trans)
@@ -280,6 +281,7 @@ const transferTimeout = time.Second
 // Close transfers leadership if this server is the leader and a successor is available. Then it
 // stops the server, and flushes and closes the log.
 func (s *Server) Close() error {
+	s.beginClose() // the holder of the lock may be waiting for disk space
 	s.lifecycleLock <- struct{}{}
 	defer func() { <-s.lifecycleLock }()
 	ctx, cancel := context.WithTimeout(s.ctx, transferTimeout)
@@ -326,5 +328,8 @@ func (s *Server) stopRaft() {
 	if r.shutdown != nil {
 		_ = r.shutdown.Error() // waits for shutdown; always nil
 	}
+	s.mu.Lock()
+	s.writer = nil
+	s.mu.Unlock()
 	s.onStepDown(0)
 }

@@ -73,6 +73,36 @@ func TestRecoverDuringBlockedWrite(t *testing.T) {
 	})
 }
 
+// Unsafe recovery writes while Raft is stopped. Like any other write, it must wait for disk space
+// instead of marking the disk as failed, and must not block a shutdown.
+func TestRecoverOnFullDisk(t *testing.T) {
+	for _, stops := range []bool{false, true} {
+		m := dledgerMode()
+		m.Run(t, conformance.Case{Nodes: 3}, 1, func(w *conformance.World) {
+			w.Bootstrap()
+			sent := w.Produce(5)
+			survivor, _ := w.Leader()
+			w.Crash(vfs.Empty, survivor%3+1, (survivor+1)%3+1)
+			b := w.Broker(survivor).(*Broker)
+			w.Disk(survivor).SetFull(true)
+			recovered := make(chan error, 1)
+			go func() { recovered <- b.server.Recover(b.self.Peer) }()
+			time.Sleep(5 * time.Second)
+			require.Empty(t, recovered)
+			if stops {
+				w.Stop(survivor)
+				require.ErrorIs(t, <-recovered, vfs.ErrNoSpace)
+				require.NoError(t, b.server.Err())
+				return
+			}
+			w.Disk(survivor).SetFull(false)
+			require.NoError(t, <-recovered)
+			w.WaitUntil("the recovered node serves clients", func() bool { return b.Status().Serves })
+			require.Equal(t, sent, w.Messages(survivor))
+		})
+	}
+}
+
 // A follower has discarded its state to install a snapshot, which blocks on a full disk. Unsafe
 // recovery must rebuild the state from the log.
 func TestRecoverDuringBlockedSnapshotInstall(t *testing.T) {
