@@ -194,9 +194,9 @@ func (l *Log) buildCheckpoint(at Boundary) (c checkpoint, truncations uint64, er
 	if l.closed {
 		return c, 0, ErrClosed
 	}
-	if at.Position > l.flushed {
+	if at.Position > l.flushed.Position {
 		return c, 0, fmt.Errorf("%w: the checkpoint is at %d, but the log is flushed only up to %d",
-			ErrPosition, at.Position, l.flushed)
+			ErrPosition, at.Position, l.flushed.Position)
 	}
 	for _, s := range l.segments {
 		if s.base <= at.Position {

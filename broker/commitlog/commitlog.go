@@ -185,7 +185,7 @@ type Log struct {
 	start        Boundary   // the log start, where the first segment begins
 	segments     []*segment // sorted by base, never empty; the last is the active segment
 	tail         Boundary   // the end of the log
-	flushed      int64      // 0 <= flushed <= tail.Position
+	flushed      Boundary   // at or before tail
 	recent       []Boundary // the newest frame boundaries, ascending; the last is tail
 	checkpointed int64      // position of the last checkpoint; 0 if there is none
 	scrubEnd     int64      // Scrub reads up to here; a truncation lowers it
@@ -260,6 +260,13 @@ func (l *Log) Chain() uint64 { return l.Tail().Chain }
 // Flushed returns the position up to which the log is durable. It never advances after a failed
 // sync.
 func (l *Log) Flushed() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.flushed.Position
+}
+
+// FlushedTail returns the boundary at the position that Flushed returns.
+func (l *Log) FlushedTail() Boundary {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.flushed

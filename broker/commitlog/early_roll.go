@@ -85,7 +85,7 @@ func (l *Log) syncPreviousSegment() error {
 	l.mu.Lock()
 	last := len(l.segments) - 1
 	start := l.segments[last].index[0]
-	if l.flushed >= start.Position {
+	if l.flushed.Position >= start.Position {
 		l.mu.Unlock()
 		return nil
 	}

@@ -181,7 +181,7 @@ type positionSnapshot struct {
 func snapshotPositions(l *Log) positionSnapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return positionSnapshot{l.flushed, l.tail.Position, l.truncations}
+	return positionSnapshot{l.flushed.Position, l.tail.Position, l.truncations}
 }
 
 func TestConcurrentAppendFlushRead(t *testing.T) {

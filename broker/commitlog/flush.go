@@ -43,7 +43,7 @@ func (l *Log) syncSegment(seg *segment, tail Boundary) (Boundary, error) {
 		return tail, l.fail("write "+proofName, err)
 	}
 	l.mu.Lock()
-	l.flushed = tail.Position
+	l.flushed = tail
 	l.mu.Unlock()
 	return tail, nil
 }

@@ -224,7 +224,7 @@ func (l *Log) Reset(at Boundary, state io.WriterTo) error {
 		return l.fail(Anew+": create "+segmentName(at.Position), err)
 	}
 	l.mu.Lock()
-	l.segments, l.start, l.tail, l.recent, l.flushed = []*segment{seg}, at, at, append(l.recent[:0], at), at.Position
+	l.segments, l.start, l.tail, l.recent, l.flushed = []*segment{seg}, at, at, append(l.recent[:0], at), at
 	l.truncations++ // invalidate readers that have since started in an old segment
 	l.mu.Unlock()
 	l.opts.Logger.Warn("commit log: reset", "position", at.Position, "old_end", old.Position)

@@ -45,7 +45,7 @@ func (r *recoverer) repair() error {
 			l.segments = append(l.segments, seg)
 		}
 	}
-	l.flushed, l.recovery.Frames = l.tail.Position, l.tail.Ordinal
+	l.flushed, l.recovery.Frames = l.tail, l.tail.Ordinal
 	if r.start.isReset {
 		return l.clearResetFlag()
 	}

@@ -75,7 +75,7 @@ func (l *Log) Truncate(to int64) error {
 		return l.fail("sync "+seg.name, err)
 	}
 	l.mu.Lock()
-	l.flushed = to
+	l.flushed = at
 	l.mu.Unlock()
 	return nil
 }
@@ -95,7 +95,9 @@ func (l *Log) truncateInMemory(at Boundary) []*segment {
 	seg.index = seg.index[:countAtOrBefore(seg.index, at.Position)]
 	l.recent = l.recent[:countAtOrBefore(l.recent, at.Position)]
 	l.tail = at
-	l.flushed = min(l.flushed, at.Position)
+	if l.flushed.Position > at.Position {
+		l.flushed = at
+	}
 	l.truncations++
 	l.scrubEnd = min(l.scrubEnd, at.Position)
 	return removed

@@ -80,6 +80,8 @@ func (m *memDisk) boundary(n int) commitlog.Boundary {
 func (m *memDisk) End() int64     { return int64(len(m.frames)) * frameSize }
 func (m *memDisk) Flushed() int64 { return int64(m.flushed) * frameSize }
 
+func (m *memDisk) FlushedTail() commitlog.Boundary { return m.boundary(m.flushed) }
+
 func (m *memDisk) ChainAt(position int64) (uint64, error) {
 	if position < int64(m.logStart)*frameSize || position > m.End() || position%frameSize != 0 {
 		return 0, commitlog.ErrPosition

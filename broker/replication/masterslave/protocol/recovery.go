@@ -178,23 +178,26 @@ func (s *State) rebuildPeerPositions() {
 	positions := make([]Heard, 0, len(s.peerStatuses)) // published views share the old slice
 	for _, id := range s.ids {
 		if st, ok := s.peerStatuses[id]; ok {
-			positions = append(positions, Heard{Node: id, Epoch: st.Epoch, LastEpoch: st.LastEpoch, Flushed: st.Flushed})
+			positions = append(positions, Heard{
+				Node: id, Epoch: st.Epoch, LastEpoch: st.LastEpoch, Flushed: st.Flushed, FlushedEpoch: st.FlushedEpoch,
+			})
 		}
 	}
 	s.peerPositions = positions
 }
 
 // detectDiskRollback detects that this node's disk was replaced by an older, self-consistent copy:
-// a peer has seen this node report a flushed position beyond its current log end. A log can
-// legitimately be truncated until it has frames of the current epoch, so earlier reports are
-// ignored.
+// a peer has seen this node report flushed frames that its log now lacks. The copy may be longer
+// than the reported log, if it still has a divergent tail of an older epoch. A log can legitimately
+// be truncated until it has frames of the current epoch, so earlier reports are ignored.
 func (s *State) detectDiskRollback(peer Status) {
 	if !s.hasMeta || s.leader != nil || s.meta.Joining || s.failure != "" {
 		return
 	}
 	for _, pos := range peer.Heard {
 		applies := pos.Epoch > s.meta.Epoch || pos.Epoch == s.meta.Epoch && pos.LastEpoch == pos.Epoch
-		if pos.Node != s.cfg.Self.ID || !applies || pos.Flushed <= s.log.End() {
+		lacksFlushed := pos.Flushed > s.log.End() || pos.FlushedEpoch > int32(s.log.Tail().Epoch)
+		if pos.Node != s.cfg.Self.ID || !applies || !lacksFlushed {
 			continue
 		}
 		s.cfg.Logger.Error("another node reports that this disk is an older copy: rejoining the group as if the disk were empty",

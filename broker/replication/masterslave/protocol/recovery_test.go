@@ -64,6 +64,44 @@ func TestSafetyRolledBackDiskIsExcludedFromQuorum(t *testing.T) {
 	}
 }
 
+// The older copy still has a former leader's divergent tail, so it is longer than the log whose
+// messages the node has acknowledged since.
+func TestSafetyRolledBackDiskWithLongerTailIsExcludedFromQuorum(t *testing.T) {
+	sim := newStableGroup(t, Options{Copies: 2, Flush: FlushSync})
+	sim.produceAndReplicate(5)
+	for range 20 {
+		require.True(t, sim.send(0))
+	}
+	sim.flush(0)
+	sim.kill(0)
+	reliable := func() *operator { return &operator{sim: sim, reliable: true, requestsLeft: 1 << 30} }
+	_, err := Promote(context.Background(), PromoteRequest{Node: 2}, sim.members, reliable())
+	require.NoError(t, err)
+	older := *sim.nodes[0].disk
+	older.frames = slices.Clone(older.frames)
+	sim.start(0)
+	sim.runWithoutFaults(50)
+	for range 5 {
+		require.True(t, sim.send(1))
+	}
+	for range 50 { // node 3 does not fetch these messages
+		sim.flush(1)
+		sim.flush(0)
+		sim.sendFlushReport(0)
+		sim.stepReplication(0)
+	}
+	sim.deliverStatus(2, 0)
+	sim.kill(0)
+	sim.kill(1)
+	require.Greater(t, older.End(), sim.nodes[0].disk.End())
+	*sim.nodes[0].disk = older
+	sim.start(0)
+	sim.deliverStatus(0, 2)
+	_, err = Promote(context.Background(), PromoteRequest{}, sim.members, reliable())
+	require.ErrorIs(t, err, ErrUnsafe)
+	require.True(t, sim.nodes[0].status().Joining)
+}
+
 // A message is on two nodes. The leader fails permanently, and the other node loses its meta file,
 // so no promotion is safe. A forced promotion without a named candidate must not choose the third
 // node, whose shorter log would cause the last copy to be truncated.

@@ -51,6 +51,9 @@ type Status struct {
 	Holds       []Holding        `json:"holds,omitempty"` // partition offsets for the requested topics
 	Heard       []Heard          `json:"heard,omitempty"` // the last reported positions of the group's other nodes
 
+	// FlushedEpoch is the epoch of the last flushed frame, or 0 if it is unknown.
+	FlushedEpoch int32 `json:"flushed_epoch,omitempty"`
+
 	Options map[string]string `json:"options,omitempty"` // the effective options; see masterslave.Options.Values
 }
 
@@ -71,6 +74,8 @@ type Heard struct {
 	Epoch     int32 `json:"epoch"`
 	LastEpoch int32 `json:"last_epoch"`
 	Flushed   int64 `json:"flushed"`
+
+	FlushedEpoch int32 `json:"flushed_epoch,omitempty"` // see Status
 }
 
 // Holding contains a node's offsets for one topic partition.

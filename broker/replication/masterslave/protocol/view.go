@@ -1,6 +1,10 @@
 package protocol
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/assay-project/assay/broker/commitlog"
+)
 
 // LogView is the part of a View that is needed to serve consumers and followers. Positions are in
 // bytes.
@@ -84,14 +88,24 @@ func (v *View) Same(other *View) bool {
 
 // Status builds the node's status from a view and the log. The caller adds the broker-level fields.
 func (c *Config) Status(v *View) Status {
-	tail := c.Log.Tail()
+	tail, flushed := c.Log.Tail(), flushedTail(c.Log)
 	return Status{
 		Cluster: c.Cluster, Node: c.Self.ID, Group: c.Self.Group, Epoch: v.Epoch,
 		Leader: v.Leader, Role: v.Role, Joining: v.Joining, Unproven: v.Unproven,
 		Serving: v.Readable, Ready: v.Ready, Failed: v.Failed,
 		Refused: v.Refused, LastEpoch: int32(tail.Epoch), End: tail.Position,
-		Chain: tail.Chain, Flushed: c.Log.Flushed(), Committed: v.Committed, Copies: c.Copies, Members: c.IDs,
+		Chain: tail.Chain, Flushed: flushed.Position, FlushedEpoch: int32(flushed.Epoch),
+		Committed: v.Committed, Copies: c.Copies, Members: c.IDs,
 		Groups: c.Groups, Incarnation: c.Incarnation, Followers: v.Followers, Heard: v.Heard,
 		Refusing: v.OutOfStep && c.OnTimeout == Refuse, Degraded: v.OutOfStep && c.OnTimeout == Degrade,
 	}
+}
+
+// flushedTail returns the end of a log's durable prefix. Only its position is known for a Log
+// without a FlushedTail method.
+func flushedTail(log Log) commitlog.Boundary {
+	if l, ok := log.(interface{ FlushedTail() commitlog.Boundary }); ok {
+		return l.FlushedTail()
+	}
+	return commitlog.Boundary{Position: log.Flushed()}
 }
