@@ -47,7 +47,7 @@ func tuneMemoryForHistory(path string) (restore func()) {
 // ballast makes garbage collections rare while the heap is small; they would otherwise take a fifth
 // of the time to check a short run. It is never touched, so it uses only address space.
 func newGCBallast(args []string) []byte {
-	if len(args) == 0 || !slices.Contains([]string{"run", "check", "compare", "shrink", "matrix", "fixed", "replay"}, args[0]) {
+	if len(args) == 0 || !slices.Contains([]string{"run", "check", "compare", "shrink", "matrix", "fixed", "replay", "hunt"}, args[0]) {
 		return nil
 	}
 	if slices.Contains(args, "--canary") || slices.Contains(args, "--canary=true") { // see reduceHeapGrowth

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/internal/replay"
+	"github.com/assay-project/assay/experiment/internal/scratch"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/histories"
@@ -238,17 +239,25 @@ func (p *resolvedSpec) finishRun(ctx context.Context, run *histories.Run, m *har
 		return res, nil
 	}
 	m.Recording.Stopped, m.Plan = out.Stopped, trimUnstartedEpisodes(m.Plan, res.run.Events)
-	if err := res.save(run, m); err != nil {
+	save := res.save
+	if scratch.Is(ctx) {
+		save = saveManifest
+	}
+	if err := save(run, m); err != nil {
 		s.Fail(err)
 		return res, errors.Join(runErr, err)
 	}
 	return res, runErr
 }
 
+func saveManifest(run *histories.Run, m *harness.Manifest) error {
+	return run.WriteJSON(histories.ManifestFile, m)
+}
+
 // save adds the hash of the recorded files to the manifest, and writes the verdict and the report.
 func (r *Result) save(run *histories.Run, m *harness.Manifest) (err error) {
 	if m.Recording.SHA256, err = replay.Hash(run); err == nil {
-		err = run.WriteJSON(histories.ManifestFile, m)
+		err = saveManifest(run, m)
 	}
 	return errors.Join(err, r.writeVerdictAndReport(run))
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/internal/scratch"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/markup"
 	"github.com/assay-project/assay/internal/memory"
@@ -214,7 +215,7 @@ func (h *hunter) runExperiment(ctx context.Context, kind string, spec experiment
 	limit := hangTimeout + 4*spec.Time
 	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	res, err := h.catalog.Run(timeoutCtx, spec, hooks)
+	res, err := h.catalog.Run(scratch.With(timeoutCtx), spec, hooks)
 	if res == nil {
 		res = &experiment.Result{}
 		res.Summary.Seed = spec.Seed

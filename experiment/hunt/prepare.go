@@ -175,8 +175,7 @@ func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error)
 	virtual, listSpec := h.catalog.IsVirtual(s.Env), s
 	listSpec.Time = h.catalog.Default().Time // episodes run to their end, and a control is brief
 	listSpec.Pinned = slices.DeleteFunc(slices.Clone(s.Pinned), func(name string) bool { return name == "time" })
-	isTimeStated := slices.Contains(s.Pinned, "time") || s.Time != h.catalog.Default().Time
-	if !virtual && !isTimeStated { // leave time to rerun a failure
+	if !virtual && !h.isTimeStated() { // leave time to rerun a failure
 		s.Time = min(s.Time, max(20*time.Second, (h.Budget/20).Truncate(time.Second)))
 	}
 	s.Nemesis = []string{nemesis.Swarm}

@@ -199,6 +199,7 @@ type Record struct {
 	Group    string   `json:"group,omitempty"`  // the first of Groups
 	Groups   []string `json:"groups,omitempty"` // unaccepted ones first
 	WallMS   int64    `json:"wall_ms"`
+	LoadMS   int64    `json:"load_ms"` // the requested duration of the load
 	Nemesis  []string `json:"nemesis"` // swarm, or its variants in a run of the list
 }
 

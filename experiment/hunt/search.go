@@ -76,6 +76,9 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 	}
 	spec := c.spec
 	spec.Seed, spec.Reached = h.nextSeed(), r.reachedCombinations(c.Mode)
+	if h.isShortRun(spec.Seed) {
+		spec = asShortRun(spec)
+	}
 	h.startedRuns++
 	return c, h.varyDurability(c, spec)
 }
@@ -152,7 +155,7 @@ func wasCanceled(ctx context.Context, s *judge.Summary) bool {
 func (h *hunter) appendRecord(run *completedRun, groups []string) error {
 	s := &run.Summary
 	record := Record{Mode: run.config.Mode, Workload: run.config.Workload, Groups: groups, WallMS: run.duration.Milliseconds()}
-	record.Nemesis = run.spec.Nemesis
+	record.Nemesis, record.LoadMS = run.spec.Nemesis, run.spec.Time.Milliseconds()
 	if len(groups) > 0 {
 		record.Group = groups[0]
 	}

@@ -3,6 +3,7 @@ package hunt
 import (
 	"maps"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/cluster/sim"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -43,4 +45,40 @@ func TestSimulatedFailureIsShrunkAndRecurs(t *testing.T) {
 	require.NotNil(t, g.Original, g.NotShrunk)
 	require.Equal(t, totalReruns, g.Reproducer.Recurred, r.Text())
 	require.Contains(t, readFile(t, o.Out, g.Report), "--nemesis swarm")
+}
+
+func TestSimulatedSearchMixesShortAndFullRuns(t *testing.T) {
+	countShort := func(edit func(*Options)) (short int) {
+		o := Options{Spec: experiment.Standard().Default(), Budget: time.Hour, Seeds: 40, Out: t.TempDir()}
+		edit(&o)
+		h := &hunter{Options: o, catalog: experiment.Standard(), listDeadline: time.Now().Add(time.Hour)}
+		require.NoError(t, h.prepare(t.Context()))
+		for c, spec := h.nextSearchRun(); c != nil; c, spec = h.nextSearchRun() {
+			if spec.Time == shortRunTime && spec.Rate == shortRunRate {
+				short++
+			}
+		}
+		return short
+	}
+	require.Equal(t, 34, countShort(func(*Options) {}))
+	require.Zero(t, countShort(func(o *Options) { o.Spec.Rate = 50 }))
+	require.Zero(t, countShort(func(o *Options) { o.Spec.Pinned = []string{"time"} }))
+}
+
+// A run in the work directory has no report, because most are deleted. A kept one has all files.
+func TestOnlyKeptRunsGetAReport(t *testing.T) {
+	o := testOptions(t)
+	o.Spec.Env, o.Spec.Time, o.Workloads, o.Seeds = experiment.EnvSim, 6*time.Second, []string{"log"}, 1
+	h := &hunter{Options: o, catalog: neverFlushingCatalog(), listDeadline: time.Now().Add(time.Hour), scheduler: newScheduler(1)}
+	require.NoError(t, h.prepare(t.Context()))
+	_, spec := h.nextSearchRun()
+	run := h.runExperiment(t.Context(), kindSearch, spec, h.Hooks)
+	require.Equal(t, judge.ExitInvalid, run.Summary.Exit)
+	_, err := h.keepRun(run, "kept")
+	require.NoError(t, err)
+	for _, name := range []string{histories.ReportFile, histories.VerdictFile} {
+		require.NoFileExists(t, filepath.Join(run.Summary.Run, name))
+		require.FileExists(t, h.path("kept", name))
+	}
+	require.Contains(t, readFile(t, h.path("kept", histories.ManifestFile)), `"sha256"`)
 }

@@ -25,7 +25,7 @@ func (h *hunter) keepWithin(limit int64, run *completedRun, name string) (string
 	if _, err := h.keepRun(run, name); err != nil {
 		return "", err
 	}
-	size, err := directorySize(h.path(name)) // a shrink attempt has no report until it is kept
+	size, err := directorySize(h.path(name)) // a run has no report until it is kept
 	if err != nil {
 		return "", err
 	}
