@@ -82,6 +82,8 @@ func describeRoleEvent(e *histories.NodeEvent) string {
 			return fmt.Sprintf("withdrew its ISR proposal in epoch %d", e.Epoch)
 		}
 		return fmt.Sprintf("proposed the ISR %s in epoch %d", describeVoters(e), e.Epoch)
+	case histories.NodeEmptied:
+		return fmt.Sprintf("has an empty log that continues at offset %d", e.Offset)
 	case histories.NodeEligible:
 		return "learned that the eligible leader replicas are " + describeVoters(e)
 	}

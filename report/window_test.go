@@ -229,7 +229,7 @@ func TestSimulatedLogsAndEventsShareTheRunsClock(t *testing.T) {
 }
 
 func TestEveryNodeEventHasWords(t *testing.T) {
-	for kind := histories.NodeOpened; kind <= histories.NodeShows; kind++ {
+	for kind := histories.NodeOpened; kind.String() != ""; kind++ {
 		require.Contains(t, describeEvent(&histories.NodeEvent{Kind: kind}), " ", kind)
 	}
 }

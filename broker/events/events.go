@@ -85,6 +85,9 @@ const (
 	// Shows means that, in Epoch, the node began to expose End to consumers as its high watermark.
 	// Leading gives its role. The event is not repeated while End only increases.
 	Shows
+	// Emptied means that, after a start or a reset, the partition's log has no batch and continues
+	// at Offset.
+	Emptied
 )
 
 // Event is one entry in a node's trace. Its Kind determines which fields are used. If each

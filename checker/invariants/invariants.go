@@ -94,7 +94,7 @@ func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Resu
 type pass struct {
 	state      *state
 	rules      tally
-	byKind     [histories.NodeShows + 1][]boundCheck
+	byKind     checksByKind
 	promotions []histories.Noted // those that are still to be checked
 	reads      readQueue
 }
@@ -182,3 +182,6 @@ func (p *pass) checkReads(before int64) {
 		}
 	}
 }
+
+// checksByKind has the checks for each value of histories.NodeEventKind.
+type checksByKind [1 << 8][]boundCheck

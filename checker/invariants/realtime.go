@@ -42,7 +42,7 @@ func stateless(check eventCheck) func() eventCheck { return func() eventCheck { 
 // checkRealTime applies the real-time checks to the events of one log, or of all groups' shared
 // logs. It fails only if the context ends.
 func checkRealTime(ctx context.Context, facts *runFacts, events replay.Events, rules tally) error {
-	var byKind [histories.NodeShows + 1][]boundCheck
+	var byKind checksByKind
 	for _, r := range rules {
 		if r.realTime == nil {
 			continue

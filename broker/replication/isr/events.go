@@ -36,6 +36,13 @@ func (r *replica) emitOpened() {
 	}
 }
 
+// maybeEmitEmptied reports the offset at which a log without batches continues.
+func (r *replica) maybeEmitEmptied() {
+	if end := r.index.LogEnd(); end > 0 && r.index.Logged() == end {
+		r.emit(events.Event{Kind: events.Emptied, Batch: events.Batch{Offset: end}})
+	}
+}
+
 // emitAssigned reports the leader, ISR and ELR that the controller assigned. The caller holds mu.
 func (r *replica) emitAssigned() {
 	r.emit(events.Event{

@@ -252,6 +252,7 @@ func (r *replica) resetLog(snapshot logStartSnapshot) error {
 	r.mu.Lock()
 	r.setHighWatermark(snapshot.Offset)
 	r.endsBeforeStart = false
+	r.maybeEmitEmptied()
 	r.mu.Unlock()
 	r.b.checkpointOffsets()
 	return r.b.Err()

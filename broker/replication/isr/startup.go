@@ -177,6 +177,7 @@ func (b *Broker) recoverReplica(k partitionKey, names []string, checkpoint *offs
 		}
 		r.setLogStartOffset(min(start, r.index.LogEnd()))
 	}
+	r.maybeEmitEmptied()
 	// The stored high watermark may exceed the log end offset if a power loss dropped the unflushed
 	// tail.
 	r.setHighWatermark(min(max(checkpoint.Committed[k.filePrefix()], r.index.Logged()), r.index.LogEnd()))

@@ -16,6 +16,7 @@ type batch struct {
 	prev  *batch
 	jump  *batch // an earlier batch, chosen so that a search takes logarithmic time
 	depth int
+	isGap bool // it has no records; see gap.go
 
 	values []int64      // by offset; nil or histories.Unset where they are unknown
 	marker string       // histories.CommitTxn or AbortTxn; empty if it is none, or unknown
@@ -85,7 +86,7 @@ func (x *batch) below(offset int64) *batch {
 
 // at returns the batch of the log that contains an offset, or nil.
 func (x *batch) at(offset int64) *batch {
-	if y := x.below(offset + 1); y != nil && y.Last >= offset {
+	if y := x.below(offset + 1); y != nil && y.Last >= offset && !y.isGap {
 		return y
 	}
 	return nil

@@ -143,6 +143,30 @@ func TestEachLogHasItsOwnTransactionOutcomes(t *testing.T) {
 	}.run(t, nodelogs.Cleanup{Compaction: true}, begin)
 }
 
+// n2 has lost the end of its log, including the marker of a transaction that it began to store.
+func TestLogThatEndsBeforeItsStartOffset(t *testing.T) {
+	poll := func(continuesAt, end int64, msgs ...histories.Message) func(*cluster) {
+		return func(c *cluster) {
+			if continuesAt > 0 {
+				c.ContinueAt("n2", continuesAt)
+			}
+			c.Poll(2, 0, end-int64(len(msgs))).On("n2").Stable(end).Next(end).OK(end, msgs...)
+		}
+	}
+	cases{
+		"at the start offset":      {poll(3, 3), ""},
+		"without the event":        {poll(0, 3), "its log ended at 1"},
+		"beyond the start offset":  {poll(2, 3), "its log ended at 2"},
+		"an offset that never was": {poll(4, 4), "its log ended at 1"},
+		"a deleted message":        {poll(3, 3, histtest.Msgs(2, 11)...), "where its log had nothing"},
+	}.run(t, nodelogs.Cleanup{Retention: true}, func(c *cluster) {
+		c.Append("n1", nodelogstest.Messages, contents{Values: []int64{10}, Transactional: true})
+		c.Replicate("n1", "n2")
+		c.Append("n1", nodelogstest.Messages, contents{Marker: histories.CommitTxn})
+		c.Produce("n1", 11)
+	})
+}
+
 func offsetRecord(kind string, offset int64) record {
 	partition := histories.StoredPartition{Topic: nodelogstest.Messages}
 	return record{Kind: kind, Key: "0", Offsets: []histories.StoredOffset{{StoredPartition: partition, Offset: offset}}}

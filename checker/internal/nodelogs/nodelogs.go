@@ -85,6 +85,8 @@ type builder struct {
 	found         map[uint64]string         // by chain hash: the contents of the batches that restarts found
 	firstPart     map[uint64]map[int32]bool // by topic ID: the history's number of its first partition
 	transactional map[int64]bool            // by producer ID
+	maxEndOffset  map[replay.LogID]int64
+	gaps          map[gapKey]*batch
 }
 
 func build(run *recorded.Run) *Logs {
@@ -96,7 +98,7 @@ func build(run *recorded.Run) *Logs {
 			byProducer: make(map[int64][]*batch), byTxnID: make(map[string][]*batch),
 		},
 		batches: make(map[*replay.Entry]*batch), found: make(map[uint64]string), firstPart: make(map[uint64]map[int32]bool),
-		transactional: transactionalProducers(run),
+		transactional: transactionalProducers(run), maxEndOffset: make(map[replay.LogID]int64), gaps: make(map[gapKey]*batch),
 	}
 	state := replay.New(replay.Contents)
 	for _, e := range run.NodeLog().All() {
@@ -113,6 +115,7 @@ func build(run *recorded.Run) *Logs {
 		if r := state.Apply(e); r != nil && r.Complete {
 			b.trackReplica(r, e)
 			b.trackTips(r, e)
+			b.trackGap(e)
 		}
 	}
 	if ranToEnd := run.LoadOver != histories.Never && !run.Events.Interrupted(); ranToEnd {
@@ -182,6 +185,7 @@ func (b *builder) trackTips(r *replay.Replica, e *histories.NodeEvent) {
 func (b *builder) addBatch(entry *replay.Entry, prev *batch, text string) {
 	x := newBatch(entry, prev)
 	b.batches[entry], b.lastWrite[x.Topic] = x, x.Time
+	b.maxEndOffset[x.Partition()] = max(b.maxEndOffset[x.Partition()], x.endOffset())
 	contents := histories.BatchContents{Transactional: text == "" && b.transactional[x.Producer]}
 	if text != "" {
 		var err error

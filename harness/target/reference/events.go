@@ -31,6 +31,7 @@ var eventKinds = [math.MaxUint8 + 1]histories.NodeEventKind{
 	events.Asked:        histories.NodeAsked,
 	events.OutOfStep:    histories.NodeOutOfStep,
 	events.InStep:       histories.NodeInStep,
+	events.Emptied:      histories.NodeEmptied,
 	events.Eligible:     histories.NodeEligible,
 	events.Sound:        histories.NodeSound,
 	events.Counted:      histories.NodeCounted,

@@ -128,6 +128,11 @@ func (c *Cluster) Lead(node string) {
 	c.emit(node, histories.NodeEvent{Kind: histories.NodeCommitted, End: int64(len(c.logs[node]))})
 }
 
+// ContinueAt has a node claim that its log of messages is empty, and continues at an offset.
+func (c *Cluster) ContinueAt(node string, offset int64) {
+	c.emit(node, histories.NodeEvent{Kind: histories.NodeEmptied, Topic: Messages, Offset: offset})
+}
+
 // Run ends the workload, and returns the history with its events.
 func (c *Cluster) Run() *recorded.Run {
 	c.Recovered("")
