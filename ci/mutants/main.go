@@ -25,6 +25,7 @@ type tool struct {
 	allMutants     []*mutant // includes the unselected mutants
 	standardSet    seedSet
 	jobs           int           // number of mutants that are evaluated in parallel
+	start          uint          // position of the first mutant to evaluate, modulo their number
 	timeLimit      time.Duration // 0 means no limit
 	keepDir        string        // directory for binaries and runs; if empty, they are removed
 	out            string        // if set, the results are written to out.json and out.md
@@ -58,6 +59,7 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) error {
 	seeds := fl.Int("seeds", standardSeedCount, "number of seeds in the standard set")
 	fl.IntVar(&t.jobs, "jobs", 2, "number of mutants that run in parallel")
 	fl.DurationVar(&t.timeLimit, "within", 0, "stop after this time, and report the unfinished mutants as skipped")
+	fl.UintVar(&t.start, "start", 0, "begin after this many mutants and wrap around, so that interrupted runs skip different ones")
 	fl.StringVar(&t.keepDir, "keep", "", "keep the binaries and the runs in this folder, and continue from the runs that it has")
 	fl.StringVar(&t.out, "out", "", "write the results to this name with .json and .md")
 	fl.StringVar(&sel.shard, "shard", "", "`i/n`: run only shard i of n, counting from 1")

@@ -62,8 +62,7 @@ func (t *tool) evaluateAll(ctx context.Context, all []*mutant, stdout io.Writer)
 		results = append(results, r)
 		_ = t.save(t.scoreOf(all, results, time.Since(start))) // the final save reports a lasting error
 	}
-	// Checker mutants come first, because they reveal a disabled checker fastest.
-	pool.Collect(ctx, series.Of(slices.Concat(checkerMutants(all), brokerMutants(all))))
+	pool.Collect(ctx, series.Of(evaluationOrder(all, t.start)))
 
 	s := t.scoreOf(all, results, time.Since(start))
 	fmt.Fprintln(stdout)
@@ -76,6 +75,14 @@ func (t *tool) evaluateAll(ctx context.Context, all []*mutant, stdout io.Writer)
 		err = errors.Join(err, writeSeeds(t.patchDir(), t.allMutants, results))
 	}
 	return err
+}
+
+// evaluationOrder puts the checker mutants first, because they reveal a disabled checker fastest. It
+// then moves the first start mutants to the end.
+func evaluationOrder(all []*mutant, start uint) []*mutant {
+	all = slices.Concat(checkerMutants(all), brokerMutants(all))
+	start %= uint(max(1, len(all)))
+	return slices.Concat(all[start:], all[:start])
 }
 
 // scoreOf returns the score of the selected mutants, of which some may have no result.
