@@ -7,5 +7,6 @@
 // atomically. An interrupted run can therefore be resumed, shards need no coordination, and the
 // same code summarizes complete, resumed and merged runs.
 //
-// verdict.go decides the exit code. Package memory tells new failures from earlier ones.
+// schedule.go divides the time, and verdict.go decides the exit code. Package memory tells new
+// failures from earlier ones.
 package main

@@ -58,7 +58,7 @@ func swarmItems(p *plan, done results) iter.Seq[workItem] {
 	if groups := done.investigatedGroups(); len(groups) > 0 { // they still fail the nightly run, but are shrunk only once
 		flags = append(flags, "--accept", strings.Join(groups, ","))
 	}
-	order := p.shuffledIndexes(len(all))
+	order := p.random().Perm(len(all))
 	return func(yield func(workItem) bool) {
 		for i := 0; p.Seeds == 0 || i*size < p.Seeds; i++ {
 			round, m, seeds := i/len(all), all[order[i%len(all)]], size

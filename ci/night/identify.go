@@ -72,7 +72,7 @@ func (r results) observations(commit string) (all []memory.Observation) {
 // completeObservation adds the failures and reruns that have only a command.
 func (r *result) completeObservation(commit string) memory.Observation {
 	seen := r.Observation
-	seen.ID, seen.Sightings = r.Item.ID, slices.Clone(seen.Sightings)
+	seen.ID, seen.Sightings = r.Item.historyID(), slices.Clone(seen.Sightings)
 	seen.Inconclusive = !r.has(series.Pass, series.Permitted, series.Fail)
 	if r.Item.Stage == stageSystems {
 		return seen

@@ -220,6 +220,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 func (o *options) newPlan(ctx context.Context) *plan {
 	p := o.plan
 	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
+	p.Schedule = scheduleFor(p.Budget, p.Shards)
 	history, warning := memory.Load(o.historyFile)
 	p.History, p.HistoryWarning = *history, warning
 	if reason := dockerProblem(ctx, time.Minute); reason != "" {

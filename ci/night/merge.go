@@ -84,6 +84,8 @@ func mergePlans(dirs []string) (merged *plan, err error) {
 			return nil, fmt.Errorf("%s and %s are from different runs: shards need the same --seed, --budget and shard count", dir, dirs[0])
 		case !slices.Equal(p.Systems, merged.Systems):
 			return nil, fmt.Errorf("%s and %s are from different runs: shards need the same --systems", dir, dirs[0])
+		case p.Schedule != merged.Schedule:
+			return nil, fmt.Errorf("%s and %s divide their work differently: merge shards of one version of ci/nightly", dir, dirs[0])
 		case p.Commit != merged.Commit:
 			return nil, fmt.Errorf("%s tested commit %s, and %s tested %s: merge shards of one commit",
 				dir, p.Commit, dirs[0], merged.Commit)

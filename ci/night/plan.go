@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
@@ -36,7 +35,8 @@ type plan struct {
 	Finished      bool              `json:"ended"`             // false if the run was interrupted
 	ShardProblems []string          `json:"missing,omitempty"` // missing, interrupted or inconsistent shards of a merged run
 
-	HistoryWarning string `json:"past_warning,omitempty"` // why History could not be read
+	Schedule       schedule `json:"schedule,omitempty"`
+	HistoryWarning string   `json:"past_warning,omitempty"` // why History could not be read
 
 	Systems []string `json:"systems,omitempty"` // real systems to hunt on
 	Accept  []string `json:"accept,omitempty"`  // IDs of their failures to tolerate, besides the known bugs
@@ -52,6 +52,8 @@ type workItem struct {
 	Misses  int           `json:"misses,omitempty"`   // see outcome.Misses
 	Limit   time.Duration `json:"limit_ns,omitempty"` // when to interrupt the command; 0: never
 	Stopped bool          `json:"stopped,omitempty"`  // the nightly run interrupted the command
+
+	OpensStage bool `json:"opens_stage,omitempty"` // no other item of its stage ran before it
 }
 
 func (it *workItem) isMatrix() bool { return len(it.Args) > 0 && it.Args[0] == "matrix" }
@@ -99,24 +101,23 @@ const (
 // stage is one kind of work. Stages run in sequence, and unused time carries over to the next
 // stage.
 type stage struct {
-	name          string
-	title         string        // shown in the summary
-	deadlineShare float64       // fraction of the budget at which the stage ends, counted from the start of the run
-	minTime       time.Duration // no item starts with less time left
-	timeout       time.Duration // time allowed per item, in addition to its own --budget
-	items         func(*plan, results) iter.Seq[workItem]
+	name    string
+	title   string        // shown in the summary
+	minTime time.Duration // no item starts with less time left
+	timeout time.Duration // time allowed per item, in addition to its own --budget
+	items   func(*plan, results) iter.Seq[workItem]
 }
 
 func stages() []stage {
 	return []stage{
-		{stageSystems, "real systems", 1, 0, 5 * time.Minute, systemItems},
-		{stageKnown, "reruns of earlier failures", rerunShare, 0, 15 * time.Minute, knownFailureItems},
-		{stageSim, "matrix in sim", 0.30, 5 * time.Second, time.Hour, matrixItems(stageSim)},
-		{stageDocker, "matrix in docker", 0.45, time.Minute, 30 * time.Minute, matrixItems(stageDocker)},
-		{stageLinux, "matrix in linux", 0.55, time.Minute, 30 * time.Minute, matrixItems(stageLinux)},
-		{stageMutants, "mutants", 0.75, 2 * time.Minute, 2 * time.Hour, mutantItems},
-		{stageNew, "reruns of new failures", 1, 0, 15 * time.Minute, newFailureItems},
-		{stageSwarm, "swarm", 1, minHuntBudget, 5 * time.Minute, swarmItems},
+		{stageSystems, "real systems", 0, 5 * time.Minute, systemItems},
+		{stageKnown, "reruns of earlier failures", 0, 15 * time.Minute, knownFailureItems},
+		{stageSim, "matrix in sim", 5 * time.Second, time.Hour, matrixItems(stageSim)},
+		{stageDocker, "matrix in docker", time.Minute, 30 * time.Minute, matrixItems(stageDocker)},
+		{stageLinux, "matrix in linux", time.Minute, 30 * time.Minute, matrixItems(stageLinux)},
+		{stageMutants, "mutants", 2 * time.Minute, 2 * time.Hour, mutantItems},
+		{stageNew, "reruns of new failures", 0, 15 * time.Minute, newFailureItems},
+		{stageSwarm, "swarm", minHuntBudget, 5 * time.Minute, swarmItems},
 	}
 }
 
@@ -133,11 +134,12 @@ func (p *plan) nextItem(done results) (workItem, bool) {
 	reserved := done.elapsed(stageSystems) // the deadlines are fractions of the remaining budget
 	used, budget := done.elapsed("")-reserved, p.Budget-reserved
 	for _, s := range stages() {
-		left := time.Duration(s.deadlineShare*float64(budget)) - used
+		left := time.Duration(p.Schedule.deadline(s.name)*float64(budget)) - used
 		if left < done.minTimeForItem(&s) {
 			continue
 		}
-		if done.count(s.name) == 0 {
+		opensStage := done.count(s.name) == 0
+		if opensStage {
 			left = max(left, minFirstItemTime)
 		}
 		for it := range s.items(p, done) {
@@ -145,7 +147,7 @@ func (p *plan) nextItem(done results) (workItem, bool) {
 				continue
 			}
 			if it.isMatrix() || it.Stage == stageMutants { // they have no budget of their own
-				it.Limit = left
+				it.Limit, it.OpensStage = left, opensStage
 			}
 			return it, true
 		}
@@ -162,13 +164,6 @@ func (p *plan) unavailableReason(it *workItem) string {
 // which a stage's work is divided between shards, usually one work item.
 func (p *plan) ownsPart(i int) bool { return series.Shard{Index: p.Shard, Count: p.Shards}.Owns(i) }
 
-// shuffledIndexes returns a permutation of 0 to n-1 derived from the seed, so that short nightly
-// runs cover different parts each time.
-func (p *plan) shuffledIndexes(n int) []int { return rand.New(rand.NewPCG(p.Seed, 0)).Perm(n) }
-
-// matrixParts is the number of items per matrix stage. An interruption loses only one of them.
-const matrixParts = 16
-
 // matrixSeeds is the number of seeds for which a matrix row must find no unexpected anomaly, given
 // the full budget.
 const matrixSeeds = 200
@@ -180,20 +175,15 @@ func matrixItems(env string) func(*plan, results) iter.Seq[workItem] {
 		if env == stageSim { // the other environments run in real time
 			seeds = max(1, min(matrixSeeds, int(matrixSeeds*p.Budget/fullBudget)))
 		}
-		return func(yield func(workItem) bool) {
-			for _, it := range done.rowsToRepeat(env) {
-				if !yield(it) {
-					return
-				}
-			}
-			for _, i := range p.shuffledIndexes(matrixParts) {
-				args := []string{"matrix", "--env", env, "--shard", fmt.Sprintf("%d/%d", i+1, matrixParts),
-					"--seeds", strconv.Itoa(seeds), "--seed", strconv.FormatUint(p.Seed, 10)}
-				if p.ownsPart(i) && !yield(workItem{ID: fmt.Sprintf("matrix-%s-%02d", env, i+1), Stage: env, Args: args}) {
-					return
-				}
-			}
+		n, format := p.Schedule.parts(env)
+		parts := make([]workItem, n)
+		for i := range parts {
+			parts[i] = workItem{ID: fmt.Sprintf("matrix-%s-"+format, env, i+1), Stage: env, Args: []string{
+				"matrix", "--env", env, "--shard", fmt.Sprintf("%d/%d", i+1, n),
+				"--seeds", strconv.Itoa(seeds), "--seed", strconv.FormatUint(p.Seed, 10),
+			}}
 		}
+		return slices.Values(slices.Concat(done.rowsToRepeat(env), p.inTurn(parts)))
 	}
 }
 
@@ -228,21 +218,20 @@ func (r results) rowsToRepeat(env string) (all []workItem) {
 	return all
 }
 
-// mutantParts is the number of items in the mutants stage.
-const mutantParts = 8
-
+// mutantItems yields the parts of the mutation test. Each begins with a random one of its mutants,
+// because the deadline may interrupt it.
 func mutantItems(p *plan, _ results) iter.Seq[workItem] {
-	return func(yield func(workItem) bool) {
-		for _, i := range p.shuffledIndexes(mutantParts) {
-			if p.ownsPart(i) && !yield(workItem{
-				ID:    fmt.Sprintf("mutants-%d", i+1),
-				Stage: stageMutants,
-				Args:  []string{"-shard", fmt.Sprintf("%d/%d", i+1, mutantParts), "-within", "1h"},
-			}) {
-				return
-			}
+	n, format := p.Schedule.parts(stageMutants)
+	start := fmt.Sprint(p.random().Uint32())
+	parts := make([]workItem, n)
+	for i := range parts {
+		parts[i] = workItem{
+			ID:    fmt.Sprintf("mutants-"+format, i+1),
+			Stage: stageMutants,
+			Args:  []string{"-shard", fmt.Sprintf("%d/%d", i+1, n), "-within", "1h", "-start", start},
 		}
 	}
+	return slices.Values(p.inTurn(parts))
 }
 
 const outOfTime = "out of time"

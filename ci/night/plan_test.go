@@ -27,8 +27,8 @@ func simulate(p *plan, durations map[string]time.Duration) results {
 		if budget, err := time.ParseDuration(it.flagValue("--budget")); err == nil {
 			elapsed = min(elapsed, budget)
 		}
-		if it.Limit > 0 {
-			elapsed = min(elapsed, it.Limit)
+		if it.Limit > 0 && elapsed > it.Limit {
+			elapsed, it.Stopped = it.Limit, true
 		}
 		done[it.ID] = result{Item: it, Seconds: elapsed.Seconds(), Outcomes: []outcome{{ID: it.ID + ".1", Kind: series.Pass, Mode: it.mode()}}}
 	}
@@ -45,7 +45,7 @@ func twoCoreDurations(p *plan) map[string]time.Duration {
 
 func TestFullBudgetSkipsNothing(t *testing.T) {
 	trials.Integration(t, "long sweep")
-	p := &plan{Budget: fullBudget, Shard: 1, Shards: 1, Seed: 20260301000000}
+	p := &plan{Budget: fullBudget, Schedule: scheduleFor(fullBudget, 1), Shard: 1, Shards: 1, Seed: 20260301000000}
 	done := simulate(p, twoCoreDurations(p))
 	require.Empty(t, p.skippedWork(done))
 	require.Equal(t, matrixParts, done.count(stageSim))

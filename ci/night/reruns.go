@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	rerunShare        = 0.1 // of the budget, for earlier failures; new ones get the same again
-	maxNewReruns      = 4   // new failures that a shard reruns
+	maxNewReruns      = 4 // new failures that a shard reruns
 	minSimulatedRerun = 20 * time.Second
 	minRealTimeRerun  = 2 * time.Minute
 )
@@ -54,7 +53,8 @@ func newFailureItems(p *plan, done results) iter.Seq[workItem] {
 	return slices.Values(all)
 }
 
-// rerunItem returns one of n items that share the time for reruns.
+// rerunItem returns one of n items that share the time for reruns. New failures get as much time
+// as earlier ones.
 func (p *plan) rerunItem(stage string, f *memory.Problem, n int) workItem {
 	it := workItem{ID: stage + "-" + f.ID, Stage: stage, Args: f.Command, Problem: f.ID}
 	if f.Plan == nil {
@@ -64,7 +64,7 @@ func (p *plan) rerunItem(stage string, f *memory.Problem, n int) workItem {
 	if f.Plan.Env == stageDocker || f.Plan.Env == stageLinux {
 		env, budget = f.Plan.Env, minRealTimeRerun
 	}
-	budget = max(budget, time.Duration(rerunShare*float64(p.Budget))/time.Duration(n))
+	budget = max(budget, time.Duration(p.Schedule.deadline(stageKnown)*float64(p.Budget))/time.Duration(n))
 	it.Args = []string{
 		"hunt", "--any-settings", "--reruns-only", "--env", env, "--mode", f.Plan.Mode,
 		"--seed", strconv.FormatUint(p.Seed, 10), "--budget", budget.Truncate(time.Second).String(),
