@@ -27,6 +27,15 @@ const (
 	maxHuntBudget = 10 * time.Minute
 )
 
+// A hunt runs the list of decisive episodes only without --seeds. Random runs fill the rest of its
+// budget, so it gets a range of seeds that no other hunt reaches.
+const (
+	minListBudget    = time.Minute
+	maxListBudget    = 2 * time.Minute
+	firstListSeed    = 500_000 // relative to the plan's seed
+	seedsPerListHunt = 5_000
+)
+
 // huntMode is a configuration of the reference broker to hunt in.
 type huntMode struct{ name, flags string }
 
@@ -48,15 +57,19 @@ func (it *workItem) isHunt() bool { return len(it.Args) > 0 && it.Args[0] == "hu
 // swarmItems yields rounds of hunts. Each round runs the next batch of seeds in every mode. The
 // first round divides the remaining time between the modes, so that even a short nightly run
 // searches them all.
+//
+// Each shard's first round runs the decisive episodes, unless time is too short for them or the plan
+// has an exact number of seeds.
 func swarmItems(p *plan, done results) iter.Seq[workItem] {
 	all, size := huntModes(), seedsPerHunt
 	if p.Seeds > 0 {
 		size = min(seedsPerHunt, (p.Seeds+len(all)-1)/len(all))
 	}
 	share := (p.Budget - done.elapsed("")) / time.Duration(max(1, len(all)-done.count(stageSwarm)))
-	flags := []string{"--budget", min(maxHuntBudget, max(minHuntBudget, share)).Truncate(time.Second).String()}
+	mayRunList := p.Seeds == 0 && share >= minListBudget
+	var accept []string
 	if groups := done.investigatedGroups(); len(groups) > 0 { // they still fail the nightly run, but are shrunk only once
-		flags = append(flags, "--accept", strings.Join(groups, ","))
+		accept = []string{"--accept", strings.Join(groups, ",")}
 	}
 	order := p.random().Perm(len(all))
 	return func(yield func(workItem) bool) {
@@ -65,8 +78,12 @@ func swarmItems(p *plan, done results) iter.Seq[workItem] {
 			if p.Seeds > 0 {
 				seeds = min(size, p.Seeds-i*size)
 			}
-			first := strconv.FormatUint(p.Seed+uint64(round*size), 10)
-			args := slices.Concat(m.args(), []string{"--seeds", strconv.Itoa(seeds), "--seed", first}, flags)
+			first, budget, limit := round*size, min(maxHuntBudget, max(minHuntBudget, share)), []string{"--seeds", strconv.Itoa(seeds)}
+			if isFirstOfShard := round < p.Shards; isFirstOfShard && mayRunList {
+				first, budget, limit = firstListSeed+round*seedsPerListHunt, min(budget, maxListBudget), nil
+			}
+			flags := []string{"--seed", strconv.FormatUint(p.Seed+uint64(first), 10), "--budget", budget.Truncate(time.Second).String()}
+			args := slices.Concat(m.args(), limit, flags, accept)
 			if p.ownsPart(round) && !yield(workItem{
 				ID: fmt.Sprintf("swarm-%s-%05d", m.name, round), Stage: stageSwarm, Args: args,
 			}) {
@@ -98,9 +115,11 @@ func (p *plan) skippedSwarmWork(done results, reason string) (all []string) {
 			continue
 		}
 		mode := r.Item.mode()
-		if !r.has(series.Skipped) {
-			seeds[mode] += len(r.Outcomes)
-			total += len(r.Outcomes)
+		for _, o := range r.Outcomes {
+			if o.Kind != series.Skipped {
+				seeds[mode]++
+				total++
+			}
 		}
 		for workload, n := range r.Workloads {
 			seeds[mode+", workload "+workload] += n

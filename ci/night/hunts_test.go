@@ -71,7 +71,7 @@ func TestReferenceFailureIsShrunkOnceAndAlwaysCounts(t *testing.T) {
 	require.Len(t, s.Problems, 1)
 	require.Equal(t, "0 of 10 attempts (95 % interval: 0 to 28 %)", s.Problems[0].Rate)
 	require.FileExists(t, st.path(s.Problems[0].Runs[0], "report.md"))
-	require.Equal(t, "run --mode master-slave --set failover=controller --set all-ack=true --workload log --nemesis swarm --seed 8",
+	require.Equal(t, "hunt --any-settings --mode master-slave --set failover=controller --set all-ack=true --workload log --seeds 1 --seed 8",
 		strings.Join(s.Problems[0].RerunArgs, " "))
 
 	p.Seeds = 4
@@ -161,4 +161,41 @@ func TestSummaryCountsRunsThatWereNotLinearizable(t *testing.T) {
 	markdown, err := summarize(planForDay(0, memory.History{}), results{"a": *r, "b": *r}).write(store(t.TempDir()))
 	require.NoError(t, err)
 	require.Contains(t, markdown, "not linearizable: 2 of 4 runs")
+}
+
+// `assay hunt` runs the decisive episodes only without --seeds.
+func TestEachShardRunsTheDecisiveEpisodesOnce(t *testing.T) {
+	for budget, wantLists := range map[time.Duration]int{3 * time.Minute: 0, 30 * time.Minute: 8, fullBudget: 8} {
+		lists := make(map[string]bool)
+		for shard := range 2 {
+			for _, r := range simulate(newNight(0, budget, series.Shard{Index: shard + 1, Count: 2}, memory.History{}), shortDurations()) {
+				if it := r.Item; it.isHunt() && it.flagValue("--seeds") == "" {
+					require.Contains(t, []string{"1500000", "1505000"}, it.flagValue("--seed"))
+					lists[it.mode()+it.flagValue("--seed")] = true
+				}
+			}
+		}
+		require.Len(t, lists, wantLists, budget)
+	}
+}
+
+func TestDecisiveEpisodeIsNotRerunAsARandomSeed(t *testing.T) {
+	it := huntItem(t, stageSwarm, "--mode isr --seed 7")
+	require.Equal(t, it.Args, it.seedOutcome(&huntRecord{Nemesis: []string{"swarm/crash-all"}}).RerunArgs)
+	require.Contains(t, it.seedOutcome(&huntRecord{Nemesis: []string{"swarm"}}).RerunArgs, "--seeds")
+}
+
+func TestSeedWithAnErrorIsRerunOnLaterNights(t *testing.T) {
+	it := huntItem(t, stageSwarm, "--mode isr --seeds 3 --seed 7")
+	done := results{it.ID: *it.newResult(commandOutput(fakeHuntResult(it.Args, 0, 1)))}
+	reruns := slices.Collect(knownFailureItems(planForDay(1, *planForDay(0, memory.History{}).historyAfter(done)), nil))
+	require.Len(t, reruns, 1)
+	require.Equal(t, "hunt --any-settings --mode isr --workload log --seeds 1 --seed 8", strings.Join(reruns[0].Args, " "))
+}
+
+func TestUntestedEpisodeDoesNotHideTheSeedsThatRan(t *testing.T) {
+	done := results{"isr": swarmResult("isr", series.Pass, series.Skipped), "dledger": swarmResult("dledger", series.Skipped)}
+	skipped := planForDay(0, memory.History{}).skippedWork(done)
+	require.NotContains(t, skipped, "swarm: every seed of isr (out of time)")
+	require.Contains(t, skipped, "swarm: every seed of dledger (out of time)")
 }

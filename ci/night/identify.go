@@ -79,7 +79,9 @@ func (r *result) completeObservation(commit string) memory.Observation {
 	}
 	seen.Build = memory.Build{System: referenceSystem, Commit: commit}
 	for _, o := range r.Outcomes {
-		isSingleTest := slices.Contains(o.RerunArgs, "run") || slices.Contains(o.RerunArgs, "--rows")
+		isSingleTest := slices.ContainsFunc(o.RerunArgs, func(arg string) bool {
+			return arg == "run" || arg == "--rows" || arg == "--workload"
+		})
 		if o.Kind == series.Fail && !o.Identified || o.Kind == series.Error && isSingleTest {
 			sighting := o.commandSighting()
 			sighting.Of = r.Item.Problem

@@ -61,6 +61,7 @@ type huntGroup struct {
 type huntRecord struct {
 	judge.SeedSummary
 	Workload, Group string
+	Nemesis         []string
 	WallMS          int64 `json:"wall_ms"`
 }
 
@@ -195,21 +196,29 @@ func (it *workItem) seedOutcomes(h *huntResult) (all []outcome, err error) {
 }
 
 func (it *workItem) seedOutcome(r *huntRecord) outcome {
-	seed := strconv.FormatUint(r.Seed, 10)
 	o := outcome{
-		Name: "seed " + seed, Mode: it.mode(), Workload: r.Workload, Kind: series.OutcomeOf(r.Exit), Reason: r.Why,
-		Group: r.Group, Covered: r.Covered, RerunArgs: []string{"run"},
+		Name: fmt.Sprint("seed ", r.Seed), Mode: it.mode(), Workload: r.Workload, Kind: series.OutcomeOf(r.Exit), Reason: r.Why,
+		Group: r.Group, Covered: r.Covered, RerunArgs: it.rerunArgs(r),
 	}
-	for i, value := range it.Args[1:] {
-		if flag := it.Args[i]; flag == "--mode" || flag == "--set" {
-			o.RerunArgs = append(o.RerunArgs, flag, value)
-		}
-	}
-	o.RerunArgs = append(o.RerunArgs, "--workload", r.Workload, "--nemesis", "swarm", "--seed", seed)
 	for _, class := range r.Anomalies {
 		o.Classes = append(o.Classes, string(class))
 	}
 	return o
+}
+
+// rerunArgs returns the arguments of a hunt that repeats a run. `assay run` would need the load and
+// the cluster size that the hunt chose.
+func (it *workItem) rerunArgs(r *huntRecord) []string {
+	if isListed := len(r.Nemesis) > 0 && !slices.Contains(r.Nemesis, "swarm"); isListed {
+		return it.Args
+	}
+	args := []string{"hunt", "--any-settings"}
+	for i, value := range it.Args[1:] {
+		if flag := it.Args[i]; flag == "--mode" || flag == "--set" {
+			args = append(args, flag, value)
+		}
+	}
+	return append(args, "--workload", r.Workload, "--seeds", "1", "--seed", strconv.FormatUint(r.Seed, 10))
 }
 
 func (h *huntResult) readRecords() (all []huntRecord, err error) {
