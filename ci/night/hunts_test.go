@@ -124,8 +124,9 @@ func TestHuntsOnRealSystems(t *testing.T) {
 	require.Equal(t, 3, exit, "a second hunt would have found nothing")
 	exit, summary = run(merged, nil, "--merge", filepath.Join(shard, "out"))
 	require.Equal(t, 3, exit)
-	const report = "hunts/nats/" + lossGroup + "/report.md"
+	const report = "hunts/nats/" + lossGroup + "/report.html"
 	require.Contains(t, summary, report)
+	require.NotContains(t, summary, "report.md")
 	require.FileExists(t, filepath.Join(merged, "out", report))
 	history, _ := memory.Load(filepath.Join(merged, "past.json"))
 	require.Len(t, history.Problems, 1)

@@ -47,7 +47,7 @@ func (s store) identify(ctx context.Context, r *result) {
 func (s store) identifyGroups(r *result) {
 	r.Observation = s.storedHunt(&r.Item).Observation
 	for _, report := range reportLinks(&r.Observation) {
-		*report = path.Join(r.Item.dir(), *report)
+		*report = s.reportIn(path.Join(r.Item.dir(), path.Dir(*report)))
 	}
 	for i := range r.Observation.Sightings {
 		sighting := &r.Observation.Sightings[i]
@@ -100,7 +100,7 @@ func (o *outcome) commandSighting() memory.Sighting {
 	name := cmp.Or(o.Group, strings.TrimSpace(row+" "+outcomeLabel(o.Kind)))
 	sighting := memory.CommandSighting(o.Mode, name, name+": "+o.Reason, o.RerunArgs)
 	if len(o.Runs) > 0 {
-		sighting.Report = path.Join(o.Runs[0], o.ReportFile())
+		sighting.Report = path.Join(o.Runs[0], reportPage)
 	}
 	return sighting
 }

@@ -98,6 +98,7 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) (exit int,
 func (o *options) report(ctx context.Context, p *plan, done results, runErr error, stdout io.Writer) (exit int, err error) {
 	st, s := store(o.out), summarize(p, done)
 	s.addError(runErr)
+	s.Replay = st.replayAdvice(done)
 	if o.jobsFile != "" {
 		s.Jobs, err = readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
 		s.addError(err)
@@ -189,7 +190,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 	if p.Finished || p.Shard == 0 {
 		return nil
 	}
-	if err := o.runner.snapshotBinaries(st.path("bin-under-test")); err != nil {
+	if err := o.runner.snapshotBinaries(st.path(binariesDir)); err != nil {
 		return err
 	}
 	o.runner.scope = fmt.Sprintf("night-%d-%d", p.StartTime.UnixNano(), p.Shard)
@@ -200,7 +201,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 		it, ok := p.nextItem(done)
 		if !ok {
 			p.Finished = true
-			return errors.Join(series.WriteJSON(st.path("plan.json"), p), os.RemoveAll(o.runner.binDir))
+			return errors.Join(series.WriteJSON(st.path("plan.json"), p), st.pruneBinaries(done))
 		}
 		r, err := o.runner.runItem(ctx, st, &it, p.historyFor(&it, done))
 		if r == nil { // --resume will repeat this item

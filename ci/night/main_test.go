@@ -196,6 +196,8 @@ func fakeHuntResult(args []string, exits ...int) jsonObject {
 			record.with("why", "message 17 is lost", "group", lossGroup)
 			groups = []jsonObject{{"id": lossGroup, "title": "messages are lost", "count": 1, "accepted": accepted, "reproducer": jsonObject{"reruns": 10}}}
 			write(lossGroup+"/report.md", "# A loss")
+			write(lossGroup+"/report.html", "<h1>A loss</h1>")
+			write(lossGroup+"/run/verdict.json", "{}")
 		}
 		if exit != 3 || !accepted {
 			worst = judge.WorseExit(worst, exit)

@@ -49,7 +49,7 @@ func (s store) merge(ctx context.Context, dirs []string) error {
 	return series.WriteJSON(s.path("plan.json"), merged)
 }
 
-func mergedDirs() []string { return []string{"results", "runs", "left", "hunts"} }
+func mergedDirs() []string { return []string{"results", "runs", "left", "hunts", binariesDir} }
 
 // checkMergeTarget fails if a merge would remove anything that no merge created.
 func (s store) checkMergeTarget() error {
@@ -125,7 +125,7 @@ func (p *plan) addShardProblem(shard int, what string) {
 	p.ShardProblems = append(p.ShardProblems, fmt.Sprintf("shard %d/%d %s", shard, p.Shards, what))
 }
 
-// importShard copies a shard's results and runs. It continues after an error.
+// importShard copies a shard's results, runs and binary. It continues after an error.
 func (s store) importShard(ctx context.Context, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -137,7 +137,7 @@ func (s store) importShard(ctx context.Context, dir string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		done = from.loadResults()
+		p, done = new(plan), from.loadResults()
 	case !p.Finished:
 		if it, ok := p.nextItem(done); ok {
 			if r := from.recoverKilled(ctx, &it); r != nil {
@@ -149,7 +149,7 @@ func (s store) importShard(ctx context.Context, dir string) error {
 		r := done[id]
 		err = errors.Join(err, s.importRuns(from, &r), s.writeResult(&r))
 	}
-	return errors.Join(err, s.copyDir(from, "hunts"))
+	return errors.Join(err, s.copyDir(from, "hunts"), s.importBinary(from, p.Shard, done))
 }
 
 // importRuns copies a result's runs up to the quota, and removes the others from the result.

@@ -289,3 +289,9 @@ func TestRunRetentionIsBounded(t *testing.T) {
 	runs, leftovers := merged.remainingQuota("")
 	require.Equal(t, []int{0, 0}, []int{runs, leftovers}, "a merged run must have the same quotas as one shard")
 }
+
+func TestGroupOfAnOlderHuntLinksItsMarkdownReport(t *testing.T) {
+	st := store(t.TempDir())
+	require.NoError(t, series.WriteFile(st.path("group", "report.md"), nil))
+	require.Equal(t, "group/report.md", st.reportIn("group"))
+}

@@ -23,7 +23,7 @@ import (
 var templates embed.FS
 
 // templateFuncs returns the functions that the summary templates can call.
-func templateFuncs() map[string]any {
+func templateFuncs(st store) map[string]any {
 	return map[string]any{
 		"cell":        markup.EscapeMarkdown,
 		"falseAlarms": func() string { return fmt.Sprintf("1 night in %.0f", 1/stats.Night) },
@@ -31,6 +31,8 @@ func templateFuncs() map[string]any {
 		"list":        func(all []string) string { return strings.Join(all, "; ") },
 		"number":      text.Thousands[int],
 		"exemptions":  formatExemptions,
+		"word":        text.ShellWord,
+		"report":      st.reportIn,
 		"says":        outcomeLabel,
 		"round":       func(d time.Duration) time.Duration { return d.Round(time.Second) },
 		"first":       func(n int, all []*problem) []*problem { return all[:min(n, len(all))] },
@@ -65,11 +67,11 @@ func runCount(t memory.Night) int {
 // write saves the summary next to the results as Markdown, HTML and JUnit XML, and returns the
 // Markdown.
 func (s *summary) write(st store) (markdown string, err error) {
-	md, err := template.New("summary.md.tmpl").Funcs(templateFuncs()).ParseFS(templates, "summary.md.tmpl")
+	md, err := template.New("summary.md.tmpl").Funcs(templateFuncs(st)).ParseFS(templates, "summary.md.tmpl")
 	if err != nil {
 		return "", err
 	}
-	page, err := htmltemplate.New("index.html.tmpl").Funcs(templateFuncs()).ParseFS(templates, "index.html.tmpl")
+	page, err := htmltemplate.New("index.html.tmpl").Funcs(templateFuncs(st)).ParseFS(templates, "index.html.tmpl")
 	if err != nil {
 		return "", err
 	}

@@ -54,14 +54,6 @@ func (o *outcome) rerunCommand() string {
 	return command
 }
 
-// ReportFile returns the name of the report in each of Runs.
-func (o outcome) ReportFile() string {
-	if o.Group != "" {
-		return "report.md"
-	}
-	return "report.html"
-}
-
 // signature returns a key shared by outcomes that probably have the same cause. It consists of the
 // kind, the mode, and the failure group, first anomaly class or reason.
 func (o *outcome) signature() string {

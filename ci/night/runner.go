@@ -30,32 +30,6 @@ type runner struct {
 	grace     time.Duration // delay between interrupting and killing a command
 }
 
-// snapshotBinaries links or copies the binaries into dir and uses them from there, so that a
-// rebuild cannot change the version under test.
-func (r *runner) snapshotBinaries(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for _, name := range []string{"assay", "mutants"} {
-		from, to := filepath.Join(r.binDir, name), filepath.Join(dir, name)
-		if _, err := os.Lstat(to); err == nil { // a resumed run already has the binary
-			continue
-		}
-		if err := os.Link(from, to); err == nil {
-			continue
-		}
-		b, err := os.ReadFile(from) // hard links do not work across file systems
-		if err == nil {
-			err = errors.Join(series.WriteFile(to, b), os.Chmod(to, 0o755))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	r.binDir = dir
-	return nil
-}
-
 // unsupportedReason returns why assay rejects an environment on this machine, or "" if it is
 // supported. A run that starts and then fails counts as supported, so that the matrix reports the
 // failure.

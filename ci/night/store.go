@@ -19,7 +19,7 @@ import (
 //	runs/ID/         the item's runs that need investigation
 //	hunts/ID/        the complete output of `assay hunt` on a real system
 //	left/ID/         leftover files of a command that failed without reporting a run
-//	bin-under-test/  the binaries under test, until the nightly run finishes
+//	bin-under-test/  the binaries under test; a finished run keeps only assay, and only after a failure
 //
 // All other files are derived from these.
 type store string
@@ -34,6 +34,21 @@ func (s store) relative(name string) string {
 		return filepath.ToSlash(rel)
 	}
 	return name
+}
+
+// reportPage is the first page of a run, and of a hunt's failure group.
+const reportPage = "report.html"
+
+// reportIn returns the report of a retained run or failure group. Older hunts wrote only Markdown.
+func (s store) reportIn(dir string) string {
+	exists := func(name string) bool {
+		_, err := os.Stat(s.path(dir, name))
+		return err == nil
+	}
+	if !exists(reportPage) && exists("report.md") {
+		return path.Join(dir, "report.md")
+	}
+	return path.Join(dir, reportPage)
 }
 
 // load reads the plan and the results. It returns fs.ErrNotExist if the directory has no plan.

@@ -18,9 +18,10 @@ type summary struct {
 	Jobs      []job          // the other jobs of the workflow
 	Elapsed   time.Duration  // summed over all shards
 	Tables    []*modeTable
-	Hunts     []result   // results of `assay hunt` on real systems
-	Problems  []*problem // outcomes that need investigation
-	Rules     ruleCounts // how often each invariant was checked, summed over all modes
+	Hunts     []result      // results of `assay hunt` on real systems
+	Problems  []*problem    // outcomes that need investigation
+	Replay    *replayAdvice // nil without a failure to replay
+	Rules     ruleCounts    // how often each invariant was checked, summed over all modes
 	Skipped   []string
 	skipIndex map[string]int // index in Skipped, by reason
 	Nights    []memory.Night // recent nightly runs, including this one
