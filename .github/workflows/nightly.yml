@@ -1,6 +1,6 @@
 # The sharded nightly run; see ci/README.md. The `night` job merges and reports the results.
 # It recognizes a job by its ID, so jobs have no `name`. It reports a failed step named
-# "No guarantee was violated" as a violation.
+# "No guarantee was violated" as a violation. It lists the `hunt` job, but does not fail with it.
 name: nightly
 on:
   schedule:
@@ -10,6 +10,9 @@ on:
       budget:
         description: Time budget per shard
         default: 5h
+      hunt-budget:
+        description: Time budget of the hunt on each real system
+        default: 75m
 permissions:
   contents: read
 concurrency:
@@ -17,7 +20,7 @@ concurrency:
 env:
   VIOLATIONS: violations # where ci/violations.sh keeps runs for the `night` job
 jobs:
-  shard: # three of the shards also hunt on a real system; the runner has Java and Maven
+  shard:
     runs-on: ubuntu-latest
     timeout-minutes: 355
     strategy:
@@ -41,8 +44,7 @@ jobs:
           BUDGET: ${{ inputs.budget || '5h' }}
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
           SEED: ${{ github.run_number }}000000
-          ACCEPT: "" # comma-separated IDs of groups that were examined, and are not findings
-        run: ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --systems kafka,rocketmq,nats --accept "$ACCEPT" --out night
+        run: ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --out night
         continue-on-error: true # the merged result decides
       - uses: actions/upload-artifact@v7
         if: always()
@@ -50,6 +52,28 @@ jobs:
           name: shard-${{ matrix.shard }}
           path: night
           retention-days: 3
+
+  hunt: # on other people's brokers; each has its own status, summary, artifact and failure history
+    runs-on: ubuntu-latest
+    timeout-minutes: 355
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [kafka, nats, rocketmq]
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
+      - uses: ./
+        with:
+          # --accept has the system's findings. Append the IDs of other groups that were examined.
+          hunt: >-
+            --target ${{ matrix.system }} --env linux --seed ${{ github.run_number }}000000
+            --budget ${{ inputs.hunt-budget || '75m' }} --accept ${{ matrix.system }}-*
+          past: nightly-${{ matrix.system }}
+          permitted: true
 
   tests: # everything that .ci/run omits, with other seeds for the property tests
     runs-on: ubuntu-latest
@@ -232,7 +256,7 @@ jobs:
           path: bin/contract
 
   night:
-    needs: [shard, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
+    needs: [shard, hunt, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
     if: always()
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -18,6 +18,7 @@ import (
 const (
 	workflowFile  = ".github/workflows/nightly.yml"
 	summaryJob    = "night"                     // the job that runs this command
+	huntJob       = "hunt"                      // it searches other people's brokers, and has its own status
 	violationStep = "No guarantee was violated" // it fails if its job saw a forbidden anomaly
 	jobMissing    = "missing"
 )
@@ -28,6 +29,9 @@ type job struct {
 	URL                      string `json:"html_url"`
 	Steps                    []struct{ Name, Conclusion string }
 }
+
+// hasID reports whether the job, or the matrix of which it is an entry, has this ID in the workflow.
+func (j job) hasID(id string) bool { return j.Name == id || strings.HasPrefix(j.Name, id+" (") }
 
 // FailedSteps returns the names of the steps that failed.
 func (j job) FailedSteps() (names []string) {
@@ -69,7 +73,7 @@ func readJobs(listFile, workflow string) ([]job, error) {
 	defined, err := definedJobs(workflow)
 	all := list.Jobs
 	for _, id := range defined {
-		if !slices.ContainsFunc(all, func(j job) bool { return j.Name == id || strings.HasPrefix(j.Name, id+" (") }) {
+		if !slices.ContainsFunc(all, func(j job) bool { return j.hasID(id) }) {
 			all = append(all, job{Name: id, Conclusion: jobMissing})
 		}
 	}
@@ -79,6 +83,18 @@ func readJobs(listFile, workflow string) ([]job, error) {
 		return all, fmt.Errorf("reading the workflow's jobs: %w", err)
 	}
 	return all, nil
+}
+
+// addJobs adds the workflow's jobs to the summary. A failure of a hunt on a real system says nothing
+// about assay, so those jobs are only listed.
+func (s *summary) addJobs(all []job) {
+	for _, j := range all {
+		if j.hasID(huntJob) {
+			s.HuntJobs = append(s.HuntJobs, j)
+		} else {
+			s.Jobs = append(s.Jobs, j)
+		}
+	}
 }
 
 // definedJobs returns the IDs of a workflow's jobs.

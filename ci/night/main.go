@@ -100,8 +100,9 @@ func (o *options) report(ctx context.Context, p *plan, done results, runErr erro
 	s.addError(runErr)
 	s.Replay = st.replayAdvice(done)
 	if o.jobsFile != "" {
-		s.Jobs, err = readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
+		jobs, err := readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
 		s.addError(err)
+		s.addJobs(jobs)
 		s.jobRuns = st.readJobRuns(ctx, s.Jobs, p.Commit)
 	}
 	s.addError(o.remember(ctx, s, done))

@@ -16,6 +16,7 @@ type summary struct {
 	Plan      *plan
 	Past      *memory.Report // the new, ongoing and no longer seen problems
 	Jobs      []job          // the other jobs of the workflow
+	HuntJobs  []job          // its hunts on real systems, which do not affect the exit code
 	Elapsed   time.Duration  // summed over all shards
 	Tables    []*modeTable
 	Hunts     []result      // results of `assay hunt` on real systems

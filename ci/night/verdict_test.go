@@ -91,6 +91,21 @@ func TestNothingHidesAViolation(t *testing.T) {
 	}
 }
 
+func TestHuntOnARealSystemIsListedWithoutFailingTheNight(t *testing.T) {
+	for want, entry := range map[string]string{
+		"- [hunt (nats)](https://example.com/1): failure\n": `{"name":"hunt (nats)","conclusion":"failure","html_url":"https://example.com/1"},`,
+		"- hunt: missing\n": "",
+	} {
+		exit, printed := mergeWithFiles(t, swarmResult("isr", series.Pass), map[string]string{
+			workflowFile: "jobs: {shard: {}, findings: {}, hunt: {}, night: {}}",
+			"jobs.json":  strings.Replace(allJobsPassed, "[", "["+entry, 1),
+		})
+		require.Zero(t, exit, printed)
+		require.Contains(t, printed, want)
+		require.Contains(t, readFile(t, "out", "index.html"), "Hunts on real systems have their own status")
+	}
+}
+
 func TestJobsAreReportedWithoutAnyShard(t *testing.T) {
 	exit, printed := mergeWithFiles(t, swarmResult("isr"), map[string]string{"shard/plan.json": ""})
 	require.Equal(t, 1, exit)
@@ -102,7 +117,7 @@ func TestWorkflowHasTheExpectedNames(t *testing.T) {
 	require.Contains(t, readFile(t, file), "name: "+violationStep)
 	jobs, err := definedJobs(file)
 	require.NoError(t, err)
-	require.Subset(t, jobs, []string{summaryJob, "findings"})
+	require.Subset(t, jobs, []string{summaryJob, huntJob, "findings"})
 }
 
 // disabledChecker finds nothing.

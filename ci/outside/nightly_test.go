@@ -71,6 +71,18 @@ func TestNightlySummaryCoversEveryJob(t *testing.T) {
 	}
 }
 
+func TestHuntsOnRealSystemsHaveTheirOwnJob(t *testing.T) {
+	jobs := nightlyJobs(t)
+	require.NotContains(t, jobs["shard"].step(t, "ci/nightly").Run, "--systems")
+	require.ElementsMatch(t, []string{"kafka", "nats", "rocketmq"}, jobs["hunt"].Strategy.Matrix.System)
+	require.Empty(t, jobs["hunt"].If)
+	hunt := jobs["hunt"].step(t, "./") // the action writes the summary, and saves the artifact and the history
+	require.False(t, hunt.ContinueOnError, "a new failure must fail the job")
+	require.Contains(t, hunt.With["hunt"], "--target ${{ matrix.system }} ")
+	require.Contains(t, hunt.With["hunt"], "--accept ${{ matrix.system }}-*")
+	require.Contains(t, hunt.With["past"], "${{ matrix.system }}")
+}
+
 func TestNightlyRunsEveryFinding(t *testing.T) {
 	all, err := findings.Pick([]string{"*"})
 	require.NoError(t, err)
