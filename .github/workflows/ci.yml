@@ -11,7 +11,7 @@ concurrency:
 jobs:
   ci: # .ci/run's stages, and those that take too long for one machine, as parallel jobs
     name: ${{ matrix.targets }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     strategy:
       fail-fast: false
@@ -34,6 +34,10 @@ jobs:
         with:
           go-version: 1.26.x
           cache: false # its cache is saved only when go.sum changes
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
       # One cache a day: one for each commit would evict the nightly run's failure history.
       - id: today
@@ -48,7 +52,7 @@ jobs:
           key: go-${{ matrix.cache }}-${{ steps.today.outputs.date }}
           restore-keys: go-${{ matrix.cache }}-
       - run: go clean -testcache # reuse compiled packages, but not test results
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ matrix.targets }} # it installs packages
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" .ci/run ${{ matrix.targets }} # it installs packages
       - name: Save Go's caches
         if: matrix.saves && github.ref == 'refs/heads/main' && steps.cache.outputs.cache-hit != 'true'
         uses: actions/cache/save@v5
@@ -58,7 +62,7 @@ jobs:
             ~/go/pkg/mod
           key: ${{ steps.cache.outputs.cache-primary-key }}
   release-builds:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6

@@ -21,7 +21,7 @@ env:
   VIOLATIONS: violations # where ci/violations.sh keeps runs for the `night` job
 jobs:
   shard:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 355
     strategy:
       fail-fast: false
@@ -54,7 +54,7 @@ jobs:
           retention-days: 3
 
   hunt: # on other people's brokers; each has its own status, summary, artifact and failure history
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 355
     strategy:
       fail-fast: false
@@ -65,6 +65,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - uses: ./
         with:
@@ -76,7 +80,7 @@ jobs:
           permitted: true
 
   tests: # everything that .ci/run omits, with other seeds for the property tests
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     strategy:
       fail-fast: false
@@ -92,8 +96,12 @@ jobs:
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
           SEED: ${{ github.run_number }}000000
       - name: No guarantee was violated
@@ -106,14 +114,18 @@ jobs:
           path: ${{ env.VIOLATIONS }}
           if-no-files-found: ignore
 
-  systems: # the tests of every real system; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  systems: # the tests of every real system
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: sudo apt-get update && sudo apt-get install -y rabbitmq-server redis-server
       - run: ci/noskip.sh TestRealEtcd,TestRealRedis,TestRealRabbitMQ make systems
@@ -121,7 +133,7 @@ jobs:
           ASSAY_ALL_SYSTEMS: "1"
 
   engines: # rootless Docker and Podman from Debian's packages, and a host with a VPN
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
       image: golang:1.26-bookworm
@@ -132,17 +144,21 @@ jobs:
       - run: ci/noskip.sh TestSetup make engines
 
   audit-steps: # the audit's advice, executed on a real Kafka
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: ci/noskip.sh TestAuditStepsOnRealKafka make audit-steps
 
   groundtruth: # other tools' histories with known verdicts
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
@@ -151,8 +167,8 @@ jobs:
           go-version: 1.26.x
       - run: ci/noskip.sh TestKnownVerdicts make groundtruth
 
-  findings: # at least ten runs of the bad and the fixed side; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  findings: # at least ten runs of the bad and the fixed side
+    runs-on: ubuntu-24.04
     timeout-minutes: 355
     strategy:
       fail-fast: false
@@ -163,6 +179,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'rabbitmq' || matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
@@ -189,14 +209,18 @@ jobs:
           name: findings-${{ matrix.system }}
           path: bin/findings
 
-  table: # Kafka and RocketMQ compared with the reference broker; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  table: # Kafka and RocketMQ compared with the reference broker
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - name: Run # it is interrupted before the job times out, so that it still saves its violations
         shell: bash # with pipefail
@@ -222,8 +246,8 @@ jobs:
             ci/results/table-1of1.json
             bin/table
 
-  contract: # the predictions and remedies of `assay contract`; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  contract: # the predictions and remedies of `assay contract`
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     strategy:
       fail-fast: false
@@ -234,6 +258,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y redis-server
@@ -258,7 +286,7 @@ jobs:
   night:
     needs: [shard, hunt, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
     if: always()
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       contents: read

@@ -98,6 +98,63 @@ func workflowScript(t *testing.T, name string) string {
 	return strings.Join(commands, "\n")
 }
 
+type workflowJob struct {
+	RunsOn string `yaml:"runs-on"`
+	Steps  []struct {
+		Uses, Run string
+		With      map[string]string
+	}
+}
+
+// allWorkflowJobs returns the jobs of all workflows, by names such as nightly.yml/shard.
+func allWorkflowJobs(t *testing.T) map[string]workflowJob {
+	t.Helper()
+	files, err := os.ReadDir("../../.github/workflows")
+	require.NoError(t, err)
+	all := make(map[string]workflowJob)
+	for _, file := range files {
+		var workflow struct{ Jobs map[string]workflowJob }
+		require.NoError(t, yaml.Unmarshal([]byte(readRepoFile(t, ".github/workflows/"+file.Name())), &workflow))
+		for id, job := range workflow.Jobs {
+			all[file.Name()+"/"+id] = job
+		}
+	}
+	return all
+}
+
+func TestWorkflowsPinOneRunnerImage(t *testing.T) {
+	jobs := allWorkflowJobs(t)
+	image := jobs["ci.yml/ci"].RunsOn
+	require.Regexp(t, `^ubuntu-\d\d\.\d\d$`, image)
+	for name, job := range jobs {
+		require.Equal(t, image, job.RunsOn, name)
+	}
+}
+
+func TestWorkflowsPinTheDocumentedJava(t *testing.T) {
+	documented := regexp.MustCompile(`\bJava (\d+)\b`).FindStringSubmatch(readRepoFile(t, "CONTRIBUTING.md"))
+	require.NotNil(t, documented)
+	withoutJava := []string{
+		"ci.yml/release-builds", "release.yml/release",
+		"nightly.yml/shard", "nightly.yml/engines", "nightly.yml/groundtruth", "nightly.yml/night",
+	}
+	for name, job := range allWorkflowJobs(t) {
+		version := ""
+		for _, step := range job.Steps {
+			if strings.HasPrefix(step.Uses, "actions/setup-java@") {
+				version = step.With["java-version"]
+			}
+			if runsTests := step.Run != "" || step.Uses == "./"; runsTests && !slices.Contains(withoutJava, name) {
+				require.Equal(t, documented[1], version, "%s must set up Java first", name)
+			}
+			if strings.Contains(step.Run, "sudo env") {
+				require.Contains(t, step.Run, `"PATH=$PATH"`, "%s: sudo resets the environment", name)
+				require.Contains(t, step.Run, `"JAVA_HOME=$JAVA_HOME"`, "%s: sudo resets the environment", name)
+			}
+		}
+	}
+}
+
 func TestEveryTargetRunsOnEachCommitOrEveryNight(t *testing.T) {
 	m := readMakefile(t)
 	run := m.targetsRunBy(t, readRepoFile(t, ".ci/run")+workflowScript(t, "nightly.yml"))
