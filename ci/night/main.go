@@ -122,7 +122,7 @@ func parseFlags(args []string) (*options, error) {
 	fl.Usage = func() { fmt.Fprint(os.Stderr, usage, fl.FlagUsages()) }
 	now := time.Now().UTC()
 	dateSeed := uint64(now.Year()*10000+int(now.Month())*100+now.Day()) * 1_000_000
-	fl.DurationVar(&o.plan.Budget, "budget", fullBudget, "time budget; the summary lists any work that did not fit")
+	fl.DurationVar(&o.plan.Budget, "budget", fullBudget, "time budget of each shard; with less than 6h in total, the swarm gets most of it")
 	shard := fl.String("shard", "1/1", "run only shard `i/n`; all shards need the same --budget, --seed, --systems and --past")
 	fl.Uint64Var(&o.plan.Seed, "seed", dateSeed, "first swarm seed (default: derived from the date)")
 	fl.IntVar(&o.plan.Seeds, "seeds", 0, "total swarm seeds across all modes and shards; 0: as many as fit the budget")
