@@ -1,6 +1,6 @@
 # The sharded nightly run; see ci/README.md. The `night` job merges and reports the results.
 # It recognizes a job by its ID, so jobs have no `name`. It reports a failed step named
-# "No guarantee was violated" as a violation.
+# "No guarantee was violated" as a violation. It lists the `hunt` job, but does not fail with it.
 name: nightly
 on:
   schedule:
@@ -10,6 +10,9 @@ on:
       budget:
         description: Time budget per shard
         default: 5h
+      hunt-budget:
+        description: Time budget of the hunt on each real system
+        default: 75m
 permissions:
   contents: read
 concurrency:
@@ -17,8 +20,8 @@ concurrency:
 env:
   VIOLATIONS: violations # where ci/violations.sh keeps runs for the `night` job
 jobs:
-  shard: # three of the shards also hunt on a real system; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  shard:
+    runs-on: ubuntu-24.04
     timeout-minutes: 355
     strategy:
       fail-fast: false
@@ -41,8 +44,11 @@ jobs:
           BUDGET: ${{ inputs.budget || '5h' }}
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
           SEED: ${{ github.run_number }}000000
-          ACCEPT: "" # comma-separated IDs of groups that were examined, and are not findings
-        run: ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --systems kafka,rocketmq,nats --accept "$ACCEPT" --out night
+        # An exact replay needs real-time scheduling. The limit permits it without CAP_SYS_NICE; see sched(7).
+        run: |
+          sudo prlimit --pid $$ --rtprio=1
+          chrt --fifo 1 true || echo '::warning::real-time scheduling is unavailable, so failures may not replay exactly'
+          ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --out night
         continue-on-error: true # the merged result decides
       - uses: actions/upload-artifact@v7
         if: always()
@@ -51,8 +57,34 @@ jobs:
           path: night
           retention-days: 3
 
+  hunt: # on other people's brokers; each has its own status, summary, artifact and failure history
+    runs-on: ubuntu-24.04
+    timeout-minutes: 355
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [kafka, nats, rocketmq]
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
+      - uses: ./
+        with:
+          # --accept has the system's findings. Append the IDs of other groups that were examined.
+          hunt: >-
+            --target ${{ matrix.system }} --env linux --seed ${{ github.run_number }}000000
+            --budget ${{ inputs.hunt-budget || '75m' }} --accept ${{ matrix.system }}-*
+          past: nightly-${{ matrix.system }}
+          permitted: true
+
   tests: # everything that .ci/run omits, with other seeds for the property tests
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     strategy:
       fail-fast: false
@@ -68,8 +100,12 @@ jobs:
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
           SEED: ${{ github.run_number }}000000
       - name: No guarantee was violated
@@ -82,14 +118,18 @@ jobs:
           path: ${{ env.VIOLATIONS }}
           if-no-files-found: ignore
 
-  systems: # the tests of every real system; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  systems: # the tests of every real system
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: sudo apt-get update && sudo apt-get install -y rabbitmq-server redis-server
       - run: ci/noskip.sh TestRealEtcd,TestRealRedis,TestRealRabbitMQ make systems
@@ -97,7 +137,7 @@ jobs:
           ASSAY_ALL_SYSTEMS: "1"
 
   engines: # rootless Docker and Podman from Debian's packages, and a host with a VPN
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
       image: golang:1.26-bookworm
@@ -108,17 +148,21 @@ jobs:
       - run: ci/noskip.sh TestSetup make engines
 
   audit-steps: # the audit's advice, executed on a real Kafka
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: ci/noskip.sh TestAuditStepsOnRealKafka make audit-steps
 
   groundtruth: # other tools' histories with known verdicts
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
@@ -127,8 +171,8 @@ jobs:
           go-version: 1.26.x
       - run: ci/noskip.sh TestKnownVerdicts make groundtruth
 
-  findings: # at least ten runs of the bad and the fixed side; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  findings: # at least ten runs of the bad and the fixed side
+    runs-on: ubuntu-24.04
     timeout-minutes: 355
     strategy:
       fail-fast: false
@@ -139,6 +183,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'rabbitmq' || matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
@@ -165,14 +213,18 @@ jobs:
           name: findings-${{ matrix.system }}
           path: bin/findings
 
-  table: # Kafka and RocketMQ compared with the reference broker; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  table: # Kafka and RocketMQ compared with the reference broker
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - name: Run # it is interrupted before the job times out, so that it still saves its violations
         shell: bash # with pipefail
@@ -198,8 +250,8 @@ jobs:
             ci/results/table-1of1.json
             bin/table
 
-  contract: # the predictions and remedies of `assay contract`; the runner has Java and Maven
-    runs-on: ubuntu-latest
+  contract: # the predictions and remedies of `assay contract`
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     strategy:
       fail-fast: false
@@ -210,6 +262,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y redis-server
@@ -232,9 +288,9 @@ jobs:
           path: bin/contract
 
   night:
-    needs: [shard, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
+    needs: [shard, hunt, tests, systems, engines, audit-steps, groundtruth, findings, table, contract]
     if: always()
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       contents: read

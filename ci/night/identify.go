@@ -47,7 +47,7 @@ func (s store) identify(ctx context.Context, r *result) {
 func (s store) identifyGroups(r *result) {
 	r.Observation = s.storedHunt(&r.Item).Observation
 	for _, report := range reportLinks(&r.Observation) {
-		*report = path.Join(r.Item.dir(), *report)
+		*report = s.reportIn(path.Join(r.Item.dir(), path.Dir(*report)))
 	}
 	for i := range r.Observation.Sightings {
 		sighting := &r.Observation.Sightings[i]
@@ -72,14 +72,16 @@ func (r results) observations(commit string) (all []memory.Observation) {
 // completeObservation adds the failures and reruns that have only a command.
 func (r *result) completeObservation(commit string) memory.Observation {
 	seen := r.Observation
-	seen.ID, seen.Sightings = r.Item.ID, slices.Clone(seen.Sightings)
+	seen.ID, seen.Sightings = r.Item.historyID(), slices.Clone(seen.Sightings)
 	seen.Inconclusive = !r.has(series.Pass, series.Permitted, series.Fail)
 	if r.Item.Stage == stageSystems {
 		return seen
 	}
 	seen.Build = memory.Build{System: referenceSystem, Commit: commit}
 	for _, o := range r.Outcomes {
-		isSingleTest := slices.Contains(o.RerunArgs, "run") || slices.Contains(o.RerunArgs, "--rows")
+		isSingleTest := slices.ContainsFunc(o.RerunArgs, func(arg string) bool {
+			return arg == "run" || arg == "--rows" || arg == "--workload"
+		})
 		if o.Kind == series.Fail && !o.Identified || o.Kind == series.Error && isSingleTest {
 			sighting := o.commandSighting()
 			sighting.Of = r.Item.Problem
@@ -98,7 +100,7 @@ func (o *outcome) commandSighting() memory.Sighting {
 	name := cmp.Or(o.Group, strings.TrimSpace(row+" "+outcomeLabel(o.Kind)))
 	sighting := memory.CommandSighting(o.Mode, name, name+": "+o.Reason, o.RerunArgs)
 	if len(o.Runs) > 0 {
-		sighting.Report = path.Join(o.Runs[0], o.ReportFile())
+		sighting.Report = path.Join(o.Runs[0], reportPage)
 	}
 	return sighting
 }

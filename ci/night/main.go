@@ -98,9 +98,11 @@ func runCommand(ctx context.Context, args []string, stdout io.Writer) (exit int,
 func (o *options) report(ctx context.Context, p *plan, done results, runErr error, stdout io.Writer) (exit int, err error) {
 	st, s := store(o.out), summarize(p, done)
 	s.addError(runErr)
+	s.Replay = st.replayAdvice(done)
 	if o.jobsFile != "" {
-		s.Jobs, err = readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
+		jobs, err := readJobs(o.jobsFile, filepath.Join(o.runner.sourceDir, workflowFile))
 		s.addError(err)
+		s.addJobs(jobs)
 		s.jobRuns = st.readJobRuns(ctx, s.Jobs, p.Commit)
 	}
 	s.addError(o.remember(ctx, s, done))
@@ -120,7 +122,7 @@ func parseFlags(args []string) (*options, error) {
 	fl.Usage = func() { fmt.Fprint(os.Stderr, usage, fl.FlagUsages()) }
 	now := time.Now().UTC()
 	dateSeed := uint64(now.Year()*10000+int(now.Month())*100+now.Day()) * 1_000_000
-	fl.DurationVar(&o.plan.Budget, "budget", fullBudget, "time budget; the summary lists any work that did not fit")
+	fl.DurationVar(&o.plan.Budget, "budget", fullBudget, "time budget of each shard; with less than 6h in total, the swarm gets most of it")
 	shard := fl.String("shard", "1/1", "run only shard `i/n`; all shards need the same --budget, --seed, --systems and --past")
 	fl.Uint64Var(&o.plan.Seed, "seed", dateSeed, "first swarm seed (default: derived from the date)")
 	fl.IntVar(&o.plan.Seeds, "seeds", 0, "total swarm seeds across all modes and shards; 0: as many as fit the budget")
@@ -189,7 +191,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 	if p.Finished || p.Shard == 0 {
 		return nil
 	}
-	if err := o.runner.snapshotBinaries(st.path("bin-under-test")); err != nil {
+	if err := o.runner.snapshotBinaries(st.path(binariesDir)); err != nil {
 		return err
 	}
 	o.runner.scope = fmt.Sprintf("night-%d-%d", p.StartTime.UnixNano(), p.Shard)
@@ -200,7 +202,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 		it, ok := p.nextItem(done)
 		if !ok {
 			p.Finished = true
-			return errors.Join(series.WriteJSON(st.path("plan.json"), p), os.RemoveAll(o.runner.binDir))
+			return errors.Join(series.WriteJSON(st.path("plan.json"), p), st.pruneBinaries(done))
 		}
 		r, err := o.runner.runItem(ctx, st, &it, p.historyFor(&it, done))
 		if r == nil { // --resume will repeat this item
@@ -220,6 +222,7 @@ func (o *options) runRemaining(ctx context.Context, st store, p *plan, done resu
 func (o *options) newPlan(ctx context.Context) *plan {
 	p := o.plan
 	p.StartTime, p.Unavailable = time.Now().UTC(), make(map[string]string)
+	p.Schedule = scheduleFor(p.Budget, p.Shards)
 	history, warning := memory.Load(o.historyFile)
 	p.History, p.HistoryWarning = *history, warning
 	if reason := dockerProblem(ctx, time.Minute); reason != "" {
