@@ -22,6 +22,7 @@ type leaderState struct {
 	replicated     int64               // the position that the required number of replicas have reached
 	lag            *lagState           // nil if the followers are in sync, or with on-timeout=weak
 	followers      []*followerProgress // all other nodes of the group, in configuration order
+	maxFlushed     map[int32]int64     // by follower, over all its connections; 0 until it has flushed the epoch's first frame
 	cachedStatuses []FollowerStatus
 	statusesStale  bool // followers has changed since cachedStatuses was built
 }
@@ -42,7 +43,7 @@ type followerProgress struct {
 
 // newLeaderState returns the state of a new leader, with no follower progress.
 func (s *State) newLeaderState(epochFrameEnd int64) *leaderState {
-	l := &leaderState{epochFrameEnd: epochFrameEnd, initialLogEnd: s.log.End(), statusesStale: true}
+	l := &leaderState{epochFrameEnd: epochFrameEnd, initialLogEnd: s.log.End(), maxFlushed: make(map[int32]int64), statusesStale: true}
 	for _, m := range s.group {
 		if m.ID != s.cfg.Self.ID {
 			l.followers = append(l.followers, &followerProgress{node: m.ID})
@@ -62,6 +63,8 @@ func (l *leaderState) statuses() []FollowerStatus {
 				Appended: p.appended,
 				Flushed:  p.flushed,
 				Refused:  p.rejectReason,
+
+				MaxFlushed: l.maxFlushed[p.node],
 			}
 		}
 	}
@@ -152,6 +155,7 @@ func (s *State) TakePull(req Pull, m Matching, connSession uint64, now time.Time
 		f.reportedFlush = max(f.reportedFlush, req.Flushed)
 		f.flushed = min(f.reportedFlush, req.From)
 		s.Advance(now)
+		l.rememberFlushed(f)
 		resp.Committed, resp.Serving = l.highWatermark, l.highWatermark >= l.initialLogEnd
 	}
 	return resp, false
@@ -185,6 +189,15 @@ func (s *State) TakeFlushed(node int32, f Flushed, now time.Time) {
 	if flushed := min(p.reportedFlush, p.appended); flushed > p.flushed {
 		p.flushed, l.statusesStale = flushed, true
 		s.Advance(now)
+	}
+	l.rememberFlushed(p)
+}
+
+// rememberFlushed records a follower's flushed position beyond its connection, so that the leader
+// can tell it if it returns with an older copy of its disk.
+func (l *leaderState) rememberFlushed(p *followerProgress) {
+	if p.flushed >= l.epochFrameEnd && p.flushed > l.maxFlushed[p.node] {
+		l.maxFlushed[p.node], l.statusesStale = p.flushed, true
 	}
 }
 

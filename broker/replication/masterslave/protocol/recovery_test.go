@@ -26,6 +26,16 @@ func (sim *simulator) produceAndReplicate(n int) {
 	sim.runWithoutFaults(50)
 }
 
+// replicateOnlyTo has one follower fetch and flush the leader's log. No statuses are exchanged.
+func (sim *simulator) replicateOnlyTo(leader, follower int) {
+	for range 50 {
+		sim.flush(leader)
+		sim.flush(follower)
+		sim.stepReplication(follower)
+	}
+	require.Equal(sim.t, sim.nodes[leader].disk.End(), sim.nodes[follower].disk.Flushed())
+}
+
 // While the leader is down, a follower's disk is replaced by an older copy with a valid proof file.
 // If that follower counted toward the quorum, promoting the lagging third node would appear safe,
 // and would truncate the leader's log. The third node's record of the follower's position exposes
@@ -39,12 +49,7 @@ func TestSafetyRolledBackDiskIsExcludedFromQuorum(t *testing.T) {
 	for range 5 {
 		require.True(t, sim.send(0))
 	}
-	for range 50 { // node 3 does not fetch these messages, but sees node 2's status below
-		sim.flush(0)
-		sim.flush(1)
-		sim.sendFlushReport(1)
-		sim.stepReplication(1)
-	}
+	sim.replicateOnlyTo(0, 1) // node 3 does not fetch these messages, but sees node 2's status
 	sim.deliverStatus(2, 1)
 	sim.kill(1)
 	sim.kill(0)
@@ -62,6 +67,21 @@ func TestSafetyRolledBackDiskIsExcludedFromQuorum(t *testing.T) {
 		require.Equal(t, len(sim.nodes[0].disk.frames), len(sim.nodes[i].disk.frames))
 		require.False(t, sim.nodes[i].status().Joining)
 	}
+}
+
+// No peer has polled the follower's status since the copy was taken, but the leader has its flush reports.
+func TestLeaderDetectsRecentRollback(t *testing.T) {
+	sim := newStableGroup(t, Options{Copies: 2, Flush: FlushSync})
+	sim.produceAndReplicate(5)
+	older := *sim.nodes[1].disk
+	older.frames = slices.Clone(older.frames)
+	require.True(t, sim.send(0))
+	sim.replicateOnlyTo(0, 1)
+	sim.kill(1)
+	*sim.nodes[1].disk = older
+	sim.start(1)
+	sim.deliverStatus(1, 0)
+	require.Equal(t, RoleJoining, sim.nodes[1].status().Role)
 }
 
 // The older copy still has a former leader's divergent tail, so it is longer than the log whose
@@ -84,12 +104,7 @@ func TestSafetyRolledBackDiskWithLongerTailIsExcludedFromQuorum(t *testing.T) {
 	for range 5 {
 		require.True(t, sim.send(1))
 	}
-	for range 50 { // node 3 does not fetch these messages
-		sim.flush(1)
-		sim.flush(0)
-		sim.sendFlushReport(0)
-		sim.stepReplication(0)
-	}
+	sim.replicateOnlyTo(1, 0)
 	sim.deliverStatus(2, 0)
 	sim.kill(0)
 	sim.kill(1)

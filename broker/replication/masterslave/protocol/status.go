@@ -65,6 +65,9 @@ type FollowerStatus struct {
 	Appended int64  `json:"appended"`
 	Flushed  int64  `json:"flushed"`
 	Refused  string `json:"refused,omitempty"`
+
+	// MaxFlushed is the highest value of Flushed on any connection, if that includes a frame of this epoch.
+	MaxFlushed int64 `json:"max_flushed,omitempty"`
 }
 
 // Heard is a peer's last reported epoch and flushed position. The peer uses it to detect that its

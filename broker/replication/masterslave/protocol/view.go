@@ -96,9 +96,21 @@ func (c *Config) Status(v *View) Status {
 		Refused: v.Refused, LastEpoch: int32(tail.Epoch), End: tail.Position,
 		Chain: tail.Chain, Flushed: flushed.Position, FlushedEpoch: int32(flushed.Epoch),
 		Committed: v.Committed, Copies: c.Copies, Members: c.IDs,
-		Groups: c.Groups, Incarnation: c.Incarnation, Followers: v.Followers, Heard: v.Heard,
+		Groups: c.Groups, Incarnation: c.Incarnation, Followers: v.Followers, Heard: v.peerPositions(),
 		Refusing: v.OutOfStep && c.OnTimeout == Refuse, Degraded: v.OutOfStep && c.OnTimeout == Degrade,
 	}
+}
+
+// peerPositions returns the positions from the peers' statuses. A leader adds those from their flush
+// reports, which are newer and are the basis of its acknowledgements.
+func (v *View) peerPositions() []Heard {
+	all := slices.Clip(v.Heard)
+	for _, f := range v.Followers {
+		if f.MaxFlushed > 0 {
+			all = append(all, Heard{Node: f.Node, Epoch: v.Epoch, LastEpoch: v.Epoch, Flushed: f.MaxFlushed, FlushedEpoch: v.Epoch})
+		}
+	}
+	return all
 }
 
 // flushedTail returns the end of a log's durable prefix. Only its position is known for a Log
