@@ -197,6 +197,17 @@ func (v voterLoss) explain(s *state, t *term, n *node, x *replay.Entry, now int6
 // eligible is the number of replicas that stay in sync or eligible, or 0 without that feature. A
 // power loss counts only if that many of the possible candidates may have crashed.
 func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
+	return lastReplicaStanding(acksUnflushed, eligible, false)
+}
+
+// LastReplicaElectedAlone is like LastReplicaStanding without eligible leader replicas, for a
+// controller that shrinks the ISR to each new leader, as RocketMQ's does. If one fault crashes the
+// leader and a follower, the controller may elect that follower before it learns of its restart.
+func LastReplicaElectedAlone(acksUnflushed bool) UndetectedLoss {
+	return lastReplicaStanding(acksUnflushed, 0, true)
+}
+
+func lastReplicaStanding(acksUnflushed bool, eligible int, electionShrinksISR bool) UndetectedLoss {
 	return lossFunc(func(s *state, t *term, n *node, x *replay.Entry, now int64) *lossReason {
 		g := n.group
 		k := s.faults.LastDamage(n.Node, timeline.Between(max(x.Time, g.fullISRAt), now), destructiveImpacts()...)
@@ -207,13 +218,15 @@ func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 			return nil
 		}
 		onlyFault := !s.faults.Any(timeline.Between(min(t.lastCommit, k.From)-s.CatchUpGrace, now), timeline.Except(k))
+		crashedWithLeader := t.leader != n && slices.Contains(k.Nodes, t.leader.Node)
+		isrStayedWhole := onlyFault && (!electionShrinksISR || !crashedWithLeader)
 		crashed := 1
 		for _, peer := range g.nodes {
 			if peer == n {
 				continue
 			}
 			counted := slices.Contains(t.counted, peer.Node)
-			undisturbed := onlyFault && counted && !slices.Contains(k.Nodes, peer.Node)
+			undisturbed := isrStayedWhole && counted && !slices.Contains(k.Nodes, peer.Node)
 			if peer.Log.Has(x) && (undisturbed || n.Assignment.InSync(peer.Node)) {
 				return nil // n was not the last in-sync replica
 			}

@@ -111,6 +111,9 @@ func (c *Config) isrInvariants(events []histories.NodeEvent) checker.Checker {
 		Unclean:    invariants.ElectedOutsideISR(c.Unclean),
 		Undetected: invariants.LastReplicaStanding(!durable, eligible),
 	}
+	if c.Alone {
+		losses.Undetected = invariants.LastReplicaElectedAlone(!durable)
+	}
 	for id := 1; id <= c.Nodes+c.Controllers; id++ {
 		if name := "n" + strconv.Itoa(id); c.isController(name) {
 			losses.Controllers = append(losses.Controllers, name)
