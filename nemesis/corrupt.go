@@ -54,7 +54,11 @@ func (f *corruptFault) restoreOldBackup(ctx context.Context, r harness.Restorer,
 	if err != nil || len(backups) == 0 || !harness.Sleep(ctx, planned.For/2) {
 		return func(context.Context) (harness.Effect, error) { return harness.Effect{Text: summary}, nil }, err
 	}
-	return f.inject(ctx, func(ctx context.Context, n harness.NodeID, _ uint64) (harness.Effect, error) { return backups[n](ctx) }, s, planned, nodes)
+	restore := func(ctx context.Context, n harness.NodeID, _ uint64) (harness.Effect, error) {
+		f.Nodes.update([]harness.NodeID{n}, func(st *nodeStatus) { st.restored = true })
+		return backups[n](ctx)
+	}
+	return f.inject(ctx, restore, s, planned, nodes)
 }
 
 // corruptFunc corrupts the disk of a node.

@@ -44,6 +44,7 @@ type nodeStatus struct {
 	wipedAt       int   // damageCount just after the last wipe
 	caughtUpAt    int   // damageCount at the last catch-up
 	corrupted     bool  // its disk holds corrupt data
+	restored      bool  // its disk is an old backup, so its peers may reject it while it runs
 	removed       int   // active injections that have removed it from its group
 	needsRejoin   bool  // it was wiped and has yet to rejoin; see Victims.rejoinPending
 	replacing     bool  // a replaceFault has removed the node, and keeps it stopped
@@ -245,7 +246,7 @@ func (ns *Nodes) markInjected(k *Kind, number int, nodes []harness.NodeID) {
 		}
 		switch k.Harm {
 		case histories.HarmDisk:
-			st.wipedAt, st.corrupted = st.damageCount, false
+			st.wipedAt, st.corrupted, st.restored = st.damageCount, false, false
 		case histories.HarmBits:
 			st.corrupted = true
 		case histories.HarmMembers:

@@ -95,8 +95,9 @@ func (r *runner) repairNode(ctx context.Context, node harness.NodeID, planned ha
 	})
 }
 
-// runFinalRepairs repairs the nodes that still cannot start because of a corrupt log at the end of
-// a plan or episode. If a replication group has no leader, it promotes one first.
+// runFinalRepairs repairs the nodes that, at the end of a plan or episode, still cannot start because
+// of a corrupt log, or still run on a backup. If a replication group has no leader, it promotes one
+// first.
 func (r *runner) runFinalRepairs(ctx context.Context) (err error) {
 	defer harness.Guard("repairing damaged nodes", &err)
 	g, hasGroups := harness.Can[harness.Groups](r.stage.Cluster)
@@ -112,7 +113,8 @@ func (r *runner) runFinalRepairs(ctx context.Context) (err error) {
 			return err
 		}
 		for _, s := range states {
-			if s.Up || ctx.Err() != nil {
+			needsRepair := !s.Up || r.nemesis.nodes.status(s.Node).restored
+			if !needsRepair || ctx.Err() != nil {
 				continue
 			}
 			fo := failover{stage: r.stage, nodes: r.nemesis.nodes, waitCtx: ctx}
