@@ -26,6 +26,7 @@ type evidence struct {
 	ops            histories.OpCounts // all workload operations
 	sendsWithAcks  histories.OpCounts // workload sends, except those with acks=0
 	invoked        int64              // the number of workload invocations
+	allInvoked     int64              // like invoked, with auxiliary operations such as offset lookups, which the harness counts too
 	required       Evidence
 	opsByFunc      map[string]*histories.OpCounts // workload operations by Op.F
 	sendsByPart    map[int32]*histories.OpCounts  // workload sends by partition
@@ -68,6 +69,9 @@ func collectEvidence(run *recorded.Run, required Evidence) evidence {
 			if t == histories.OK || t == histories.Weak {
 				ev.ackedByPart[inv.Part]++
 			}
+		}
+		if inv.Index < workloadEnd {
+			ev.allInvoked++
 		}
 		if isWorkloadOp(inv.F) && inv.Index < workloadEnd {
 			ev.invoked++

@@ -104,8 +104,8 @@ func (ev *evidence) checkWorkloadLength(want time.Duration) string {
 		return fmt.Sprintf("the workload ran for %s of the planned %s",
 			histories.Seconds(int64(max(0, elapsed))), histories.Seconds(int64(want)))
 	}
-	if n != nil && float64(ev.invoked) < minLoadFraction*float64(n.Load.Invoked) {
-		return fmt.Sprintf("the history has only %d of %d workload operations", ev.invoked, n.Load.Invoked)
+	if n != nil && float64(ev.allInvoked) < minLoadFraction*float64(n.Load.Invoked) {
+		return fmt.Sprintf("the history has only %d of %d workload operations", ev.allInvoked, n.Load.Invoked)
 	}
 	counted := n != nil && n.Load.Invoked > 0
 	if idle := want - time.Duration(ev.lastInvokeTime-ev.firstOpTime); !counted && idle > max(want/2, maxBusyTime) {

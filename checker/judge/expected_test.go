@@ -212,6 +212,29 @@ func TestEvidenceIsComparedWithTheManifest(t *testing.T) {
 	}
 }
 
+// While sends and polls time out, fast offset lookups can be a large share of the harness's count.
+func TestAuxiliaryOperationsCountTowardTheRecordedLoad(t *testing.T) {
+	h := completeHistory()
+	for i := range h {
+		if h[i].Fault == histories.NoteLoad {
+			h[i].Event = &histories.Event{Load: &histories.Load{Invoked: 80}}
+		}
+	}
+	unknown := func() []string {
+		in := judge.Input{History: h, Rules: sendAndPollRules, Promise: contract.Promise{Groups: 1}, Expected: &planned}
+		return judge.Judge(t.Context(), in).Unknown
+	}
+	require.Equal(t, []string{"the history has only 40 of 80 workload operations"}, unknown())
+	for range 40 {
+		lookup := histories.Op{Type: histories.Invoke, Process: 9, F: histories.List, Stamp: histories.Latest}
+		failed := lookup
+		failed.Type = histories.Fail
+		h = slices.Insert(h, 1, lookup, failed)
+	}
+	h = renumber(h)
+	require.Empty(t, unknown())
+}
+
 // Some randomly chosen faults may have no effect, but at least one must have one.
 func TestSwarmNeedsOneEffectiveFault(t *testing.T) {
 	ineffective := histories.History{
