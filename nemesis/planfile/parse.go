@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -105,7 +106,7 @@ func (f *File) setKey(key string, n *yaml.Node) (err error) {
 	case "default_timeouts":
 		return eachKey(n, f.setDefault)
 	case "name":
-		if f.Name = n.Value; !validName.MatchString(f.Name) {
+		if f.Name = n.Value; !isValidName(f.Name) {
 			return fmt.Errorf("bad value %q (want up to 80 letters, digits, dots, hyphens and underscores)", f.Name)
 		}
 	case "why":
@@ -130,7 +131,13 @@ func (f *File) setKey(key string, n *yaml.Node) (err error) {
 	return err
 }
 
-var validName = regexp.MustCompile(`^[\pL\d._-]{1,80}$`)
+// nameCharacters has no length limit, because a bounded repetition of \pL is slow to compile.
+var nameCharacters = regexp.MustCompile(`^[\pL\d._-]+$`)
+
+func isValidName(name string) bool {
+	const maxLen = 80
+	return utf8.RuneCountInString(name) <= maxLen && nameCharacters.MatchString(name)
+}
 
 func (f *File) setDefault(key string, n *yaml.Node) (err error) {
 	switch key {

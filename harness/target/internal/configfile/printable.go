@@ -7,22 +7,27 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // redacted replaces text that is not printed.
 const redacted = "(not shown)"
 
+// maxPrintableLen is the length of the longest printed text, in characters. It is not a part of
+// plainName, because a bounded repetition of \pL takes 12 MB to compile in every process.
+const maxPrintableLen = 255
+
 var (
 	// plainName matches text without any of the separators that precede a password in an
 	// assignment, a command line, a URL or a JAAS entry.
-	plainName       = regexp.MustCompile(`^([\pL\pN_./%-]{0,255}|\(\w+\)|\$\{\w+\})$`)
+	plainName       = regexp.MustCompile(`^([\pL\pN_./%-]*|\(\w+\)|\$\{\w+\})$`)
 	profileOperator = regexp.MustCompile(` *[,&|!()] *`)
 	placeholder     = regexp.MustCompile(`\$[({]?[\w.-]+[)}]?`)
 )
 
 // Printable returns text if it is a single name, number or path, and otherwise a replacement.
 func Printable(text string) string {
-	if plainName.MatchString(text) {
+	if utf8.RuneCountInString(text) <= maxPrintableLen && plainName.MatchString(text) {
 		return text
 	}
 	return redacted
