@@ -77,8 +77,14 @@ func TestExportedAPI(t *testing.T) {
 	require.Empty(t, added, "unexport these names if you can; otherwise go test ./internal/archtest -update adds them to docs/api.txt for good")
 }
 
-// listSource lists a package at path, which imports the package internal/hidden.
+// listSource lists the package that checkSource returns.
 func listSource(t *testing.T, path, source, hiddenSource string) apiListing {
+	t.Helper()
+	return listAPI([]*types.Package{checkSource(t, path, source, hiddenSource)})
+}
+
+// checkSource type-checks a package at path, which imports the package internal/hidden.
+func checkSource(t *testing.T, path, source, hiddenSource string) *types.Package {
 	t.Helper()
 	check := func(path, source string, imported *types.Package) *types.Package {
 		fset := token.NewFileSet()
@@ -90,7 +96,7 @@ func listSource(t *testing.T, path, source, hiddenSource string) apiListing {
 		return pkg
 	}
 	hidden := check("internal/hidden", "package hidden\n"+hiddenSource, nil)
-	return listAPI([]*types.Package{check(path, "package x\nimport \"hidden\"\n"+source, hidden)})
+	return check(path, "package x\nimport \"hidden\"\n"+source, hidden)
 }
 
 func TestAPIGuardRejectsOnlyBreakingChanges(t *testing.T) {
