@@ -8,10 +8,12 @@ SEEDS      ?= 5
 FINDINGS   ?= *
 PREFIX     ?= $(HOME)/.local
 
-# All builds are static and use -trimpath, like the binaries that tests and runs build, so each package is compiled
-# only once. vet is off because `lint` includes its checks, and go test would analyse every dependency again.
+# All builds are static and use the flags in ci/goflags, like the binaries that tests and runs build, so each package
+# is compiled only once. The flags omit debug information, which makes compilation a fifth faster. For a debugger, use
+# the go command directly: `go build ./cmd/assay`, `go test -c PACKAGE` or `dlv test PACKAGE`.
+# vet is off because `lint` includes its checks, and go test would analyse every dependency again.
 export CGO_ENABLED ?= 0
-export GOFLAGS     := $(GOFLAGS) -trimpath -vet=off
+export GOFLAGS     := $(GOFLAGS) $(shell cat ci/goflags) -vet=off
 
 # Property tests use a fixed seed, so a commit always gets the same cases. The nightly workflow varies it.
 export RAPID_SEED ?= 1
@@ -118,8 +120,8 @@ systems:
 	$(TEST) -count=1 -p 2 -v -run '^TestReal' ./...
 
 # One processor for each test binary: with two, Go's race detector occasionally crashes in tests with virtual time
-# (golang/go#78156). Omitting debug information makes compilation a fifth faster.
-RACE = CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false -cpu 1 -timeout 40m
+# (golang/go#78156).
+RACE = CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 40m
 
 # All tests with the race detector. The nightly workflow runs this. Go's result cache ignores RAPID_SEED.
 race: build

@@ -63,7 +63,7 @@ runs:
         fi
         if [ -z "$TEST" ]; then
           echo "::group::Build assay $VERSION"
-          CGO_ENABLED=0 GOFLAGS='' GOTOOLCHAIN=auto go build -C "$SOURCE" -trimpath -buildvcs=false \
+          CGO_ENABLED=0 GOFLAGS=$(<"$SOURCE/ci/goflags") GOTOOLCHAIN=auto go build -C "$SOURCE" -buildvcs=false \
             -ldflags "-s -w -X github.com/assay-project/assay/cli.version=$VERSION" -o "$RUNNER_TEMP/assay/assay" ./cmd/assay
           echo "::endgroup::"
           echo "$RUNNER_TEMP/assay" >>"$GITHUB_PATH"

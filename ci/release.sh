@@ -13,6 +13,8 @@ out=$(cd "$2" && pwd)
 shift 2
 [ $# -gt 0 ] || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cd "$(dirname "$0")/.."
+GOFLAGS="$(go env GOFLAGS) $(<ci/goflags)"
+export GOFLAGS
 
 # The notes are the version's section, up to the next heading or the links.
 awk -v start="## [${version#v}]" '/^## |^\[.*\]: / { on = index($0, start) == 1; next } on' CHANGELOG.md >"$out/notes.txt"
@@ -47,7 +49,7 @@ trap 'rm -rf "$work"' EXIT
 cp LICENSE "$work"
 # usage: build OS ARCH NAME
 build() {
-	CGO_ENABLED=0 GOOS=$1 GOARCH=$2 go build -trimpath \
+	CGO_ENABLED=0 GOOS=$1 GOARCH=$2 go build \
 		-ldflags "-s -w -X github.com/assay-project/assay/cli.version=$version" -o "$work/$3" ./cmd/assay
 	binaries+=("$3")
 }

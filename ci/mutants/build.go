@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/assay-project/assay/internal/goflags"
 )
 
 // writeOverlay writes the mutated files under dir. It returns the flags that make the go command
@@ -51,7 +53,7 @@ func compile(ctx context.Context, root string, buildFlags []string, binary strin
 
 // runCompiler runs a go command that writes a binary.
 func runCompiler(ctx context.Context, root string, command []string, binary string, args []string) error {
-	args = slices.Concat(command, []string{"-ldflags", "-s -w", "-o", binary}, args)
+	args = slices.Concat(command, goflags.Inherited(), []string{"-ldflags", "-s -w", "-o", binary}, args)
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // or containers would get a new build, without the bug

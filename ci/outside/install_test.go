@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/internal/goflags"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -53,7 +54,7 @@ func releaseEnv(t *testing.T) []string {
 	proxies := []string{"file://" + writeModuleProxy(t), "file://" + filepath.Join(settings[1], "cache", "download"), settings[0]}
 	return []string{
 		"GOPROXY=" + strings.Join(proxies, ","), "GOSUMDB=off", "GOWORK=off", "GOMODCACHE=" + t.TempDir(),
-		"GOFLAGS=-modcacherw -trimpath -vet=off", "CGO_ENABLED=0", // match `make build`, to reuse its cached packages
+		goflags.Env("-modcacherw", "-trimpath", "-vet=off"), "CGO_ENABLED=0", // match `make build`, to reuse its cached packages
 	}
 }
 

@@ -23,6 +23,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/assay-project/assay/internal/goflags"
 )
 
 func main() {
@@ -88,7 +90,7 @@ func moduleRoot() (string, error) {
 // build builds the assay binary of a tree.
 func build(ctx context.Context, root, binary string) error {
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/assay")
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
+	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0", goflags.Env())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building assay in %s: %w\n%s", root, err, out)
 	}

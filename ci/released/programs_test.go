@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/internal/goflags"
 	"github.com/assay-project/assay/internal/trials"
 )
 
@@ -66,7 +67,7 @@ func useThisTree(t *testing.T, dir string) {
 func runGo(t *testing.T, dir string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOFLAGS=-trimpath")
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), goflags.Env("-trimpath"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

@@ -7,8 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/goflags"
 )
 
 // program is the assay executable of one of the two builds being compared: the bad one, which has
@@ -79,7 +82,8 @@ func (b *builder) build(ctx context.Context, p *program) (err error) {
 		return fmt.Errorf("check out the revision: %w", err)
 	}
 	version := "-X github.com/assay-project/assay/cli.version=" + p.commit
-	if _, err := commandOutput(ctx, filepath.Join(b.worktreeDir(), subdir), "go", "build", "-trimpath", "-ldflags", "-s -w "+version, "-o", p.path, b.pkg); err != nil {
+	args := slices.Concat([]string{"build", "-trimpath"}, goflags.Inherited(), []string{"-ldflags", "-s -w " + version, "-o", p.path, b.pkg})
+	if _, err := commandOutput(ctx, filepath.Join(b.worktreeDir(), subdir), "go", args...); err != nil {
 		return fmt.Errorf("build %s: %w", b.pkg, err)
 	}
 	return nil

@@ -8,10 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/goflags"
 )
 
 // mutantsTool is the program that builds mutants (brokers with deliberate bugs), relative to the
@@ -27,7 +29,8 @@ func Mutants(dir string) func(ctx context.Context, ids []string) (map[string]exp
 			return nil, err
 		}
 		var stderr bytes.Buffer
-		cmd := exec.CommandContext(ctx, "go", append([]string{"run", "./" + mutantsTool, "-build", dir}, ids...)...)
+		args := slices.Concat([]string{"run"}, goflags.Inherited(), []string{"./" + mutantsTool, "-build", dir}, ids)
+		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Dir, cmd.Stderr = root, &stderr
 		cmd.WaitDelay = 5 * time.Second // after an interruption, the children of `go run` keep its output open
 		out, err := cmd.Output()

@@ -53,6 +53,7 @@ var layers = []layer{
 	{root: "internal/netsim", allowed: nil, reason: "the network must not depend on its users", thirdParty: true},
 	{root: "internal/kafkacodec", allowed: nil, reason: "it only compresses records", thirdParty: true},
 	{root: "internal/kafkaproxy", allowed: nil, reason: "it depends only on the Kafka protocol", thirdParty: true},
+	{root: "internal/goflags", allowed: nil, reason: "every package may import it"},
 	{root: "internal/semver", allowed: nil, reason: "every package may import it"},
 	{root: "internal/stats", allowed: nil, reason: "every package may import it"},
 	{root: "internal/text", allowed: nil, reason: "every package may import it"},
@@ -198,7 +199,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/payload", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/goflags", "internal/payload", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,6 +62,20 @@ func TestBuildIgnoresGOFLAGS(t *testing.T) {
 	t.Setenv("GOFLAGS", "-mod=mod -race -cover")
 	t.Setenv("CGO_ENABLED", "1") // go list rejects -race otherwise; nothing is compiled with it
 	requireBuildsAndRuns(t, pkg)
+}
+
+// The go command lists the compilations that it would run. The test's own packages need none.
+func TestBuildReusesThePackagesOfTheTest(t *testing.T) {
+	_, pkg := setUpProject(t)
+	info, _ := debug.ReadBuildInfo()
+	r, ok := likeTest(info, pkg, runtime.GOOS, runtime.GOARCH)
+	if !ok {
+		t.Skip("NOT TESTED: nodes are not built with this test's settings")
+	}
+	r.flags = append(r.flags, "-n")
+	out, err := r.command(t.Context(), os.DevNull).CombinedOutput()
+	require.NoError(t, err, string(out))
+	require.NotContains(t, string(out), " -p runtime ")
 }
 
 // Git refuses to read a checkout that belongs to another user.

@@ -11,6 +11,8 @@ import (
 	"runtime/debug"
 	"slices"
 	"time"
+
+	"github.com/assay-project/assay/internal/goflags"
 )
 
 // recipe describes how to build a static executable.
@@ -26,10 +28,11 @@ type recipe struct {
 // standalone returns the recipe that needs only the Go toolchain, and uses the dependency versions
 // of the package's own module unless it is vendored.
 func standalone(source mainPackage, goos, goarch string) recipe {
+	flags := append([]string{"-trimpath"}, goflags.Inherited()...)
 	if source.vendored {
-		return recipe{pkg: source.pkg, goos: goos, goarch: goarch, flags: []string{"-trimpath", "-mod=vendor"}}
+		return recipe{pkg: source.pkg, goos: goos, goarch: goarch, flags: append(flags, "-mod=vendor")}
 	}
-	return recipe{pkg: ".", dir: source.dir, goos: goos, goarch: goarch, flags: []string{"-trimpath"}}
+	return recipe{pkg: ".", dir: source.dir, goos: goos, goarch: goarch, flags: flags}
 }
 
 // likeTest returns a recipe with the module and the settings of a test binary, so that Go reuses
@@ -43,10 +46,10 @@ func likeTest(info *debug.BuildInfo, pkg, goos, goarch string) (_ recipe, ok boo
 	r := recipe{pkg: pkg, goos: goos, goarch: goarch, module: info.Main.Path}
 	for _, s := range info.Settings {
 		switch {
+		case s.Key == "-trimpath", s.Key == "-tags", goflags.IsInherited(s):
+			r.flags = append(r.flags, s.Key+"="+s.Value)
 		case slices.Contains([]string{"-race", "-msan", "-asan", "-gcflags"}, s.Key):
 			return recipe{}, false
-		case s.Key == "-trimpath" || s.Key == "-tags":
-			r.flags = append(r.flags, s.Key+"="+s.Value)
 		case s.Key == "CGO_ENABLED":
 			r.cgo = s.Value == "1"
 		}

@@ -30,6 +30,10 @@ func TestRecipeFollowsTheTest(t *testing.T) {
 	require.Equal(t, []string{"-tags=a,b", "-trimpath=true"}, r.flags)
 	require.Empty(t, r.dir, "the test's module selects the dependencies")
 
+	r, ok = likeTest(testBinary("-gcflags=all=-dwarf=false"), Assay, runtime.GOOS, runtime.GOARCH)
+	require.True(t, ok)
+	require.Equal(t, []string{"-gcflags=all=-dwarf=false"}, r.flags)
+
 	for _, slow := range []string{"-race=true", "-gcflags=all=-N -l"} {
 		_, ok = likeTest(testBinary(slow), Assay, runtime.GOOS, runtime.GOARCH)
 		require.False(t, ok, slow)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/goflags"
 	"github.com/assay-project/assay/internal/wallclock/shim"
 )
 
@@ -112,6 +113,6 @@ func (m Module) build(ctx context.Context, dir, version string, clock bool) (str
 
 func goCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := toolCommand(ctx, dir, "go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=mod -buildvcs=false", "GOWORK=off", "GOOS=", "GOARCH=")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", goflags.Env("-mod=mod", "-buildvcs=false"), "GOWORK=off", "GOOS=", "GOARCH=")
 	return cmd
 }
