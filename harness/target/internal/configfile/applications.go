@@ -3,7 +3,6 @@
 package configfile
 
 import (
-	"regexp"
 	"slices"
 )
 
@@ -47,7 +46,7 @@ func (l *loader) addChannels(s Scope, entries []entry) {
 	}
 }
 
-var springArgument = regexp.MustCompile(`(?:-D|--)(spring\.[\w.-]+)=["']?([^\s"']+)`)
+var springArgument = lazyRegexp(`(?:-D|--)(spring\.[\w.-]+)=["']?([^\s"']+)`)
 
 // springArguments returns the Spring properties in variables such as JAVA_OPTS, then in the command.
 func (c *container) springArguments() (all []entry) {

@@ -3,12 +3,11 @@ package configfile
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-var composeSection = regexp.MustCompile(`^(version|name|include|services|networks|volumes|configs|secrets|x-.*)$`)
+var composeSection = lazyRegexp(`^(version|name|include|services|networks|volumes|configs|secrets|x-.*)$`)
 
 // composeServices returns the services of a Compose file. Version 1 has them at the top level.
 func composeServices(doc *node) []*node {

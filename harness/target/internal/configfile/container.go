@@ -3,7 +3,6 @@ package configfile
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,16 +26,16 @@ type container struct {
 }
 
 var (
-	kafkaImage      = regexp.MustCompile(`^(kafka|kafka-native|cp-kafka|cp-server|cp-enterprise-kafka|confluent-local)$`)
-	kafkaToolImage  = regexp.MustCompile(`zookeeper|connect|registry|rest|exporter|manager|-ui$|kafdrop|ksql|console|control-center`)
-	plainEnvImage   = regexp.MustCompile(`(^|/)(apache|confluentinc|wurstmeister)/`)
-	serverCommand   = regexp.MustCompile(`kafka-server-start|docker/run|start-kafka|/run\.sh`)
-	kafkaTool       = regexp.MustCompile(`kafka-(topics|configs|acls|console-\w+)(\.sh)?$`)
-	commandWord     = regexp.MustCompile(`""|''|[;&|]+|[^\s"'\\;&|]+`)
-	kafkaConfigFile = regexp.MustCompile(`(server|broker|controller|kafka)[\w.-]*\.properties$`)
-	confFile        = regexp.MustCompile(`\.(conf|properties)$`)
+	kafkaImage      = lazyRegexp(`^(kafka|kafka-native|cp-kafka|cp-server|cp-enterprise-kafka|confluent-local)$`)
+	kafkaToolImage  = lazyRegexp(`zookeeper|connect|registry|rest|exporter|manager|-ui$|kafdrop|ksql|console|control-center`)
+	plainEnvImage   = lazyRegexp(`(^|/)(apache|confluentinc|wurstmeister)/`)
+	serverCommand   = lazyRegexp(`kafka-server-start|docker/run|start-kafka|/run\.sh`)
+	kafkaTool       = lazyRegexp(`kafka-(topics|configs|acls|console-\w+)(\.sh)?$`)
+	commandWord     = lazyRegexp(`""|''|[;&|]+|[^\s"'\\;&|]+`)
+	kafkaConfigFile = lazyRegexp(`(server|broker|controller|kafka)[\w.-]*\.properties$`)
+	confFile        = lazyRegexp(`\.(conf|properties)$`)
 	// bitnamiAlias matches the settings that Bitnami's image also accepts without CFG_.
-	bitnamiAlias = regexp.MustCompile(`^((advertised\.)?listeners|(broker|node)\.id|controller\.quorum\.voters|process\.roles|` +
+	bitnamiAlias = lazyRegexp(`^((advertised\.)?listeners|(broker|node)\.id|controller\.quorum\.voters|process\.roles|` +
 		`.*\.replication\.factor|log\..*|num\..*|transaction\.state\.log\.min\.isr|zookeeper\.connect)$`)
 )
 
@@ -99,7 +98,7 @@ func optionAssignments(options []entry, name string) (all []entry) {
 	return all
 }
 
-func (c *container) commandMatches(pattern *regexp.Regexp) bool {
+func (c *container) commandMatches(pattern lazyPattern) bool {
 	return slices.ContainsFunc(c.command, func(w Value) bool { return pattern.MatchString(w.Text) })
 }
 
@@ -112,12 +111,12 @@ func (c *container) markUnknownImage() {
 }
 
 var (
-	rocketCommand    = regexp.MustCompile(`mq(broker|controller|namesrv)$`)
-	rocketBroker     = regexp.MustCompile(`mqbroker$`)
-	rocketController = regexp.MustCompile(`mqcontroller$`)
-	rocketImage      = regexp.MustCompile(`(^|/)apache(rocketmq)?/rocketmq($|[:@])`)
+	rocketCommand    = lazyRegexp(`mq(broker|controller|namesrv)$`)
+	rocketBroker     = lazyRegexp(`mqbroker$`)
+	rocketController = lazyRegexp(`mqcontroller$`)
+	rocketImage      = lazyRegexp(`(^|/)apache(rocketmq)?/rocketmq($|[:@])`)
 	// vendorScript matches the scripts whose effect is known.
-	vendorScript = regexp.MustCompile(`(^|/)(kafka-(server-start|storage|topics|configs|acls)|start-kafka|docker-entrypoint)\.sh$|` +
+	vendorScript = lazyRegexp(`(^|/)(kafka-(server-start|storage|topics|configs|acls)|start-kafka|docker-entrypoint)\.sh$|` +
 		`^(/opt/bitnami/scripts/[\w-]+)?/(run|setup|entrypoint)\.sh$`)
 )
 
@@ -181,7 +180,7 @@ func (c *container) description() string {
 	return text
 }
 
-func (c *container) commandStartsWith(program *regexp.Regexp) bool {
+func (c *container) commandStartsWith(program lazyPattern) bool {
 	return len(c.command) > 0 && program.MatchString(c.command[0].Text)
 }
 

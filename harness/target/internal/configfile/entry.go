@@ -1,7 +1,6 @@
 package configfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -47,6 +46,6 @@ func selectAs(entries []entry, oldKey, newKey string) (found []entry) {
 	return found
 }
 
-func hasKey(entries []entry, pattern *regexp.Regexp) bool {
+func hasKey(entries []entry, pattern lazyPattern) bool {
 	return slices.ContainsFunc(entries, func(e entry) bool { return pattern.MatchString(e.key) })
 }

@@ -6,7 +6,6 @@ package configfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -19,25 +18,25 @@ const (
 )
 
 var (
-	terraformName  = regexp.MustCompile(`(?i)\.(tf|tfvars|tfstate|tofu|hcl)(\.json)?$`)
-	terraformBlock = regexp.MustCompile(`(?m)^(resource|module|provider|variable|data)( +"[\w-]+")+ *\{`)
-	scriptName     = regexp.MustCompile(`(?i)\.(sh|bash|zsh|ps1|bat|cmd|mk)$|^(makefile|dockerfile|containerfile)`)
-	scriptLine     = regexp.MustCompile(`\A#! ?/|(?m)^(sudo )?(` + commandNames + `) +[\w-]`)
-	sourceCodeName = regexp.MustCompile(`(?i)\.(py|rb|go|java|kts?|scala|[cm]?js|ts|cs|rs|php|bicep|nix|jsonnet|cue)$`)
-	rabbitName     = regexp.MustCompile(`^rabbitmq.*\.conf(ig)?$|^(advanced\.config|enabled_plugins)$`)
-	rabbitContent  = regexp.MustCompile(`(?m)^(default_(queue_type|user|vhost)|cluster_(partition_handling|formation)|loopback_users|` +
+	terraformName  = lazyRegexp(`(?i)\.(tf|tfvars|tfstate|tofu|hcl)(\.json)?$`)
+	terraformBlock = lazyRegexp(`(?m)^(resource|module|provider|variable|data)( +"[\w-]+")+ *\{`)
+	scriptName     = lazyRegexp(`(?i)\.(sh|bash|zsh|ps1|bat|cmd|mk)$|^(makefile|dockerfile|containerfile)`)
+	scriptLine     = lazyRegexp(`\A#! ?/|(?m)^(sudo )?(` + commandNames + `) +[\w-]`)
+	sourceCodeName = lazyRegexp(`(?i)\.(py|rb|go|java|kts?|scala|[cm]?js|ts|cs|rs|php|bicep|nix|jsonnet|cue)$`)
+	rabbitName     = lazyRegexp(`^rabbitmq.*\.conf(ig)?$|^(advanced\.config|enabled_plugins)$`)
+	rabbitContent  = lazyRegexp(`(?m)^(default_(queue_type|user|vhost)|cluster_(partition_handling|formation)|loopback_users|` +
 		`vm_memory_high_watermark|disk_free_limit|quorum_queue|listeners\.(tcp|ssl))[\w.]* *=|^[\s\[]*\{ *rabbit *,`)
-	rabbitDefinitions = regexp.MustCompile(`\A\s*\{(?s:.*)"(rabbit(mq)?_version|vhosts?|x-queue-type)"\s*:`)
+	rabbitDefinitions = lazyRegexp(`\A\s*\{(?s:.*)"(rabbit(mq)?_version|vhosts?|x-queue-type)"\s*:`)
 
 	// flatName matches the files that a server parses as assignments, whatever they contain.
-	flatName = regexp.MustCompile(`\.(properties|env)$|^\.env|^(broker|controller|namesrv).*\.conf$`)
+	flatName = lazyRegexp(`\.(properties|env)$|^\.env|^(broker|controller|namesrv).*\.conf$`)
 	// flatLine matches an assignment or a comment. Java also accepts a space in place of "=".
-	flatLine   = regexp.MustCompile(`^(//|;|(export +)?[\w%][\w.%/\[\]-]*[\s\p{Zs}]*[=:]|\w+(\.\w+)+(\s+\S+)?$)`)
-	blockStart = regexp.MustCompile(`[=:]\s*([{\[(]|<<-?\w+|"""|[|>]-?)$`)
+	flatLine   = lazyRegexp(`^(//|;|(export +)?[\w%][\w.%/\[\]-]*[\s\p{Zs}]*[=:]|\w+(\.\w+)+(\s+\S+)?$)`)
+	blockStart = lazyRegexp(`[=:]\s*([{\[(]|<<-?\w+|"""|[|>]-?)$`)
 	// structureLine matches the lines that group settings: sections and the brackets of blocks.
-	structureLine = regexp.MustCompile(`^\[.*\]$|^[})\]]|[{(\[]$|^</?\w.*>$`)
-	conditionLine = regexp.MustCompile(`^\W{0,3}(if|else|elif|unless|case)\b`)
-	exportLine    = regexp.MustCompile(`^(export +)?[A-Z][A-Z0-9_]*=("[^"]*"|'[^']*'|\S*)$`)
+	structureLine = lazyRegexp(`^\[.*\]$|^[})\]]|[{(\[]$|^</?\w.*>$`)
+	conditionLine = lazyRegexp(`^\W{0,3}(if|else|elif|unless|case)\b`)
+	exportLine    = lazyRegexp(`^(export +)?[A-Z][A-Z0-9_]*=("[^"]*"|'[^']*'|\S*)$`)
 )
 
 // unsupportedFile is a file in a format that has no reader.

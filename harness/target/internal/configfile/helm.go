@@ -3,16 +3,15 @@ package configfile
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 var (
-	baseValues    = regexp.MustCompile(`^values\.ya?ml$`)
-	chartOfSystem = regexp.MustCompile(`^(` + otherBrokers + `|kafka|rocketmq|nats|redis|valkey)(-(ha|cluster|all))?$`)
+	baseValues    = lazyRegexp(`^values\.ya?ml$`)
+	chartOfSystem = lazyRegexp(`^(` + otherBrokers + `|kafka|rocketmq|nats|redis|valkey)(-(ha|cluster|all))?$`)
 	// serverValue matches the keys that distinguish a subchart's values from a mere server address.
-	serverValue = regexp.MustCompile(`^(enabled|image|persistence|persistentVolume|storage|servers|replica(s|Count)?|architecture|master|primary|auth|config|jetstream|statefulset)$`)
+	serverValue = lazyRegexp(`^(enabled|image|persistence|persistentVolume|storage|servers|replica(s|Count)?|architecture|master|primary|auth|config|jetstream|statefulset)$`)
 )
 
 // readCharts reads Helm values, and any other YAML. A file is applied on top of a given values.yaml

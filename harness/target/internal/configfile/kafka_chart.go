@@ -5,7 +5,6 @@ package configfile
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,8 +36,8 @@ type kafkaChart struct {
 }
 
 var (
-	exactMajor    = regexp.MustCompile(`^[v~^=]?(\d+)(\.[\w.*-]+)?$`)
-	kafkaBefore35 = regexp.MustCompile(`^([0-2]\.|3\.[0-4]\b)`) // shipped by charts without node groups
+	exactMajor    = lazyRegexp(`^[v~^=]?(\d+)(\.[\w.*-]+)?$`)
+	kafkaBefore35 = lazyRegexp(`^([0-2]\.|3\.[0-4]\b)`) // shipped by charts without node groups
 )
 
 // identifyChart infers which chart the values are for. version is the chart version of the Helm

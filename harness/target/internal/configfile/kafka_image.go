@@ -3,7 +3,6 @@
 package configfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,13 +16,13 @@ const (
 )
 
 var (
-	apacheImage    = regexp.MustCompile(`(^|/)apache/kafka`)
-	confluentImage = regexp.MustCompile(`(^|/)(cp-(kafka|server|enterprise-kafka)|confluent-local)($|[:@])`)
-	bitnamiImage   = regexp.MustCompile(`bitnami|-debian-\d+-r\d+`)
-	directStart    = regexp.MustCompile(`kafka-server-start`)
-	imageScript    = regexp.MustCompile(`docker/(run|configure)|start-kafka|/(run|setup)\.sh`)
+	apacheImage    = lazyRegexp(`(^|/)apache/kafka`)
+	confluentImage = lazyRegexp(`(^|/)(cp-(kafka|server|enterprise-kafka)|confluent-local)($|[:@])`)
+	bitnamiImage   = lazyRegexp(`bitnami|-debian-\d+-r\d+`)
+	directStart    = lazyRegexp(`kafka-server-start`)
+	imageScript    = lazyRegexp(`docker/(run|configure)|start-kafka|/(run|setup)\.sh`)
 	// launcherVariable matches the converted variables that Apache's image does not pass to the broker.
-	launcherVariable = regexp.MustCompile(`opts$|^(version|jmx\.hostname)$|log4j`)
+	launcherVariable = lazyRegexp(`opts$|^(version|jmx\.hostname)$|log4j`)
 )
 
 // sampleSettings returns the durability settings in which Kafka's sample config/server.properties
@@ -103,7 +102,7 @@ func (l *loader) withoutLogDir(c *container, variables []entry) []entry {
 
 // durabilityKey matches the broker settings that affect durability. The user gets a note if one of
 // them is ignored.
-var durabilityKey = regexp.MustCompile(`replication\.factor$|^min\.insync\.replicas$|\.min\.isr$|^unclean\.|^log\.(flush\.|dirs?$)`)
+var durabilityKey = lazyRegexp(`replication\.factor$|^min\.insync\.replicas$|\.min\.isr$|^unclean\.|^log\.(flush\.|dirs?$)`)
 
 func (l *loader) ignoreVariables(c *container, variables []entry, reason string) {
 	l.markConsumed(variables)

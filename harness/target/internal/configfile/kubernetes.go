@@ -3,12 +3,11 @@ package configfile
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-var embeddedName = regexp.MustCompile(`\.(properties|conf|env)$|^application.*\.ya?ml$|[-_]config$`)
+var embeddedName = lazyRegexp(`\.(properties|conf|env)$|^application.*\.ya?ml$|[-_]config$`)
 
 func (l *loader) addResource(r *node) {
 	// kubectl repeats the whole resource in an annotation.

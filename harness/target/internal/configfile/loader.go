@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -72,7 +71,7 @@ type source struct {
 	version Value // the Kafka version that the file around text states; may be empty
 }
 
-var terminalEscape = regexp.MustCompile(`\x1b\[[0-9;]*[mK]|\x1a$`)
+var terminalEscape = lazyRegexp(`\x1b\[[0-9;]*[mK]|\x1a$`)
 
 func newSource(path string, content []byte) source {
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(userfile.DecodeText(content))
@@ -157,8 +156,8 @@ func (l *loader) load() {
 }
 
 var (
-	yamlName   = regexp.MustCompile(`(?i)\.(ya?ml|json)$`)
-	yamlNested = regexp.MustCompile(`(?m)^[\w.-]+:[ \t]*(#.*)?\n(\s*#.*\n)*\s* [\w."-]+:\s|^\s*"?apiVersion"?:`)
+	yamlName   = lazyRegexp(`(?i)\.(ya?ml|json)$`)
+	yamlNested = lazyRegexp(`(?m)^[\w.-]+:[ \t]*(#.*)?\n(\s*#.*\n)*\s* [\w."-]+:\s|^\s*"?apiVersion"?:`)
 )
 
 func isYAML(src source) bool {
@@ -214,7 +213,7 @@ func (l *loader) classifyYAML(src source) {
 	}
 }
 
-var templateMarker = regexp.MustCompile(`\$\{[\w.-]*|\$\(\w*|\{\{|<%|^@[\w.-]+@$`)
+var templateMarker = lazyRegexp(`\$\{[\w.-]*|\$\(\w*|\{\{|<%|^@[\w.-]+@$`)
 
 // addScope adds a scope with its layers of settings, lowest precedence first.
 func (l *loader) addScope(s Scope, layers ...[]entry) {
@@ -306,9 +305,9 @@ func (l *loader) include(from Position, name string) (source, bool) {
 }
 
 var (
-	kafkaAssignment = regexp.MustCompile(`(?i)(?:^|[^a-z])(min.?in.?sync.?replicas|default.?replication.?factor|` +
+	kafkaAssignment = lazyRegexp(`(?i)(?:^|[^a-z])(min.?in.?sync.?replicas|default.?replication.?factor|` +
 		`unclean.?leader.?election.?enable|acks)["'\]]*\s*(?:[=:]\s*["']?[\w$-]|$)`)
-	commentPattern = regexp.MustCompile(`(^|\s)#.*|^\s*!.*`)
+	commentPattern = lazyRegexp(`(^|\s)#.*|^\s*!.*`)
 )
 
 // reportUnconsumedSettings cross-checks the parsers against the raw text of a file. If no parser

@@ -6,7 +6,6 @@ package configfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,11 +25,11 @@ const (
 )
 
 var (
-	zooKeeperName    = regexp.MustCompile(`(^|-)zookeeper$`)
-	zooKeeperCommand = regexp.MustCompile(`zookeeper-server-start|zkServer\.sh|start-zookeeper`)
-	zooKeeperKey     = regexp.MustCompile(`^(clientPort|tickTime|dataLogDir|server\.\d+)$`)
+	zooKeeperName    = lazyRegexp(`(^|-)zookeeper$`)
+	zooKeeperCommand = lazyRegexp(`zookeeper-server-start|zkServer\.sh|start-zookeeper`)
+	zooKeeperKey     = lazyRegexp(`^(clientPort|tickTime|dataLogDir|server\.\d+)$`)
 	// officialZooKeeper matches Docker's official image.
-	officialZooKeeper = regexp.MustCompile(`(^|^docker\.io/|library/)zookeeper($|[:@])`)
+	officialZooKeeper = lazyRegexp(`(^|^docker\.io/|library/)zookeeper($|[:@])`)
 )
 
 // addZooKeeper records an ensemble, or one of its servers. It is not among the loader's scopes,

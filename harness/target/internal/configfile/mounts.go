@@ -6,15 +6,14 @@ import (
 	"cmp"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 // shortVolume matches Compose's SOURCE:TARGET[:OPTIONS]. The source may start with a drive letter.
-var shortVolume = regexp.MustCompile(`^((?:[A-Za-z]:)?[^:]*):([/$][^:]*)(?::(.*))?$`)
+var shortVolume = lazyRegexp(`^((?:[A-Za-z]:)?[^:]*):([/$][^:]*)(?::(.*))?$`)
 
-var volumeName = regexp.MustCompile(`^\w[\w.-]*$`)
+var volumeName = lazyRegexp(`^\w[\w.-]*$`)
 
 // composeMounts returns the mounts that one definition or override of a Compose service declares.
 func (l *loader) composeMounts(layer *node) (all []mount) {
@@ -141,7 +140,7 @@ func isConfigFileArgument(command []Value, next string) bool {
 // configFileFromCommand returns the mounted configuration file that the command specifies, and
 // reports whether it specifies one. If the file cannot be read, it adds a Gap, which records an
 // unread source of settings.
-func (c *container) configFileFromCommand(name *regexp.Regexp) (source, bool) {
+func (c *container) configFileFromCommand(name lazyPattern) (source, bool) {
 	for i, word := range slices.Backward(c.command) {
 		if !name.MatchString(word.Text) && !isConfigFileArgument(c.command[:i], word.Text) {
 			continue
@@ -185,7 +184,7 @@ func (c *container) mountedFile(paths ...string) source {
 	return source{}
 }
 
-var configDirectory = regexp.MustCompile(`/(conf|config|kraft|etc(/\w+)?)/?$`)
+var configDirectory = lazyRegexp(`/(conf|config|kraft|etc(/\w+)?)/?$`)
 
 // noteUnusedConfigFiles adds a note for each mounted file that has one of the names but is not read
 // by the server. It does nothing if the container has a Gap, because the files that the server

@@ -2,7 +2,6 @@ package configfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -10,15 +9,15 @@ import (
 const maxVariableNodes = 1000 // limits the expansion of maps that reference each other
 
 var (
-	natsContent = regexp.MustCompile(`(?im)^[\s{]*"?(jetstream\b[^.]|(cluster|leafnodes|gateway|authorization|accounts)"?[\s:=]*\{|` +
+	natsContent = lazyRegexp(`(?im)^[\s{]*"?(jetstream\b[^.]|(cluster|leafnodes|gateway|authorization|accounts)"?[\s:=]*\{|` +
 		`(server_name|http_port|max_payload)"?\s*[:=])`)
-	natsName      = regexp.MustCompile(`nats.*\.conf`)
-	natsSpace     = regexp.MustCompile(`^(?:[\s\p{Zs},;]+|(?:#|//).*)*`)
-	natsKey       = regexp.MustCompile(`^(?:"[^"\n]*"|'[^'\n]*'|[^\s:={}\[\]]+)`)
-	natsSeparator = regexp.MustCompile(`^\s*[:=]?`)
-	natsScalar    = regexp.MustCompile(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\((?s:.*?)\n\s*\)|` +
+	natsName      = lazyRegexp(`nats.*\.conf`)
+	natsSpace     = lazyRegexp(`^(?:[\s\p{Zs},;]+|(?:#|//).*)*`)
+	natsKey       = lazyRegexp(`^(?:"[^"\n]*"|'[^'\n]*'|[^\s:={}\[\]]+)`)
+	natsSeparator = lazyRegexp(`^\s*[:=]?`)
+	natsScalar    = lazyRegexp(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|\((?s:.*?)\n\s*\)|` +
 		`\{\{.*?\}\}|\$\{.*?\}|[^\s,;{}\["'\]][^\s,;}\]]*)`)
-	jetStreamFlag = regexp.MustCompile(`^--?(js|jetstream)$`)
+	jetStreamFlag = lazyRegexp(`^--?(js|jetstream)$`)
 )
 
 func isNATS(src source) bool {
@@ -58,7 +57,7 @@ func (l *loader) parseNATSConfig(src source, s *Scope) []entry {
 	return all
 }
 
-func (p *natsParser) scan(pattern *regexp.Regexp) string {
+func (p *natsParser) scan(pattern lazyPattern) string {
 	token := pattern.FindString(p.src.text)
 	p.src.text, p.line = p.src.text[len(token):], p.line+strings.Count(token, "\n")
 	return token
@@ -134,8 +133,8 @@ func (p *natsParser) parseValue(depth int) *node {
 const keyStoreDir = "jetstream.store_dir"
 
 var (
-	natsServer   = regexp.MustCompile(`(^|/)nats-server$`)
-	officialNATS = regexp.MustCompile(`(^|^docker\.io/|library/)nats($|[:@])`)
+	natsServer   = lazyRegexp(`(^|/)nats-server$`)
+	officialNATS = lazyRegexp(`(^|^docker\.io/|library/)nats($|[:@])`)
 )
 
 func (l *loader) addNATSContainer(c *container) {

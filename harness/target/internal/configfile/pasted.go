@@ -5,27 +5,26 @@ package configfile
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 var (
 	// promptLine matches the prompts of common shells, and captures the command.
-	promptLine = regexp.MustCompile(`^(?:\([\w.-]+\) )?(?:[$%❯➜]|\[[^\]=]*@[^\]=]*\] ?[$#]|[\w.-]+@[\w.-]+(?::[~/][^\s$#]*| \S+)? ?[$#%]|` +
+	promptLine = lazyRegexp(`^(?:\([\w.-]+\) )?(?:[$%❯➜]|\[[^\]=]*@[^\]=]*\] ?[$#]|[\w.-]+@[\w.-]+(?::[~/][^\s$#]*| \S+)? ?[$#%]|` +
 		`(?:ba|z)?sh-[\d.]+[$#]|[~/][\w/.-]* ?[$#]|(?:PS )?[A-Z]:\\[^>=]*>|PS /[^>=]*>)(?:\s+(.*)|([a-z].*))?$`)
 	// bareCommand matches a command that was pasted without its prompt.
-	bareCommand = regexp.MustCompile(`^(sudo )?(cat|ssh|oc|podman|` + commandNames + `) +[\w./~-]`)
+	bareCommand = lazyRegexp(`^(sudo )?(cat|ssh|oc|podman|` + commandNames + `) +[\w./~-]`)
 	// rootPrompt looks like a comment. It is a prompt only if the text starts with one.
-	rootPrompt = regexp.MustCompile(`^# (cat [\w./~-]+)$`)
+	rootPrompt = lazyRegexp(`^# (cat [\w./~-]+)$`)
 	// fileHeader matches a Markdown fence, and the header that head and tail print.
-	fileHeader = regexp.MustCompile("^(?:```|~~~)[\\w.-]*$|^==> (.*) <==$")
+	fileHeader = lazyRegexp("^(?:```|~~~)[\\w.-]*$|^==> (.*) <==$")
 
-	fileArgument     = regexp.MustCompile(`(?i)\.(properties|conf|cfg|ya?ml|json|env|tf)$`)
-	printCommand     = regexp.MustCompile(`(?i)(^|\s)(cat|bat|type|less|more|head|tail|e?grep|Get-Content)\s.*`)
-	filterCommand    = regexp.MustCompile(`\b(e?grep|rg|findstr|Select-String|head|tail|awk|sed -n)\b`)
-	commentFilter    = regexp.MustCompile(`\be?grep( -\w+)* -\w*v\w*( -\w+)* \S*(#|\^\$)\S*`)
-	modifyingCommand = regexp.MustCompile(`(?i)>>|\bsed +-i|--(alter|create|override|set)\b|config set|\s(-e|--env) +[\w.]+=`)
+	fileArgument     = lazyRegexp(`(?i)\.(properties|conf|cfg|ya?ml|json|env|tf)$`)
+	printCommand     = lazyRegexp(`(?i)(^|\s)(cat|bat|type|less|more|head|tail|e?grep|Get-Content)\s.*`)
+	filterCommand    = lazyRegexp(`\b(e?grep|rg|findstr|Select-String|head|tail|awk|sed -n)\b`)
+	commentFilter    = lazyRegexp(`\be?grep( -\w+)* -\w*v\w*( -\w+)* \S*(#|\^\$)\S*`)
+	modifyingCommand = lazyRegexp(`(?i)>>|\bsed +-i|--(alter|create|override|set)\b|config set|\s(-e|--env) +[\w.]+=`)
 )
 
 // splitPasted cuts a file at its prompts and code fences, and removes them. Each part is named after
@@ -85,7 +84,7 @@ func pastedCommand(line string, asRoot bool) (command string, found bool) {
 
 // variableAssignment matches lines that start like a prompt: a setting of a Quarkus profile, such as
 // %prod.acks=1, and one whose key is a variable.
-var variableAssignment = regexp.MustCompile(`^[$%]\w`)
+var variableAssignment = lazyRegexp(`^[$%]\w`)
 
 // commandOutput returns a source for the output of a command in a pasted file.
 func commandOutput(src source, command string) source {
@@ -99,9 +98,9 @@ func commandOutput(src source, command string) source {
 }
 
 var (
-	heredocStart = regexp.MustCompile(`<<[-~]?\s*["']?(\w+)`)
+	heredocStart = lazyRegexp(`<<[-~]?\s*["']?(\w+)`)
 	// settingMention matches the code of a program that may create a topic or change a setting.
-	settingMention = regexp.MustCompile(`(?i)replica|insync|acks\b|unclean|flush|append(only|fsync)|sync_interval|brokerRole|` +
+	settingMention = lazyRegexp(`(?i)replica|insync|acks\b|unclean|flush|append(only|fsync)|sync_interval|brokerRole|` +
 		`topic|\bsed\b|>>|--override`)
 )
 

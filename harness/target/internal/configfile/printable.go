@@ -4,7 +4,6 @@
 package configfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -20,9 +19,9 @@ const maxPrintableLen = 255
 var (
 	// plainName matches text without any of the separators that precede a password in an
 	// assignment, a command line, a URL or a JAAS entry.
-	plainName       = regexp.MustCompile(`^([\pL\pN_./%-]*|\(\w+\)|\$\{\w+\})$`)
-	profileOperator = regexp.MustCompile(` *[,&|!()] *`)
-	placeholder     = regexp.MustCompile(`\$[({]?[\w.-]+[)}]?`)
+	plainName       = lazyRegexp(`^([\pL\pN_./%-]*|\(\w+\)|\$\{\w+\})$`)
+	profileOperator = lazyRegexp(` *[,&|!()] *`)
+	placeholder     = lazyRegexp(`\$[({]?[\w.-]+[)}]?`)
 )
 
 // Printable returns text if it is a single name, number or path, and otherwise a replacement.

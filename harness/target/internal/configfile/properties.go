@@ -2,7 +2,6 @@ package configfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -19,26 +18,26 @@ const (
 
 // The keys that identify what a file configures.
 var (
-	kafkaBrokerKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|(advertised\.)?listeners|zookeeper\.connect|` +
+	kafkaBrokerKey = lazyRegexp(`^((broker|node)\.id|process\.roles|log\.dirs?|(advertised\.)?listeners|zookeeper\.connect|` +
 		`num\.partitions|(default|offsets\.topic|transaction\.state\.log)\.replication\.factor|min\.insync\.replicas|` +
 		`transaction\.(state\.log\.min\.isr|partition\.verification\.enable)|` +
 		`unclean\.leader\.election\.enable|log\.(flush|retention)\..*|controller\.quorum\..*|auto\.create\.topics\.enable)$`)
-	kafkaIdentityKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|listeners|zookeeper\.connect)$`)
-	kafkaClientKey   = regexp.MustCompile(`^(bootstrap\.servers?|group\.id)$`)
-	kafkaProducerKey = regexp.MustCompile(`^((request\.required\.)?acks|enable\.idempotence|` +
+	kafkaIdentityKey = lazyRegexp(`^((broker|node)\.id|process\.roles|listeners|zookeeper\.connect)$`)
+	kafkaClientKey   = lazyRegexp(`^(bootstrap\.servers?|group\.id)$`)
+	kafkaProducerKey = lazyRegexp(`^((request\.required\.)?acks|enable\.idempotence|` +
 		`(key|value)\.serializer|linger\.ms|transactional\.id)$`)
-	kafkaServerKey = regexp.MustCompile(`^((broker|node)\.id|process\.roles|log\.dirs?|default\.replication\.factor|` +
+	kafkaServerKey = lazyRegexp(`^((broker|node)\.id|process\.roles|log\.dirs?|default\.replication\.factor|` +
 		`min\.insync\.replicas|unclean\..*)$`)
-	rocketBrokerKey = regexp.MustCompile(`^(broker(Name|Id|ClusterName|Role|IP1)|flushDiskType|(in|minIn)SyncReplicas|totalReplicas|` +
+	rocketBrokerKey = lazyRegexp(`^(broker(Name|Id|ClusterName|Role|IP1)|flushDiskType|(in|minIn)SyncReplicas|totalReplicas|` +
 		`allAckInSyncStateSet|enable(ControllerMode|DLegerCommitLog|AutoInSyncReplicas)|transientStorePoolEnable)$`)
-	rocketControllerKey = regexp.MustCompile(`^(controllerDLeger.*|enableElectUncleanMaster|` +
+	rocketControllerKey = lazyRegexp(`^(controllerDLeger.*|enableElectUncleanMaster|` +
 		`enableControllerInNamesrv|jRaft.*|controllerType)$`)
-	prefixedAcks = regexp.MustCompile(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
+	prefixedAcks = lazyRegexp(`(?i)^(.+?)[._]((request[._-]?)?required[._-]?)?acks([._-]?config)?$`)
 	// unrelatedAcks matches settings of consumers and of the group coordinator.
-	unrelatedAcks = regexp.MustCompile(`(?i)(async|manual|auto|offsets.?commit.?required)[._-]?acks`)
+	unrelatedAcks = lazyRegexp(`(?i)(async|manual|auto|offsets.?commit.?required)[._-]?acks`)
 	// dumpHeader matches the line that starts one process's settings in mqadmin output or in a Java
 	// log.
-	dumpHeader = regexp.MustCompile(`(?m)^={4,}.*={4,}\s*$|^[^#\n]*\w+Config values: *$`)
+	dumpHeader = lazyRegexp(`(?m)^={4,}.*={4,}\s*$|^[^#\n]*\w+Config values: *$`)
 )
 
 func parseProperties(src source) (all []entry) {
@@ -51,7 +50,7 @@ func parseProperties(src source) (all []entry) {
 }
 
 // split cuts a source before each match of a separator.
-func (s source) split(separator *regexp.Regexp) (parts []source) {
+func (s source) split(separator lazyPattern) (parts []source) {
 	text, start := s.text, 0
 	for _, match := range append(separator.FindAllStringIndex(text, -1), []int{len(text)}) {
 		s.text, start = text[start:match[0]], match[0]

@@ -3,18 +3,17 @@ package configfile
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 var (
-	redisDirective = regexp.MustCompile(`(?im)^\s*(appendonly|appendfsync|save|replicaof|slaveof|` +
+	redisDirective = lazyRegexp(`(?im)^\s*(appendonly|appendfsync|save|replicaof|slaveof|` +
 		`maxmemory(-policy)?|dbfilename|requirepass|` +
 		`protected-mode|daemonize|cluster-enabled|no-appendfsync-on-rewrite|min-(replicas|slaves)-to-write|sentinel)[ \t]+[^\s=:]`)
-	redisServerKey = regexp.MustCompile(`^(append|save|replica|maxmemory|dbfilename|cluster)`)
-	redisName      = regexp.MustCompile(`(redis|valkey).*\.conf`)
-	anyDirective   = regexp.MustCompile(`(?m)^\s*(port|bind|dir|include|listen)\b`)
+	redisServerKey = lazyRegexp(`^(append|save|replica|maxmemory|dbfilename|cluster)`)
+	redisName      = lazyRegexp(`(redis|valkey).*\.conf`)
+	anyDirective   = lazyRegexp(`(?m)^\s*(port|bind|dir|include|listen)\b`)
 )
 
 func isRedis(src source) bool {
@@ -68,14 +67,14 @@ func glob(from, pattern string) []string {
 }
 
 var (
-	redisImage    = regexp.MustCompile(`^((redis|valkey)(-cluster)?|redis-stack(-server)?)$`)
-	officialRedis = regexp.MustCompile(`(^|^docker\.io/|library/)redis($|[:@])|(^|/)valkey/valkey($|[:@])`)
-	redisServer   = regexp.MustCompile(`(^|/)(redis|valkey)-server$`)
-	stackServer   = regexp.MustCompile(`(^|/)redis-stack-server$`)
-	redisTool     = regexp.MustCompile(`-(cli|benchmark)$`)
-	sentinel      = regexp.MustCompile(`(^|/)(redis|valkey)-sentinel$|^--sentinel$|sentinel[\w-]*\.(conf|sh)$`)
+	redisImage    = lazyRegexp(`^((redis|valkey)(-cluster)?|redis-stack(-server)?)$`)
+	officialRedis = lazyRegexp(`(^|^docker\.io/|library/)redis($|[:@])|(^|/)valkey/valkey($|[:@])`)
+	redisServer   = lazyRegexp(`(^|/)(redis|valkey)-server$`)
+	stackServer   = lazyRegexp(`(^|/)redis-stack-server$`)
+	redisTool     = lazyRegexp(`-(cli|benchmark)$`)
+	sentinel      = lazyRegexp(`(^|/)(redis|valkey)-sentinel$|^--sentinel$|sentinel[\w-]*\.(conf|sh)$`)
 	// redisVariable matches the variables with which users try to configure persistence.
-	redisVariable = regexp.MustCompile(`^(REDIS|VALKEY)_(AOF_ENABLED|APPEND_?(ONLY|FSYNC)|ARGS|EXTRA_FLAGS)$`)
+	redisVariable = lazyRegexp(`^(REDIS|VALKEY)_(AOF_ENABLED|APPEND_?(ONLY|FSYNC)|ARGS|EXTRA_FLAGS)$`)
 )
 
 func (l *loader) addSentinelContainer(c *container) {

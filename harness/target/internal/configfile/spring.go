@@ -3,17 +3,16 @@ package configfile
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 var (
-	springName       = regexp.MustCompile(`^(?:application|bootstrap)(?:-(.+))?\.(?:properties|ya?ml)$`)
-	springKey        = regexp.MustCompile(`^spring\.`)
-	springSeparator  = regexp.MustCompile(`(?m)^[#!]---[ \t]*$`)
-	mavenPlaceholder = regexp.MustCompile(`([:-] +)(@[\w.-]+@)`)
-	listIndex        = regexp.MustCompile(`\.\d+$`)
+	springName       = lazyRegexp(`^(?:application|bootstrap)(?:-(.+))?\.(?:properties|ya?ml)$`)
+	springKey        = lazyRegexp(`^spring\.`)
+	springSeparator  = lazyRegexp(`(?m)^[#!]---[ \t]*$`)
+	mavenPlaceholder = lazyRegexp(`([:-] +)(@[\w.-]+@)`)
+	listIndex        = lazyRegexp(`\.\d+$`)
 )
 
 // document is one layer of a Spring application's configuration.

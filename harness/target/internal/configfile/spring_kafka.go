@@ -2,7 +2,6 @@ package configfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -10,7 +9,7 @@ import (
 const cloudStreamPrefix = "spring.cloud.stream."
 
 // springProducerKey matches the keys that addApplication knows the precedence of.
-var springProducerKey = regexp.MustCompile(`^spring\.(kafka\.(producer\.|properties\.|producer\.properties\.)acks$|` +
+var springProducerKey = lazyRegexp(`^spring\.(kafka\.(producer\.|properties\.|producer\.properties\.)acks$|` +
 	`cloud\.stream\.(binders\.|kafka\.(binder|bindings|default)\.))`)
 
 // addApplication adds the producers and topics of an application. The entries must come from
@@ -105,7 +104,7 @@ func (l *loader) addBinder(s Scope, entries []entry) {
 	}
 }
 
-var inputBinding = regexp.MustCompile(`in\d+$|input$`)
+var inputBinding = lazyRegexp(`in\d+$|input$`)
 
 // addBindings adds a producer for each binding with settings of its own, and one for all others.
 func (l *loader) addBindings(s Scope, entries, producer []entry) {
@@ -125,7 +124,7 @@ func (l *loader) addBindings(s Scope, entries, producer []entry) {
 	}
 }
 
-var topicReplicas = regexp.MustCompile(`^(.*(?:kafka|topic).*?\.?)(replication\.?factor|replicas|replication)$`)
+var topicReplicas = lazyRegexp(`^(.*(?:kafka|topic).*?\.?)(replication\.?factor|replicas|replication)$`)
 
 // addOtherTopics adds the topics that Kafka Streams or the application creates, such as one with
 // app.topics.orders.replication-factor.

@@ -6,7 +6,6 @@ package configfile
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -93,7 +92,7 @@ func hostFilesystem() filesystem {
 	}}
 }
 
-var configPath = regexp.MustCompile(`\.[a-z]+$|/(etc|run|mounted-etc|conf|config|certs|secrets|scripts)(/|$)`)
+var configPath = lazyRegexp(`\.[a-z]+$|/(etc|run|mounted-etc|conf|config|certs|secrets|scripts)(/|$)`)
 
 // mayHoldData reports whether a mount is a persistent, writable volume that is not for
 // configuration.
@@ -205,7 +204,7 @@ func (s *Scope) setMetadataStorage(settings []entry, storageOf func(dirs Value, 
 const hostnameVariable = "HOSTNAME"
 
 // variableReference matches $A, ${A}, $(A) and `a`.
-var variableReference = regexp.MustCompile("(?:\\$[({]?|`)(\\w+)[)}`]?")
+var variableReference = lazyRegexp("(?:\\$[({]?|`)(\\w+)[)}`]?")
 
 func (c *container) usesInstanceVariable(text string) bool {
 	return slices.ContainsFunc(variableReference.FindAllStringSubmatch(text, -1), func(m []string) bool {

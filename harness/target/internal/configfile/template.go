@@ -7,7 +7,6 @@ package configfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 )
@@ -20,19 +19,19 @@ const (
 )
 
 var (
-	templateSuffix = regexp.MustCompile(`(?i)\.(j2|jinja2?|erb|epp|tpl|tmpl|gotmpl|ctmpl|tftpl|template|hbs|mustache|ftl)$`)
-	tagStart       = regexp.MustCompile(`^(\{\{\{?|\{%|\{#[\s-]|<%|%\{[~ ]*(end)?(if|else|for)\b|</?#(if|else|list))`)
-	tagDelimiters  = regexp.MustCompile(`^(\{\{\{?|\{%|<%|%\{|<#?)[-+~]?\s*|\s*[-+~]?(\}?\}\}|%\}|%>|\}|>)$`)
+	templateSuffix = lazyRegexp(`(?i)\.(j2|jinja2?|erb|epp|tpl|tmpl|gotmpl|ctmpl|tftpl|template|hbs|mustache|ftl)$`)
+	tagStart       = lazyRegexp(`^(\{\{\{?|\{%|\{#[\s-]|<%|%\{[~ ]*(end)?(if|else|for)\b|</?#(if|else|list))`)
+	tagDelimiters  = lazyRegexp(`^(\{\{\{?|\{%|<%|%\{|<#?)[-+~]?\s*|\s*[-+~]?(\}?\}\}|%\}|%>|\}|>)$`)
 
-	openingTag = regexp.MustCompile(`^(if|unless|for|range|case|while|list|macro|define)\b|^[#^]\w|(\bdo|\{)(\s*\|.*\|)?$`)
-	elseIfTag  = regexp.MustCompile(`^\}?\s*(elif|elsif|elseif|else\s+(if|with)|when)\b`)
-	elseTag    = regexp.MustCompile(`^\}?\s*else\b`)
-	closingTag = regexp.MustCompile(`^(end(if|for|macro)?$|end\.|\}$|/#?\w)`)
-	goBlockTag = regexp.MustCompile(`^(with|block)\s`)
-	includeTag = regexp.MustCompile(`^(include|extends)\b`)
+	openingTag = lazyRegexp(`^(if|unless|for|range|case|while|list|macro|define)\b|^[#^]\w|(\bdo|\{)(\s*\|.*\|)?$`)
+	elseIfTag  = lazyRegexp(`^\}?\s*(elif|elsif|elseif|else\s+(if|with)|when)\b`)
+	elseTag    = lazyRegexp(`^\}?\s*else\b`)
+	closingTag = lazyRegexp(`^(end(if|for|macro)?$|end\.|\}$|/#?\w)`)
+	goBlockTag = lazyRegexp(`^(with|block)\s`)
+	includeTag = lazyRegexp(`^(include|extends)\b`)
 	// silentTag matches comments, assignments, and Ansible's header comment.
-	silentTag = regexp.MustCompile(`^(/\*|!|\$\w+\s*:?=|ansible_managed\b)|\|\s*comment\b`)
-	indentTag = regexp.MustCompile(`\|\s*n?indent[ (]+(\d{1,3})\b`)
+	silentTag = lazyRegexp(`^(/\*|!|\$\w+\s*:?=|ansible_managed\b)|\|\s*comment\b`)
+	indentTag = lazyRegexp(`\|\s*n?indent[ (]+(\d{1,3})\b`)
 )
 
 // tagScanner finds the tags of a text from left to right, in linear time.
@@ -123,7 +122,7 @@ func classifyTag(tag, body string) tokenKind {
 	return silentToken
 }
 
-var goOpeningTag = regexp.MustCompile(`^(if|range|define)[\s(]|^[#^]`)
+var goOpeningTag = lazyRegexp(`^(if|range|define)[\s(]|^[#^]`)
 
 // isJinjaVariable reports whether a tag such as {{ list | join }} only starts like a statement.
 func isJinjaVariable(tag, body string) bool {
@@ -259,9 +258,9 @@ func (w *lineWriter) omit(text string) {
 
 var (
 	// generatedLine matches a line whose key comes from an expression, so that it may be any setting.
-	generatedLine = regexp.MustCompile(`^\s*(` + expressionMark + `\s*)+($|=|:(\s|$))`)
+	generatedLine = lazyRegexp(`^\s*(` + expressionMark + `\s*)+($|=|:(\s|$))`)
 	// harmlessBlock matches the start of a block that has no durability setting.
-	harmlessBlock = regexp.MustCompile(`(?i)^[\s-]*\w*(labels|annotations|selector|resources|affinity|tolerations|context|` +
+	harmlessBlock = lazyRegexp(`(?i)^[\s-]*\w*(labels|annotations|selector|resources|affinity|tolerations|context|` +
 		`secrets|ports|probe|constraints|strategy|routes|users|authorization|accounts|tls)[\s:=]*[\[{]?\s*$`)
 )
 

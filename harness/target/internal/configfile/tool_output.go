@@ -2,7 +2,6 @@ package configfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,12 +9,12 @@ import (
 
 // The output of kafka-topics --describe and kafka-configs --describe.
 var (
-	toolOutput = regexp.MustCompile(`(?m)^\s*(Topic: ?\S+\s.*Partition(Count)?:|((All|Dynamic|Default) c|C)onfigs for .* are|` +
+	toolOutput = lazyRegexp(`(?m)^\s*(Topic: ?\S+\s.*Partition(Count)?:|((All|Dynamic|Default) c|C)onfigs for .* are|` +
 		`[\w.]+=.* sensitive=(true|false))`)
-	topicField    = regexp.MustCompile(`((?:Adding |Removing )?\w+): ?([^\s:]*)(?:\s|$)`)
-	configsHeader = regexp.MustCompile(`^(All c|Dynamic c|Default c|C)onfigs for (\S+?)s? '?(.*?)'? are:?(.*)`)
-	configLine    = regexp.MustCompile(`^([\w.-]+)=(.*?)(?:\s+sensitive=\w+(?:\s+synonyms=\{(\w*).*)?)?$`)
-	inlineConfig  = regexp.MustCompile(`([\w.-]+)=([^,\s]*)`)
+	topicField    = lazyRegexp(`((?:Adding |Removing )?\w+): ?([^\s:]*)(?:\s|$)`)
+	configsHeader = lazyRegexp(`^(All c|Dynamic c|Default c|C)onfigs for (\S+?)s? '?(.*?)'? are:?(.*)`)
+	configLine    = lazyRegexp(`^([\w.-]+)=(.*?)(?:\s+sensitive=\w+(?:\s+synonyms=\{(\w*).*)?)?$`)
+	inlineConfig  = lazyRegexp(`([\w.-]+)=([^,\s]*)`)
 )
 
 // description is the output of one kafka-topics or kafka-configs invocation for one topic or

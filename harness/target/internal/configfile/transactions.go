@@ -3,7 +3,6 @@
 package configfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,9 +12,9 @@ import (
 var (
 	// transactionKey matches a transaction setting after normalizeKey. The prefix must suggest
 	// Kafka, because databases have isolation levels too.
-	transactionKey = regexp.MustCompile(`^(?:.*(?:kafka|producer|consumer|streams|messaging).*?|connect)?` +
+	transactionKey = lazyRegexp(`^(?:.*(?:kafka|producer|consumer|streams|messaging).*?|connect)?` +
 		`(transactionalid|transaction(?:al)?idprefix|processingguarantee|exactlyoncesourcesupport|isolationlevel)(?:config)?$`)
-	bootConsumerKey = regexp.MustCompile(`^spring\.kafka\.(consumer|properties)\.`)
+	bootConsumerKey = lazyRegexp(`^spring\.kafka\.(consumer|properties)\.`)
 )
 
 // addTransactionClients records one configuration of kind Client for each setting that enables

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,11 +23,11 @@ const (
 )
 
 var (
-	otherBrokerImage = regexp.MustCompile(`^(?:eclipse-)?(` + otherBrokers + `)(?:-(?:all|standalone|artemis|classic|management))?$`)
-	databaseImage    = regexp.MustCompile(`^(` + databases + `)(-(server|ha|cluster|sharded|galera))?$`)
+	otherBrokerImage = lazyRegexp(`^(?:eclipse-)?(` + otherBrokers + `)(?:-(?:all|standalone|artemis|classic|management))?$`)
+	databaseImage    = lazyRegexp(`^(` + databases + `)(-(server|ha|cluster|sharded|galera))?$`)
 	// statefulResource matches the type of an operator's resource for a database or a controller.
-	statefulResource = regexp.MustCompile(`(?i)(^|[^a-z])(` + databases + `|zookeeper|kraftcontroller)`)
-	systemName       = regexp.MustCompile(`(?:^|[^a-z])(` + otherBrokers + `|kafka|msk|rocketmq|nats|jetstream|redis|valkey|elasticache)`)
+	statefulResource = lazyRegexp(`(?i)(^|[^a-z])(` + databases + `|zookeeper|kraftcontroller)`)
+	systemName       = lazyRegexp(`(?:^|[^a-z])(` + otherBrokers + `|kafka|msk|rocketmq|nats|jetstream|redis|valkey|elasticache)`)
 )
 
 // supportedSystems returns the systems whose configuration is parsed, in order of preference. Redis
@@ -142,7 +141,7 @@ func (l *loader) skipIfSystemMentioned(kind, name string, at Position) {
 	}
 }
 
-var otherClientKey = regexp.MustCompile(`^(?:spring\.(?:data\.|cloud\.stream\.)?)?(rocketmq|nats|redis|` + otherBrokers + `)\.`)
+var otherClientKey = lazyRegexp(`^(?:spring\.(?:data\.|cloud\.stream\.)?)?(rocketmq|nats|redis|` + otherBrokers + `)\.`)
 
 // skipOtherClients records the systems other than Kafka for which an application has settings.
 func (l *loader) skipOtherClients(entries []entry) {

@@ -2,18 +2,17 @@ package configfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 var (
-	envLine      = regexp.MustCompile(`(?m)^[\t\p{Zs}]*(?:export +)?([\w.-]+)[ \t]*[=:][ \t]*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|(.*))`)
-	envContent   = regexp.MustCompile(`(?m)^\s*(export +)?[A-Z][A-Z0-9_]* *=`)
-	variableName = regexp.MustCompile(`^[A-Za-z_]\w*`)
+	envLine      = lazyRegexp(`(?m)^[\t\p{Zs}]*(?:export +)?([\w.-]+)[ \t]*[=:][ \t]*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|(.*))`)
+	envContent   = lazyRegexp(`(?m)^\s*(export +)?[A-Z][A-Z0-9_]* *=`)
+	variableName = lazyRegexp(`^[A-Za-z_]\w*`)
 	// Both placeholder patterns capture the name, the operator and the argument.
-	shellPlaceholder  = regexp.MustCompile(`(?s)^(\w+)(?:(:?[-+?=])(.*))?$`)
-	springPlaceholder = regexp.MustCompile(`(?s)^([^:]+)(?:(:)(.*))?$`)
+	shellPlaceholder  = lazyRegexp(`(?s)^(\w+)(?:(:?[-+?=])(.*))?$`)
+	springPlaceholder = lazyRegexp(`(?s)^([^:]+)(?:(:)(.*))?$`)
 )
 
 func isEnvFile(src source) bool {

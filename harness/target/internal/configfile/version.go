@@ -5,7 +5,6 @@ package configfile
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,10 +15,10 @@ import (
 var (
 	// imageTag captures the version in a tag, and its major, minor and patch numbers. The version may
 	// follow Scala's, Strimzi's, or the name of a RocketMQ component.
-	imageTag = regexp.MustCompile(`^[^:@]*:(?:[\w.]+-kafka-|(?:broker|server)-|v)?((\d\d?)(?:\.(\d+))?(?:\.(\d+))?)(?:$|[-_.@])`)
-	scalaTag = regexp.MustCompile(`:2\.1[0-3]-(\d+\.)`)
+	imageTag = lazyRegexp(`^[^:@]*:(?:[\w.]+-kafka-|(?:broker|server)-|v)?((\d\d?)(?:\.(\d+))?(?:\.(\d+))?)(?:$|[-_.@])`)
+	scalaTag = lazyRegexp(`:2\.1[0-3]-(\d+\.)`)
 	// versionedImage matches the images whose tags are the server's versions.
-	versionedImage = regexp.MustCompile(`(^|/)(apache|bitnami\w*|wurstmeister|strimzi|ubuntu)/|(^|/)(redis|nats|rocketmq):`)
+	versionedImage = lazyRegexp(`(^|/)(apache|bitnami\w*|wurstmeister|strimzi|ubuntu)/|(^|/)(redis|nats|rocketmq):`)
 )
 
 // majorVersions returns the major versions that a system has had.
@@ -65,7 +64,7 @@ func imageVersion(system System, image Value) []entry {
 	return []entry{{KeyVersion, version}}
 }
 
-var mskVersion = regexp.MustCompile(`^\s*kafka_versions?\s*=\s*\[?\s*"(\d+\.\d+(?:\.\d+)?)`)
+var mskVersion = lazyRegexp(`^\s*kafka_versions?\s*=\s*\[?\s*"(\d+\.\d+(?:\.\d+)?)`)
 
 // terraformVersion returns the oldest Kafka version that a file's Amazon MSK resources name.
 func terraformVersion(src source) (oldest Value) {
