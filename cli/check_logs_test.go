@@ -108,6 +108,21 @@ func TestCheckCombinedProducerAndConsumerLog(t *testing.T) {
 	require.Contains(t, got.stderr, "--sent FILE --read FILE")
 }
 
+func TestCheckCombinedLogShowsItsQuestion(t *testing.T) {
+	var history string
+	for _, id := range []string{"71", "72", "73"} {
+		history += "send\tREQUEST\t" + id + "\tnull\nsend\tRESPONSE\tok\t" + id + "\tnode\n"
+	}
+	history += "poll\tRESPONSE\tok\t71\tnode\npoll\tRESPONSE\tok\t73\tnode\n"
+	writeFiles(t, map[string]string{"history": history})
+	question := runCLI(t, "check", "history")
+	require.Equal(t, 1, question.code, question.stdout)
+	flags := regexp.MustCompile(`only the rows .*:\n +(--.*)\n`).FindStringSubmatch(question.stderr)
+	require.NotNil(t, flags, question.stderr)
+	got := runCLI(t, strings.Fields("check history "+flags[1])...)
+	require.Contains(t, got.stdout, "INVALID (exit 3): 1 lost; 3 messages sent", got.stderr)
+}
+
 // Each line of flags is read by a shell, and must give the result that the question shows for it.
 func TestCheckLogsQuestionHasFlagsThatWork(t *testing.T) {
 	const sent, read = "\n1\n2\n3\n4\n1\n2\n3\n4\n", "\n1\n2\n3\n4\n1\n3\n4\n"

@@ -16,23 +16,24 @@ import (
 // It belongs to one side: the producer logs (sent) or the consumer logs (read). Roles are inferred
 // from the column names and from the sample, which is the file's first rows.
 type binding struct {
-	side            *side
-	table           *table.Table
-	byRole          [numRoles]*table.Column // nil if no column has the role
-	fromFileName    [numRoles]bool          // the role's value is the file's name
-	id              []*table.Column         // the columns that together identify a message
-	optionalIDParts int                     // the number of trailing id columns that may be empty
-	idMayRepeat     bool                    // two messages may have the same id
-	timeOfDay       *table.Column           // set if byRole[roleTime] has only the date
-	classifiers     []*textClassifier
-	readFlag        *table.Column   // marks a message as read, if one row covers both its send and its read
-	readMarker      *table.Column   // marks a consumer log's row as received, like received_at
-	idNeedsDigit    bool            // a word without a digit is not an id
-	idIsOneWord     bool            // a line with spaces is not an id
-	namedID         bool            // the name of the id column marks it as an id
-	profiledColumns []*table.Column // parallel to side.profiles; nil if this file lacks the column
-	stepColumn      *table.Column   // names the processing step in a consumer log
-	boundColumns    int             // the number of columns that bindNewColumns has examined
+	side             *side
+	table            *table.Table
+	byRole           [numRoles]*table.Column // nil if no column has the role
+	fromFileName     [numRoles]bool          // the role's value is the file's name
+	id               []*table.Column         // the columns that together identify a message
+	optionalIDParts  int                     // the number of trailing id columns that may be empty
+	idMayRepeat      bool                    // two messages may have the same id
+	timeOfDay        *table.Column           // set if byRole[roleTime] has only the date
+	classifiers      []*textClassifier
+	readFlag         *table.Column   // marks a message as read, if one row covers both its send and its read
+	readMarker       *table.Column   // marks a consumer log's row as received, like received_at
+	idNeedsDigit     bool            // a word without a digit is not an id
+	idIsOneWord      bool            // a line with spaces is not an id
+	namedID          bool            // the name of the id column marks it as an id
+	profiledColumns  []*table.Column // parallel to side.profiles; nil if this file lacks the column
+	stepColumn       *table.Column   // names the processing step in a consumer log
+	stepsReportReads bool            // stepColumn has phrases like "message received"
+	boundColumns     int             // the number of columns that bindNewColumns has examined
 }
 
 // bind assigns roles to columns, using --columns, column names and content. Unless --columns names
@@ -272,6 +273,9 @@ func (b *binding) bindFreeText() {
 		return
 	}
 	b.stepColumn = b.findColumn(table.LabelWords)
+	if b.side.spec.names[roleEvent] != "" {
+		b.stepColumn = cmp.Or(b.byRole[roleEvent], b.stepColumn)
+	}
 	for _, label := range []string{table.LabelWords, table.LabelRest} {
 		if c := b.findColumn(label); c != b.id[0] && c != b.id[0].Parent && c != b.byRole[roleKey] &&
 			(label == table.LabelWords || b.side.isSent() && !b.allMatch(c, func(cell string) bool { return cell[0] == '{' })) {
@@ -290,6 +294,7 @@ func (b *binding) bindFreeText() {
 func (b *binding) bindLogMessage() {
 	c := b.descriptionColumn()
 	if c == nil || c == b.id[0] || c == b.id[0].Parent || inPayload(c) || b.matchRatio(c, hasDigit) > 0.5 {
+		b.stepColumn = b.findReadDescription()
 		return
 	}
 	b.stepColumn = c

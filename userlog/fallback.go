@@ -43,6 +43,12 @@ func (c *checkPass) chooseLayouts(failure error) (*checkPass, error) {
 	if failure != nil && !errors.As(failure, new(layoutError)) {
 		return nil, failure
 	}
+	if failure == nil {
+		// As text, the rows of such a table would match on some other number.
+		if q, isQuestion := errors.AsType[*question](c.checkRowLayouts()); isQuestion {
+			return nil, q
+		}
+	}
 	sent, read := c.sent.possiblyMisreadPaths(), c.read.possiblyMisreadPaths()
 	choices := [][]string{slices.Concat(sent, read)}
 	if sent != nil && read != nil {

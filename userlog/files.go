@@ -350,6 +350,7 @@ func (s *side) prepare(f *file, other *side) error {
 	}
 	f.dropNoiseRoles()
 	f.bindFreeText()
+	f.stepsReportReads = f.hasStepsThatReportReads()
 	f.trailer = f.findColumn(table.LabelRest)
 	f.configureLineFilters(s.pass.processingIsRead && s.pass.fallback[f.path])
 	return nil

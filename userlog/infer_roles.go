@@ -117,7 +117,7 @@ func (b *binding) arePartitionAndOffset(partition, offset *table.Column) bool {
 	last, steps, increases := make(map[string]int64), 0, 0
 	for _, row := range b.table.Sample {
 		n, err := strconv.ParseInt(table.Cell(row, offset), 10, 64)
-		if err != nil || n < 0 {
+		if err != nil || n < 0 || isNull([]byte(table.Cell(row, partition))) {
 			continue
 		}
 		if previous, ok := last[table.Cell(row, partition)]; ok {

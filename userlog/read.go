@@ -170,7 +170,7 @@ func (f *file) ensureID(r *record) bool {
 		return false
 	}
 	r.tentative = relevance == onlyIfSent
-	if len(r.id) > 0 && (!f.idNeedsDigit || hasDigit(string(r.id))) && (!f.idIsOneWord || !slices.Contains(r.id, ' ')) {
+	if f.isUsableID(r.id) {
 		f.idLength = len(r.id)
 		r.hasSubstituteID = f.table.Noise && r.status == received // it is a message only if it was sent
 		return true
@@ -189,6 +189,15 @@ func (f *file) ensureID(r *record) bool {
 	}
 	f.noID.add(r.line)
 	return false
+}
+
+// isUsableID reports whether the content of the id column identifies a message. A word like "null"
+// can be a message's value, but not what the user has named as its id.
+func (f *file) isUsableID(id []byte) bool {
+	lacksDigit := f.idNeedsDigit && !hasDigit(string(id))
+	hasSeveralWords := f.idIsOneWord && slices.Contains(id, ' ')
+	isNullWord := isNull(id) && !hasDigit(string(id)) && f.side.spec.names[roleID] != ""
+	return len(id) > 0 && !lacksDigit && !hasSeveralWords && !isNullWord
 }
 
 // addRecord converts the current row to a record, and adds it to the side's sorter.

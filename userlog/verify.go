@@ -1,6 +1,7 @@
 package userlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,8 +102,7 @@ func fixedSupport(s support) func(*checkPass) support { return func(*checkPass) 
 // both the result and a question.
 func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 	c, err := runPass(ctx, opts, in, interpretation{})
-	c, err = c.chooseLayouts(err)
-	if err != nil {
+	if c, err = c.chooseLayouts(err); err != nil {
 		return nil, err
 	}
 	// Each stage relies on the guesses that the earlier ones have settled.
@@ -122,9 +122,10 @@ func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 	if c.matches == 0 && c.read.rows > 0 {
 		return nil, c.errNoMatch()
 	}
-	if err := c.checkIgnoredReads(); err != nil {
+	if err := cmp.Or(c.checkIgnoredReads(), c.checkRowLayouts()); err != nil {
 		return nil, err
 	}
+	c.offerStepColumn()
 	c.noteFallback()
 	c.noteUnchecked()
 	c.setVerdict()

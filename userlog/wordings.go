@@ -22,6 +22,7 @@ type wording struct {
 	certainty    certainty
 	mayBePayload bool // its column may be a part of the message
 	ignored      bool // its lines were not taken as sends
+	absence      bool // its lines say that a message did not arrive
 
 	// In producer logs, superseded counts the lines whose message has a more conclusive line. read
 	// and unread count the other lines, by whether their message was read.
@@ -138,71 +139,4 @@ func (c *checkPass) outcomeAlternative(interp interpretation, wordings []*wordin
 		reading{lines + " are acknowledged sends", accept})
 	a.interpretation = interp
 	return a
-}
-
-// stepWording returns the wording of the current row of a consumer's log: its verbs. Other words
-// may name the consumer or the content. It returns nil for a line that reports a redelivery.
-func (f *file) stepWording() *wording {
-	if f.stepColumn == nil {
-		return nil
-	}
-	f.buffer = appendWithoutNumbers(f.buffer[:0], f.table.Row[f.stepColumn.Index])
-	w, ok := f.steps[string(f.buffer)]
-	if ok {
-		return w
-	}
-	words := splitWords(stripIdentifiers(string(f.buffer)))
-	if !slices.ContainsFunc(words, func(word string) bool { return hasWord(redeliveryWords, word) }) {
-		verbs := slices.DeleteFunc(words, func(word string) bool {
-			return !strings.HasSuffix(word, "ed") && !strings.HasSuffix(word, "ing") && !hasWord(stepWords, word)
-		})
-		w = f.side.wordingOf(strings.Join(verbs, " "), likely)
-	}
-	if len(f.steps) < maxCacheEntries {
-		f.steps[string(f.buffer)] = w
-	}
-	return w
-}
-
-// collapseSteps reduces one consumer group's lines about an id to one line per delivery. A consumer
-// may log several steps of a delivery, such as "received 7" and "saved 7".
-func (m *matcher) collapseSteps(read []record) []record {
-	m.delivered++
-	mixedWordings := false
-	for i := range read {
-		if w := read[i].wording; w != nil {
-			w.lines, w.messages, w.lastMessage = w.lines+1, w.messages+int64(boolToByte(w.lastMessage != m.delivered)), m.delivered
-			mixedWordings = mixedWordings || w != read[0].wording && read[i].origin.file == read[0].origin.file
-		}
-	}
-	m.multiline += int64(boolToByte(mixedWordings))
-	if !mixedWordings || m.steps == nil {
-		return read
-	}
-	var counts [math.MaxUint8 + 1]int
-	var best record
-	for _, r := range read {
-		if w := r.wording; w != nil && (best.wording == nil || m.steps[w.text]) {
-			if counts[w.index]++; best.wording == nil || counts[w.index] > counts[best.wording.index] ||
-				!m.steps[best.wording.text] {
-				best = r
-			}
-		}
-	}
-	return slices.DeleteFunc(read, func(r record) bool { return r.wording != nil && r.wording != best.wording })
-}
-
-// proposeDeliverySteps proposes that a consumer logs several steps of a delivery, if most messages
-// have differently worded lines.
-func (c *checkPass) proposeDeliverySteps() []alternative {
-	if c.steps != nil || 2*c.multiline <= c.delivered {
-		return nil
-	}
-	a := alternative{interpretation: c.interpretation, evaluate: fixedSupport(proven), condition: "a delivery has several lines"}
-	a.steps, a.remedy = make(map[string]bool), "To count each line as a read, use --read-columns event="
-	for i, w := range c.read.wordings {
-		// A later step that usually repeats is logged per item of a message, not per delivery.
-		a.steps[w.text] = 2*w.messages > c.delivered && (i == 0 || 2*w.lines < 3*w.messages)
-	}
-	return []alternative{a}
 }

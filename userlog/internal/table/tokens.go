@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 )
 
 // This file implements the fallback parsing rules (Layout.Fallback), which the caller requests if
@@ -17,6 +19,8 @@ const LabelToken = "token"
 // LongTokenLen is the minimum length at which a token, such as a UUID, is recognized regardless of
 // the preceding character.
 const LongTokenLen = 16
+
+const wideOpeningBrackets = "【（「『《［｛"
 
 func isTokenByte(c byte) bool { return isNameByte(c) && c != '.' }
 
@@ -54,6 +58,12 @@ func openingMark(text []byte) (mark byte, ok bool) {
 	if len(text) == 0 {
 		return 0, false
 	}
+	if sign, ok := nestedLabelSign(text); ok {
+		return sign, true
+	}
+	if r, _ := utf8.DecodeLastRune(text); strings.ContainsRune(wideOpeningBrackets, r) {
+		return '[', true
+	}
 	mark, previous := text[len(text)-1], byte(' ')
 	if len(text) > 1 {
 		previous = text[len(text)-2]
@@ -65,6 +75,31 @@ func openingMark(text []byte) (mark byte, ok bool) {
 		return mark, !isDigit(previous)
 	}
 	return mark, bytes.IndexByte([]byte(`(<{/#|;"'`), mark) >= 0
+}
+
+// nestedLabelSign returns the sign at the end of a text like "Ticket{id=" or "{id: ". Within
+// brackets, a labelled value may be a part of another value, and then has no column of its own.
+func nestedLabelSign(text []byte) (sign byte, ok bool) {
+	text = bytes.TrimRight(text, " ")
+	if len(text) < 2 {
+		return 0, false
+	}
+	sign = text[len(text)-1]
+	endsLabel := (sign == '=' || sign == ':') && !isDigit(text[len(text)-2])
+	return sign, endsLabel && hasOpenBracket(text)
+}
+
+func hasOpenBracket(text []byte) bool {
+	depth := 0
+	for _, c := range text {
+		switch c {
+		case '(', '[', '{', '<':
+			depth++
+		case ')', ']', '}', '>':
+			depth = max(depth-1, 0)
+		}
+	}
+	return depth > 0
 }
 
 // cutDeliveryReport returns the text of a line like "% Message delivered", which is otherwise a
