@@ -13,7 +13,7 @@ if [ "${1-}" = test ]; then
 The fast suite passed. The following are tested only by make integration:
   the race detector; Docker, Linux namespaces and FUSE; real systems and clients; the browser;
   packaging, Kubernetes and upgrades; mutant builds; the manual's output beyond the README;
-  long runs and full-size seed sweeps.
+  long runs and hunts, full-size seed sweeps, and most of the data that releases wrote.
 go test -v PACKAGE names each skipped test and the reason.
 END
 	exit

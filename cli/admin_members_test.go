@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/internal/launch"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // startThreeNodes starts a three-node cluster in the given mode. It returns the first node's
@@ -107,6 +108,7 @@ func recoverNode1(t *testing.T, admin func(...string) cliResult) {
 // The test covers the partition status table, leadership transfer, membership changes and unsafe
 // recovery.
 func TestAdminCommandsInISRMode(t *testing.T) {
+	trials.Integration(t, "reconfigures a cluster of processes")
 	config, stop := startThreeNodes(t, "isr")
 	admin := func(args ...string) cliResult {
 		return runCLI(t, append([]string{"admin", args[0], "--config", config}, args[1:]...)...)

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/dockertest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // `assay run | head -1` closes the pipe after the seed. The run must continue and exit with its
@@ -22,6 +23,9 @@ import (
 func TestRunContinuesAfterStdoutCloses(t *testing.T) {
 	for _, env := range []string{experiment.EnvSim, experiment.EnvLocal, experiment.EnvDocker} {
 		t.Run(env, func(t *testing.T) {
+			if env != experiment.EnvSim {
+				trials.Integration(t, "runs in real time")
+			}
 			if env == experiment.EnvDocker {
 				dockertest.RequireDocker(t)
 			}

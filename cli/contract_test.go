@@ -72,6 +72,7 @@ func TestContractHasRowIDsOnlyInJSON(t *testing.T) {
 }
 
 func TestValidVerdictWarnsOfWeakGuarantees(t *testing.T) {
+	trials.Integration(t, "many simulations")
 	t.Chdir(t.TempDir())
 	run := func(flags string) string {
 		r := runCLI(t, strings.Fields("run --mode isr --time 3s --seed 1 --set min.insync.replicas=2 "+flags)...)

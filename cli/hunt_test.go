@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/hunt"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func runHunt(t *testing.T, args string) (r hunt.Result) {
@@ -50,6 +51,7 @@ func TestHuntRejectsBadFlags(t *testing.T) {
 }
 
 func TestHuntKeepsARunForEachExemption(t *testing.T) {
+	trials.Integration(t, "long hunt")
 	t.Chdir(t.TempDir())
 	r := runHunt(t, "--mode master-slave --workload log --set replication=async --set flush=async --seed 1 --seeds 4 --time 20s --rate 40")
 	require.NotEmpty(t, r.Exemptions)

@@ -54,6 +54,7 @@ func TestStaleLeaderIsValidButNotLinearizable(t *testing.T) {
 
 // These are the results in the table of docs/broker.md.
 func TestModesUnderIsolatedLeader(t *testing.T) {
+	trials.Integration(t, "many simulations")
 	for flags, want := range map[string]string{
 		"--mode master-slave,dledger,isr":                                                                    `yes +yes +no \*\n  guaranteed +yes +yes +no`,
 		"--mode dledger --set-a read=lease --set-b read=local":                                               `yes +no \*\n  guaranteed +yes +no`,

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // runJSON runs `assay run --json` and returns the decoded output.
@@ -99,6 +100,7 @@ func TestSyncReplicationLosesNothing(t *testing.T) {
 
 // A power loss on the leader loses messages with flush=async, but not with flush=sync.
 func TestPowerLoss(t *testing.T) {
+	trials.Integration(t, "many simulations")
 	t.Chdir(t.TempDir())
 	s := runJSON(t, "--set", "flush=sync", "--nemesis", "power:leader", "--time", "20s", "--seed", "1", "--keep", "always")
 	require.Equal(t, 0, s.Exit, "%+v", s)

@@ -31,7 +31,8 @@ func realSystemSpec(target, mode, options string) experiment.Spec {
 }
 
 func TestSwarmPlansStayWithinTheGuarantee(t *testing.T) {
-	catalog, seeds := systems.Catalog(), trials.Size(10, 100)
+	trials.Integration(t, "long sweep")
+	catalog, seeds := systems.Catalog(), 100
 	for _, s := range []experiment.Spec{
 		realSystemSpec("kafka", "kraft", "acks=all min.insync.replicas=2 unclean.leader.election.enable=false"),
 		realSystemSpec("kafka", "kraft", ""), // swarm chooses the options too

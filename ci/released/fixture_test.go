@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/internal/launch"
 	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 func timeoutContext(t *testing.T, d time.Duration) context.Context {
@@ -82,12 +83,12 @@ func assignFreePorts(t *testing.T, dir string) {
 	path := filepath.Join(dir, "n1.yaml")
 	config, err := os.ReadFile(path)
 	require.NoError(t, err)
+	free, err := launch.FreeAddresses(2) // separate calls could return the same address
+	require.NoError(t, err)
 	newAddrs := make(map[string]string)
 	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(string(config), func(old string) string {
 		if newAddrs[old] == "" {
-			free, err := launch.FreeAddresses(1)
-			require.NoError(t, err)
-			newAddrs[old] = free[0]
+			newAddrs[old] = free[len(newAddrs)%len(free)]
 		}
 		return newAddrs[old]
 	})
@@ -103,11 +104,21 @@ func TestDataFromEveryReleaseOpens(t *testing.T) {
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(fixtures), 19)
-	for _, file := range fixtures {
+	for i, file := range fixtures {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".tar.gz"), func(t *testing.T) {
+			sampleInFastSuite(t, i)
 			t.Parallel()
 			checkFixtureOpens(t, binary, file)
 		})
+	}
+}
+
+// sampleInFastSuite leaves most fixtures to the integration suite. i is the fixture's index.
+func sampleInFastSuite(t *testing.T, i int) {
+	t.Helper()
+	const interval = 7
+	if i%interval != 0 {
+		trials.Integration(t, "starts assay for each fixture of each release")
 	}
 }
 

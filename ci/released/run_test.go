@@ -67,8 +67,9 @@ func TestRunsFromEveryReleaseKeepTheirValues(t *testing.T) {
 			require.NotNil(t, checks[run][c.release], "a correction names %s, which %s did not check", run, c.release)
 		}
 	}
-	for _, run := range runs {
+	for i, run := range runs {
 		t.Run(run.name, func(t *testing.T) {
+			sampleInFastSuite(t, i)
 			t.Parallel()
 			out, exit, err := run.check(t.Context(), binary)
 			require.NoError(t, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -170,6 +171,7 @@ func TestServerThatNeverStartsEndsTheHunt(t *testing.T) {
 }
 
 func TestHungRunFailsTheHunt(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := testOptions(t)
 	o.Seeds, o.Budget = 1, time.Hour
 	r := (&fakeSystem{startDelay: 2 * hangTimeout}).runHunt(t, o, time.Hour)

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/report"
 )
 
@@ -50,6 +51,7 @@ func huntOneSeed(t *testing.T, budget time.Duration, options func(cluster int64)
 }
 
 func TestSecondBugGetsAReportInAnyRun(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	for i, kind := range []string{kindSearch, kindRerun, kindShrink} {
 		r, groups := huntOneSeed(t, 4*time.Minute, func(cluster int64) fakecluster.Options { return withBugs(3, cluster == int64(i+1)) })
 		require.Len(t, r.Groups, 2, r.Text())

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -52,6 +53,7 @@ func TestListRunsInEveryModeBeforeTheSearch(t *testing.T) {
 }
 
 func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := testOptions(t)
 	o.Modes, o.Budget = nil, 2*time.Minute
 	r := (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour)
@@ -86,6 +88,7 @@ func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
 }
 
 func TestFailureWithoutFaultsIsOneReport(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := testOptions(t)
 	o.Budget = time.Hour
 	r := (&fakeSystem{options: func(int64) fakecluster.Options { return withBugs(3, true) }}).runHunt(t, o, time.Hour)
@@ -115,6 +118,7 @@ func TestFailureWithoutFaultsIsOneReport(t *testing.T) {
 }
 
 func TestControlFailureThatDoesNotRecurStopsNothing(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	r := (&fakeSystem{options: func(cluster int64) fakecluster.Options { return withBugs(0, cluster == 1) }}).runHunt(t, testOptions(t), time.Hour)
 	require.Equal(t, judge.ExitInvalid, r.Exit)
 	require.Equal(t, statusPassed, statuses(r)["master-slave crash-all"])
@@ -128,6 +132,7 @@ func TestControlAloneIsNoPass(t *testing.T) {
 }
 
 func TestGroupGetsOneRerunUntilTheListIsDone(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := testOptions(t)
 	o.Modes, o.Budget = nil, 8*time.Minute
 	var events []string
@@ -147,6 +152,7 @@ func TestGroupGetsOneRerunUntilTheListIsDone(t *testing.T) {
 }
 
 func TestEpisodesAfterAStallRunOnANewCluster(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := testOptions(t)
 	o.Budget = 10 * time.Minute
 	r := (&fakeSystem{options: func(cluster int64) fakecluster.Options {

@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/memory"
+	"github.com/assay-project/assay/internal/trials"
 )
 
 // huntOnDay runs a hunt of one seed, some days after the start of virtual time.
@@ -42,6 +43,7 @@ func optionsWithPast(t *testing.T, budget time.Duration) Options {
 }
 
 func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	o := optionsWithPast(t, 2*time.Hour)
 	onlyEntry := func(r *Result, exit int, status string) memory.Entry {
 		t.Helper()
@@ -94,6 +96,7 @@ func TestShardsShareANight(t *testing.T) {
 }
 
 func TestUnusableHistoryHidesNoFailure(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	for content, cleanExit := range map[string]int{`{"past_format": 2, "pro`: judge.ExitValid, `{"past_format": 3}`: judge.ExitError} {
 		for hasBug, exit := range map[bool]int{true: judge.ExitInvalid, false: cleanExit} {
 			o := optionsWithPast(t, time.Minute)
@@ -184,6 +187,7 @@ func TestRetestFollowsTheRuleOfFixed(t *testing.T) {
 }
 
 func TestSavedPlanMayFinishAfterItsShareOfTheBudget(t *testing.T) {
+	trials.Integration(t, "long hunts")
 	for startDelay, passed := range map[time.Duration]int{15 * time.Second: 1, 45 * time.Second: 0} {
 		o := optionsWithPast(t, time.Minute)
 		huntOnDay(t, 0, true, o)

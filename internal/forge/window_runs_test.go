@@ -35,30 +35,29 @@ type windowPlan struct {
 	options       string // key=value, separated by spaces
 	faults        string // the entries of a plan file
 	losesMessages bool   // whether the faults destroy acknowledged messages
-	fastWorkloads string // the workloads of the fast suite
 }
 
 func windowPlans() []windowPlan {
 	return []windowPlan{
-		{name: "follower-power", mode: "dledger", options: "flush=async", fastWorkloads: "log group txn", faults: `
+		{name: "follower-power", mode: "dledger", options: "flush=async", faults: `
 - {fault: "power:follower", at: 1s, for: 8s}`},
 		{name: "cluster-power", mode: "dledger", options: "flush=async flush.interval.ms=3000", losesMessages: true, faults: `
 - {fault: "power:follower", at: 1s, for: 2s}
 - {fault: "power:all", at: 5500ms, for: 200ms}
 - {fault: "power:follower", at: 9s, for: 2s}`},
-		{name: "restarts", mode: "isr", fastWorkloads: "group",
+		{name: "restarts", mode: "isr",
 			options: "unclean.leader.election.enable=true min.insync.replicas=2", faults: `
 - {fault: restart, nodes: n3, at: 1s, for: 1s}
 - {fault: restart, nodes: n3, at: 7s, for: 1s}`},
-		{name: "unclean-election", mode: "isr", losesMessages: true, fastWorkloads: "log txn",
+		{name: "unclean-election", mode: "isr", losesMessages: true,
 			options: "unclean.leader.election.enable=true controllers=1 replica.lag.time.max.ms=1000", faults: `
 - {fault: hold/appended, nodes: [n2, n3], to: n1, at: 3s, for: 4s}
 - {fault: restart, nodes: n1, at: 6500ms, for: 4s}`},
-		{name: "complete-successor", mode: "master-slave", options: "replication=sync copies=2 flush=sync", fastWorkloads: "log", faults: `
+		{name: "complete-successor", mode: "master-slave", options: "replication=sync copies=2 flush=sync", faults: `
 - {fault: kill, nodes: n3, at: 2s, for: 4s}
 - {fault: kill, nodes: n1, at: 3s, for: 7s}
 - {fault: "promote:follower", at: 3500ms, for: 500ms}`},
-		{name: "lagging-successor", mode: "master-slave", options: "replication=async", losesMessages: true, fastWorkloads: "group", faults: `
+		{name: "lagging-successor", mode: "master-slave", options: "replication=async", losesMessages: true, faults: `
 - {fault: partition/alone, nodes: n1, at: 3s, for: 2500ms}
 - {fault: wipe, nodes: n1, at: 5s, for: 5s}`},
 	}

@@ -12,7 +12,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -59,9 +58,10 @@ func editsFor(workload string, includeCommon bool) []edit {
 }
 
 func TestWindowsOfPlannedRuns(t *testing.T) {
+	trials.Integration(t, "many simulations")
 	counts, complete := make(tally), true
 	for _, plan := range windowPlans() {
-		for _, workload := range trials.Size(strings.Fields(plan.fastWorkloads), windowWorkloads()) {
+		for _, workload := range windowWorkloads() {
 			ran := false
 			t.Run(fmt.Sprintf("%s-%s-%s", plan.mode, plan.name, workload), func(t *testing.T) {
 				s := simulate(t, plan.spec(t, workload, *firstSeed))
