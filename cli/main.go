@@ -306,6 +306,16 @@ func exactArgs(n int, expected string) cobra.PositionalArgs {
 	}
 }
 
+// optionalArg allows at most one positional argument. expected describes it in the error message.
+func optionalArg(expected string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		return exactArgs(1, expected)(cmd, args)
+	}
+}
+
 // newParentCommand returns a command that only groups subcommands. example is the subcommand to
 // suggest if none is given.
 func newParentCommand(use, short, example string, commands ...*cobra.Command) *cobra.Command {

@@ -17,18 +17,20 @@ func (a *app) replayCommand() *cobra.Command {
 	opts := experiment.ReplayOptions{Tries: 20}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "replay RUN",
+		Use:   "replay [RUN]",
 		Short: "Reproduce a recorded run",
-		Long: `Repeat the experiment in a run directory. A simulated run replays byte for byte, with the same
-operations, events and logs at the same virtual times. If a replay diverges, the earliest difference is shown.
+		Long: `Repeat the experiment in a run directory, by default the latest one. A simulated run replays byte for
+byte, with the same operations, events and logs at the same virtual times. If a replay diverges, the
+earliest difference is shown.
 
 Exact replay is not possible for real-time runs, on some machines, or with a different build, such as
 one with a fix. In those cases, use --runs to count how many replays show the same anomaly.`,
-		Example: `  assay replay runs/NAME                 retry until identical, up to 20 times
+		Example: `  assay replay                           replay the latest run
+  assay replay runs/NAME                 retry until identical, up to 20 times
   assay replay runs/NAME --runs 5        count how many of 5 replays match
   assay replay runs/NAME --trace         save the nodes' debug logs
   assay replay runs/NAME --until 12.5s   stop there and print each node's state`,
-		Args: exactArgs(1, "one run directory"),
+		Args: optionalArg("one run directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, flag := range []struct {
 				name string
@@ -38,10 +40,11 @@ one with a fix. In those cases, use --runs to count how many replays show the sa
 					return fmt.Errorf("--%s %s (want more than 0)", flag.name, cmd.Flag(flag.name).Value)
 				}
 			}
-			if err := checkPathExists(args[0]); err != nil {
+			path, err := a.namedOrLatestRun(args, cmp.Or(opts.Store, a.catalog.Default().Store), asJSON)
+			if err != nil {
 				return err
 			}
-			return a.replay(cmd.Context(), args[0], opts, asJSON)
+			return a.replay(cmd.Context(), path, opts, asJSON)
 		},
 	}
 	cmd.Flags().SortFlags = false
@@ -50,7 +53,8 @@ one with a fix. In those cases, use --runs to count how many replays show the sa
 	cmd.Flags().BoolVar(&opts.Trace, "trace", false, "save the replay with the nodes' debug logs")
 	cmd.Flags().DurationVar(&opts.Until, "until", 0,
 		"stop at this virtual time, rounded up to 0.1 s, and print the state of every node")
-	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for saved replays (default: next to the run)")
+	cmd.Flags().StringVar(&opts.Store, "store", "",
+		"directory for saved replays (default: next to the run); without RUN, also where to find the latest run")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
 	return cmd
 }

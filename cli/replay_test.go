@@ -47,3 +47,23 @@ func TestShrinkReportsErrorAsJSON(t *testing.T) {
 	require.Contains(t, r.stdout, `"error":`)
 	require.Contains(t, r.stdout, `"before":`)
 }
+
+func TestReplayAndShrinkTakeTheLatestRun(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, command := range []string{"replay", "shrink"} {
+		r := runCLI(t, command)
+		require.Equal(t, 1, r.code)
+		require.Contains(t, r.stderr, "there is no saved run in runs")
+		require.Contains(t, runCLI(t, command, "--store", "other").stderr, "there is no saved run in other")
+		require.Contains(t, runCLI(t, command, "a", "b").stderr, "takes one run directory")
+	}
+	runJSON(t, "--time", "1s", "--keep", "always", "--seed", "1")
+	latest := runJSON(t, "--time", "1s", "--keep", "always", "--seed", "2").Run
+
+	require.Contains(t, runCLI(t, "shrink").stderr, latest+" has no anomaly")
+	r := runCLI(t, "replay", "--runs", "1", "--json")
+	require.Contains(t, r.stderr, "latest run: "+latest+"\n")
+	var result replayResult
+	require.NoError(t, json.Unmarshal([]byte(r.stdout), &result), "standard output must have only the result")
+	require.Equal(t, 1, result.Replays)
+}

@@ -43,25 +43,16 @@ func (a *app) showCommand() *cobra.Command {
   assay show runs/NAME --anomaly 1      the first anomaly, and the operations that prove it
   assay show runs/NAME --anomaly stall  the first anomaly of this class
   assay show runs/NAME --topology       leader changes and final replica contents`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return exactArgs(1, "one run directory or history file")(cmd, args)
-		},
+		Args: optionalArg("one run directory or history file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.isSet = cmd.Flags().Changed
 			if err := f.validate(len(args) > 0); err != nil {
 				return err
 			}
-			if len(args) > 0 {
-				return a.show(cmd.Context(), args[0], &f)
-			}
-			path, err := latestRun(f.store)
+			path, err := a.namedOrLatestRun(args, f.store, f.json)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.infoWriter(f.json), "latest run: %s\n", path)
 			return a.show(cmd.Context(), path, &f)
 		},
 	}
@@ -112,9 +103,6 @@ func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 		}
 		return a.showService(ctx, path, f.isSet, f.message, f.anomaly)
 	}
-	if err := checkPathExists(path); err != nil {
-		return err
-	}
 	defer tuneMemoryForHistory(path)()
 	if f.topology {
 		return a.showTopology(path)
@@ -133,6 +121,19 @@ func (a *app) show(ctx context.Context, path string, f *showFlags) error {
 		return a.showMessage(ctx, path, f, assumed)
 	}
 	return a.showRun(ctx, path, assumed)
+}
+
+// namedOrLatestRun returns the run that a command's argument names. Without an argument, it returns
+// the latest run in store, and prints its path.
+func (a *app) namedOrLatestRun(args []string, store string, asJSON bool) (string, error) {
+	if len(args) > 0 {
+		return args[0], checkPathExists(args[0])
+	}
+	path, err := latestRun(store)
+	if err == nil {
+		fmt.Fprintf(a.infoWriter(asJSON), "latest run: %s\n", path)
+	}
+	return path, err
 }
 
 // latestRun returns the run or service test below a store that started last.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,20 +18,21 @@ func (a *app) shrinkCommand() *cobra.Command {
 	opts := experiment.ShrinkOptions{Replay: 20}
 	asJSON := false
 	cmd := &cobra.Command{
-		Use:   "shrink RUN",
+		Use:   "shrink [RUN]",
 		Short: "Find the smallest run that shows the same anomaly",
-		Long: `Minimize a run while preserving its anomaly. The search removes faults, operations, clients, nodes
-and random settings, and shortens the remaining experiment.
+		Long: `Minimize a run, by default the latest one, while preserving its most serious anomaly. The search
+removes faults, operations, clients, nodes and random settings, and shortens the remaining experiment.
+A run without an anomaly is rejected, unless it failed --fail-on nonlinearizable.
 
 Real-time runs are not deterministic. For them, a candidate is accepted if --need out of --runs runs
 show the anomaly, and the load is not reduced.
 
 The result is an ordinary run: assay run --plan repeats its faults, including in other environments.
 Ctrl-C stops the search and saves the smallest run so far.`,
-		Example: `  assay shrink runs/NAME
+		Example: `  assay shrink                               shrink the latest run
   assay shrink runs/NAME --json
   assay shrink runs/NAME --need 1 --runs 6   for a rare anomaly in real time`,
-		Args: exactArgs(1, "one run directory"),
+		Args: optionalArg("one run directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, flag := range []struct {
 				name, minimum string
@@ -40,10 +42,11 @@ Ctrl-C stops the search and saves the smallest run so far.`,
 					return fmt.Errorf("--%s %s (want at least %s)", flag.name, cmd.Flag(flag.name).Value, flag.minimum)
 				}
 			}
-			if err := checkPathExists(args[0]); err != nil {
+			path, err := a.namedOrLatestRun(args, cmp.Or(opts.Store, a.catalog.Default().Store), asJSON)
+			if err != nil {
 				return err
 			}
-			return a.shrink(cmd.Context(), args[0], opts, asJSON)
+			return a.shrink(cmd.Context(), path, opts, asJSON)
 		},
 	}
 	cmd.Flags().SortFlags = false
@@ -52,7 +55,8 @@ Ctrl-C stops the search and saves the smallest run so far.`,
 	cmd.Flags().IntVar(&opts.Jobs, "jobs", 0, "number of parallel runs (default: 2; in real time 4)")
 	cmd.Flags().IntVar(&opts.Runs, "runs", 0, "in real time: maximum runs per candidate (default: 3)")
 	cmd.Flags().IntVar(&opts.Need, "need", 0, "in real time: runs that must show the anomaly (default: more than half)")
-	cmd.Flags().StringVar(&opts.Store, "store", "", "directory for the smallest run (default: next to the run)")
+	cmd.Flags().StringVar(&opts.Store, "store", "",
+		"directory for the smallest run (default: next to the run); without RUN, also where to find the latest run")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
 	return cmd
 }
