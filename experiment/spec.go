@@ -1,6 +1,12 @@
 // Package experiment runs and checks one experiment, which combines an environment, a target, a
 // workload and faults. The command line and package assaytest are built on it.
 //
+// Start with [Spec], whose fields are the flags of `assay run`. In a test, pass a Spec to
+// assaytest.Run. In a program, get a [Catalog] from [Standard], or from systems.Catalog to include
+// the real systems, and call [Catalog.Run]. The Summary of its [Result] has the verdict.
+// [Catalog.Judge], [Catalog.Replay] and [Catalog.Shrink] work on a saved run. Most other names
+// serve a single command, or extensions such as a custom [Workload].
+//
 // The package only coordinates the harness, the checkers and the report. It rejects bad input
 // before any node starts, writes the manifest before the run, and writes the history before
 // checking it.

@@ -1,6 +1,11 @@
 // Package histories records and reads test histories. It defines operations, their validation, the
 // JSON Lines format and the run store.
 //
+// Start with [Op], which is one line of a history: an invocation, a completion or a fault. To read a
+// saved run, call [OpenRun] for its files and [ReadFile] for its history. [Pairs] then matches each
+// invocation with its completion, and [EventsOf] lists the faults. To write a history, use a
+// [Recorder]. docs/history-format.md describes the files.
+//
 // It finds no anomalies (see package checker) and imports only the standard library. Callers must
 // not modify an op returned by a Reader.
 package histories
