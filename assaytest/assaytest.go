@@ -13,7 +13,8 @@
 //
 // A run stops and removes its cluster before the test's -timeout expires, and on Ctrl-C or SIGTERM.
 // If the test binary dies, as after a panic, a helper process removes the containers with the docker
-// command. Without that command, use `assay clean`.
+// command. Without that command, use `assay clean --env docker`. Without --env, it also deletes
+// the topics that canaries and failed runs keep in existing clusters.
 //
 // Do not call [Run] inside a synctest bubble.
 package assaytest

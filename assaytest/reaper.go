@@ -26,7 +26,7 @@ for pass in 1 2 3 4 5 6 7 8 9 10; do
 	[ -z "$networks" ] || docker network rm $networks
 	sleep 1
 done
-echo "assay: containers may be left; assay clean removes them" >&3`
+echo "assay: containers may be left; assay clean --env docker removes them" >&3`
 
 // reapContainersOnCrash starts a process that removes this process's containers, volumes and
 // networks if it dies before release is called. A panic in another test or goroutine runs none of

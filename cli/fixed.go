@@ -28,8 +28,8 @@ type fixedFlags struct {
 func (f *fixedFlags) bind(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.SortFlags = false
-	fl.StringVar(&f.Bad, "bad", "", "failing program: a git revision to build, or an executable")
-	fl.StringVar(&f.Good, "good", "", "program with the fix: a git revision to build, or an executable")
+	fl.StringVar(&f.Bad, "bad", "", "failing build of this program: a git revision, or an executable")
+	fl.StringVar(&f.Good, "good", "", "build with the fix: a git revision, or an executable")
 	fl.Float64Var(&f.Confidence, "confidence", 0.99, "confidence required to report \"fixed\", below 1")
 	fl.StringSliceVar(&f.classes, "class", nil, "anomaly classes that count as the failure (default: all violations)")
 	fl.BoolVar(&f.Failure.Permitted, "permitted", false, "with --class: also count allowed anomalies")
@@ -48,8 +48,11 @@ func (a *app) fixedCommand() *cobra.Command {
 		Long: `Measure how often the bad build fails. Then run the good build enough times to conclude, with the
 given confidence, that the failure is fixed. One failure of the good build means "not fixed".
 
-The flags after -- are passed to assay run. Git revisions are checked out and built in a temporary
-directory. Failing runs are saved.`,
+The flags after -- are passed to assay run. Failing runs are saved.
+
+Both builds are builds of this program, not of a server that it tests. A git revision is checked out
+in a temporary directory, and must contain this program's main package, such as cmd/assay. To compare
+two builds of a server, give two scripts that each call this program with their own --program.`,
 		Example: `  assay fixed --bad HEAD~1 --good HEAD --jobs 2 -- --nemesis kill,partition --set replication=sync
   assay fixed --bad v1.2.0 --good main --confidence 0.95 --class lost-write -- --mode isr --nemesis swarm
   assay fixed --bad /tmp/old/assay --good /tmp/new/assay --json -- --nemesis power:leader --time 20s`,

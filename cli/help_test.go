@@ -48,3 +48,17 @@ func TestOptionValuesHaveTheirOwnLines(t *testing.T) {
 	text := optionText(&harness.Option{Name: "flush", Default: "sync", Doc: "when to flush; sync: always; async: later"})
 	require.Contains(t, text, "flush=sync\n    when to flush\n    - sync: always\n    - async: later\n")
 }
+
+func TestHelpBeginsWithTheThreeUses(t *testing.T) {
+	uses, _, _ := strings.Cut(runCLI(t, "--help").stdout, "Exit codes")
+	require.Regexp(t, `(?s)^assay has three uses:\n\n  1\. .*go test.*\n  2\. .*nightly.*\n  3\. Inspect .*linearizable`, uses)
+	commands := documentedCommands("```\n" + strings.SplitAfterN(uses, "\n\n", 3)[1])
+	require.Len(t, commands, 3)
+	for _, command := range commands {
+		require.NoError(t, parseCommandLine(command))
+	}
+
+	custom := experiment.Standard()
+	custom.Program = "kvassay"
+	require.Contains(t, (&app{catalog: custom}).rootCommand().Long, " kvassay hunt ")
+}

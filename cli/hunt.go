@@ -62,8 +62,10 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 		fl.AddFlag(run.Flags().Lookup(name))
 	}
 	fl.Lookup("bootstrap").Hidden, fl.Lookup("compose").Hidden = true, true // defined only so that the error can explain why they are rejected
-	fl.Lookup("time").Usage = "duration of each random run's load (default: 1m, or less in real time if the budget is under 20m)"
-	fl.Lookup("rate").Usage = "operations per second (default: random for each run)"
+	fl.Lookup("nodes").Usage = "number of broker nodes (default: chosen for each run)"
+	fl.Lookup("time").Usage = "duration of each random run's load (default: 1m, and 20s in a simulation's short runs; " +
+		"less in real time if the budget is under 20m)"
+	fl.Lookup("rate").Usage = "operations per second (default: random for each run, and 20 in a simulation's short runs)"
 	fl.Lookup("clients").Usage = "number of clients (default: random for each run)"
 	fl.Lookup("seed").Usage = "seed of the first run (default: random, printed first)"
 	fl.Lookup("jobs").Usage = "number of parallel runs (default: as many as CPU and memory sustain)"

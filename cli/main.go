@@ -197,8 +197,18 @@ func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   a.programName(),
 		Short: "Test whether a replicated message broker loses acknowledged messages",
-		Long: `assay starts a replicated message broker, produces and consumes messages, injects faults, and records
-every operation. It then reports which acknowledged messages were lost, duplicated or reordered.
+		Long: `assay has three uses:
+
+  1. Test a cluster under faults, from go test (assaytest.Run) or from a shell:
+       assay run --mode dledger --nemesis kill,partition
+  2. Search for rare bugs in a nightly CI run:
+       assay hunt --budget 8h --past past.json
+  3. Inspect the history of a failure:
+       assay show --incident 1
+
+It starts a replicated message broker, produces and consumes messages, injects faults, and records
+every operation. It then reports which acknowledged messages were lost, duplicated or reordered, and
+whether the history was linearizable. The guide begins in README.md.
 
 Exit codes of a run (each command's help lists its own):
   0  valid: no anomaly was found
@@ -211,6 +221,7 @@ Exit codes of a run (each command's help lists its own):
   assay run --env docker                run the nodes in containers
   assay check --sent FILE --read FILE   check your producer and consumer logs
   assay show runs/NAME --message 4711   trace one message
+  assay explain incident                define a term
   assay list                            list targets, modes, faults and options`,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
@@ -266,7 +277,7 @@ func (a *app) printError(message string) {
 func (a *app) substituteProgramName(cmd *cobra.Command) {
 	substitute := func(text string) string { return strings.ReplaceAll(text, "  assay ", "  "+a.programName()+" ") }
 	cmd.Example = substitute(cmd.Example)
-	cmd.Long = strings.ReplaceAll(cmd.Long, "assay list ", a.programName()+" list ")
+	cmd.Long = strings.ReplaceAll(substitute(cmd.Long), "assay list ", a.programName()+" list ")
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = strings.ReplaceAll(f.Usage, "see assay ", "see "+a.programName()+" ") })
 	for _, c := range cmd.Commands() {
 		a.substituteProgramName(c)

@@ -129,7 +129,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	s, fl := &f.spec, cmd.Flags()
 	fl.SortFlags = false
 	fl.StringVar(&s.Env, "env", s.Env, "where the cluster runs; see assay list environments "+
-		"(default: the first that the target supports)\n"+strings.Join(environments, "\n"))
+		"(default: the first of sim, linux, local and docker that suits the target and this machine)\n"+strings.Join(environments, "\n"))
 	fl.StringVar(&s.Target, "target", s.Target, "system under test, as NAME, NAME@VERSION or FILE.yaml; see assay list targets")
 	fl.StringVar(&s.Program, "program", "", "executable or installation directory of the target (default: "+
 		"use an installed one, or download it)")
@@ -163,8 +163,8 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.StringVar(&s.Keep, "keep", s.Keep, "which runs to keep\n"+
 		"on-failure: runs with anomalies; failed or inconclusive runs are kept for a week\n"+
 		"always: all runs\n"+
-		"AGE: like on-failure, but delete all runs older than AGE, such as 7d or 12h\n"+
-		"SIZE: like on-failure, but delete the oldest runs above a total SIZE, such as 500MB")
+		"AGE: like on-failure, but delete the runs older than AGE, such as 7d or 12h, except those saved with always\n"+
+		"SIZE: like on-failure, but delete the oldest runs above a total SIZE, such as 500MB, except those saved with always")
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 	groupFlags(fl, commonFlags, "target", "mode", "nodes", "set", "nemesis", "env", "time", "seed")
