@@ -1,4 +1,4 @@
-# The test cluster as an image: docker build -t assay .  See docs/test-cluster.md.
+# The test cluster as an image: docker build -t assay .  See docs/your-code.md.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .

@@ -1,4 +1,4 @@
-# A GitHub Action for other repositories; see docs/ci.md.
+# A GitHub Action for other repositories; see docs/nightly.md.
 # It must be in the repository root for `uses: assay-project/assay@main`.
 name: assay
 description: Run an experiment, a hunt, or Go tests that use assay, and keep the runs that failed

@@ -25,7 +25,7 @@ const (
 
 // Fenced is the fencing grace period: how long, in ns, a deposed leader may keep responding after a
 // promotion, once every fault is healed. It is a generous bound on the time to learn of the new
-// epoch (docs/guarantees.md).
+// epoch (docs/exemptions.md).
 const Fenced = int64(2e9)
 
 // Class names a kind of anomaly. Each has one definition in docs/anomalies.md.

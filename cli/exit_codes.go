@@ -36,7 +36,7 @@ func exitCodeTable() []exitCodeRow {
 		commands:  []string{"hunt"},
 		valid:     "No failure, except accepted ones",
 		unknown:   "Interrupted, or at least half of the runs were inconclusive",
-		invalid:   "A failure that is not accepted, even if the harness failed in another run",
+		invalid:   "A failure that is not accepted, even if the harness failed in another run, unless an error ended the hunt",
 		permitted: "A run had allowed anomalies",
 	}, {
 		commands: []string{"service"},
@@ -63,7 +63,6 @@ func exitCodeTable() []exitCodeRow {
 		unknown:  "Diverged or interrupted; a simulation diverges unless it is byte-identical",
 	}, {
 		commands:  []string{"shrink"},
-		valid:     "The smallest run is VALID",
 		unknown:   "The smallest run is UNKNOWN",
 		invalid:   "The smallest run is INVALID",
 		permitted: "The smallest run is PERMITTED",

@@ -1,10 +1,6 @@
 package cli
 
 import (
-	"cmp"
-	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -44,19 +40,4 @@ func TestExitCodesCoverEveryCommand(t *testing.T) {
 	require.True(t, isDocumentedExit(a, []string{"cluster", "stored"}, 3))
 	require.False(t, isDocumentedExit(a, []string{"replay", "RUN"}, 3))
 	require.Regexp(t, `\nExit codes:\n  0  Fixed\n  1  Error.*\n  2  .*\n  3  Not fixed\n\n`, runCLI(t, "fixed", "--help").stdout)
-}
-
-func TestExitCodesInTheManual(t *testing.T) {
-	const name = "../docs/runbook.md"
-	table := "<!-- exit-codes: begin -->\n| Command | Exit 0 | Exit 2 | Exit 3 | Exit 4 |\n|---|---|---|---|---|\n"
-	for _, r := range exitCodeTable() {
-		table += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", strings.Join(r.commands, "`, `"),
-			r.valid, cmp.Or(r.unknown, "-"), cmp.Or(r.invalid, "-"), cmp.Or(r.permitted, "-"))
-	}
-	table += "<!-- exit-codes: end -->"
-	section := regexp.MustCompile(`(?s)<!-- exit-codes: begin -->.*<!-- exit-codes: end -->`)
-	if *update {
-		require.NoError(t, os.WriteFile(name, []byte(section.ReplaceAllLiteralString(readPage(t, name), table)), 0o644))
-	}
-	require.Equal(t, table, section.FindString(readPage(t, name)), "go test ./cli -run TestExitCodesInTheManual -update rewrites it")
 }

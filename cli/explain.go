@@ -62,8 +62,9 @@ func (a *app) explainCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "explain [ID]",
-		Short: "Explain a verdict, anomaly class, cause, exemption, rule or matrix row",
+		Short: "Explain a term, verdict, anomaly class, cause, exemption or rule",
 		Example: `  assay explain lost-write     an anomaly class
+  assay explain swarm          a term of the glossary
   assay explain PERMITTED      a verdict
   assay explain never-copied   a cause of an anomaly
   assay explain isr/empty-isr  an exemption
@@ -132,7 +133,10 @@ func buildGlossary(catalog *experiment.Catalog) ([]glossaryEntry, error) {
 		}
 		entries = append(entries, entry)
 	}
-	return append(entries, explainTerms()...), err
+	if err != nil {
+		return nil, err
+	}
+	return appendTerms(append(entries, explainVerdicts()...))
 }
 
 // explainExemptions describes each exemption once, even if several systems share it. An exemption

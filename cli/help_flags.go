@@ -66,12 +66,7 @@ func flagSection(heading string, flags []*pflag.Flag) string {
 	}
 	text := "\n" + heading + ":\n"
 	for _, f := range flags {
-		_, usage := pflag.UnquoteUsage(f)
-		summary, values, _ := strings.Cut(usage, "\n")
-		value := strings.Trim(f.DefValue, "[]")
-		if !slices.Contains([]string{"", "0", "0s", "false"}, value) && !strings.Contains(summary, "(default:") {
-			summary += " (default: " + value + ")"
-		}
+		summary, values := flagDescription(f)
 		head := fmt.Sprintf("  %-*s   ", width, flagSyntax(f))
 		text += wrapHanging(head, summary)
 		for line := range strings.Lines(values) {
@@ -79,6 +74,17 @@ func flagSection(heading string, flags []*pflag.Flag) string {
 		}
 	}
 	return text
+}
+
+// flagDescription returns a flag's summary with its default, and the lines that describe its values.
+func flagDescription(f *pflag.Flag) (summary, values string) {
+	_, usage := pflag.UnquoteUsage(f)
+	summary, values, _ = strings.Cut(usage, "\n")
+	value := strings.Trim(f.DefValue, "[]")
+	if !slices.Contains([]string{"", "0", "0s", "false"}, value) && !strings.Contains(summary, "(default:") {
+		summary += " (default: " + value + ")"
+	}
+	return summary, values
 }
 
 func flagSyntax(f *pflag.Flag) string {

@@ -41,9 +41,7 @@ func TestManualExactly(t *testing.T) {
 		maxSeeds    int // after a broker change, the documented seed may no longer reproduce the result
 	}{
 		{[]string{"../README.md"}, 1, 1},
-		{[]string{"../docs/running.md"}, 1, 5},
-		{[]string{"../docs/runbook.md"}, 2, 5},
-		{[]string{"../docs/linearizability.md"}, 1, 5},
+		{[]string{"../docs/broker.md"}, 1, 5},
 		{[]string{questionsPage, questionsPageZH}, 31, 5},
 	} {
 		t.Run(filepath.Base(c.pages[0]), func(t *testing.T) {

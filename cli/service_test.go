@@ -16,11 +16,11 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// TestServiceExample runs the README's example, with only the fault round that exposes its bug.
+// TestServiceExample runs the manual's example, with only the fault round that exposes its bug.
 func TestServiceExample(t *testing.T) {
 	t.Parallel()
 	example := regexp.MustCompile(`go build -o bin/billing (\S+)\nassay (service .*) -- bin/billing (.*)\n`).
-		FindStringSubmatch(readPage(t, "../README.md"))
+		FindStringSubmatch(readPage(t, "../docs/service.md"))
 	require.NotNil(t, example)
 	dir := t.TempDir()
 	billing, junit := filepath.Join(dir, "billing"), filepath.Join(dir, "junit.xml")

@@ -25,7 +25,7 @@ type Strike struct {
 	// Rush is the time between a burst of ops and the injection, so that the fault hits requests in
 	// flight. The injection is delayed by that time. 0: no burst.
 	Rush time.Duration `json:"rush_ns,omitempty"`
-	// The following fields are for hand-written plans; see docs/faults.md.
+	// The following fields are for hand-written plans; see docs/plans.md.
 
 	// Nodes are the affected nodes, regardless of their role. Empty: the fault selects them.
 	Nodes []NodeID `json:"nodes,omitempty"`

@@ -138,7 +138,7 @@ func (s *Set) checkInjection(all []harness.Strike, i int) error {
 }
 
 // ReadPlan reads and checks a plan. It is JSON as in a manifest ("plan"), or JSON or YAML with the
-// keys of docs/faults.md. Relative times are resolved with the plan's default timeouts; use
+// keys of docs/plans.md. Relative times are resolved with the plan's default timeouts; use
 // experiment.Catalog.ReadPlan to have them follow the target of a run.
 func (s *Set) ReadPlan(r io.Reader, load time.Duration) (harness.Plan, error) {
 	b, err := io.ReadAll(r)

@@ -4,7 +4,7 @@
 //  2. Damage to one follower excuses no loss from a leader that stayed up and in office.
 //  3. An exemption does not cover a message that was sent after the cluster had fully recovered.
 //
-// docs/guarantees.md lists the exceptions.
+// checker/judge/README.md lists the exceptions.
 
 package systems_test
 
@@ -74,7 +74,7 @@ var properties = map[string]property{
 }
 
 func TestExemptionProperties(t *testing.T) {
-	manual, err := os.ReadFile("../docs/guarantees.md")
+	manual, err := os.ReadFile("../checker/judge/README.md")
 	require.NoError(t, err)
 	for name, p := range properties {
 		t.Run(name, func(t *testing.T) {

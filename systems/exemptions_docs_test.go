@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -42,26 +40,29 @@ func TestExemptionTablesAreCurrent(t *testing.T) {
 	for _, d := range allExemptions() {
 		tables[tableOf(d.Name)] = append(tables[tableOf(d.Name)], d)
 	}
-	pages, err := filepath.Glob("../docs/targets/*.md")
-	require.NoError(t, err)
-	block := regexp.MustCompile(`(?s)(<!-- (\S+) exemptions: begin -->\n).*?(<!-- \S+ exemptions: end -->)`)
-	for _, page := range append(pages, "../checker/contract/README.md", "../docs/target-file.md") {
-		got, err := os.ReadFile(page)
-		require.NoError(t, err)
-		want := block.ReplaceAllStringFunc(string(got), func(old string) string {
-			m := block.FindStringSubmatch(old)
-			rows := tables[m[2]]
-			require.NotEmpty(t, rows, "%s: the table %s is unknown or repeated", page, m[2])
-			delete(tables, m[2])
-			return m[1] + exemptionTable(rows) + m[3]
-		})
-		if *update {
-			require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
-			continue
-		}
-		require.Equal(t, want, string(got), "%s is stale: run go test ./systems -run ExemptionTables -update", page)
+	for name, rows := range tables {
+		requireGenerated(t, "../docs/exemptions.md", name+" exemptions", exemptionTable(rows))
 	}
-	require.Empty(t, tables, "no page has these exemptions")
+	page, err := os.ReadFile("../docs/exemptions.md")
+	require.NoError(t, err)
+	require.Equal(t, len(tables), strings.Count(string(page), " exemptions: begin -->"), "a table is unknown or repeated")
+}
+
+// requireGenerated requires the text between a page's markers for a block to equal want. With
+// -update, it rewrites that text.
+func requireGenerated(t *testing.T, page, block, want string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	begin, end := "<!-- "+block+": begin -->\n", "<!-- "+block+": end -->"
+	head, rest, hasBegin := strings.Cut(string(text), begin)
+	got, foot, hasEnd := strings.Cut(rest, end)
+	require.True(t, hasBegin && hasEnd, "%s has no block %q", page, block)
+	if *update {
+		require.NoError(t, os.WriteFile(page, []byte(head+begin+want+end+foot), 0o644))
+		return
+	}
+	require.Equal(t, want, got, "%s is stale: run go test ./systems -run %s -update", page, t.Name())
 }
 
 func exemptionTable(rows []contract.Definition) string {

@@ -49,7 +49,7 @@ var decisions = map[string][]decision{
 			basis: "One synced copy with `SYNC_FLUSH`, except in `dledger`. Unsynced copies are in mapped files, and cannot be counted."},
 		{fields: "Visible", status: notGuaranteed, basis: "That depends on the version and the mode. Only a read that is rolled back is checked."},
 		{fields: "Copies", status: checked, with: "dledger", without: "master-slave brokerRole=ASYNC_MASTER",
-			basis: "See [the table of modes](#what-an-acknowledgement-means)."},
+			basis: "See [the table of modes](docs/targets/rocketmq.md#what-an-acknowledgement-means)."},
 		{fields: "AckersServe", status: checked, with: "controller", without: "master-slave",
 			basis: "A master serves pulls (`PullMessageProcessor`). Not in `master-slave`, where a master that lost data " +
 				"may keep an unreadable queue. assay looks up no offsets."},
@@ -70,7 +70,7 @@ var decisions = map[string][]decision{
 		{fields: "Offsets.InLog Offsets.Log Offsets.Retention", status: notApplicable,
 			basis: "Offsets are not in the log."},
 		{fields: "Offsets.Checkpoints", status: used,
-			basis: "The [flush and replication intervals](#consumer-groups) limit `rocketmq/unfenced-offsets`."},
+			basis: "The [flush and replication intervals](docs/targets/rocketmq.md#consumer-groups) limit `rocketmq/unfenced-offsets`."},
 		{fields: "Groups TwoLeaders Resends Holes Unsafe Restarts SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention,
 	},
@@ -151,7 +151,7 @@ var (
 		basis: "The target has no `group` workload."}
 )
 
-// commonDecisions apply to every real target, and are listed in docs/guarantees.md.
+// commonDecisions apply to every real target, and are listed in harness/target/rules.md.
 var commonDecisions = []decision{
 	{fields: "Permitted", status: used, basis: "Each target's page lists its exemptions."},
 	{fields: "Invariants", status: notObservable, basis: "Only the reference broker writes event logs."},

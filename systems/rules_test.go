@@ -3,9 +3,7 @@ package systems_test
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -170,23 +168,26 @@ func TestRulesOfApacheKafkaDoNotBindCompatibleServers(t *testing.T) {
 }
 
 func TestRuleTablesAreCurrent(t *testing.T) {
-	pages := map[string][]decision{"../docs/guarantees.md": commonDecisions}
+	const page = "../harness/target/rules.md"
+	requireGenerated(t, page, "common rule decisions", ruleTable(commonDecisions))
 	for _, system := range realTargets() {
-		pages["../docs/targets/"+system.Name+".md"] = decisions[system.Name]
+		rows := decisions[system.Name]
+		requireGenerated(t, page, system.Name+" rule decisions", ruleTable(rows))
+		requireGenerated(t, "../docs/targets/"+system.Name+".md", system.Name+" unchecked rules", uncheckedRules(rows))
 	}
-	const begin, end = "<!-- rule decisions: begin -->\n", "<!-- rule decisions: end -->"
-	block := regexp.MustCompile("(?s)" + begin + ".*" + end)
-	for page, rows := range pages {
-		got, err := os.ReadFile(page)
-		require.NoError(t, err)
-		require.True(t, block.Match(got), "%s has no table of rules", page)
-		want := block.ReplaceAllLiteralString(string(got), begin+ruleTable(rows)+end)
-		if *update {
-			require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
-			continue
+}
+
+// uncheckedRules lists the rules that a system does not guarantee, or that assay cannot observe.
+func uncheckedRules(rows []decision) string {
+	var b strings.Builder
+	for _, d := range rows {
+		for field := range strings.FieldsSeq(d.fields) {
+			if statement := ruleStatements[field]; statement != "" && (d.status == notGuaranteed || d.status == notObservable) {
+				fmt.Fprintf(&b, "- %s (%s).\n", statement, d.status)
+			}
 		}
-		require.Equal(t, want, string(got), "%s is stale: run go test ./systems -run RuleTables -update", page)
 	}
+	return cmp.Or(b.String(), "- None: every rule that applies is checked.\n")
 }
 
 func ruleTable(rows []decision) string {
@@ -204,7 +205,7 @@ func ruleTable(rows []decision) string {
 		if len(others) > 0 {
 			lines = append(lines, strings.Join(others, ", "))
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(lines, "<br>"), d.status, d.basis)
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(lines, "<br>"), d.status, strings.ReplaceAll(d.basis, "](docs/", "](../../docs/"))
 	}
 	return b.String()
 }

@@ -23,7 +23,7 @@ type consequence struct {
 	explain      func(anomaly) ruling
 }
 
-// consequences and txnConsequences generate the table in docs/guarantees.md.
+// consequences and txnConsequences generate the table in docs/exemptions.md.
 var consequences = []consequence{
 	{
 		[]checker.Class{checker.WeakAckLie},

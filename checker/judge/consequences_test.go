@@ -15,7 +15,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the table of consequences in the manual")
 
 func TestTheManualHasTheTableOfConsequences(t *testing.T) {
-	const page = "../../docs/guarantees.md"
+	const page = "../../docs/exemptions.md"
 	var table strings.Builder
 	table.WriteString("<!-- consequences: begin -->\n| Anomaly | Required loss |\n|---|---|\n")
 	for _, c := range slices.Concat(consequences, txnConsequences) {

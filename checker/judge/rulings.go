@@ -1,7 +1,7 @@
 package judge
 
 // This file decides whether one anomaly is allowed, unspecified or forbidden. That decision is its
-// ruling. docs/guarantees.md describes the same steps.
+// ruling. README.md describes the same steps.
 
 import (
 	"slices"

@@ -175,12 +175,14 @@ func TestActionRejectsInvalidInputs(t *testing.T) {
 	require.NotContains(t, r.log, "ok  ")
 }
 
-// The example workflows in the manual pass only inputs that the action declares.
+// The manual's workflow passes only inputs that the action declares, and its table lists them all.
 func TestDocumentedWorkflowsUseValidInputs(t *testing.T) {
-	for page, steps := range map[string]int{"docs/ci.md": 2, "docs/nightly.md": 1} {
-		examples := regexp.MustCompile("(?s)```yaml\n(name: .*?)```").FindAllStringSubmatch(readRepoFile(t, page), -1)
-		require.Len(t, examples, 1, page)
-		require.Equal(t, steps, checkActionSteps(t, []byte(examples[0][1])), page)
+	page := readRepoFile(t, "docs/nightly.md")
+	examples := regexp.MustCompile("(?s)```yaml\n(name: .*?)```").FindAllStringSubmatch(page, -1)
+	require.Len(t, examples, 1)
+	require.Equal(t, 1, checkActionSteps(t, []byte(examples[0][1])))
+	for input := range readAction(t).Inputs {
+		require.Contains(t, page, "\n| `"+input+"` |", "the table of inputs is incomplete")
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package guide tests the documentation, including docs/new-*.md and docs/architecture.md. Its
-// subpackages are the examples on those pages.
+// Package guide tests the manual: its links, the size and order of the guide, and its code blocks.
+// The subpackages are the examples of docs/go-target.md and docs/new-*.md.
 package guide

@@ -1,6 +1,7 @@
 package guide
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,27 +30,47 @@ func findTableRow(page, key string) []string {
 	return nil
 }
 
-// docs/faults.md must agree with the code on each fault's impact and on the environments that
-// support it.
+var update = flag.Bool("update", false, "regenerate the table of fault support in docs/faults.md")
+
+// docs/faults.md must describe each fault and each impact, and its table of support is generated.
 func TestFaultsPageMatchesCatalog(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "faults.md"))
+	file := filepath.Join("..", "faults.md")
+	b, err := os.ReadFile(file)
 	require.NoError(t, err)
-	page := string(b)
+	const begin, end = "<!-- fault support: begin -->\n", "<!-- fault support: end -->"
+	head, rest, _ := strings.Cut(string(b), begin)
+	got, foot, found := strings.Cut(rest, end)
+	require.True(t, found, "the page has no table of support")
 	for _, k := range nemesis.Stock() {
-		impactRow := findTableRow(page, string(k.Harm))
-		require.NotNil(t, impactRow, "no table row for impact %q", k.Harm)
-		require.Contains(t, strings.Split(impactRow[2], ", "), k.Name, "the impact of %s is %s", k.Name, k.Harm)
+		require.NotNil(t, findTableRow(head, k.Name), "no description of the fault %q", k.Name)
+		require.NotNil(t, findTableRow(foot, string(k.Harm)), "no description of the impact %q", k.Harm)
 	}
+	want := faultSupportTable(t)
+	if *update {
+		require.NoError(t, os.WriteFile(file, []byte(head+begin+want+end+foot), 0o644))
+		return
+	}
+	require.Equal(t, want, got, "run go test ./docs/guide -run FaultsPage -update")
+}
+
+func faultSupportTable(t *testing.T) string {
+	t.Helper()
 	entries, err := systems.Catalog().FaultEntries()
 	require.NoError(t, err)
-	for _, e := range entries {
-		cells := findTableRow(page, e.Name)
-		require.NotNil(t, cells, "no table row for fault %q", e.Name)
-		for i, env := range []string{experiment.EnvSim, experiment.EnvLinux, experiment.EnvDocker, experiment.EnvLocal} {
-			unsupported := strings.HasPrefix(cells[2+i], "no")
-			require.Equal(t, slices.Contains(e.Envs, env), !unsupported, "%s in %s: %q", e.Name, env, cells[2+i])
-		}
+	impacts := make(map[string]string)
+	for _, k := range nemesis.Stock() {
+		impacts[k.Name] = string(k.Harm)
 	}
+	envs := []string{experiment.EnvSim, experiment.EnvLinux, experiment.EnvDocker, experiment.EnvLocal}
+	table := "| Fault | " + strings.Join(envs, " | ") + " | Impact |\n|---|---|---|---|---|---|\n"
+	for _, e := range entries {
+		cells := []string{"`" + e.Name + "`"}
+		for _, env := range envs {
+			cells = append(cells, map[bool]string{true: "yes", false: "no"}[slices.Contains(e.Envs, env)])
+		}
+		table += "| " + strings.Join(cells, " | ") + " | `" + impacts[e.Name] + "` |\n"
+	}
+	return table
 }
 
 // docs/environments.md must describe each fault that is supported with real processes.

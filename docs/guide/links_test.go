@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -128,7 +129,7 @@ func TestMarkdownLinksResolve(t *testing.T) {
 	walkTextFiles(t, func(file, text string) {
 		if filepath.Ext(file) == ".md" {
 			pages++
-			require.Empty(t, cache.brokenLinks(text, filepath.Join(repoRoot, filepath.Dir(file))), file)
+			assert.Empty(t, cache.brokenLinks(text, filepath.Join(repoRoot, filepath.Dir(file))), file)
 		}
 	})
 	require.Greater(t, pages, 25)

@@ -1,4 +1,4 @@
-// Package planfile parses the plan format of docs/faults.md, in which users' plans and the built-in
+// Package planfile parses the plan format of docs/plans.md, in which users' plans and the built-in
 // scenarios are written. It does not know which faults exist: nemesis.Set.Check validates those.
 package planfile
 

@@ -21,7 +21,7 @@ import (
 var errNoInjections = errors.New("it has no strikes")
 
 // Parse reads one plan: JSON as stored in a manifest, or JSON or YAML with the keys of
-// docs/faults.md.
+// docs/plans.md.
 func Parse(b []byte) (*File, error) {
 	if f, err := parseStored(b); err == nil {
 		return f, nil

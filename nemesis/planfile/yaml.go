@@ -92,7 +92,7 @@ func decodeJSON(b []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		return fmt.Errorf("%w (want strikes with the keys that docs/faults.md lists, such as fault, at, for and nodes)", err)
+		return fmt.Errorf("%w (want strikes with the keys that docs/plans.md lists, such as fault, at, for and nodes)", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("unexpected data after the end of the plan")

@@ -1,5 +1,5 @@
 // Package scenarios holds the named fault schedules from which --nemesis swarm builds its plans.
-// Each YAML document is one scenario in the plan format of docs/faults.md.
+// Each YAML document is one scenario in the plan format of docs/plans.md.
 //
 // Swarm assigns scenarios to seeds by position. Adding, removing or reordering a scenario, or
 // changing its weight, therefore changes the plans of most seeds. Renaming one does not. Swarm does not

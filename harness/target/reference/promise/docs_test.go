@@ -13,11 +13,11 @@ import (
 	"github.com/assay-project/assay/harness/target/reference/promise"
 )
 
-var update = flag.Bool("update", false, "regenerate the tables of docs/guarantees.md")
+var update = flag.Bool("update", false, "regenerate the tables of docs/exemptions.md")
 
-const guaranteesPath = "../../../../docs/guarantees.md"
+const guaranteesPath = "../../../../docs/exemptions.md"
 
-// The tables in docs/guarantees.md must equal those generated from the rules.
+// The tables in docs/exemptions.md must equal those generated from the rules.
 func TestGuaranteesDocMatchesRules(t *testing.T) {
 	file, err := os.ReadFile(guaranteesPath)
 	require.NoError(t, err)
@@ -34,7 +34,7 @@ func TestGuaranteesDocMatchesRules(t *testing.T) {
 			text = head + begin + want + end + foot
 			continue
 		}
-		require.Equal(t, want, got, "docs/guarantees.md differs from the rules: go test ./harness/target/reference/promise -update regenerates it")
+		require.Equal(t, want, got, "docs/exemptions.md differs from the rules: go test ./harness/target/reference/promise -update regenerates it")
 	}
 	if *update {
 		require.NoError(t, os.WriteFile(guaranteesPath, []byte(text), 0o644))
