@@ -19,6 +19,9 @@ type manualExample struct {
 	run     string // the command that created RUN, or this command if it has no RUN argument
 	command string
 	output  string // "..." marks omitted text
+	// anyNames accepts other nodes, clients, partitions and hunt IDs than the quoted ones. It suits a
+	// page whose prose does not depend on them.
+	anyNames bool
 }
 
 // examplePattern matches a command, including its continuation lines, and its output.
@@ -72,13 +75,24 @@ func parseQuantity(text string, line int) quantity {
 	return quantity{value: value, isDuration: unit != "", line: line}
 }
 
-// buildOutputPattern returns a regexp that matches text with any values for its quantities. It also
-// returns the quantities in text.
-func buildOutputPattern(text string) (*regexp.Regexp, []quantity) {
+// namePattern matches the name of a node, a client or a partition, and captures all but its number.
+var namePattern = regexp.MustCompile(`\b([np]|partition |member-)\d+\b`)
+
+// huntIDPattern matches the ID of a hunt's failure.
+var huntIDPattern = regexp.MustCompile(`[a-z-]+-[0-9a-f]{8}`)
+
+// buildOutputPattern returns a regexp that matches text with any values for its quantities, and
+// with anyNames, any names. It also returns the quantities in text.
+func buildOutputPattern(text string, anyNames bool) (*regexp.Regexp, []quantity) {
 	var b strings.Builder
 	var all []quantity
 	writeLiteral := func(text string) { // the "*" marker and line wrapping depend on the values
-		b.WriteString(regexp.MustCompile(`(?: \\\*)?\s+`).ReplaceAllString(regexp.QuoteMeta(text), `(?: \*)?\s+`))
+		text = regexp.QuoteMeta(text)
+		if anyNames {
+			text = namePattern.ReplaceAllString(text, `${1}\d+`)
+			text = huntIDPattern.ReplaceAllLiteralString(text, huntIDPattern.String())
+		}
+		b.WriteString(regexp.MustCompile(`(?: \\\*)?\s+`).ReplaceAllString(text, `(?: \*)?\s+`))
 	}
 	pos := 0
 	for _, m := range quantityPattern.FindAllStringSubmatchIndex(text, -1) {
@@ -138,7 +152,7 @@ func (e *manualExample) compare(output string, ignoreValues bool) (string, error
 	parts := strings.Split(e.output, "...")
 	for i, part := range parts {
 		text := strings.TrimSpace(part)
-		pattern, quoted := buildOutputPattern(strings.TrimSuffix(text, " *"))
+		pattern, quoted := buildOutputPattern(strings.TrimSuffix(text, " *"), e.anyNames)
 		m := pattern.FindStringSubmatchIndex(output)
 		if m == nil {
 			return "", fmt.Errorf("%s\nno longer prints (ignoring numbers):\n%s", e.command, text)
