@@ -102,18 +102,22 @@ func (c backupCluster) Backup(context.Context, harness.NodeID) (harness.Undo, er
 	}, nil
 }
 
-// The peers of a restored node may reject it although it runs, so a skipped repair is made up for.
+// The peers of a restored node may reject it although it runs, so a skipped repair is made up for,
+// unless the node has caught up.
 func TestRestoredNodeIsRepairedAtEndOfPlan(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := backupCluster{startCluster(t, fakecluster.Options{Copies: 2}, 2), new([]string)}
-		h, err := runFaults(t.Context(), t, c,
-			faultAt("corrupt:follower/backup", time.Second, 3*time.Second), faultAt("pause:leader", 2500*time.Millisecond, 20*time.Second))
-		require.NoError(t, err)
-		all := injectionsOf(h)
-		require.Len(t, all, 3)
-		require.Equal(t, "repair", all[2].Name)
-		require.GreaterOrEqual(t, all[2].From, all[1].To)
-	})
+	for lag, want := range [][]string{{"corrupt", "pause"}, {"corrupt", "pause", "repair"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := backupCluster{startCluster(t, fakecluster.Options{Copies: 2, Lag: lag}, 2), new([]string)}
+			h, err := runFaults(t.Context(), t, c,
+				faultAt("corrupt:follower/backup", time.Second, 3*time.Second), faultAt("pause:leader", 2500*time.Millisecond, 20*time.Second))
+			require.NoError(t, err)
+			var injected []string
+			for _, s := range injectionsOf(h) {
+				injected = append(injected, s.Name)
+			}
+			require.Equal(t, want, injected)
+		})
+	}
 }
 
 // The node runs between its backup and the restore, is down at both, and is repaired afterwards.

@@ -96,8 +96,8 @@ func (r *runner) repairNode(ctx context.Context, node harness.NodeID, planned ha
 }
 
 // runFinalRepairs repairs the nodes that, at the end of a plan or episode, still cannot start because
-// of a corrupt log, or still run on a backup. If a replication group has no leader, it promotes one
-// first.
+// of a corrupt log, or run on a backup without replicating. If a replication group has no leader, it
+// promotes one first.
 func (r *runner) runFinalRepairs(ctx context.Context) (err error) {
 	defer harness.Guard("repairing damaged nodes", &err)
 	g, hasGroups := harness.Can[harness.Groups](r.stage.Cluster)
@@ -113,8 +113,8 @@ func (r *runner) runFinalRepairs(ctx context.Context) (err error) {
 			return err
 		}
 		for _, s := range states {
-			needsRepair := !s.Up || r.nemesis.nodes.status(s.Node).restored
-			if !needsRepair || ctx.Err() != nil {
+			isRejectedBackup := r.nemesis.nodes.status(s.Node).restored && s.Role != harness.RoleLeader && !s.CaughtUp && !s.Trails
+			if s.Up && !isRejectedBackup || ctx.Err() != nil {
 				continue
 			}
 			fo := failover{stage: r.stage, nodes: r.nemesis.nodes, waitCtx: ctx}
