@@ -160,12 +160,14 @@ func isrConfig(acksUnflushed, unclean bool, eligible int) invariants.Config {
 
 // n1 leads, and n3 is undisturbed. Only an election that shrinks the ISR can leave n2 as its last member.
 func TestFollowerElectedAloneAfterPowerLoss(t *testing.T) {
+	isrAtRegistration := "n2"
 	violations := func(policy invariants.UndetectedLoss, crashed ...string) int {
 		b, config := newISRRun(), isrConfig(true, false, 0)
 		b.injectAndHeal(histories.HarmUnsynced, crashed...)
 		b.logs["n2"] = b.logs["n2"][:len(b.logs["n2"])-1]
 		b.addEvent("n2", histories.NodeEvent{Kind: histories.NodeOpened, End: b.logEnd("n2"), Chain: b.chainHash("n2")})
-		b.electSoleISRMember("n2", 2)
+		b.assign(2, -1, isrAtRegistration, "n2")
+		b.electSoleISRMember("n2", 3)
 		b.usePerPartitionLog()
 		config.Losses.Undetected = policy
 		return len(checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, invariants.LeaderCompleteness()).Anomalies)
@@ -174,6 +176,8 @@ func TestFollowerElectedAloneAfterPowerLoss(t *testing.T) {
 	require.Equal(t, 1, violations(invariants.LastReplicaElectedAlone(true), "n2"), "the leader needed no successor")
 	require.Equal(t, 1, violations(invariants.LastReplicaElectedAlone(false), "n1", "n2"), "the entry was flushed")
 	require.Equal(t, 1, violations(invariants.LastReplicaStanding(true, 0), "n1", "n2"), "n3 stays in the ISR")
+	isrAtRegistration = "n2,n3"
+	require.Equal(t, 1, violations(invariants.LastReplicaElectedAlone(true), "n1", "n2"), "the controller knew of the restart")
 }
 
 // A power loss may leave a part of a replica whose topic was being deleted.

@@ -203,6 +203,7 @@ func LastReplicaStanding(acksUnflushed bool, eligible int) UndetectedLoss {
 // LastReplicaElectedAlone is like LastReplicaStanding without eligible leader replicas, for a
 // controller that shrinks the ISR to each new leader, as RocketMQ's does. If one fault crashes the
 // leader and a follower, the controller may elect that follower before it learns of its restart.
+// The follower's registration then leaves the partition leaderless, with it as the only ISR member.
 func LastReplicaElectedAlone(acksUnflushed bool) UndetectedLoss {
 	return lastReplicaStanding(acksUnflushed, 0, true)
 }
@@ -219,14 +220,14 @@ func lastReplicaStanding(acksUnflushed bool, eligible int, electionShrinksISR bo
 		}
 		onlyFault := !s.faults.Any(timeline.Between(min(t.lastCommit, k.From)-s.CatchUpGrace, now), timeline.Except(k))
 		crashedWithLeader := t.leader != n && slices.Contains(k.Nodes, t.leader.Node)
-		isrStayedWhole := onlyFault && (!electionShrinksISR || !crashedWithLeader)
+		electedBeforeRegistering := electionShrinksISR && crashedWithLeader && n.registeredAlone
 		crashed := 1
 		for _, peer := range g.nodes {
 			if peer == n {
 				continue
 			}
 			counted := slices.Contains(t.counted, peer.Node)
-			undisturbed := isrStayedWhole && counted && !slices.Contains(k.Nodes, peer.Node)
+			undisturbed := onlyFault && !electedBeforeRegistering && counted && !slices.Contains(k.Nodes, peer.Node)
 			if peer.Log.Has(x) && (undisturbed || n.Assignment.InSync(peer.Node)) {
 				return nil // n was not the last in-sync replica
 			}

@@ -12,15 +12,16 @@ import (
 
 // roleHistory records a node's current and earlier roles.
 type roleHistory struct {
-	roleSince     int64              // time at which it got its current role
-	termsInRole   int                // how often it has started to lead since it restarted or was fenced
-	timesLed      map[int64]int      // how often it has started to lead each epoch
-	promises      map[int64]*promise // by epoch
-	resumesLeader bool               // it restarted as the leader of its current epoch
-	startedEmpty  bool               // it started with an empty disk, and has recorded at most one epoch
-	joinStarted   int64              // when it last began to catch up
-	joinFinished  int64              // when it last finished catching up; 0: never
-	lastDegraded  int64              // when it last led without waiting for followers; 0: never
+	roleSince       int64              // time at which it got its current role
+	termsInRole     int                // how often it has started to lead since it restarted or was fenced
+	timesLed        map[int64]int      // how often it has started to lead each epoch
+	promises        map[int64]*promise // by epoch
+	resumesLeader   bool               // it restarted as the leader of its current epoch
+	startedEmpty    bool               // it started with an empty disk, and has recorded at most one epoch
+	joinStarted     int64              // when it last began to catch up
+	joinFinished    int64              // when it last finished catching up; 0: never
+	registeredAlone bool               // since its start, it has learned that it is the only ISR member of a leaderless partition
+	lastDegraded    int64              // when it last led without waiting for followers; 0: never
 }
 
 // ballot is a vote for a node, by its number, in an epoch. The zero value is no vote.
@@ -69,7 +70,7 @@ func (s *state) trackRole(n *node, e *event) {
 	switch e.Kind {
 	case histories.NodeOpened:
 		n.termsInRole, n.roleSince, n.resumesLeader = 0, e.Time, e.Leading
-		n.startedEmpty = e.Epoch == 0 && e.End == 0
+		n.startedEmpty, n.registeredAlone = e.Epoch == 0 && e.End == 0, false
 		if n.restarted() && n.Assignment == nil && n.Epoch > n.Prev.Epoch {
 			s.trackPromise(n, e) // the previous process recorded the epoch, but exited before logging it
 		}
@@ -86,6 +87,8 @@ func (s *state) trackRole(n *node, e *event) {
 		n.timesLed[e.Epoch]++
 	case histories.NodeAssigned:
 		n.proposedISR = nil
+		isLeaderless := e.Leader < 0
+		n.registeredAlone = n.registeredAlone || isLeaderless && e.Voters == n.Node
 		if n.Epoch != n.Prev.Epoch {
 			n.roleSince = e.Time
 		}
