@@ -15,6 +15,9 @@ const Unheard = 1000
 // log. Entries that only other members have are lost. Those members must never return with their
 // old disks, because that would cause a split brain. The new configuration entry has a term that no
 // other server has used, so no other log can contain a matching entry.
+//
+// It waits while the disk is full, so a request that has timed out can still take effect. If the
+// operator then recovers another member, this one counts among those that must not return.
 func (s *Server) Recover(addr string) error {
 	s.lifecycleLock <- struct{}{}
 	defer func() { <-s.lifecycleLock }()

@@ -111,7 +111,8 @@ func TestNoVoteWhileStopping(t *testing.T) {
 	require.NoError(t, err)
 	stopping := make(chan struct{})
 	close(stopping)
-	v.s = &Server{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, instance: &raftInstance{stopping: stopping}, failed: make(chan struct{}), vote: v}
+	r := &raftInstance{stopping: stopping}
+	v.s = &Server{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, instance: r, writer: r, failed: make(chan struct{}), vote: v}
 	v.s.log, err = commitlog.Open(disk, commitlog.Options{}, nil)
 	require.NoError(t, err)
 	defer v.s.log.Close()

@@ -43,12 +43,13 @@ type followerProgress struct {
 
 // newLeaderState returns the state of a new leader, with no follower progress.
 func (s *State) newLeaderState(epochFrameEnd int64) *leaderState {
-	l := &leaderState{epochFrameEnd: epochFrameEnd, initialLogEnd: s.log.End(), maxFlushed: make(map[int32]int64), statusesStale: true}
+	l := &leaderState{epochFrameEnd: epochFrameEnd, initialLogEnd: s.log.End(), statusesStale: true}
 	for _, m := range s.group {
 		if m.ID != s.cfg.Self.ID {
 			l.followers = append(l.followers, &followerProgress{node: m.ID})
 		}
 	}
+	l.maxFlushed = make(map[int32]int64)
 	return l
 }
 
