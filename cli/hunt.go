@@ -77,7 +77,7 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.IntVar(&o.Seeds, "seeds", 0, "make only this many random runs, and skip the decisive episodes (default: no limit)")
 	fl.StringVar(&f.shard, "shard", "", "use only the seeds of part `I/N`, so that N hunts never share one")
 	fl.StringSliceVar(&o.Accept, "accept", nil,
-		"comma-separated group `IDS` and findings that do not fail the hunt; may be repeated")
+		"comma-separated group `IDS` and findings, such as nats-*, that do not fail the hunt; may be repeated")
 	fl.StringVar(&o.Past.File, "past", "", "history `FILE` to read and update: rerun its failures first, and report which are new")
 	fl.StringVar(&o.Past.Commit, "commit", "", "with --past: the tested `COMMIT` (default: HEAD of the repository with the program or target file)")
 	fl.BoolVar(&o.Past.RerunsOnly, "reruns-only", false, "with --past: only rerun the saved plans")
