@@ -40,7 +40,7 @@ func (s *State) TakeAnswer(m replication.Member, st Status, now time.Time) bool 
 		s.FinishStart(now)
 	case s.leader == nil:
 		s.Resume(now)
-	case s.leader != nil && s.failure == "" && s.cfg.Flush == FlushSync && s.isPeerAheadInEpoch(st):
+	case s.leader != nil && s.failure == "" && s.provesLossOfFlushedFrames(st):
 		s.stepDownAfterDataLoss(m.ID) // the peer was unreachable when this node became leader
 	}
 	return true

@@ -134,10 +134,10 @@ func (s *State) missingDataReason() string {
 // maybeResumeLeadership makes a restarted leader the leader again, unless a peer may have flushed
 // data that this log has lost.
 func (s *State) maybeResumeLeadership(now time.Time) {
-	peerAhead := s.findPeerAheadInEpoch()
+	peerAhead, witness := s.findPeer(s.isPeerAheadInEpoch), s.findPeer(s.provesLossOfFlushedFrames)
 	switch {
-	case peerAhead != 0 && !s.meta.Joining && s.cfg.Flush == FlushSync:
-		s.stepDownAfterDataLoss(peerAhead)
+	case witness != 0 && !s.meta.Joining:
+		s.stepDownAfterDataLoss(witness)
 		return
 	case s.meta.Joining && (s.missingDataReason() != "" || !s.hasRecoveredEpoch()):
 		return // retried after the next status response; see WaitsFor
@@ -159,9 +159,8 @@ func (s *State) maybeResumeLeadership(now time.Time) {
 	_ = s.becomeLeader(now) // becomeLeader records a disk failure
 }
 
-// stepDownAfterDataLoss handles data loss with flush=sync: a peer has frames of this leader's epoch
-// that this log lacks. Only flushed frames are replicated, so this disk has lost them. Further
-// writes would make the logs diverge within the epoch, and every promotion unsafe.
+// stepDownAfterDataLoss handles the loss of flushed frames of this leader's epoch, which a peer
+// has. Further writes would make the logs diverge within the epoch, and every promotion unsafe.
 func (s *State) stepDownAfterDataLoss(peerAhead int32) {
 	s.cfg.Logger.Error("not leading: another node has more records from this node's epoch",
 		"group", s.cfg.Self.Group, "epoch", s.meta.Epoch, "node", peerAhead, "end", s.log.End())
@@ -208,10 +207,19 @@ func (s *State) detectDiskRollback(peer Status) {
 	}
 }
 
-// findPeerAheadInEpoch returns a peer for which isPeerAheadInEpoch is true, or 0.
-func (s *State) findPeerAheadInEpoch() int32 {
+// provesLossOfFlushedFrames reports whether a peer has frames of this leader's epoch that this log
+// lacks, although it had flushed them. With flush=sync, only flushed frames are replicated. With
+// flush=leader, only flushed ones are committed.
+func (s *State) provesLossOfFlushedFrames(st Status) bool {
+	lacksCommitted := st.Committed > s.log.End()
+	wasFlushed := s.cfg.Flush == FlushSync || s.cfg.Flush == FlushLeader && lacksCommitted
+	return wasFlushed && s.isPeerAheadInEpoch(st)
+}
+
+// findPeer returns a peer whose last status matches, or 0.
+func (s *State) findPeer(matches func(Status) bool) int32 {
 	for _, id := range s.ids {
-		if st, ok := s.peerStatuses[id]; ok && s.isPeerAheadInEpoch(st) {
+		if st, ok := s.peerStatuses[id]; ok && matches(st) {
 			return id
 		}
 	}

@@ -69,6 +69,25 @@ func TestSafetyRolledBackDiskIsExcludedFromQuorum(t *testing.T) {
 	}
 }
 
+// With flush=leader, a follower may have frames that the leader never flushed, but no committed ones.
+func TestLeaderWithoutCommittedFramesDoesNotResume(t *testing.T) {
+	sim := newStableGroup(t, Options{Copies: 2, Flush: FlushLeader})
+	sim.produceAndReplicate(5)
+	older := *sim.nodes[0].disk
+	older.frames = slices.Clone(older.frames)
+	for range 2 { // the second fetch carries the high watermark
+		require.True(t, sim.send(0))
+		sim.replicateOnlyTo(0, 1)
+	}
+	sim.kill(0)
+	*sim.nodes[0].disk = older
+	sim.start(0)
+	sim.deliverStatus(0, 1)
+	sim.deliverStatus(0, 2)
+	require.False(t, sim.nodes[0].Leading())
+	require.Equal(t, RoleJoining, sim.nodes[0].status().Role)
+}
+
 // No peer has polled the follower's status since the copy was taken, but the leader has its flush reports.
 func TestLeaderDetectsRecentRollback(t *testing.T) {
 	sim := newStableGroup(t, Options{Copies: 2, Flush: FlushSync})
