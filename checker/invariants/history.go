@@ -21,6 +21,8 @@ type runFacts struct {
 	replicas     int   // see Config
 	clockError   int64 // see recorded.NodeLog.ClockError
 
+	leaderCommitsUnflushed bool // see Config
+
 	// faults and injections list the same faults, and omit those that the system rejected. They
 	// differ for a one-shot fault with no recorded heal: it lasts to the end of the run in faults,
 	// and ends at once in injections.
@@ -52,7 +54,7 @@ func newRunFacts(run *recorded.Run, config Config, needs Evidence) *runFacts {
 		Timing: config.Timing, policy: config.Losses, perPartition: config.PerPartition,
 		faults: injections.UntilHealed(), injections: injections,
 		groupCount: max(1, len(run.Events.Groups())), settingsTopic: run.Topics[0],
-		replicas: config.Replicas, clockError: run.NodeLog().ClockError(),
+		replicas: config.Replicas, clockError: run.NodeLog().ClockError(), leaderCommitsUnflushed: config.LeaderCommitsUnflushed,
 		workloadEnd: histories.Never, shutdown: shutdownTime(run),
 	}
 	for op, done := range run.Walk() {

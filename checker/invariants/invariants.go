@@ -33,6 +33,9 @@ type Config struct {
 	// Replicas is the number of nodes in each replication group. A real-time event log may lack a
 	// whole node, so quorums are checked there only if this is set.
 	Replicas int
+	// LeaderCommitsUnflushed is set in master-slave mode with flush=async. A follower's longer log then
+	// does not show a restarted leader that its disk is a backup.
+	LeaderCommitsUnflushed bool
 }
 
 // New returns a checker that applies rules to node events. It takes the faults from the history,

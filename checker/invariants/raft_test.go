@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -89,6 +90,27 @@ func TestOnlyVotersCountTowardMajority(t *testing.T) {
 			require.Contains(t, r.Anomalies[1].Explanation, "1 recorded vote; the quorum is 2")
 		})
 	}
+}
+
+// A follower's peers know what it flushed. Those of a leader that commits unflushed entries do not.
+func TestRestoredBackupIsDetected(t *testing.T) {
+	countViolations := func(leading, leaderCommitsUnflushed bool) int {
+		b := newRaftRun()
+		for offset := range int64(4) {
+			b.now += int64(time.Second)
+			b.appendBatch(1, offset, "n1", "n2")
+			b.flush("n1", "n2")
+		}
+		b.addOp(histories.NewInject("corrupt", histories.Event{Strike: 1, Harm: histories.HarmBits, Traits: histories.RestoresBackup}, "n2"))
+		b.restart("n2", 1, 2)
+		b.events[len(b.events)-1].Leading = leading
+		b.appendBatch(1, 1, "n2")
+		config := invariants.Config{LeaderCommitsUnflushed: leaderCommitsUnflushed}
+		return len(checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, invariants.DataLossDetected(false)).Anomalies)
+	}
+	require.Equal(t, 1, countViolations(false, true))
+	require.Equal(t, 1, countViolations(true, false))
+	require.Zero(t, countViolations(true, true))
 }
 
 func TestDataLossDetected(t *testing.T) {

@@ -102,7 +102,7 @@ func (s *state) trackRecovery(n *node, e *event) {
 			n.group.tornEpochs[epoch] = true
 		}
 	}
-	if checkpoint := s.checkpoint(n, e.Time); r.kept < checkpoint && !e.Joining && s.checkpointSurvived(n, e.Time) {
+	if checkpoint := s.checkpoint(n, e.Time); r.kept < checkpoint && !e.Joining && s.checkpointSurvived(n, e) {
 		r.checkpoint = checkpoint
 	}
 	r.uncleanStart = n.recovery.uncleanStart
@@ -148,7 +148,8 @@ func (s *state) checkpoint(n *node, now int64) int64 {
 }
 
 // checkpointSurvived reports whether a restarting node can still tell how far it had flushed.
-func (s *state) checkpointSurvived(n *node, now int64) bool {
+func (s *state) checkpointSurvived(n *node, opened *event) bool {
+	now := opened.Time
 	damage := s.faults.LastDamage(n.Node, timeline.Between(n.Prev.Opened, now), wipe, powerLoss, diskFailure)
 	if n.Prev.DiskFailed || damage != nil {
 		return false
@@ -156,6 +157,9 @@ func (s *state) checkpointSurvived(n *node, now int64) bool {
 	backup := s.restoredBackup(n, now)
 	if backup == nil {
 		return true
+	}
+	if opened.Leading && s.leaderCommitsUnflushed {
+		return false
 	}
 	// Only peers that saw the node run can recognize a backup, and another fault may hide them.
 	disturbing := timeline.Not(timeline.With(histories.ChangesConfig))

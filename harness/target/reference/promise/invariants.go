@@ -69,7 +69,8 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		rules = append(rules, invariants.NoDirtyReads(true))
 	}
 	rules = append(rules, c.responseRules()...)
-	return invariants.New(events, invariants.Config{Losses: losses, Replicas: c.Nodes}, rules...)
+	config := invariants.Config{Losses: losses, Replicas: c.Nodes, LeaderCommitsUnflushed: c.Flush == Async}
+	return invariants.New(events, config, rules...)
 }
 
 // dledgerInvariants returns the event log checker for dledger mode.
