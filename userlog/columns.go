@@ -29,6 +29,7 @@ type binding struct {
 	readMarker       *table.Column   // marks a consumer log's row as received, like received_at
 	idNeedsDigit     bool            // a word without a digit is not an id
 	idIsOneWord      bool            // a line with spaces is not an id
+	nullIsFiller     bool            // "null" is not an id
 	namedID          bool            // the name of the id column marks it as an id
 	profiledColumns  []*table.Column // parallel to side.profiles; nil if this file lacks the column
 	stepColumn       *table.Column   // names the processing step in a consumer log
@@ -342,6 +343,7 @@ func (b *binding) configureLineFilters(processingIsRead bool) {
 	id := b.id[0]
 	b.namedID = idRank(id) <= rankOtherID
 	b.idNeedsDigit = b.table.TextColumn != nil && id.Label == "" && b.matchRatio(id, hasDigit) > minDigitRatio
+	b.nullIsFiller = b.fillsIDWithNull()
 	// A program may print banners between the messages.
 	sent := b.side.pass.sent.first
 	b.idIsOneWord = id.Label == table.LabelLine &&

@@ -2,7 +2,6 @@ package userlog
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -14,6 +13,35 @@ import (
 // This file recognizes a consumer that logs several lines for one delivery, such as "received 7"
 // and "saved 7". The step column is the column whose text tells those lines apart. A step that
 // occurs twice for one message is still a duplicate.
+//
+// Merging lines can hide a loss or a duplicate. It therefore needs proof (see hasProvenSteps), or a
+// column that the user has named. In every other case the user is asked.
+
+// deliveryStages lists the verbs of each stage of a delivery. The first stage is the arrival.
+var deliveryStages = []string{
+	" received receive receiving recv got read consumed consuming fetched polled dequeued ",
+	" processing handling start started starting begin ",
+	" saving storing persisting writing inserting ",
+	" save saved stored persisted wrote written inserted ",
+	" processed handled done end finish finished completed ok success ",
+	" ack acked acknowledged ",
+	" commit committed ",
+}
+
+const arrivalStage = 0
+
+// stageOf returns the index in deliveryStages of a verb, or -1.
+func stageOf(verb string) int {
+	return slices.IndexFunc(deliveryStages, func(verbs string) bool { return hasWord(verbs, verb) })
+}
+
+// stageVerb returns the first word that names a stage of a delivery, or "".
+func stageVerb(words []string) string {
+	if i := slices.IndexFunc(words, func(word string) bool { return stageOf(word) >= 0 }); i >= 0 {
+		return words[i]
+	}
+	return ""
+}
 
 // findReadDescription returns a column of a consumer's log that has phrases like "message
 // received", whatever its name is. It returns nil if there is none.
@@ -96,18 +124,22 @@ func (f *file) newStepWording(text string) *wording {
 	isNamed := f.side.spec.names[roleEvent] != ""
 	words := splitWords(stripIdentifiers(text))
 	step := stepVerbs(words)
-	if isNamed {
+	if isNamed && !reportsRead(text, false) {
 		words, step = splitWords(text), namedStep(text)
 	}
-	if hasAnyWord(redeliveryWords, words) {
+	if hasAnyWord(redeliveryWords, words) || isNamed && hasAnyWord(redeliveryWords, splitWords(text)) {
 		return nil
 	}
-	if _, absence := classifyArrival(text); absence && f.stepsReportReads {
+	_, absence := classifyArrival(text)
+	isRequest := hasAnyWord(" polling fetching awaiting requesting ", words) && stageVerb(words) == ""
+	if (absence || isRequest) && f.stepsReportReads {
 		w := f.side.wordingOf("absent: "+step, likely)
 		w.absence = true
 		return w
 	}
-	return f.side.wordingOf(step, likely)
+	w := f.side.wordingOf(step, likely)
+	w.verb = stageVerb(splitWords(step))
+	return w
 }
 
 // countMissingReport notes a message whose only lines say that it did not arrive.
@@ -144,46 +176,94 @@ func (m *matcher) collapseSteps(read []record) []record {
 			}
 		}
 	}
-	return slices.DeleteFunc(read, func(r record) bool { return r.wording != nil && r.wording != best.wording })
+	// An unusual wording of a step, such as "received after rebalancing", repeats that step. One
+	// like "processing failed" only gives its outcome.
+	repeatsStep := func(w *wording) bool {
+		isRepeat := w.verb != "" && !m.steps[w.text] && slices.ContainsFunc(m.read.wordings, func(o *wording) bool {
+			return o != w && o.verb == w.verb && counts[o.index] > 0 && (m.steps[o.text] || o == best.wording)
+		})
+		return isRepeat && (stageOf(w.verb) == arrivalStage || classifyText(w.text, true) != failed)
+	}
+	return slices.DeleteFunc(read, func(r record) bool {
+		return r.wording != nil && r.wording != best.wording && !repeatsStep(r.wording)
+	})
+}
+
+func (c *checkPass) mostHaveSeveralWordings() bool { return 2*c.multiline > c.delivered }
+
+func (c *checkPass) isUsual(w *wording) bool { return 2*w.messages > c.delivered }
+
+// hasProvenSteps reports whether the usual wordings are different stages of a delivery, in the
+// column that is known to describe the lines. If one is the arrival, no message may lack it.
+func (c *checkPass) hasProvenSteps() bool {
+	for _, f := range c.read.files {
+		if f.binding != nil && f.stepColumn != nil && f.stepColumn != f.descriptionColumn() {
+			return false
+		}
+	}
+	seen := make(map[int]bool)
+	for _, w := range c.read.wordings {
+		if !c.isUsual(w) {
+			continue
+		}
+		stage := stageOf(w.verb)
+		if stage < 0 || seen[stage] || stage == arrivalStage && w.messages < c.delivered {
+			return false
+		}
+		seen[stage] = true
+	}
+	return len(seen) > 1
 }
 
 // proposeDeliverySteps proposes that a consumer logs several steps of a delivery, if most messages
-// have differently worded lines.
+// have differently worded lines, and those are proven or declared to be steps.
 func (c *checkPass) proposeDeliverySteps() []alternative {
-	if c.steps != nil || 2*c.multiline <= c.delivered {
+	if c.steps != nil || !c.mostHaveSeveralWordings() || c.read.spec.names[roleEvent] == "" && !c.hasProvenSteps() {
 		return nil
 	}
 	a := alternative{interpretation: c.interpretation, evaluate: fixedSupport(proven), condition: "a delivery has several lines"}
 	a.steps, a.remedy = make(map[string]bool), "To count each line as a read, use --read-columns event="
 	for i, w := range c.read.wordings {
 		// A later step that usually repeats is logged per item of a message, not per delivery.
-		a.steps[w.text] = 2*w.messages > c.delivered && (i == 0 || 2*w.lines < 3*w.messages)
+		a.steps[w.text] = c.isUsual(w) && (i == 0 || 2*w.lines < 3*w.messages)
 	}
 	return []alternative{a}
 }
 
-// offerStepColumn adds a rival reading if most messages are duplicates whose lines differ in some
-// column. Its values may be steps, but also consumers or contents, so the user must decide.
+// findDoubtfulStepColumn returns a column in which the lines of most messages differ, if those lines
+// count as separate deliveries. It returns nil if there is none.
+func (c *checkPass) findDoubtfulStepColumn() *table.Column {
+	read := c.read.first
+	if c.steps == nil && c.mostHaveSeveralWordings() && read.stepColumn != nil {
+		return read.stepColumn
+	}
+	if mostAreDuplicates := 2*c.result.Duplicate.Count > c.delivered; !mostAreDuplicates {
+		return nil
+	}
+	for _, column := range read.table.Columns {
+		if read.differsWithinMostIDs(column) && read.mayNameSteps(column) {
+			return column
+		}
+	}
+	return nil
+}
+
+// offerStepColumn adds a rival reading if a column may name the steps of a delivery. Its values may
+// also be consumers or contents, so the user must decide.
 func (c *checkPass) offerStepColumn() {
 	_, specified := c.read.spec.names[roleEvent]
-	canNameColumn := !specified && c.read.spec.format == "" && c.read.files[0].counterpart == nil
-	mostAreDuplicates := 2*c.result.Duplicate.Count > c.delivered
-	if !canNameColumn || !mostAreDuplicates {
+	if specified || c.read.spec.format != "" || c.read.files[0].counterpart != nil {
 		return
 	}
-	read := c.read.first
-	i := slices.IndexFunc(read.table.Columns, func(column *table.Column) bool {
-		return read.differsWithinMostIDs(column) && read.mayNameSteps(column)
-	})
-	if i < 0 {
+	column := c.findDoubtfulStepColumn()
+	if column == nil {
 		return
 	}
 	withEvent := func(name string) Options { return c.withColumns(nil, roleColumns{roleEvent: name}) }
-	column := read.table.Columns[i : i+1]
 	a := c.offer(reading{"each line is a delivery", withEvent("")},
-		reading{describeColumns(column) + " names the steps of a delivery", withEvent(read.flagName(column[0]))})
+		reading{describeColumns([]*table.Column{column}) + " names the steps of a delivery", withEvent(c.read.first.flagName(column))})
+	a.decidesDuplicates = true
 	c.rivals = append(c.rivals, a)
-	c.caveats = append(c.caveats, fmt.Sprintf("Most duplicates are false if %s. %s.", a.condition, a.remedy))
 }
 
 // differsWithinMostIDs reports whether most ids of the sample have lines with different steps in a

@@ -28,6 +28,26 @@ func (b *binding) hasSeveralWidths() bool {
 	return slices.ContainsFunc(b.table.Sample, func(row []string) bool { return b.rowWidth(row) != first })
 }
 
+const nullCell = "null"
+
+// fillsIDWithNull reports whether "null" marks the rows without a message, such as requests, in a
+// column that the user has named as the id. In any other table it is an id like any other word.
+func (b *binding) fillsIDWithNull() bool {
+	id := b.id[0]
+	if b.side.spec.names[roleID] == "" || b.table.TextColumn != nil || id.Label != "" {
+		return false
+	}
+	nulls := 0
+	for _, row := range b.table.Sample {
+		if cell := table.Cell(row, id); cell == nullCell {
+			nulls++
+		} else if cell != "" && !hasDigit(cell) {
+			return false
+		}
+	}
+	return nulls > 0 && 4*nulls >= len(b.table.Sample) && b.hasSeveralWidths()
+}
+
 // findLayoutMarker returns a word that many rows have in the id column, if they all have one width
 // and other rows have another. It returns "" if there is none.
 func (b *binding) findLayoutMarker(read *binding) string {
@@ -113,5 +133,5 @@ func (c *checkPass) checkRowLayouts() error {
 		}
 	}
 	current.condition = fmt.Sprintf("%q in %s is a message too", marker, describeColumns(c.sent.first.id))
-	return &question{[]reading{{fmt.Sprintf("only the rows with %d cells report the outcome of a send", width), opts}, current}}
+	return &question{readings: []reading{{fmt.Sprintf("only the rows with %d cells report the outcome of a send", width), opts}, current}}
 }

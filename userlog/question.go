@@ -22,7 +22,10 @@ type reading struct {
 }
 
 // question is the error of a check whose outcome depends on the choice between readings.
-type question struct{ readings []reading }
+type question struct {
+	readings          []reading
+	decidesDuplicates bool // readings also disagree if only their duplicates differ
+}
 
 func (q *question) Error() string {
 	var conditions []string
@@ -36,6 +39,7 @@ func (q *question) Error() string {
 func newQuestion(alternatives []alternative) *question {
 	q := new(question)
 	for _, a := range alternatives {
+		q.decidesDuplicates = q.decidesDuplicates || a.decidesDuplicates
 		for _, r := range a.readings {
 			if !slices.ContainsFunc(q.readings, func(o reading) bool { return sameFlags(o.options, r.options) }) {
 				q.readings = append(q.readings, r)
@@ -92,7 +96,9 @@ func findAnswers(ctx context.Context, r reading, in *inputs, questionsLeft int) 
 		}
 		all = append(all, findAnswers(ctx, next, in, questionsLeft-1)...)
 	}
-	differs := func(a answer) bool { return a.err != nil || disagree(a.result, result) }
+	differs := func(a answer) bool {
+		return a.err != nil || disagree(a.result, result) || q.decidesDuplicates && a.result.Duplicate.Count != result.Duplicate.Count
+	}
 	if result != nil && !slices.ContainsFunc(all, differs) { // a later stage of verify removed the difference
 		return []answer{{reading: r, result: result}}
 	}

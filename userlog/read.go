@@ -191,13 +191,12 @@ func (f *file) ensureID(r *record) bool {
 	return false
 }
 
-// isUsableID reports whether the content of the id column identifies a message. A word like "null"
-// can be a message's value, but not what the user has named as its id.
+// isUsableID reports whether the content of the id column identifies a message.
 func (f *file) isUsableID(id []byte) bool {
 	lacksDigit := f.idNeedsDigit && !hasDigit(string(id))
 	hasSeveralWords := f.idIsOneWord && slices.Contains(id, ' ')
-	isNullWord := isNull(id) && !hasDigit(string(id)) && f.side.spec.names[roleID] != ""
-	return len(id) > 0 && !lacksDigit && !hasSeveralWords && !isNullWord
+	isFiller := f.nullIsFiller && string(id) == nullCell
+	return len(id) > 0 && !lacksDigit && !hasSeveralWords && !isFiller
 }
 
 // addRecord converts the current row to a record, and adds it to the side's sorter.

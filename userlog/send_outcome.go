@@ -30,7 +30,7 @@ const (
 	fillerWords         = " message msg record records data delivery kafka to was event "
 	errorWords          = " timeout timed exception error err nack nacked unavailable deadline but not no "
 	earlierAttemptWords = " after despite without on " // introduce earlier attempts: "sent after 1 retry"
-	redeliveryWords     = " redelivered redelivery duplicate again already "
+	redeliveryWords     = " redelivered redelivery duplicate again already replayed reprocessed reprocessing "
 	stepWords           = " got read recv start begin end done finish ok success commit ack save process handle wrote sent "
 )
 

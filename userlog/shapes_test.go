@@ -83,31 +83,119 @@ func twoLines(line, first, second string) string {
 	return fmt.Sprintf(line, first) + "\n" + fmt.Sprintf(line, second)
 }
 
-func TestStepsAreFoundInAnyColumn(t *testing.T) {
+func TestStepsAreAskedInAnyColumn(t *testing.T) {
 	for _, line := range []string{tabbedLine, `{"note":"%s","parcel_id":"$ID"}`, "$EPOCH,%s,$ID"} {
 		read := twoLines(line, "parcel received", "label printed")
-		requireAnomaliesAreReported(t, checkTemplates(t, Options{}, `{"id":"$ID"}`, read))
+		_, err := checkTemplates(t, Options{}, `{"id":"$ID"}`, read)(intRange(0, shapeMessages))
+		opts, _ := requireQuestion(t, err, "names the steps")
+		requireAnomaliesAreReported(t, checkTemplates(t, opts, `{"id":"$ID"}`, read))
+	}
+}
+
+// checkSteps checks a consumer's log in which the sixth message has unusual steps, and every other
+// message has the usual ones.
+func checkSteps(t *testing.T, opts Options, line string, usual, unusual []string) (*Result, error) {
+	var read strings.Builder
+	for n := range shapeMessages {
+		steps := usual
+		if n == 5 {
+			steps = unusual
+		}
+		for _, step := range steps {
+			read.WriteString(render(fmt.Sprintf(line, step), parcelID, []int{n}))
+		}
+	}
+	return checkTexts(t, opts, render(`{"id":"$ID"}`, parcelID, intRange(0, shapeMessages)), read.String())
+}
+
+const (
+	msgLine  = `{"id":"$ID","msg":"%s"}`
+	noteLine = `{"id":"$ID","note":"%s"}`
+	textLine = "$TIME INFO %s id=$ID"
+)
+
+func TestStepBeforeTheArrivalIsNotARead(t *testing.T) {
+	for _, line := range []string{msgLine, noteLine, tabbedLine} {
+		for _, first := range []string{"polling", "lookup started"} {
+			steps := []string{first, "parcel received"}
+			r, err := checkSteps(t, Options{}, line, steps, steps[:1])
+			if err != nil {
+				opts, _ := requireQuestion(t, err, "names the steps")
+				r, err = checkSteps(t, opts, line, steps, steps[:1])
+			}
+			require.NoError(t, err)
+			require.Equal(t, []string{"lost 5006"}, listFindings(r), "%s %s", line, first)
+		}
+	}
+	r, err := checkSteps(t, Options{ReadColumns: "event=note"}, noteLine, []string{"polling", "handled"}, []string{"polling"})
+	require.NoError(t, err)
+	require.Equal(t, "UNKNOWN", r.summary())
+}
+
+func TestWordingsOfOneStageAreAsked(t *testing.T) {
+	for _, line := range []string{msgLine, noteLine, textLine} {
+		for _, steps := range [][]string{
+			{"received first time", "received after rebalancing"},
+			{"received by billing", "received by shipping"},
+			{"parcel received", "parcel consumed"},
+			{"handled by billing", "processed by shipping"},
+		} {
+			_, err := checkSteps(t, Options{}, line, steps, steps)
+			for condition, want := range map[string]string{"names the steps": "VALID", "each line": "INVALID with 12 duplicate"} {
+				opts, _ := requireQuestion(t, err, condition)
+				r, err := checkSteps(t, opts, line, steps, steps)
+				require.NoError(t, err)
+				require.Equal(t, want, r.summary(), "%s %s", line, steps)
+			}
+		}
+	}
+}
+
+func TestRewordedStepIsADuplicate(t *testing.T) {
+	steps := []string{"processing", "saved"}
+	for _, line := range []string{msgLine, textLine} {
+		for _, extra := range []string{"processing after rebalancing", "replayed"} {
+			r, err := checkSteps(t, Options{}, line, steps, []string{"processing", "saved", extra})
+			require.NoError(t, err)
+			require.Equal(t, []string{"duplicate 5006"}, listFindings(r), "%s %s", line, extra)
+		}
+		r, err := checkSteps(t, Options{}, line, steps, []string{"processing", "processing failed", "saved"})
+		require.NoError(t, err)
+		require.Equal(t, "VALID", r.summary())
+	}
+}
+
+func TestNamedEventsKeepTheirDuplicates(t *testing.T) {
+	steps := []string{"billing_read", "shipping_read"}
+	r, err := checkSteps(t, Options{ReadColumns: "event=note"}, noteLine, steps, steps)
+	require.NoError(t, err)
+	require.Equal(t, "INVALID with 12 duplicate", r.summary())
+}
+
+func TestDoubtfulStepsAreAskedDespiteAnAnomaly(t *testing.T) {
+	for _, unusual := range [][]string{nil, {"begin", "end", "begin", "end"}} {
+		_, err := checkSteps(t, Options{}, noteLine, []string{"begin", "end"}, unusual)
+		opts, _ := requireQuestion(t, err, "names the steps")
+		r, err := checkSteps(t, opts, noteLine, []string{"begin", "end"}, unusual)
+		require.NoError(t, err)
+		require.Len(t, listFindings(r), 1)
 	}
 }
 
 func TestStepsHideNoAnomaly(t *testing.T) {
-	all := intRange(0, shapeMessages)
-	sent := render(`{"id":"$ID"}`, parcelID, all)
-	read := render(twoLines(tabbedLine, "parcel received", "label printed"), parcelID, all[1:])
 	check := func(steps ...string) string {
-		var first string
-		for _, step := range steps {
-			first += render(fmt.Sprintf(tabbedLine, step), parcelID, all[:1])
-		}
-		r, err := checkTexts(t, Options{}, sent, first+read)
+		r, err := checkSteps(t, Options{}, msgLine, []string{"parcel received", "label saved"}, steps)
 		require.NoError(t, err)
 		return r.summary()
 	}
-	require.Equal(t, "VALID", check("parcel received", "waiting for the printer", "label printed"))
-	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "parcel received", "label printed"))
-	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "label printed", "label printed"))
-	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "label printed", "parcel received again"))
-	require.Equal(t, "UNKNOWN", check("parcel missing"))
+	require.Equal(t, "VALID", check("parcel received", "waiting for the printer", "label saved"))
+	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "parcel received", "label saved"))
+	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "label saved", "label saved"))
+	require.Equal(t, "INVALID with 1 duplicate", check("parcel received", "label saved", "parcel received again"))
+
+	r, err := checkSteps(t, Options{}, tabbedLine, []string{"parcel received"}, []string{"parcel missing"})
+	require.NoError(t, err)
+	require.Equal(t, "UNKNOWN", r.summary())
 }
 
 func TestDoubtfulStepsAreAsked(t *testing.T) {
@@ -203,4 +291,21 @@ func TestRepeatedValueInRowsOfSeveralWidthsIsAMessage(t *testing.T) {
 	r, err := checkTexts(t, Options{ReadToEnd: true}, "ping\tok\nping\tok\nping\tfailed\tno broker\nping\tok\n", "ping\nping\n")
 	require.NoError(t, err)
 	require.Equal(t, "INVALID with 1 lost", r.summary())
+}
+
+func TestNamedIDMayLookLikeNull(t *testing.T) {
+	for _, id := range []string{"NA", "None", "null", "nil", "-"} {
+		for columns, sent := range map[string]string{
+			"id=id": "id,status\nUS,ok\n%s,ok\nDE,ok\n",
+			"id=1":  "US\tok\n%s\tok\nDE\tok\tnorth\n",
+		} {
+			read := "US\nDE\n"
+			if columns == "id=id" {
+				read = "id\n" + read
+			}
+			r, err := checkTexts(t, Options{SentColumns: columns, ReadColumns: columns}, fmt.Sprintf(sent, id), read)
+			require.NoError(t, err)
+			require.Equal(t, []string{"lost " + id}, listFindings(r))
+		}
+	}
 }

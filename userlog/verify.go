@@ -81,6 +81,8 @@ type alternative struct {
 	condition string                         // describes the alternative to the user, after the word "if"
 	remedy    string                         // a sentence that names the flags that resolve the ambiguity
 	readings  []reading                      // the current reading and this one; nil if it is never merely plausible
+
+	decidesDuplicates bool // most duplicates depend on it, so the user must decide even if the losses agree
 }
 
 // offer returns an alternative that the user can select or reject.

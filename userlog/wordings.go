@@ -18,6 +18,7 @@ import (
 type wording struct {
 	text         string
 	success      string // the success status in the same row as this error text; empty if none
+	verb         string // the word that names its stage of a delivery; empty if none
 	index        uint8
 	certainty    certainty
 	mayBePayload bool // its column may be a part of the message
