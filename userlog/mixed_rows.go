@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -26,6 +27,30 @@ func (b *binding) rowWidth(row []string) int {
 func (b *binding) hasSeveralWidths() bool {
 	first := b.rowWidth(b.table.Sample[0])
 	return slices.ContainsFunc(b.table.Sample, func(row []string) bool { return b.rowWidth(row) != first })
+}
+
+// explainUnevenRows replaces an error that results from reading a table as text, because its rows
+// have different widths.
+func (b *binding) explainUnevenRows(err error) error {
+	line := b.table.TextColumn
+	if line == nil && len(b.table.Columns) == 1 {
+		line = b.table.Columns[0]
+	}
+	if line == nil {
+		return err
+	}
+	for _, separator := range []string{",", ";"} {
+		widths := make(map[int]bool)
+		isTable := b.allMatch(line, func(text string) bool {
+			widths[strings.Count(text, separator)] = true
+			return strings.Count(text, separator) > 1 && !strings.ContainsAny(text, " {")
+		})
+		if isTable && len(widths) > 1 {
+			return fmt.Errorf("rows that are separated by %q have different numbers of cells and no header, so they "+
+				"were not split into columns. Separate the cells with tabs, or keep only the rows of one width", separator)
+		}
+	}
+	return err
 }
 
 const nullCell = "null"

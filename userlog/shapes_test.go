@@ -309,3 +309,13 @@ func TestNamedIDMayLookLikeNull(t *testing.T) {
 		}
 	}
 }
+
+func TestUnevenRowsWithoutTabsAreExplained(t *testing.T) {
+	for _, separator := range []string{",", ";"} {
+		history := queueHistory(shapeMessages, intRange(0, shapeMessages), "null")
+		for _, opts := range []Options{{}, {SentColumns: "id=5,status=4", ReadColumns: "id=5", Acked: []string{"SUCCESS"}}} {
+			_, err := checkHistory(t, opts, strings.ReplaceAll(history, "\t", separator))
+			require.ErrorContains(t, err, "Separate the cells with tabs")
+		}
+	}
+}

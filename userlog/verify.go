@@ -122,7 +122,7 @@ func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 		}
 	}
 	if c.matches == 0 && c.read.rows > 0 {
-		return nil, c.errNoMatch()
+		return nil, c.sent.first.explainUnevenRows(c.read.first.explainUnevenRows(c.errNoMatch()))
 	}
 	if err := cmp.Or(c.checkIgnoredReads(), c.checkRowLayouts()); err != nil {
 		return nil, err
