@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/userlog/internal/table"
 )
@@ -26,6 +27,50 @@ func (b *binding) rowWidth(row []string) int {
 func (b *binding) hasSeveralWidths() bool {
 	first := b.rowWidth(b.table.Sample[0])
 	return slices.ContainsFunc(b.table.Sample, func(row []string) bool { return b.rowWidth(row) != first })
+}
+
+// explainUnevenRows replaces an error that results from reading a table as text, because its rows
+// have different widths.
+func (b *binding) explainUnevenRows(err error) error {
+	line := b.table.TextColumn
+	if line == nil && len(b.table.Columns) == 1 {
+		line = b.table.Columns[0]
+	}
+	if line == nil {
+		return err
+	}
+	for _, separator := range []string{",", ";"} {
+		widths := make(map[int]bool)
+		isTable := b.allMatch(line, func(text string) bool {
+			widths[strings.Count(text, separator)] = true
+			return strings.Count(text, separator) > 1 && !strings.ContainsAny(text, " {")
+		})
+		if isTable && len(widths) > 1 {
+			return fmt.Errorf("rows that are separated by %q have different numbers of cells and no header, so they "+
+				"were not split into columns. Separate the cells with tabs, or keep only the rows of one width", separator)
+		}
+	}
+	return err
+}
+
+const nullCell = "null"
+
+// fillsIDWithNull reports whether "null" marks the rows without a message, such as requests, in a
+// column that the user has named as the id. In any other table it is an id like any other word.
+func (b *binding) fillsIDWithNull() bool {
+	id := b.id[0]
+	if b.side.spec.names[roleID] == "" || b.table.TextColumn != nil || id.Label != "" {
+		return false
+	}
+	nulls := 0
+	for _, row := range b.table.Sample {
+		if cell := table.Cell(row, id); cell == nullCell {
+			nulls++
+		} else if cell != "" && !hasDigit(cell) {
+			return false
+		}
+	}
+	return nulls > 0 && 4*nulls >= len(b.table.Sample) && b.hasSeveralWidths()
 }
 
 // findLayoutMarker returns a word that many rows have in the id column, if they all have one width
@@ -113,5 +158,5 @@ func (c *checkPass) checkRowLayouts() error {
 		}
 	}
 	current.condition = fmt.Sprintf("%q in %s is a message too", marker, describeColumns(c.sent.first.id))
-	return &question{[]reading{{fmt.Sprintf("only the rows with %d cells report the outcome of a send", width), opts}, current}}
+	return &question{readings: []reading{{fmt.Sprintf("only the rows with %d cells report the outcome of a send", width), opts}, current}}
 }

@@ -105,8 +105,8 @@ func (f *file) readRows() error {
 	}
 	c.Progress.Read.Add(n % progressInterval)
 	if f.counterpart != nil && f.counterpart.rows == 0 && n > 0 && t.Err() == nil {
-		return errors.New("it is used for both --sent and --read, but no line is marked as a read " +
-			"(want a column like event, with values like sent and read)")
+		return f.explainUnevenRows(errors.New("it is used for both --sent and --read, but no line is marked as a read " +
+			"(want a column like event, with values like sent and read)"))
 	}
 	return t.Err()
 }
@@ -191,13 +191,12 @@ func (f *file) ensureID(r *record) bool {
 	return false
 }
 
-// isUsableID reports whether the content of the id column identifies a message. A word like "null"
-// can be a message's value, but not what the user has named as its id.
+// isUsableID reports whether the content of the id column identifies a message.
 func (f *file) isUsableID(id []byte) bool {
 	lacksDigit := f.idNeedsDigit && !hasDigit(string(id))
 	hasSeveralWords := f.idIsOneWord && slices.Contains(id, ' ')
-	isNullWord := isNull(id) && !hasDigit(string(id)) && f.side.spec.names[roleID] != ""
-	return len(id) > 0 && !lacksDigit && !hasSeveralWords && !isNullWord
+	isFiller := f.nullIsFiller && string(id) == nullCell
+	return len(id) > 0 && !lacksDigit && !hasSeveralWords && !isFiller
 }
 
 // addRecord converts the current row to a record, and adds it to the side's sorter.
