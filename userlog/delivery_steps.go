@@ -193,26 +193,34 @@ func (c *checkPass) mostHaveSeveralWordings() bool { return 2*c.multiline > c.de
 
 func (c *checkPass) isUsual(w *wording) bool { return 2*w.messages > c.delivered }
 
-// hasProvenSteps reports whether the usual wordings are different stages of a delivery, in the
-// column that is known to describe the lines. If one is the arrival, no message may lack it.
+// hasProvenSteps reports whether the usual wordings have no verb in common, in the column that
+// is known to describe the lines. If one is the arrival, no message may lack it.
 func (c *checkPass) hasProvenSteps() bool {
 	for _, f := range c.read.files {
 		if f.binding != nil && f.stepColumn != nil && f.stepColumn != f.descriptionColumn() {
 			return false
 		}
 	}
-	seen := make(map[int]bool)
+	seen, steps := make(map[string]bool), 0
 	for _, w := range c.read.wordings {
 		if !c.isUsual(w) {
 			continue
 		}
-		stage := stageOf(w.verb)
-		if stage < 0 || seen[stage] || stage == arrivalStage && w.messages < c.delivered {
+		verbs := splitWords(w.text)
+		if stage := stageOf(w.verb); stage >= 0 && len(verbs) > 1 { // "handled by billing" is like "processed by shipping"
+			verbs = append(verbs, deliveryStages[stage])
+		}
+		sharesVerb := slices.ContainsFunc(verbs, func(verb string) bool { return seen[verb] })
+		isMissingArrival := stageOf(w.verb) == arrivalStage && w.messages < c.delivered
+		if sharesVerb || isMissingArrival {
 			return false
 		}
-		seen[stage] = true
+		for _, verb := range verbs {
+			seen[verb] = true
+		}
+		steps++
 	}
-	return len(seen) > 1
+	return steps > 1
 }
 
 // proposeDeliverySteps proposes that a consumer logs several steps of a delivery, if most messages

@@ -137,7 +137,6 @@ func TestWordingsOfOneStageAreAsked(t *testing.T) {
 		for _, steps := range [][]string{
 			{"received first time", "received after rebalancing"},
 			{"received by billing", "received by shipping"},
-			{"parcel received", "parcel consumed"},
 			{"handled by billing", "processed by shipping"},
 		} {
 			_, err := checkSteps(t, Options{}, line, steps, steps)
@@ -147,6 +146,16 @@ func TestWordingsOfOneStageAreAsked(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, want, r.summary(), "%s %s", line, steps)
 			}
+		}
+	}
+}
+
+func TestDifferentVerbsAreOneDelivery(t *testing.T) {
+	for _, line := range []string{msgLine, textLine} {
+		for _, steps := range [][]string{{"parcel received", "parcel consumed"}, {"parcel received", "parcel weighed"}} {
+			r, err := checkSteps(t, Options{}, line, steps, steps)
+			require.NoError(t, err)
+			require.Equal(t, "VALID", r.summary(), "%s %s", line, steps)
 		}
 	}
 }
