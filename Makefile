@@ -83,7 +83,7 @@ integration-race:
 LONG = ./cli ./experiment ./harness/cluster/docker ./systems/internal/externaltest ./ci/mutants ./ci/released \
 	./experiment/service ./harness/cluster/linux ./systems
 integration-harness:
-	$(TEST) $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside)
+	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside)
 
 # The reference broker, with its long sweeps.
 integration-broker:
