@@ -31,10 +31,12 @@ func TestPowerLossLeavesLogStartBeyondLogEnd(t *testing.T) {
 		leader, _ := w.Leader()
 		r, err := w.Replica(leader)
 		require.NoError(t, err)
-		_, err = r.(*replica).Remove(context.Background(), -1)
+		logStart, err := r.(*replica).Remove(context.Background(), -1)
 		require.NoError(t, err)
 		w.Crash(vfs.PowerLoss, w.NodeIDs()...)
+		require.Empty(t, w.EmptiedOffsets())
 		w.Start(w.NodeIDs()...)
+		require.Contains(t, w.EmptiedOffsets(), logStart, "the checker needs the offset at which the log continues")
 		w.AwaitConverged()
 		leader, _ = w.Leader()
 		_, err = w.Send(leader, conformance.Batch("new", -1, -1, -1))
@@ -71,6 +73,7 @@ func TestResetLogAcceptsOlderEpoch(t *testing.T) {
 		at.Position += 100
 		replicate(5, 9)
 		require.NoError(t, r.resetLog(logStartSnapshot{At: at, Offset: 5, State: state.Bytes()}))
+		require.Equal(t, []int64{5}, w.EmptiedOffsets())
 		replicate(5, 8)
 	})
 }

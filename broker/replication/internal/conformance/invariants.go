@@ -3,6 +3,7 @@ package conformance
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -17,6 +18,7 @@ type invariantChecker struct {
 	leaders    map[epochKey]int32
 	committed  map[replicaKey]commitPoint
 	violations []error
+	emptied    []int64 // the offsets of all events.Emptied
 }
 
 // epochKey identifies a leader epoch of a replication group, or of a partition that has its own
@@ -59,6 +61,8 @@ func (c *invariantChecker) sinkFor(node, group int32, killed *atomic.Bool) event
 			}
 			c.leaders[key] = node
 			delete(c.committed, replica) // tracking restarts whenever a node becomes leader
+		case events.Emptied:
+			c.emptied = append(c.emptied, e.Offset)
 		case events.Committed:
 			if previous := c.committed[replica]; previous.epoch == e.Epoch && e.End < previous.end {
 				c.violations = append(c.violations,
@@ -82,4 +86,11 @@ func (c *invariantChecker) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leaders, c.committed = make(map[epochKey]int32), make(map[replicaKey]commitPoint)
+}
+
+// EmptiedOffsets returns the offsets at which the nodes have so far reported that an empty log continues.
+func (w *World) EmptiedOffsets() []int64 {
+	w.invariants.mu.Lock()
+	defer w.invariants.mu.Unlock()
+	return slices.Clone(w.invariants.emptied)
 }
