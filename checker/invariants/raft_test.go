@@ -92,25 +92,43 @@ func TestOnlyVotersCountTowardMajority(t *testing.T) {
 	}
 }
 
-// A follower's peers know what it flushed. Those of a leader that commits unflushed entries do not.
+// A node must notice that its disk is a backup if a peer knows that it had flushed more.
 func TestRestoredBackupIsDetected(t *testing.T) {
-	countViolations := func(leading, leaderCommitsUnflushed bool) int {
-		b := newRaftRun()
-		for offset := range int64(4) {
-			b.now += int64(time.Second)
-			b.appendBatch(1, offset, "n1", "n2")
-			b.flush("n1", "n2")
-		}
-		b.addOp(histories.NewInject("corrupt", histories.Event{Strike: 1, Harm: histories.HarmBits, Traits: histories.RestoresBackup}, "n2"))
-		b.restart("n2", 1, 2)
-		b.events[len(b.events)-1].Leading = leading
-		b.appendBatch(1, 1, "n2")
-		config := invariants.Config{LeaderCommitsUnflushed: leaderCommitsUnflushed}
-		return len(checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, invariants.DataLossDetected(false)).Anomalies)
+	for _, row := range []struct {
+		name, restored               string
+		replicated, committed, async bool
+		violations                   int
+	}{
+		{name: "follower", restored: "n2", replicated: true, violations: 1},
+		{name: "follower of a leader that commits unflushed entries", restored: "n2", replicated: true, async: true, violations: 1},
+		{name: "leader", restored: "n1", replicated: true, committed: true, violations: 1},
+		{name: "leader that commits unflushed entries", restored: "n1", replicated: true, committed: true, async: true},
+		{name: "leader whose followers were not connected", restored: "n1", committed: true},
+		{name: "leader that had committed nothing more", restored: "n1", replicated: true},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			b := newRaftRun()
+			holders := []string{"n1"}
+			if row.replicated {
+				holders = append(holders, "n2")
+			}
+			for offset := range int64(4) {
+				b.now += int64(time.Second)
+				b.appendBatch(1, offset, holders...)
+				b.flush(holders...)
+				if row.committed {
+					b.commit("n1", 1)
+				}
+			}
+			restore := histories.Event{Strike: 1, Harm: histories.HarmBits, Traits: histories.RestoresBackup}
+			b.addOp(histories.NewInject("corrupt", restore, row.restored))
+			b.restart(row.restored, 1, 2)
+			b.appendBatch(1, 1, row.restored)
+			config := invariants.Config{LeaderCommitsUnflushed: row.async}
+			result := checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, invariants.DataLossDetected(false))
+			require.Len(t, result.Anomalies, row.violations)
+		})
 	}
-	require.Equal(t, 1, countViolations(false, true))
-	require.Equal(t, 1, countViolations(true, false))
-	require.Zero(t, countViolations(true, true))
 }
 
 func TestDataLossDetected(t *testing.T) {

@@ -14,9 +14,10 @@ import (
 
 // diskHistory is the history of a node's log across restarts.
 type diskHistory struct {
-	lastAppend int64   // time
-	resetAt    int64   // position of the last log reset; 0: none
-	flushes    []flush // since the last start
+	lastAppend int64      // time
+	resetAt    int64      // position of the last log reset; 0: none
+	flushes    []progress // since the last start
+	commits    []progress // its high watermarks as a leader, since the last start
 	recovery   recovery
 	// lostTail has the entries that were missing after the last restart that lost any.
 	// lostFlushedTail has those of them that had been flushed.
@@ -24,8 +25,8 @@ type diskHistory struct {
 	actions                   int // appends and changes of role since the last start
 }
 
-// flush says up to which position a log was durable at the given time.
-type flush struct{ at, end int64 }
+// progress says up to which position a log was durable, or committed, at the given time.
+type progress struct{ at, end int64 }
 
 // recovery compares a log before and after the node's last start.
 type recovery struct {
@@ -54,8 +55,10 @@ func (s *state) trackDisk(n *node, e *event) {
 		}
 	case histories.NodeFlushed:
 		if k := len(n.flushes); k == 0 || n.flushes[k-1].end < n.Durable {
-			n.flushes = append(n.flushes, flush{e.Time, n.Durable})
+			n.flushes = append(n.flushes, progress{e.Time, n.Durable})
 		}
+	case histories.NodeCommitted:
+		n.commits = append(n.commits, progress{e.Time, e.End})
 	case histories.NodeCut:
 		n.truncateFlushes(e.End)
 	case histories.NodeBegun:
@@ -102,14 +105,14 @@ func (s *state) trackRecovery(n *node, e *event) {
 			n.group.tornEpochs[epoch] = true
 		}
 	}
-	if checkpoint := s.checkpoint(n, e.Time); r.kept < checkpoint && !e.Joining && s.checkpointSurvived(n, e) {
+	if checkpoint := s.survivingCheckpoint(n, e); r.kept < checkpoint && !e.Joining {
 		r.checkpoint = checkpoint
 	}
 	r.uncleanStart = n.recovery.uncleanStart
 	if r.prevStart != 0 && !s.completedShutdown(n, e.Time) {
 		r.uncleanStart = e.Time
 	}
-	n.recovery, n.flushes, n.actions = r, nil, 0
+	n.recovery, n.flushes, n.commits, n.actions = r, nil, nil, 0
 }
 
 // completedShutdown reports whether the previous process of a starting node certainly recorded a
@@ -138,31 +141,56 @@ func (s *state) checkpoint(n *node, now int64) int64 {
 	if len(n.flushes) < 2 {
 		return 0
 	}
-	recordedBy := n.flushes[len(n.flushes)-2].at - s.CheckpointLag
-	for _, f := range slices.Backward(n.flushes) {
-		if f.at <= recordedBy {
+	return positionAt(n.flushes, n.flushes[len(n.flushes)-2].at-s.CheckpointLag)
+}
+
+// positionAt returns the last position that had been reached by the given time, or 0.
+func positionAt(steps []progress, at int64) int64 {
+	for _, f := range slices.Backward(steps) {
+		if f.at <= at {
 			return f.end
 		}
 	}
 	return 0
 }
 
-// checkpointSurvived reports whether a restarting node can still tell how far it had flushed.
-func (s *state) checkpointSurvived(n *node, opened *event) bool {
+// survivingCheckpoint returns the position up to which a restarting node can still tell that it had
+// flushed its log, or 0.
+func (s *state) survivingCheckpoint(n *node, opened *event) int64 {
 	now := opened.Time
 	damage := s.faults.LastDamage(n.Node, timeline.Between(n.Prev.Opened, now), wipe, powerLoss, diskFailure)
 	if n.Prev.DiskFailed || damage != nil {
-		return false
+		return 0
 	}
+	checkpoint := s.checkpoint(n, now)
 	backup := s.restoredBackup(n, now)
 	if backup == nil {
-		return true
-	}
-	if opened.Leading && s.leaderCommitsUnflushed {
-		return false
+		return checkpoint
 	}
 	// Only peers that saw the node run can recognize a backup, and another fault may hide them.
 	disturbing := timeline.Not(timeline.With(histories.ChangesConfig))
-	return len(backup.Nodes) == 1 &&
-		!s.faults.Any(timeline.Between(backup.From, now), timeline.Except(backup), injected, disturbing)
+	otherFault := s.faults.Any(timeline.Between(backup.From, now), timeline.Except(backup), injected, disturbing)
+	switch {
+	case len(backup.Nodes) > 1 || otherFault:
+		return 0
+	case opened.Leading:
+		return min(checkpoint, s.flushedAsFollowersKnow(n))
+	}
+	return checkpoint // a follower reports each flush to the leader that sent it the entries
+}
+
+// flushedAsFollowersKnow returns the position up to which the followers of a restarting leader know
+// that it had flushed its log. They learn that from the entries and the high watermark that it sends,
+// so they know nothing of what it wrote while they were not connected.
+func (s *state) flushedAsFollowersKnow(leader *node) int64 {
+	if s.leaderCommitsUnflushed {
+		return 0
+	}
+	var replicated int64
+	for _, peer := range leader.group.nodes {
+		if peer != leader {
+			replicated = max(replicated, leader.Prev.Log.CommonPrefix(peer.Log).End())
+		}
+	}
+	return min(replicated, positionAt(leader.commits, leader.Prev.LastEvent-s.CheckpointLag))
 }
