@@ -74,6 +74,9 @@ func Stopped(pid int) (stopped, known bool) {
 	return ok && p.P_stat == statStopped, ok
 }
 
+// Runnable is unsupported on this platform.
+func Runnable(int) bool { return false }
+
 // ContextSwitches is unsupported on this platform.
 func ContextSwitches(int) (count int64, ok bool) { return 0, false }
 

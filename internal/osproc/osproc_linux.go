@@ -143,6 +143,15 @@ func Running(pid, thread int) bool {
 	return f != nil && bytes.Equal(f[statState], []byte("R"))
 }
 
+// Runnable reports whether any thread of a process is running, or is waiting for a processor.
+func Runnable(pid int) bool {
+	tids, _ := readNames(procDir(pid) + "/task") // a process that has exited has no threads
+	return slices.ContainsFunc(tids, func(tid string) bool {
+		thread, err := strconv.Atoi(tid)
+		return err == nil && Running(pid, thread)
+	})
+}
+
 // ContextSwitches returns the total number of context switches of a process's threads. A constant
 // count indicates that the process is not running. ok is false if the process does not exist or the
 // count is unavailable.

@@ -20,6 +20,8 @@ func TestStopped(t *testing.T) {
 	require.False(t, isStopped())
 	require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
 	require.Eventually(t, isStopped, 10*time.Second, time.Millisecond)
+	require.False(t, Runnable(pid))
+	require.True(t, Runnable(os.Getpid()), "the calling thread is running")
 	before, ok := ContextSwitches(pid)
 	require.True(t, ok)
 	require.Positive(t, before)

@@ -36,6 +36,9 @@ func exists(pid int) bool {
 // Stopped is unsupported on this platform.
 func Stopped(int) (stopped, known bool) { return false, false }
 
+// Runnable is unsupported on this platform.
+func Runnable(int) bool { return false }
+
 // ContextSwitches is unsupported on this platform.
 func ContextSwitches(int) (count int64, ok bool) { return 0, false }
 

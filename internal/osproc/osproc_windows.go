@@ -64,6 +64,9 @@ func GroupAlive(int) bool { return true }
 // Stopped is unsupported on Windows.
 func Stopped(int) (stopped, known bool) { return false, false }
 
+// Runnable is unsupported on Windows.
+func Runnable(int) bool { return false }
+
 // ContextSwitches is unsupported on Windows.
 func ContextSwitches(int) (count int64, ok bool) { return 0, false }
 

@@ -307,8 +307,9 @@ func TestSpawnRejectsRecursion(t *testing.T) {
 // On an overloaded machine, a healthy child may take long to advance virtual time.
 func TestCPUStarvationIsNotStall(t *testing.T) {
 	const stall = 10 * time.Second
-	require.True(t, isCPUStarved(time.Second, stall, stall))
-	require.False(t, isCPUStarved(time.Millisecond, stall, stall), "the child is deadlocked")
-	require.False(t, isCPUStarved(stall, stall, stall), "the child is spinning")
-	require.False(t, isCPUStarved(time.Second, 20*stall, stall), "the hard limit applies regardless of CPU time")
+	require.True(t, isCPUStarved(false, time.Second, stall, stall))
+	require.True(t, isCPUStarved(true, 0, stall, stall), "the child is waiting for a processor")
+	require.False(t, isCPUStarved(false, time.Millisecond, stall, stall), "the child is deadlocked")
+	require.False(t, isCPUStarved(true, stall, stall, stall), "the child is spinning")
+	require.False(t, isCPUStarved(true, time.Second, 20*stall, stall), "the hard limit applies regardless of CPU time")
 }

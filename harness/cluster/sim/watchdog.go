@@ -32,7 +32,7 @@ func (p *childProcess) startWatchdog(ctx context.Context, req Request) *watchdog
 		defer close(w.done)
 		ticker := time.NewTicker(req.Stall / pollsPerStallTimeout)
 		defer ticker.Stop()
-		detector := stallDetector{lastVirtualTime: -1, timeout: req.Stall}
+		detector := stallDetector{pid: p.PID(), lastVirtualTime: -1, timeout: req.Stall}
 		stop, grace := ctx.Done(), (<-chan time.Time)(nil)
 		for w.abortErr == nil {
 			select {
@@ -49,7 +49,7 @@ func (p *childProcess) startWatchdog(ctx context.Context, req Request) *watchdog
 			case <-grace:
 				w.abortErr = fmt.Errorf("the simulation did not stop within %v of being asked to", stopGrace)
 			case <-ticker.C:
-				if now := p.virtualTime(); detector.poll(now, func() (time.Duration, bool) { return osproc.CPUTime(p.PID()) }) {
+				if now := p.virtualTime(); detector.poll(now) {
 					cpuUsed, _ := osproc.CPUTime(p.PID())
 					w.busyLoop = cpuUsed-detector.cpuAtLastProgress >= req.Stall
 					w.abortErr = fmt.Errorf("virtual time has been stuck at %v for %v: a goroutine is looping, "+
@@ -72,6 +72,7 @@ func (p *childProcess) startWatchdog(ctx context.Context, req Request) *watchdog
 // time, so a suspended machine does not look like a stall. Neither does an overloaded machine, on
 // which the child is runnable but gets little CPU time.
 type stallDetector struct {
+	pid               int
 	timeout           time.Duration
 	lastVirtualTime   int64
 	stalledPolls      int           // polls since virtual time last advanced
@@ -80,8 +81,8 @@ type stallDetector struct {
 
 // poll records the child's virtual time and total CPU time, and reports whether the child has
 // stalled. Call it every timeout/pollsPerStallTimeout.
-func (s *stallDetector) poll(virtualTime int64, cpuTime func() (time.Duration, bool)) bool {
-	cpuUsed, known := cpuTime()
+func (s *stallDetector) poll(virtualTime int64) bool {
+	cpuUsed, known := osproc.CPUTime(s.pid)
 	if virtualTime != s.lastVirtualTime {
 		s.lastVirtualTime, s.stalledPolls, s.cpuAtLastProgress = virtualTime, 0, cpuUsed
 		return false
@@ -91,13 +92,15 @@ func (s *stallDetector) poll(virtualTime int64, cpuTime func() (time.Duration, b
 	if !known {
 		return stalledFor > 3*s.timeout
 	}
-	return stalledFor > s.timeout && !isCPUStarved(cpuUsed-s.cpuAtLastProgress, stalledFor, s.timeout)
+	return stalledFor > s.timeout && !isCPUStarved(osproc.Runnable(s.pid), cpuUsed-s.cpuAtLastProgress, stalledFor, s.timeout)
 }
 
 // isCPUStarved reports whether a child that has used cpuUsed since virtual time last advanced may
 // still make progress. A deadlocked child uses almost no CPU time, and a spinning child uses all
-// that it can get.
-func isCPUStarved(cpuUsed, stalledFor, timeout time.Duration) bool {
+// that it can get. One with a low priority may get none at all, but it is runnable.
+func isCPUStarved(runnable bool, cpuUsed, stalledFor, timeout time.Duration) bool {
 	const idleCPUDivisor = 300 // a blocked process runs for less than 1/300 of the time
-	return cpuUsed > stalledFor/idleCPUDivisor && cpuUsed < timeout && stalledFor < 20*timeout
+	blocked := !runnable && cpuUsed <= stalledFor/idleCPUDivisor
+	spinning := cpuUsed >= timeout
+	return !blocked && !spinning && stalledFor < 20*timeout
 }
