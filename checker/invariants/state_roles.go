@@ -20,6 +20,7 @@ type roleHistory struct {
 	startedEmpty    bool               // it started with an empty disk, and has recorded at most one epoch
 	joinStarted     int64              // when it last began to catch up
 	joinFinished    int64              // when it last finished catching up; 0: never
+	verified        bool               // it has reported a complete log since it last began to catch up
 	registeredAlone bool               // since its start, it has learned that it is the only ISR member of a leaderless partition
 	lastDegraded    int64              // when it last led without waiting for followers; 0: never
 }
@@ -81,6 +82,8 @@ func (s *state) trackRole(n *node, e *event) {
 	case histories.NodeRecorded:
 		s.trackRecordedRole(n, e)
 		n.trackVote(e)
+	case histories.NodeSound:
+		n.verified = true
 	case histories.NodeLed:
 		n.roleSince, n.group.fenced = e.Time, nil
 		n.termsInRole++
@@ -105,7 +108,7 @@ func (s *state) trackRole(n *node, e *event) {
 func (s *state) trackRecordedRole(n *node, e *event) {
 	switch {
 	case n.Joining && !n.Prev.Joining:
-		n.joinStarted = e.Time
+		n.joinStarted, n.verified = e.Time, false
 	case !n.Joining && n.Prev.Joining:
 		n.joinFinished = e.Time
 	}
