@@ -97,7 +97,7 @@ func isFinalExitCode(p *batch.PodFailurePolicy, exit int) bool {
 	})
 }
 
-// TestDryRun runs the real nightly program with a short budget, which covers a few matrix rows. The
+// TestDryRun runs the real nightly program with a short budget, which covers a few swarm seeds. The
 // first pod of the second shard is killed.
 func TestDryRun(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("..", ".."))
@@ -139,7 +139,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 	require.NotContains(t, merged.log, "was interrupted")
 	summary, err := os.ReadFile(filepath.Join(c.volumeDir, "29384720", "whole", "summary.md"))
 	require.NoError(t, err)
-	require.Regexp(t, `(?m)^\| matrix in sim .*[1-9]`, string(summary))
+	require.Regexp(t, `(?m)^\| swarm, workload \w+ \| [1-9]`, string(summary))
 	require.FileExists(t, filepath.Join(c.volumeDir, "29384720", "whole", "index.html"))
 	require.FileExists(t, filepath.Join(c.volumeDir, "past.json"))
 	require.NoDirExists(t, old)
