@@ -298,17 +298,11 @@ func (n *node) divergesFrom(other *node) bool {
 // times.
 func (s *state) healthy(n *node, from, to int64, quorum Quorum) bool {
 	mayLackUnflushed := !quorum.Flushed && n.restarted()
-	if n.Joining || n.DiskFailed || mayLackUnflushed || s.verificationInterrupted(n) {
+	unproven := n.awaitsProof() && !n.proofOverdue
+	if n.Joining || n.DiskFailed || mayLackUnflushed || unproven {
 		return false
 	}
 	return !s.affectedBy(n, n.Opened, to, corruption) && !s.affectedBy(n, from, to, harmless, powerLoss, wipe, diskFailure)
-}
-
-// verificationInterrupted reports whether a node that has joined does not know that its log is complete,
-// because a fault came before it could ask the leader. A node that had the time to ask is not excused.
-func (s *state) verificationInterrupted(n *node) bool {
-	pending := n.joinFinished > 0 && !n.verified
-	return pending && s.faults.Any(timeline.Between(n.joinFinished, n.joinFinished+s.LeaderDiscoveryDelay), injected)
 }
 
 // RejectedPromotionKeepsLeader returns rule 24: a rejected promotion reinstates the old leader.

@@ -20,7 +20,8 @@ type roleHistory struct {
 	startedEmpty    bool               // it started with an empty disk, and has recorded at most one epoch
 	joinStarted     int64              // when it last began to catch up
 	joinFinished    int64              // when it last finished catching up; 0: never
-	verified        bool               // it has reported a complete log since it last began to catch up
+	provenAt        int64              // when it last began to report its log as complete; 0: never
+	proofOverdue    bool               // since it joined, it has had the time to prove its log complete
 	registeredAlone bool               // since its start, it has learned that it is the only ISR member of a leaderless partition
 	lastDegraded    int64              // when it last led without waiting for followers; 0: never
 }
@@ -83,7 +84,9 @@ func (s *state) trackRole(n *node, e *event) {
 		s.trackRecordedRole(n, e)
 		n.trackVote(e)
 	case histories.NodeSound:
-		n.verified = true
+		n.provenAt = e.Time
+	case histories.NodeAppended:
+		n.proofOverdue = n.proofOverdue || n.awaitsProof() && s.couldAskLeader(n, e.Time)
 	case histories.NodeLed:
 		n.roleSince, n.group.fenced = e.Time, nil
 		n.termsInRole++
@@ -105,10 +108,30 @@ func (s *state) trackRole(n *node, e *event) {
 	}
 }
 
+// awaitsProof reports whether a node has joined, but does not yet report its log as complete. It needs
+// the status of a leader with a complete log for that. Older event logs have no such reports.
+func (n *node) awaitsProof() bool {
+	joined := n.joinFinished > n.joinStarted
+	hasReported := func(m *node) bool { return m.provenAt > 0 }
+	return joined && n.provenAt < n.joinStarted && slices.ContainsFunc(n.group.nodes, hasReported)
+}
+
+// couldAskLeader reports whether a node that has joined has followed a leader with a complete log, free
+// of faults, for long enough to learn its status.
+func (s *state) couldAskLeader(n *node, now int64) bool {
+	since := now - s.MetadataGrace
+	leader := n.group.find(func(m *node) bool { return m.Replica == n.group.WriterOf(n.Epoch) })
+	if leader == nil || max(n.joinFinished, n.roleSince) > since {
+		return false
+	}
+	leaderComplete := leader.provenAt > leader.Opened && leader.provenAt <= since
+	return leaderComplete && !s.underFault(n, since, now) && !s.underFault(leader, since, now)
+}
+
 func (s *state) trackRecordedRole(n *node, e *event) {
 	switch {
 	case n.Joining && !n.Prev.Joining:
-		n.joinStarted, n.verified = e.Time, false
+		n.joinStarted, n.proofOverdue = e.Time, false
 	case !n.Joining && n.Prev.Joining:
 		n.joinFinished = e.Time
 	}
