@@ -21,7 +21,7 @@ type runFacts struct {
 	replicas     int   // see Config
 	clockError   int64 // see recorded.NodeLog.ClockError
 
-	leaderCommitsUnflushed bool // see Config
+	leaderReplicatesUnflushed, leaderCommitsUnflushed bool // see Config
 
 	// faults and injections list the same faults, and omit those that the system rejected. They
 	// differ for a one-shot fault with no recorded heal: it lasts to the end of the run in faults,
@@ -54,7 +54,8 @@ func newRunFacts(run *recorded.Run, config Config, needs Evidence) *runFacts {
 		Timing: config.Timing, policy: config.Losses, perPartition: config.PerPartition,
 		faults: injections.UntilHealed(), injections: injections,
 		groupCount: max(1, len(run.Events.Groups())), settingsTopic: run.Topics[0],
-		replicas: config.Replicas, clockError: run.NodeLog().ClockError(), leaderCommitsUnflushed: config.LeaderCommitsUnflushed,
+		replicas: config.Replicas, clockError: run.NodeLog().ClockError(),
+		leaderReplicatesUnflushed: config.LeaderReplicatesUnflushed, leaderCommitsUnflushed: config.LeaderCommitsUnflushed,
 		workloadEnd: histories.Never, shutdown: shutdownTime(run),
 	}
 	for op, done := range run.Walk() {

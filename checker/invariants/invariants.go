@@ -33,9 +33,11 @@ type Config struct {
 	// Replicas is the number of nodes in each replication group. A real-time event log may lack a
 	// whole node, so quorums are checked there only if this is set.
 	Replicas int
-	// LeaderCommitsUnflushed is set in master-slave mode with flush=async. A follower's longer log then
-	// does not show a restarted leader that its disk is a backup.
-	LeaderCommitsUnflushed bool
+	// These say when a follower's longer log shows a restarted master-slave leader that its disk is a
+	// backup. With LeaderReplicatesUnflushed (flush=leader), only committed entries do. With
+	// LeaderCommitsUnflushed (flush=async), none do.
+	LeaderReplicatesUnflushed bool
+	LeaderCommitsUnflushed    bool
 }
 
 // New returns a checker that applies rules to node events. It takes the faults from the history,

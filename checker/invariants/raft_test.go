@@ -95,16 +95,16 @@ func TestOnlyVotersCountTowardMajority(t *testing.T) {
 // A node must notice that its disk is a backup if a peer knows that it had flushed more.
 func TestRestoredBackupIsDetected(t *testing.T) {
 	for _, row := range []struct {
-		name, restored               string
-		replicated, committed, async bool
-		violations                   int
+		name, restored, flush string
+		replicated, committed bool
+		violations            int
 	}{
-		{name: "follower", restored: "n2", replicated: true, violations: 1},
-		{name: "follower of a leader that commits unflushed entries", restored: "n2", replicated: true, async: true, violations: 1},
-		{name: "leader", restored: "n1", replicated: true, committed: true, violations: 1},
-		{name: "leader that commits unflushed entries", restored: "n1", replicated: true, committed: true, async: true},
-		{name: "leader whose followers were not connected", restored: "n1", committed: true},
-		{name: "leader that had committed nothing more", restored: "n1", replicated: true},
+		{name: "follower", restored: "n2", flush: "async", replicated: true, violations: 1},
+		{name: "leader whose follower has more", restored: "n1", flush: "sync", replicated: true, violations: 1},
+		{name: "leader whose followers were not connected", restored: "n1", flush: "sync", committed: true},
+		{name: "leader that had committed more", restored: "n1", flush: "leader", replicated: true, committed: true, violations: 1},
+		{name: "leader whose follower may have unflushed entries", restored: "n1", flush: "leader", replicated: true},
+		{name: "leader that commits unflushed entries", restored: "n1", flush: "async", replicated: true, committed: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			b := newRaftRun()
@@ -124,7 +124,7 @@ func TestRestoredBackupIsDetected(t *testing.T) {
 			b.addOp(histories.NewInject("corrupt", restore, row.restored))
 			b.restart(row.restored, 1, 2)
 			b.appendBatch(1, 1, row.restored)
-			config := invariants.Config{LeaderCommitsUnflushed: row.async}
+			config := invariants.Config{LeaderReplicatesUnflushed: row.flush == "leader", LeaderCommitsUnflushed: row.flush == "async"}
 			result := checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, invariants.DataLossDetected(false))
 			require.Len(t, result.Anomalies, row.violations)
 		})

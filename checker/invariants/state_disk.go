@@ -180,17 +180,20 @@ func (s *state) survivingCheckpoint(n *node, opened *event) int64 {
 }
 
 // flushedAsFollowersKnow returns the position up to which the followers of a restarting leader know
-// that it had flushed its log. They learn that from the entries and the high watermark that it sends,
-// so they know nothing of what it wrote while they were not connected.
+// that it had flushed its log. They learn that from the entries that it sends, which carry its high
+// watermark, so they know nothing of what it wrote while they were not connected.
 func (s *state) flushedAsFollowersKnow(leader *node) int64 {
-	if s.leaderCommitsUnflushed {
-		return 0
-	}
-	var replicated int64
+	var replicated replay.Log
 	for _, peer := range leader.group.nodes {
-		if peer != leader {
-			replicated = max(replicated, leader.Prev.Log.CommonPrefix(peer.Log).End())
+		if shared := leader.Prev.Log.CommonPrefix(peer.Log); peer != leader && shared.End() > replicated.End() {
+			replicated = shared
 		}
 	}
-	return min(replicated, positionAt(leader.commits, leader.Prev.LastEvent-s.CheckpointLag))
+	switch {
+	case len(replicated) == 0 || s.leaderCommitsUnflushed:
+		return 0
+	case s.leaderReplicatesUnflushed:
+		return min(replicated.End(), positionAt(leader.commits, replicated.Last().Time))
+	}
+	return replicated.End()
 }

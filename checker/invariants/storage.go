@@ -93,7 +93,7 @@ func DataLossDetected(emptyIsNewMember bool) Rule {
 		Source:    brokerDesign,
 	}, histories.NodeRecorded, histories.NodeAppended, histories.NodeLed)
 	newMember := r.unless("new-member", "a Raft node started with an empty disk, and so has a new identity")
-	undetectable := r.unless("no-checkpoint", "the node's record of its flushed position may be older than the loss, or gone")
+	undetectable := r.unless("no-checkpoint", "the record of the node's flushed position, its own or a peer's, may be older than the loss, or gone")
 	r.check = func(_ *state, n *node, e *event) outcome {
 		rec := &n.recovery
 		lostFlushed := rec.checkpoint > 0 || rec.kept < min(rec.durable, rec.end)

@@ -69,7 +69,10 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		rules = append(rules, invariants.NoDirtyReads(true))
 	}
 	rules = append(rules, c.responseRules()...)
-	config := invariants.Config{Losses: losses, Replicas: c.Nodes, LeaderCommitsUnflushed: c.Flush == Async}
+	config := invariants.Config{
+		Losses: losses, Replicas: c.Nodes,
+		LeaderReplicatesUnflushed: c.Flush == Leader, LeaderCommitsUnflushed: c.Flush == Async,
+	}
 	return invariants.New(events, config, rules...)
 }
 
