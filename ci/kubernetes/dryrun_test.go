@@ -97,8 +97,8 @@ func isFinalExitCode(p *batch.PodFailurePolicy, exit int) bool {
 	})
 }
 
-// TestDryRun runs the real nightly program with a short budget, which covers a few swarm seeds. The
-// first pod of the second shard is killed.
+// TestDryRun runs the real nightly program with a short budget, which covers a few matrix rows and
+// swarm seeds. The first pod of the second shard is killed.
 func TestDryRun(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
@@ -106,7 +106,7 @@ func TestDryRun(t *testing.T) {
 	require.NoError(t, err, string(output))
 
 	c := &fakeCluster{manifests: readManifests(t), imageDir: t.TempDir(), volumeDir: t.TempDir()}
-	c.settings.Data["BUDGET"], c.settings.Data["POLL"] = "20s", "0.1"
+	c.settings.Data["BUDGET"], c.settings.Data["POLL"] = "1m", "0.1"
 	require.NoError(t, os.Mkdir(filepath.Join(c.imageDir, "ci"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(c.imageDir, "ci", "nightly"), []byte(`#!/bin/sh
 if [ "${JOB_COMPLETION_INDEX}$1" = 1--resume ] && mkdir killed 2>/dev/null; then kill -9 $$; fi
@@ -139,6 +139,7 @@ exec `+root+`/bin/night --bin `+root+`/bin "$@"
 	require.NotContains(t, merged.log, "was interrupted")
 	summary, err := os.ReadFile(filepath.Join(c.volumeDir, "29384720", "whole", "summary.md"))
 	require.NoError(t, err)
+	require.Regexp(t, `(?m)^\| matrix in sim .*[1-9]`, string(summary))
 	require.Regexp(t, `(?m)^\| swarm, workload \w+ \| [1-9]`, string(summary))
 	require.FileExists(t, filepath.Join(c.volumeDir, "29384720", "whole", "index.html"))
 	require.FileExists(t, filepath.Join(c.volumeDir, "past.json"))
