@@ -104,9 +104,18 @@ func (f mentionFinder) visitMember(declaration, prefix string, member types.Obje
 	if prefix != "" {
 		declaration = prefix + member.Name()
 	}
-	if member.Exported() || isEmbedded {
-		f.visit(declaration, member.Type())
+	if !member.Exported() && !isEmbedded {
+		return
 	}
+	// After `type T hidden.U`, T has no reference to U, but has U's fields or interface methods.
+	if isLocal(member) && isInternal(member.Pkg().Path()) {
+		f.record(declaration, member)
+	}
+	f.visit(declaration, member.Type())
+}
+
+func (f mentionFinder) record(declaration string, internal types.Object) {
+	f.mentions[pathInModule(f.pkg)+"."+declaration+": "+pathInModule(internal.Pkg())+"."+internal.Name()] = true
 }
 
 func (f mentionFinder) visitConstraints(declaration string, params *types.TypeParamList) {
@@ -153,7 +162,7 @@ func (f mentionFinder) visitName(declaration string, origin types.Type, name *ty
 	switch use := (enteredType{declaration, name}); {
 	case !isLocal(name):
 	case isInternal(name.Pkg().Path()):
-		f.mentions[pathInModule(f.pkg)+"."+declaration+": "+pathInModule(name.Pkg())+"."+name.Name()] = true
+		f.record(declaration, name)
 	case !name.Exported() && !f.entered[use]:
 		f.entered[use] = true
 		f.visitDefinition(declaration, "", origin)
@@ -177,6 +186,8 @@ func TestInternalTypeGuardFindsEveryKindOfMention(t *testing.T) {
 		type T int
 		type I interface{ Do() }
 		type Plain = string
+		type Record struct{ Field int }
+		type Opaque struct{ field int }
 		func New() T { return 0 }`
 	for source, want := range map[string]string{
 		"type S struct{ F hidden.T }":                                  "S.F: T",
@@ -188,6 +199,10 @@ func TestInternalTypeGuardFindsEveryKindOfMention(t *testing.T) {
 		"type S int; func (*S) M(...hidden.T) {}":                      "S.M: T",
 		"type S interface{ M() hidden.T }":                             "S.M: T",
 		"type S interface{ hidden.I }":                                 "S: I",
+		"type S hidden.Record":                                         "S.Field: Field",
+		"type S hidden.I":                                              "S.Do: Do",
+		"type s hidden.Record; func F(s) {}":                           "F: Field",
+		"type S hidden.Opaque":                                         "",
 		"type S map[hidden.T]bool":                                     "S: T",
 		"func F(hidden.T) {}":                                          "F: T",
 		"func F(hidden.Plain) {}":                                      "F: Plain",
