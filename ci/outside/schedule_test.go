@@ -1,0 +1,111 @@
+//go:build linux
+
+package outside_test
+
+// This file runs the scheduled commands of docs/nightly.md. It appends flags that shorten them.
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/internal/program/programtest"
+	"github.com/assay-project/assay/internal/trials"
+)
+
+// oneShortRun limits a hunt. Its budget includes the first build of NATS.
+const oneShortRun = " --seed 1 --seeds 1 --time 10s --budget 10m"
+
+// verdictExitCodes are those of a hunt that worked. A real server's verdict depends on its timing.
+var verdictExitCodes = []int{judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid, judge.ExitPermitted}
+
+// documentedLine returns the submatch of the only line in the guide that matches a pattern.
+func documentedLine(t *testing.T, pattern string) string {
+	t.Helper()
+	matches := regexp.MustCompile("(?m)^"+pattern+"$").FindAllStringSubmatch(readRepoFile(t, "docs/nightly.md"), -1)
+	require.Len(t, matches, 1, pattern)
+	return matches[0][1]
+}
+
+// runAsCron runs the command of a crontab entry in a home directory, with cron's PATH, and returns its
+// exit code. The command shares this machine's caches.
+func runAsCron(t *testing.T, home, command string) int {
+	t.Helper()
+	require.NotRegexp(t, `[^\\]%`, command, "cron ends the command at an unescaped %")
+	goPath, err := exec.LookPath("go")
+	require.NoError(t, err)
+	cache, err := os.UserCacheDir()
+	require.NoError(t, err)
+	command = strings.NewReplacer(`\%`, "%", "/usr/local/go/bin", filepath.Dir(goPath)).Replace(command)
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", command)
+	cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home, "PATH=/usr/bin:/bin", "XDG_CACHE_HOME="+cache)
+	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOENV"} {
+		value, err := exec.CommandContext(t.Context(), goPath, "env", name).Output()
+		require.NoError(t, err)
+		cmd.Env = append(cmd.Env, name+"="+strings.TrimSpace(string(value)))
+	}
+	mail, err := cmd.CombinedOutput()
+	require.NotNil(t, cmd.ProcessState, err)
+	require.Empty(t, string(mail), "the entry must write all output to its log")
+	return cmd.ProcessState.ExitCode()
+}
+
+// onlyMatch returns the only file that matches a pattern.
+func onlyMatch(t *testing.T, pattern ...string) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(pattern...))
+	require.NoError(t, err)
+	require.Len(t, files, 1, filepath.Join(pattern...))
+	return files[0]
+}
+
+func TestDocumentedHuntsOnNATS(t *testing.T) {
+	trials.Integration(t, "builds and runs NATS")
+	if err := linux.Available(t.Context()); err != nil {
+		t.Skipf("NOT TESTED: %v", err)
+	}
+	home := t.TempDir()
+	require.NoError(t, os.MkdirAll(filepath.Join(home, ".local", "bin"), 0o755))
+	require.NoError(t, os.Symlink(programtest.Assay(t), filepath.Join(home, ".local", "bin", "assay")))
+	exit := runAsCron(t, home, documentedLine(t, `0 1 \* \* \* (.* assay hunt .*)`)+oneShortRun)
+	log, err := os.ReadFile(filepath.Join(home, "hunts.log"))
+	require.NoError(t, err)
+	require.Contains(t, verdictExitCodes, exit, string(log))
+	require.Contains(t, string(log), " in 1 run")
+	require.FileExists(t, filepath.Join(home, "hunts", "past.json"))
+	onlyMatch(t, home, "hunts", "20*", "index.html")
+
+	// The workflow builds ./nats-server. The hunt above has left such a build in the cache.
+	cache, err := os.UserCacheDir()
+	require.NoError(t, err)
+	version := regexp.MustCompile(`(?m)^nats ([\d.]+):`).FindStringSubmatch(string(log))
+	require.NotNil(t, version, string(log))
+	checkout := t.TempDir()
+	require.NoError(t, os.Symlink(onlyMatch(t, cache, "assay", "servers", "nats*-"+version[1]), filepath.Join(checkout, "nats-server")))
+	r := runActionStep(t, map[string]string{
+		"hunt": documentedLine(t, ` +hunt: (.*)`) + oneShortRun, "past": documentedLine(t, ` +past: (.*)`), "working-directory": checkout,
+	})
+	require.Contains(t, verdictExitCodes, r.exitCode, r.log)
+	require.Contains(t, r.summary, " in 1 run")
+	require.FileExists(t, filepath.Join(r.output(t, "runs"), "index.html"))
+}
+
+func TestDocumentedNightlyCrontabEntry(t *testing.T) {
+	trials.Integration(t, "runs ci/nightly in a clone")
+	home := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "git", "clone", "--quiet", "--shared", "../..", filepath.Join(home, "assay")).CombinedOutput()
+	require.NoError(t, err, string(out))
+	command := strings.Replace(documentedLine(t, `0 1 \* \* \* (.* ci/nightly .*)`), "/path/to/assay", `"$HOME/assay"`, 1)
+	exit := runAsCron(t, home, command+" --seed 1 --budget 30s --jobs 1")
+	log, err := os.ReadFile(filepath.Join(home, "assay-nightly.log"))
+	require.NoError(t, err)
+	require.Contains(t, []int{judge.ExitValid, judge.ExitUnknown}, exit, "a slow machine may leave it incomplete:\n%s", log)
+	onlyMatch(t, home, "assay", "nights", "20*", "index.html")
+}
