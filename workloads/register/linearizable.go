@@ -31,6 +31,8 @@ type linearizabilityChecker struct {
 	// requiresLinearizable reports whether a read under load between two times (ns) must be
 	// linearizable.
 	requiresLinearizable func(part int32, call, done int64) bool
+	// includesExempt makes the check require that of the other reads too.
+	includesExempt bool
 }
 
 var _ checker.Follower = linearizabilityChecker{}
@@ -53,6 +55,8 @@ type access struct {
 	// mustBeCurrent means that the observed value must have been the register's value at some time
 	// during the op.
 	mustBeCurrent bool
+	// exempt means that the guarantee allows this read to be stale, so it cannot prove a loss.
+	exempt bool
 	// anomalous means that the observed value was already reported, or counted as an allowed stale
 	// read. It is not used as further evidence.
 	anomalous bool
@@ -104,7 +108,8 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 	res := c.checkRegisters(ctx, run)
 	whole, exempt := res, res.Linearizability.Exempt
 	if exempt > 0 {
-		whole = linearizabilityChecker{func(int32, int64, int64) bool { return true }}.checkRegisters(ctx, run)
+		c.includesExempt = true
+		whole = c.checkRegisters(ctx, run)
 	}
 	l := &res.Linearizability
 	l.Porcupine = whole.Linearizability.Porcupine
@@ -181,13 +186,11 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 			}
 			registers[inv.Key] = r
 		}
-		a := &access{
-			invoke:        inv,
-			done:          done,
-			mustBeCurrent: inv.F != histories.Get || done != nil && c.requiresLinearizable(inv.Part, inv.Time, done.Time),
-		}
+		isGet, completed := inv.F == histories.Get, done != nil
+		guaranteed := !isGet || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
+		a := &access{invoke: inv, done: done, mustBeCurrent: guaranteed || completed && c.includesExempt, exempt: !guaranteed}
 		r.accesses = append(r.accesses, a)
-		if inv.F == histories.Get {
+		if isGet {
 			continue
 		}
 		if first := r.writes[inv.Value]; first != nil {
@@ -206,7 +209,9 @@ func (r *register) markFinalRead(loadEnd int64) bool {
 	for _, a := range slices.Backward(r.accesses) {
 		if a.completedAs(histories.OK) {
 			isFinal := a.invoke.F == histories.Get && a.invoke.Index > loadEnd
-			a.mustBeCurrent = a.mustBeCurrent || isFinal
+			if isFinal {
+				a.mustBeCurrent, a.exempt = true, false
+			}
 			return isFinal || !slices.ContainsFunc(r.accesses, func(w *access) bool {
 				return w.invoke.F != histories.Get && w.completedAs(histories.OK)
 			})
@@ -307,6 +312,10 @@ func (r *register) reportStale(a *access, newer []*access) {
 			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had served the newer value %d at %s, before its acknowledgement",
 				a.describe(), recorded.OrSystem(b.done.Node), value, histories.Seconds(b.done.Time)), a, b, w)
 			return // only an op after that acknowledgement can prove a loss
+		case a.exempt:
+			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though the register held the newer value %d at %s",
+				a.describe(), value, histories.Seconds(b.done.Time)), a, b)
+			return
 		case w.completedAs(histories.OK):
 			r.report(checker.LostWrite, value, fmt.Sprintf("value %d was acknowledged at %s by %s to process %d, but was lost: %s, which is older",
 				value, histories.Seconds(w.done.Time), recorded.OrSystem(w.done.Node), w.done.Process, a.describe()), a, b, w)

@@ -154,3 +154,22 @@ func TestReadBeforeAnAcknowledgementProvesNoLoss(t *testing.T) {
 		require.ElementsMatch(t, want, classes)
 	}
 }
+
+// A later put overwrites the value, so no op shows whether it had survived.
+func TestExemptReadProvesNoLoss(t *testing.T) {
+	overwritten := afterInitialPut(func(h builder) {
+		h.Put(1, 1, 2).Done()
+		h.Get(2, 1).Got(1)
+		h.Put(1, 1, 3).Done()
+		finalRead(h, 3)
+	})
+	res := check(t, false, overwritten)
+	require.Equal(t, checker.Valid, res.Verdict)
+	require.Equal(t, checker.StaleRead, res.Linearizability.Witness.Class)
+	require.NotContains(t, res.Linearizability.Witness.Explanation, "lost")
+	require.Equal(t, checker.LostWrite, check(t, true, overwritten).Linearizability.Witness.Class)
+
+	lost := check(t, false, afterInitialPut(func(h builder) { h.Put(1, 1, 2).Done(); h.Get(2, 1).Got(1); finalRead(h, 1) }))
+	require.Len(t, lost.Anomalies, 1)
+	require.Equal(t, checker.LostWrite, lost.Anomalies[0].Class)
+}
