@@ -34,7 +34,7 @@ func (a *app) huntCommand() *cobra.Command {
 		Use:   "hunt",
 		Short: "Search for bugs within a time budget, and write a report for each",
 		Long: `Run a control without faults, a list of decisive episodes in every mode, and then random experiments, with
-the target's safest settings and all its workloads. Group the failures by symptom,
+the target's safest or recommended settings and all its workloads. Group the failures by symptom,
 rerun and shrink each new one, and write a bug report and a plan for it. Nothing is posted.
 Ctrl-C stops the hunt and keeps the results so far.`,
 		Example: `  assay hunt --target nats@2.10.18 --budget 10m --out hunt

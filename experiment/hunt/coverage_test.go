@@ -2,6 +2,7 @@ package hunt
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,5 +51,7 @@ func TestSomeSeedsUseRecommendedOptionsUnlessTheUserSetThem(t *testing.T) {
 		require.Equal(t, want, runs["async"])
 		require.Equal(t, 10-want, runs["sync"])
 		require.Equal(t, want, c.RecommendedRuns)
+		summary := (&Result{Configurations: []*Configuration{c}}).Text()
+		require.Equal(t, want > 0, strings.Contains(summary, "4 runs used flush=async, as the vendor recommends"), summary)
 	}
 }

@@ -138,8 +138,12 @@ func (h *hunter) updatePast() {
 	if err != nil {
 		r.Past.Warnings = append(r.Past.Warnings, judge.OneLine(err))
 	}
-	r.pastErr = cmp.Or(err, series.WriteFile(h.path(summaryFile), []byte(r.Past.Markdown())))
+	r.pastErr = err
 	r.setVerdict(h.err)
+	if err := series.WriteFile(h.path(summaryFile), []byte(r.markdownSummary())); err != nil {
+		r.pastErr = cmp.Or(r.pastErr, err)
+		r.setVerdict(h.err)
+	}
 }
 
 func (r *Result) conclusiveReruns() (n int) {

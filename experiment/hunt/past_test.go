@@ -54,6 +54,7 @@ func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
 		require.Equal(t, "c1", all[0].First.Commit)
 		require.FileExists(t, filepath.Join(r.Out, all[0].Report))
 		require.Contains(t, readFile(t, r.Out, summaryFile), all[0].ID)
+		require.Regexp(t, "\n\n"+strings.ToUpper(judge.VerdictName(exit))+": .+\n$", readFile(t, r.Out, summaryFile))
 		require.Contains(t, readFile(t, r.Out, indexFile), "No longer seen")
 		return all[0]
 	}

@@ -179,6 +179,9 @@ func (r *Result) Text() string {
 		b.WriteString(r.Past.Text() + "\n")
 	}
 	linef("%s: %s", r.systemName(), r.describeEffort())
+	for _, note := range r.recommendedNotes() {
+		linef("  %s", note)
+	}
 	for _, g := range r.Groups {
 		linef("")
 		linef("%s (%s): %s", g.ID, r.status(g), g.Title)
@@ -214,8 +217,30 @@ func (r *Result) Text() string {
 		linef("%s", r.Runs.Linearizability())
 	}
 	linef("index, with %s never reached: %s", text.Count(len(r.NeverReached), "item"), filepath.Join(r.Out, indexFile))
-	linef("%s: %s", strings.ToUpper(r.Verdict), r.headline())
+	linef("%s", r.verdictLine())
 	return b.String()
+}
+
+// markdownSummary returns the lists of the failure history, and then the verdict. Empty lists alone
+// would read as a pass.
+func (r *Result) markdownSummary() string {
+	return r.Past.Markdown() + markup.EscapeMarkdown(r.verdictLine()) + "\n"
+}
+
+func (r *Result) verdictLine() string { return strings.ToUpper(r.Verdict) + ": " + r.headline() }
+
+// recommendedNotes says how many runs used the vendor's options instead of the safest ones.
+func (r *Result) recommendedNotes() (notes []string) {
+	runs := make(map[string]int)
+	for _, c := range r.Configurations {
+		if c.RecommendedRuns > 0 {
+			runs[formatOptions(c.Recommended)] += c.RecommendedRuns
+		}
+	}
+	for _, options := range slices.Sorted(maps.Keys(runs)) {
+		notes = append(notes, fmt.Sprintf("%s used %s, as the vendor recommends", text.Count(runs[options], "run"), options))
+	}
+	return notes
 }
 
 // JUnit writes a test case for the verdict, one for each group of failures with the same symptom,
