@@ -2,7 +2,7 @@
 
 package outside_test
 
-// This file runs the scheduled commands of docs/nightly.md. It appends flags that shorten them.
+// This file runs the scheduled commands of docs/nightly.md. It adds flags that shorten them.
 
 import (
 	"os"
@@ -23,8 +23,8 @@ import (
 // oneShortRun limits a hunt. Its budget includes the first build of NATS.
 const oneShortRun = " --seed 1 --seeds 1 --time 10s --budget 10m"
 
-// verdictExitCodes are those of a hunt that worked. A real server's verdict depends on its timing.
-var verdictExitCodes = []int{judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid, judge.ExitPermitted}
+// oneRunFinished is in that hunt's summary with any verdict. A real server's verdict depends on its timing.
+const oneRunFinished = ": 1 run ("
 
 // documentedLine returns the submatch of the only line in the guide that matches a pattern.
 func documentedLine(t *testing.T, pattern string) string {
@@ -34,9 +34,9 @@ func documentedLine(t *testing.T, pattern string) string {
 	return matches[0][1]
 }
 
-// runAsCron runs the command of a crontab entry in a home directory, with cron's PATH, and returns its
-// exit code. The command shares this machine's caches.
-func runAsCron(t *testing.T, home, command string) int {
+// runAsCron runs the command of a crontab entry in a home directory, with cron's PATH. It returns the
+// exit code, and the output that cron would mail. The command shares this machine's caches.
+func runAsCron(t *testing.T, home, command string) (exit int, mail string) {
 	t.Helper()
 	require.NotRegexp(t, `[^\\]%`, command, "cron ends the command at an unescaped %")
 	goPath, err := exec.LookPath("go")
@@ -51,11 +51,13 @@ func runAsCron(t *testing.T, home, command string) int {
 		require.NoError(t, err)
 		cmd.Env = append(cmd.Env, name+"="+strings.TrimSpace(string(value)))
 	}
-	mail, err := cmd.CombinedOutput()
+	out, err := cmd.CombinedOutput()
 	require.NotNil(t, cmd.ProcessState, err)
-	require.Empty(t, string(mail), "the entry must write all output to its log")
-	return cmd.ProcessState.ExitCode()
+	return cmd.ProcessState.ExitCode(), string(out)
 }
+
+// withFlags inserts flags before the redirection in a crontab entry.
+func withFlags(command, flags string) string { return strings.Replace(command, " >>", flags+" >>", 1) }
 
 // onlyMatch returns the only file that matches a pattern.
 func onlyMatch(t *testing.T, pattern ...string) string {
@@ -74,11 +76,14 @@ func TestDocumentedHuntsOnNATS(t *testing.T) {
 	home := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(home, ".local", "bin"), 0o755))
 	require.NoError(t, os.Symlink(programtest.Assay(t), filepath.Join(home, ".local", "bin", "assay")))
-	exit := runAsCron(t, home, documentedLine(t, `0 1 \* \* \* (.* assay hunt .*)`)+oneShortRun)
+	entry := documentedLine(t, `0 1 \* \* \* (.* assay hunt .*)`)
+	_, mail := runAsCron(t, home, withFlags(entry, " --no-such-flag"))
+	require.Equal(t, "assay hunt: exit 1, see hunts.log\n", mail)
+	_, mail = runAsCron(t, home, withFlags(entry, oneShortRun))
 	log, err := os.ReadFile(filepath.Join(home, "hunts.log"))
 	require.NoError(t, err)
-	require.Contains(t, verdictExitCodes, exit, string(log))
-	require.Contains(t, string(log), " in 1 run")
+	require.Regexp(t, `^$|^assay hunt: exit [234],`, mail, string(log))
+	require.Contains(t, string(log), oneRunFinished)
 	require.FileExists(t, filepath.Join(home, "hunts", "past.json"))
 	onlyMatch(t, home, "hunts", "20*", "index.html")
 
@@ -92,8 +97,8 @@ func TestDocumentedHuntsOnNATS(t *testing.T) {
 	r := runActionStep(t, map[string]string{
 		"hunt": documentedLine(t, ` +hunt: (.*)`) + oneShortRun, "past": documentedLine(t, ` +past: (.*)`), "working-directory": checkout,
 	})
-	require.Contains(t, verdictExitCodes, r.exitCode, r.log)
-	require.Contains(t, r.summary, " in 1 run")
+	require.NotEqual(t, judge.ExitError, r.exitCode, r.log)
+	require.Contains(t, r.summary, oneRunFinished)
 	require.FileExists(t, filepath.Join(r.output(t, "runs"), "index.html"))
 }
 
@@ -103,7 +108,8 @@ func TestDocumentedNightlyCrontabEntry(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "git", "clone", "--quiet", "--shared", "../..", filepath.Join(home, "assay")).CombinedOutput()
 	require.NoError(t, err, string(out))
 	command := strings.Replace(documentedLine(t, `0 1 \* \* \* (.* ci/nightly .*)`), "/path/to/assay", `"$HOME/assay"`, 1)
-	exit := runAsCron(t, home, command+" --seed 1 --budget 30s --jobs 1")
+	exit, mail := runAsCron(t, home, withFlags(command, " --seed 1 --budget 30s --jobs 1"))
+	require.Empty(t, mail)
 	log, err := os.ReadFile(filepath.Join(home, "assay-nightly.log"))
 	require.NoError(t, err)
 	require.Contains(t, []int{judge.ExitValid, judge.ExitUnknown}, exit, "a slow machine may leave it incomplete:\n%s", log)
