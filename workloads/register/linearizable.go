@@ -31,7 +31,7 @@ type linearizabilityChecker struct {
 	// requiresLinearizable reports whether a read under load between two times (ns) must be
 	// linearizable.
 	requiresLinearizable func(part int32, call, done int64) bool
-	// includesExempt makes the check require that of the other reads too.
+	// includesExempt requires exempt reads to be current too.
 	includesExempt bool
 }
 

@@ -68,19 +68,23 @@ func (r *register) leaderBesideReader(read, since *access) string {
 
 // mayHaveLagged reports whether the earlier of two conflicting ops may be a stale read. It is if
 // they saw two writes that one node acknowledged concurrently, and another node served the read:
-// that node may have applied only the first write.
+// that node may have applied only the first write. An exempt read orders no concurrent writes at all.
 func (r *register) mayHaveLagged(earlier, later *access) bool {
 	kept, _ := later.valueBefore()
 	first, second := r.writes[earlier.done.Value], r.writes[kept]
-	if second == nil || !first.completedAs(histories.OK) || !second.completedAs(histories.OK) {
+	if second == nil || !first.completedAs(histories.OK) {
 		return false
 	}
 	isOrdered := first.invoke.Index > r.storedBy[kept] || r.descendsFrom(first.invoke.Value, kept)
+	if earlier.exempt {
+		return !isOrdered
+	}
 	writer := first.done.Node
+	sameWriter := second.completedAs(histories.OK) && second.done.Node == writer
 	readElsewhere := earlier.invoke.F == histories.Get && earlier.done.Node != writer
 	mayHaveLostData := r.faults.Any(timeline.Between(first.invoke.Time, later.done.Time),
 		func(s *histories.Strike) bool { return s.Harm.DestroysData() })
-	return !isOrdered && second.done.Node == writer && readElsewhere && !mayHaveLostData
+	return !isOrdered && sameWriter && readElsewhere && !mayHaveLostData
 }
 
 // laterObserver returns an op that began after a completed and observed the given value, or nil if

@@ -88,16 +88,18 @@ func TestLaggingReadDoesNotOrderConcurrentWrites(t *testing.T) {
 		{"n1", "kill", checker.LostWrite},
 		{"n2", "power", checker.LostWrite},
 	} {
-		res := check(t, true, afterInitialPut(func(h builder) {
+		history := afterInitialPut(func(h builder) {
 			concurrent := h.Put(3, 1, 3).On("n1")
 			h.Put(1, 1, 2).On("n1").Done()
 			concurrent.Done()
 			h.Get(2, 1).On(c.reader).Got(2)
 			h.Inject(c.fault, "n1")
 			finalRead(h, 3)
-		}))
+		})
+		res := check(t, true, history)
 		require.Len(t, res.Anomalies, 1, "%+v", c)
 		require.Equal(t, c.want, res.Anomalies[0].Class, "%+v", c)
+		require.Equal(t, checker.StaleRead, check(t, false, history).Linearizability.Witness.Class, "an exempt read: %+v", c)
 	}
 }
 
@@ -172,4 +174,5 @@ func TestExemptReadProvesNoLoss(t *testing.T) {
 	lost := check(t, false, afterInitialPut(func(h builder) { h.Put(1, 1, 2).Done(); h.Get(2, 1).Got(1); finalRead(h, 1) }))
 	require.Len(t, lost.Anomalies, 1)
 	require.Equal(t, checker.LostWrite, lost.Anomalies[0].Class)
+	require.EqualValues(t, 2, lost.Linearizability.Violations, "the stale read and the final read")
 }
