@@ -52,6 +52,7 @@ func TestSomeSeedsUseRecommendedOptionsUnlessTheUserSetThem(t *testing.T) {
 		require.Equal(t, 10-want, runs["sync"])
 		require.Equal(t, want, c.RecommendedRuns)
 		summary := (&Result{Configurations: []*Configuration{c}}).Text()
-		require.Equal(t, want > 0, strings.Contains(summary, "4 runs used flush=async, as the vendor recommends"), summary)
+		require.Equal(t, want > 0, strings.Contains(summary, "vendor"), summary)
+		require.Equal(t, want > 0, strings.Contains(summary, "4 runs started with flush=async, as the vendor recommends"), summary)
 	}
 }

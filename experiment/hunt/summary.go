@@ -229,7 +229,7 @@ func (r *Result) markdownSummary() string {
 
 func (r *Result) verdictLine() string { return strings.ToUpper(r.Verdict) + ": " + r.headline() }
 
-// recommendedNotes says how many runs used the vendor's options instead of the safest ones.
+// recommendedNotes says how many runs, including cancelled ones, had the vendor's options instead of the safest ones.
 func (r *Result) recommendedNotes() (notes []string) {
 	runs := make(map[string]int)
 	for _, c := range r.Configurations {
@@ -238,7 +238,7 @@ func (r *Result) recommendedNotes() (notes []string) {
 		}
 	}
 	for _, options := range slices.Sorted(maps.Keys(runs)) {
-		notes = append(notes, fmt.Sprintf("%s used %s, as the vendor recommends", text.Count(runs[options], "run"), options))
+		notes = append(notes, fmt.Sprintf("%s started with %s, as the vendor recommends", text.Count(runs[options], "run"), options))
 	}
 	return notes
 }
