@@ -59,13 +59,25 @@ func runAsCron(t *testing.T, home, command string) (exit int, mail string) {
 // withFlags inserts flags before the redirection in a crontab entry.
 func withFlags(command, flags string) string { return strings.Replace(command, " >>", flags+" >>", 1) }
 
-// onlyMatch returns the only file that matches a pattern.
-func onlyMatch(t *testing.T, pattern ...string) string {
+// requireOneIndex checks that a directory has the results of one night, under its date.
+func requireOneIndex(t *testing.T, dir string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(pattern...))
+	files, err := filepath.Glob(filepath.Join(dir, "20*", "index.html"))
 	require.NoError(t, err)
-	require.Len(t, files, 1, filepath.Join(pattern...))
-	return files[0]
+	require.Len(t, files, 1, dir)
+}
+
+// huntedServer returns the path of the nats-server that a hunt ran: an installed one, or its cached build.
+func huntedServer(t *testing.T, log string) string {
+	t.Helper()
+	if installed, err := exec.LookPath("nats-server"); err == nil {
+		return installed
+	}
+	cache, err := os.UserCacheDir()
+	require.NoError(t, err)
+	version := regexp.MustCompile(`(?m)^nats ([\d.]+):`).FindStringSubmatch(log)
+	require.NotNil(t, version, log)
+	return filepath.Join(cache, "assay", "servers", "nats-server-"+version[1])
 }
 
 func TestDocumentedHuntsOnNATS(t *testing.T) {
@@ -82,18 +94,15 @@ func TestDocumentedHuntsOnNATS(t *testing.T) {
 	_, mail = runAsCron(t, home, withFlags(entry, oneShortRun))
 	log, err := os.ReadFile(filepath.Join(home, "hunts.log"))
 	require.NoError(t, err)
-	require.Regexp(t, `^$|^assay hunt: exit [234],`, mail, string(log))
+	verdict := regexp.MustCompile(`(?m)^(VALID|UNKNOWN|INVALID|PERMITTED): `).FindStringSubmatch(string(log))
+	require.NotNil(t, verdict, string(log))
+	require.Equal(t, verdict[1] != "VALID", mail != "", "mail %q after:\n%s", mail, log)
 	require.Contains(t, string(log), oneRunFinished)
 	require.FileExists(t, filepath.Join(home, "hunts", "past.json"))
-	onlyMatch(t, home, "hunts", "20*", "index.html")
+	requireOneIndex(t, filepath.Join(home, "hunts"))
 
-	// The workflow builds ./nats-server. The hunt above has left such a build in the cache.
-	cache, err := os.UserCacheDir()
-	require.NoError(t, err)
-	version := regexp.MustCompile(`(?m)^nats ([\d.]+):`).FindStringSubmatch(string(log))
-	require.NotNil(t, version, string(log))
-	checkout := t.TempDir()
-	require.NoError(t, os.Symlink(onlyMatch(t, cache, "assay", "servers", "nats*-"+version[1]), filepath.Join(checkout, "nats-server")))
+	checkout := t.TempDir() // the workflow builds ./nats-server there
+	require.NoError(t, os.Symlink(huntedServer(t, string(log)), filepath.Join(checkout, "nats-server")))
 	r := runActionStep(t, map[string]string{
 		"hunt": documentedLine(t, ` +hunt: (.*)`) + oneShortRun, "past": documentedLine(t, ` +past: (.*)`), "working-directory": checkout,
 	})
@@ -102,6 +111,7 @@ func TestDocumentedHuntsOnNATS(t *testing.T) {
 	require.FileExists(t, filepath.Join(r.output(t, "runs"), "index.html"))
 }
 
+// The entry builds into its clone, so it gets a new one, of the committed tree.
 func TestDocumentedNightlyCrontabEntry(t *testing.T) {
 	trials.Integration(t, "runs ci/nightly in a clone")
 	home := t.TempDir()
@@ -113,5 +123,6 @@ func TestDocumentedNightlyCrontabEntry(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(home, "assay-nightly.log"))
 	require.NoError(t, err)
 	require.Contains(t, []int{judge.ExitValid, judge.ExitUnknown}, exit, "a slow machine may leave it incomplete:\n%s", log)
-	onlyMatch(t, home, "assay", "nights", "20*", "index.html")
+	require.Regexp(t, `[1-9][\d,]* (tests? )?passed`, string(log))
+	requireOneIndex(t, filepath.Join(home, "assay", "nights"))
 }
