@@ -10,8 +10,8 @@ import (
 )
 
 // validateEntries returns an error if a catalog entry has a missing or duplicate name, or lacks a
-// required field.
-func (c Catalog) validateEntries() error {
+// required field. It also returns the set of faults, which it builds in order to validate them.
+func (c Catalog) validateEntries() (*nemesis.Set, error) {
 	targetsErr := validateList("target", c.Targets, func(t *target.Target) (string, error) {
 		if t == nil {
 			return "", errors.New("it is nil")
@@ -30,8 +30,8 @@ func (c Catalog) validateEntries() error {
 		}
 		return e.Name, nil
 	})
-	_, faultsErr := nemesis.NewSet(c.Faults...)
-	return cmp.Or(targetsErr, workloadsErr, environmentsErr, faultsErr)
+	faults, faultsErr := nemesis.NewSet(c.Faults...)
+	return faults, cmp.Or(targetsErr, workloadsErr, environmentsErr, faultsErr)
 }
 
 // validateList validates the catalog entries of one kind, such as the targets.

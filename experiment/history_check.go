@@ -179,7 +179,7 @@ func expectationsOf(m *harness.Manifest) *judge.Expected {
 // nil, they are derived from the assumed settings.
 func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in judge.Input, err error) {
 	defer harness.Guard("a catalog entry", &err)
-	if err := c.validateEntries(); err != nil {
+	if _, err := c.validateEntries(); err != nil {
 		return judge.Input{}, err
 	}
 	if m == nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/nemesis"
 )
 
 // prepare validates a spec and resolves it. Nothing is started or written.
@@ -118,13 +117,12 @@ func (c Catalog) splitVersion(s Spec) (_ Spec, err error) {
 func (c Catalog) lookUpComponents(s Spec) (p *resolvedSpec, err error) {
 	defer harness.Guard("a catalog entry", &err)
 	p = &resolvedSpec{Spec: s, catalog: c}
-	if err = c.validateEntries(); err != nil {
+	if p.faults, err = c.validateEntries(); err != nil {
 		return p, err
 	}
 	var envErr, targetErr, workloadErr error
-	p.faults, err = nemesis.NewSet(c.Faults...)
 	p.env, envErr = c.environment(s.Env)
 	p.target, targetErr = c.target(s.Target)
 	p.workloadDef, workloadErr = c.workload(s.Workload)
-	return p, cmp.Or(err, envErr, targetErr, workloadErr)
+	return p, cmp.Or(envErr, targetErr, workloadErr)
 }
