@@ -33,6 +33,7 @@ func staleSpec() experiment.Spec {
 }
 
 func TestFailureStartsWithItsCause(t *testing.T) {
+	trials.Integration(t, "runs an experiment for each cause")
 	type options = []assaytest.Option
 	quiet := experiment.Spec{Mode: "dledger", Time: 2 * time.Second, Seed: 1}
 	gated := lossySpec()

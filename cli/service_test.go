@@ -13,11 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/report"
 )
 
 // TestServiceExample runs the manual's example, with only the fault round that exposes its bug.
 func TestServiceExample(t *testing.T) {
+	trials.Integration(t, "builds a service and runs it in real time")
 	t.Parallel()
 	example := regexp.MustCompile(`go build -o bin/billing (\S+)\nassay (service .*) -- bin/billing (.*)\n`).
 		FindStringSubmatch(readPage(t, "../docs/service.md"))

@@ -69,6 +69,7 @@ func requireOneProblem(t *testing.T, night int, out string, exit int) {
 }
 
 func TestBugIsOneProblemOverThreeNights(t *testing.T) {
+	trials.Integration(t, "runs six nights")
 	t.Setenv("GITHUB_SERVER_URL", "") // link to files
 	bin := fakeBinaries(t)
 	for _, shards := range []int{1, 2} {

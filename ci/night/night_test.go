@@ -167,6 +167,7 @@ func TestOutputDirectoryIsLocked(t *testing.T) {
 
 // Together, the shards run the same items as an unsharded run, each exactly once.
 func TestShardsAndMerge(t *testing.T) {
+	trials.Integration(t, "runs a night whole and in three shards")
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	bin, dir, referenceDir := fakeBinaries(t), t.TempDir(), t.TempDir()

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/report"
 )
 
@@ -34,6 +35,7 @@ rows:
 `
 
 func TestRun(t *testing.T) {
+	trials.Integration(t, "runs a matrix")
 	rows, err := Read([]byte(testMatrixYAML), "sim")
 	require.NoError(t, err)
 	store := t.TempDir()

@@ -89,6 +89,7 @@ func TestUndecidedCell(t *testing.T) {
 }
 
 func TestRunKeepsOnlyUnexpectedRuns(t *testing.T) {
+	trials.Integration(t, "runs the cells of a table")
 	store := t.TempDir()
 	var reported []string
 	got := smallSheet(t, "", "reference").Run(t.Context(), Options{Seed: 1, Jobs: 3, Store: store, Ended: func(r *Row) { reported = append(reported, r.ID) }})
