@@ -62,20 +62,20 @@ type dockerRun struct {
 }
 
 // startRunWithActiveFaults starts a run, and returns once a network partition, a pause and a kill
-// have been injected.
+// have been injected. The faults outlast its waits.
 func startRunWithActiveFaults(t *testing.T) *dockerRun {
 	t.Helper()
 	dockertest.RequireDocker(t)
 	dir := t.TempDir()
 	plan := `{"seed":1,"strikes":[
-		{"id":1,"fault":"partition:leader/alone","at_ns":500000000,"for_ns":50000000000,"pick":1},
-		{"id":2,"fault":"pause:follower","at_ns":1000000000,"for_ns":50000000000,"pick":2},
-		{"id":3,"fault":"kill","at_ns":1500000000,"for_ns":50000000000,"pick":3}]}`
+		{"id":1,"fault":"partition:leader/alone","at_ns":500000000,"for_ns":590000000000,"pick":1},
+		{"id":2,"fault":"pause:follower","at_ns":1000000000,"for_ns":590000000000,"pick":2},
+		{"id":3,"fault":"kill","at_ns":1500000000,"for_ns":590000000000,"pick":3}]}`
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "plan.json"), []byte(plan), 0o644))
 	r := &dockerRun{t: t, triggerFile: filepath.Join(dir, "panic-trigger")}
 	store := filepath.Join(dir, "runs")
 	r.cmd = exec.Command(os.Args[0], "run", "--env", "docker", "--plan", filepath.Join(dir, "plan.json"), "--seed", "1", "--rate", "100",
-		"--store", store, "--json", "--progress")
+		"--time", "10m", "--store", store, "--json", "--progress")
 	r.cmd.Env = append(os.Environ(), commandTestEnv+"="+r.triggerFile)
 	r.cmd.Stdout, r.cmd.Stderr = &r.out, &r.err
 	require.NoError(t, r.cmd.Start())
@@ -95,8 +95,9 @@ func startRunWithActiveFaults(t *testing.T) *dockerRun {
 		r.dir = filepath.Dir(runs[0])
 		h, err := os.ReadFile(runs[0])
 		return err == nil && strings.Count(string(h), `"f":"inject"`) == 3
-	}, 3*time.Minute, 50*time.Millisecond, "three faults must be active") // the image may have to be built
+	}, 3*time.Minute, 50*time.Millisecond, "three injections must have started") // the image may have to be built
 	r.id = r.dir[strings.LastIndexByte(r.dir, '-')+1:]
+	// The history records an injection before it starts. A busy engine can delay its effect.
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		resources, err := dockertest.Find(t.Context(), docker.LabelRun, r.id)
 		require.NoError(c, err)
@@ -106,7 +107,7 @@ func startRunWithActiveFaults(t *testing.T) *dockerRun {
 		}
 		require.Equal(c, 1, states["container exited"])
 		require.Equal(c, 1, states["container paused"])
-	}, 10*time.Second, 50*time.Millisecond, "one container must have exited, and one must be paused")
+	}, 3*time.Minute, 50*time.Millisecond, "one container must have exited, and one must be paused")
 	require.Len(t, r.leftovers(), 7, "three containers, three volumes, a network")
 	return r
 }
