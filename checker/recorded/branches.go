@@ -6,7 +6,8 @@ package recorded
 // The latest response about the offset does not tell, because a deposed leader can acknowledge an
 // offset after its successor did. But by Raft's Log Matching property, a record lasts at least as
 // long as any that follows it in the same log. So the search visits the offsets in descending order,
-// and passes each record's lifetime on to the earlier records of the same read or branch.
+// and passes each record's lifetime on to the earlier records of the same read or branch. A second
+// pass ascends, and applies the converse: a branch that lost one offset lost all later ones too.
 
 import (
 	"cmp"
@@ -29,7 +30,7 @@ type branch struct {
 	previous   int64   // the first acknowledgement of the branch that began before it, on any node
 	peaks      []*Send // the acknowledgements that raised its highest offset
 	lastsUntil int64   // the lifetime of its records below those visited so far
-	lostFrom   int64   // the lowest offset that it lost to another branch, or Never
+	isLost     bool    // in the ascending pass: it lost a lower offset to another branch
 }
 
 func (b *branch) top() *Send { return b.peaks[len(b.peaks)-1] }
@@ -42,6 +43,13 @@ type sighting struct {
 	occupant
 	offset     int64
 	lastsUntil int64 // the last history index at which some log is known to have had the record
+	seenUntil  int64 // the last history index at which a response showed the record itself
+}
+
+// contest holds all sightings at one offset.
+type contest struct {
+	rivals []sighting
+	winner sighting
 }
 
 // branchSearch is the state of followSurvivingBranch.
@@ -60,20 +68,20 @@ func (l *lastLog) followSurvivingBranch(firstContested int64) {
 	bs := &branchSearch{lastLog: l, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
 	bs.epochs = epochs.Of(l.run.Events.Observations[l.part.ID], l.run.Timeline)
 	bs.findBranches()
-	var all, winners []sighting
+	var all []sighting
 	for offset, o := range l.sightings() {
 		if offset >= firstContested {
 			all = append(all, sighting{occupant: o, offset: offset})
 		}
 	}
 	slices.SortFunc(all, func(a, b sighting) int { return cmp.Or(cmp.Compare(b.offset, a.offset), cmp.Compare(a.read, b.read)) })
+	var contests []contest
 	for len(all) > 0 {
 		n := sort.Search(len(all), func(i int) bool { return all[i].offset < all[0].offset })
-		winner := bs.choose(all[:n])
-		*l.occupants.At(winner.offset) = winner.occupant
-		winners, all = append(winners, winner), all[n:]
+		contests, all = append(contests, contest{all[:n], bs.choose(all[:n])}), all[n:]
 	}
-	bs.findDoubtful(winners)
+	slices.Reverse(contests)
+	bs.settle(contests)
 }
 
 func (bs *branchSearch) findBranches() {
@@ -88,7 +96,7 @@ func (bs *branchSearch) findBranches() {
 		}
 		b := bs.continuedBy(s)
 		if b == nil {
-			b = &branch{from: s.Done, peaks: []*Send{s}, lostFrom: Never, previous: previous}
+			b = &branch{from: s.Done, peaks: []*Send{s}, previous: previous}
 			previous = b.from
 			bs.byNode[s.Node] = append(bs.byNode[s.Node], b)
 			bs.byFirstOffset[s.Offset] = append(bs.byFirstOffset[s.Offset], b)
@@ -192,37 +200,50 @@ func (bs *branchSearch) lifetimeOf(s sighting) int64 {
 	return until
 }
 
-// choose returns the sighting of the record that lasted longest, among all sightings at one offset.
+// choose returns the sighting of the record that lasted longest, among all sightings at one offset,
+// and passes its lifetime on to lower offsets.
 func (bs *branchSearch) choose(rivals []sighting) sighting {
-	bySend := make(map[int32]int64)
+	lastsUntil, seenUntil := make(map[int32]int64), make(map[int32]int64) // by send
 	for _, s := range rivals {
-		bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s))
+		lastsUntil[s.send] = max(lastsUntil[s.send], bs.lifetimeOf(s))
+		seenUntil[s.send] = max(seenUntil[s.send], bs.recency(s))
 	}
-	for i := range rivals {
-		rivals[i].lastsUntil = bySend[rivals[i].send]
+	for i, s := range rivals {
+		rivals[i].lastsUntil, rivals[i].seenUntil = lastsUntil[s.send], seenUntil[s.send]
 	}
-	winner := slices.MaxFunc(rivals, func(a, b sighting) int {
-		return cmp.Or(cmp.Compare(a.lastsUntil, b.lastsUntil), cmp.Compare(bs.recency(a), bs.recency(b)), cmp.Compare(a.send, b.send))
-	})
+	winner := bs.longestLived(rivals)
 	for _, s := range rivals {
-		b, survived := bs.branchOf(s.occupant), s.send == winner.send
-		if survived && s.read != 0 {
+		if b := bs.defeatedBranch(s, winner); b != nil {
+			b.lastsUntil = b.to
+		}
+		if s.send != winner.send {
+			continue
+		}
+		if s.read != 0 {
 			*bs.readLifetimes.At(int64(s.read)) = s.lastsUntil
 		}
-		switch {
-		case b == nil:
-		case survived:
+		if b := bs.branchOf(s.occupant); b != nil {
 			b.lastsUntil = max(b.lastsUntil, s.lastsUntil)
-		case s.read == 0 && b != bs.branchOf(winner.occupant):
-			b.lostFrom, b.lastsUntil = s.offset, b.to
-		}
-	}
-	for _, s := range rivals { // a read is a better witness than an acknowledgement
-		if s.send == winner.send && winner.read == 0 {
-			winner = s
 		}
 	}
 	return winner
+}
+
+func (bs *branchSearch) longestLived(rivals []sighting) sighting {
+	return slices.MaxFunc(rivals, func(a, b sighting) int {
+		return cmp.Or(cmp.Compare(a.lastsUntil, b.lastsUntil), cmp.Compare(bs.recency(a), bs.recency(b)), cmp.Compare(a.send, b.send))
+	})
+}
+
+// defeatedBranch returns the branch that acknowledged s, if another branch won its offset.
+func (bs *branchSearch) defeatedBranch(s, winner sighting) *branch {
+	if s.read != 0 || s.send == winner.send {
+		return nil
+	}
+	if b := bs.branchOf(s.occupant); b != bs.branchOf(winner.occupant) {
+		return b
+	}
+	return nil
 }
 
 // recency orders sightings by time, with those of the final log last.
@@ -233,20 +254,62 @@ func (bs *branchSearch) recency(s sighting) int64 {
 	return bs.lastSeen(s.occupant)
 }
 
-// findDoubtful finds the records of a truncated tail whose replacements no response shows, such as
-// transaction markers. winners is in descending order of offset.
-func (bs *branchSearch) findDoubtful(winners []sighting) {
+// settle records the occupant of each offset, in ascending order. It also finds the records of a
+// truncated tail whose replacements no response shows, such as transaction markers.
+func (bs *branchSearch) settle(contests []contest) {
 	lastSent := int64(0) // the latest invocation among the survivors at lower offsets
-	for _, w := range slices.Backward(winners) {
-		s, b := &bs.run.Sends[w.send-1], bs.branchOf(w.occupant)
-		if s.Offset == w.offset {
-			b = bs.branchOf(occupant{send: w.send})
-		}
-		followsLoss := b != nil && b.lostFrom < w.offset
-		if followsLoss || w.lastsUntil < lastSent {
+	for _, c := range contests {
+		c.winner = bs.reconsider(c)
+		w := c.witness()
+		*bs.occupants.At(w.offset) = w.occupant
+		if bs.followsLoss(w) || w.lastsUntil < lastSent {
 			bs.doubtful[w.offset] = true
 		} else {
-			lastSent = max(lastSent, s.Invoke)
+			lastSent = max(lastSent, bs.run.Sends[w.send-1].Invoke)
+		}
+		for _, s := range c.rivals {
+			if b := bs.defeatedBranch(s, c.winner); b != nil {
+				b.isLost = true
+			}
 		}
 	}
+}
+
+// reconsider replaces a winner whose branch lost a lower offset with a record that was seen later.
+// Such a winner had only an inferred lifetime, and the loss refutes the inference. For example, a
+// truncated tail may happen to end just below the first offset of a later leader.
+func (bs *branchSearch) reconsider(c contest) sighting {
+	if !bs.followsLoss(c.winner) {
+		return c.winner
+	}
+	var later []sighting
+	for _, s := range c.rivals {
+		mayHaveSurvived := s.lastsUntil > 0 && !bs.followsLoss(s)
+		if mayHaveSurvived && s.seenUntil > c.winner.seenUntil {
+			later = append(later, s)
+		}
+	}
+	if len(later) == 0 {
+		return c.winner
+	}
+	return bs.longestLived(later)
+}
+
+// followsLoss reports whether a record belongs to a branch that lost a lower offset.
+func (bs *branchSearch) followsLoss(s sighting) bool {
+	origin := s.occupant
+	if bs.run.Sends[s.send-1].Offset == s.offset {
+		origin = occupant{send: s.send}
+	}
+	b := bs.branchOf(origin)
+	return b != nil && b.isLost
+}
+
+// witness returns a read of the winning record if there is one, and otherwise its acknowledgement.
+func (c contest) witness() sighting {
+	i := slices.IndexFunc(c.rivals, func(s sighting) bool { return s.send == c.winner.send && s.read != 0 })
+	if c.winner.read != 0 || i < 0 {
+		return c.winner
+	}
+	return c.rivals[i]
 }

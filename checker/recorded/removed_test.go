@@ -1,6 +1,7 @@
 package recorded
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,8 @@ func TestLossesBelowLogStart(t *testing.T) {
 		offset, value int64
 	}
 	const ack, poll = histories.Send, histories.Poll
+	// n1 continues either its own old log, or n2's.
+	reelection := []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n2", 2, 22}, {ack, "n1", 2, 32}}
 	for name, c := range map[string]struct {
 		responses      []response
 		isConcurrent   bool
@@ -47,6 +50,29 @@ func TestLossesBelowLogStart(t *testing.T) {
 				{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {poll, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 31},
 			},
 			lost: []int64{10, 11, 21},
+		},
+		"a truncated tail ends just below a later leader's first offset": {
+			responses: slices.Concat(reelection, []response{{poll, "n1", 0, 20}, {ack, "n1", 3, 33}}),
+			lost:      []int64{10, 11, 22},
+		},
+		"a read shows that the re-elected leader kept its old log": {
+			responses: slices.Concat(reelection, []response{{poll, "n1", 0, 10}, {ack, "n1", 3, 33}}),
+			lost:      []int64{20, 21, 22},
+		},
+		"the re-elected leader mixes both logs": {
+			responses: slices.Concat(reelection, []response{{poll, "n1", 1, 11}, {poll, "n1", 0, 20}, {ack, "n1", 3, 33}}),
+			lost:      []int64{10, 21, 22}, doubtful: []int64{11},
+		},
+		"a third log replaces the restored one": {
+			responses: slices.Concat(reelection, []response{{ack, "n3", 0, 40}}),
+			lost:      []int64{10, 20, 21, 22}, doubtful: []int64{11, 32},
+		},
+		"the truncated tail is longer than the next leader's branch": {
+			responses: []response{
+				{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 0, 20}, {ack, "n3", 1, 31},
+				{ack, "n1", 2, 42}, {poll, "n1", 0, 20}, {ack, "n1", 3, 43},
+			},
+			lost: []int64{10, 11},
 		},
 	} {
 		var h histories.History
