@@ -7,7 +7,7 @@ package recorded
 // offset after its successor did. But by Raft's Log Matching property, a record lasts at least as
 // long as any that follows it in the same log. So the search visits the offsets in descending order,
 // and passes each record's lifetime on to the earlier records of the same read or branch. A second
-// pass ascends, and applies the converse: a branch that lost one offset lost all later ones too.
+// pass ascends, because a branch that lost one offset is in doubt at all higher ones.
 
 import (
 	"cmp"
@@ -26,24 +26,25 @@ const maxAlternationGap = int64(1e9)
 // branch is a sequence of acknowledgements by one node, with no sign that its log was truncated
 // between them. Its times are history indexes.
 type branch struct {
-	from, to   int64   // the first and the last acknowledgement
-	previous   int64   // the first acknowledgement of the branch that began before it, on any node
-	peaks      []*Send // the acknowledgements that raised its highest offset
-	lastsUntil int64   // the lifetime of its records below those visited so far
-	isLost     bool    // in the ascending pass: it lost a lower offset to another branch
+	from, to   int64     // the first and the last acknowledgement
+	previous   int64     // the first acknowledgement of the branch that began before it, on any node
+	peaks      []*Send   // the acknowledgements that raised its highest offset
+	lastsUntil int64     // the lifetime of its records below those visited so far
+	lostTo     *sighting // in the ascending pass, the winner of the highest offset that it has lost so far
 }
 
 func (b *branch) top() *Send { return b.peaks[len(b.peaks)-1] }
 
+func (b *branch) node() string { return b.top().Node }
+
 // mayHaveServed reports whether a read outside all branches can show the log of this one.
-func (b *branch) mayHaveServed(r *Read) bool { return r.Node == b.top().Node && r.Invoke > b.previous }
+func (b *branch) mayHaveServed(r *Read) bool { return r.Node == b.node() && r.Invoke > b.previous }
 
 // sighting is a response that shows a record at an offset.
 type sighting struct {
 	occupant
 	offset     int64
 	lastsUntil int64 // the last history index at which some log is known to have had the record
-	seenUntil  int64 // the last history index at which a response showed the record itself
 }
 
 // contest holds all sightings at one offset.
@@ -78,7 +79,8 @@ func (l *lastLog) followSurvivingBranch(firstContested int64) {
 	var contests []contest
 	for len(all) > 0 {
 		n := sort.Search(len(all), func(i int) bool { return all[i].offset < all[0].offset })
-		contests, all = append(contests, contest{all[:n], bs.choose(all[:n])}), all[n:]
+		winner := bs.choose(all[:n])
+		contests, all = append(contests, contest{all[:n], winner}), all[n:]
 	}
 	slices.Reverse(contests)
 	bs.settle(contests)
@@ -178,7 +180,7 @@ func (bs *branchSearch) branchOf(o occupant) *branch {
 }
 
 // lifetimeOf returns how long the log that a sighting shows is known to have lasted.
-func (bs *branchSearch) lifetimeOf(s sighting) int64 {
+func (bs *branchSearch) lifetimeOf(s sighting, rivals []sighting) int64 {
 	if bs.isFromFinalLog(s.occupant) {
 		return Never
 	}
@@ -191,7 +193,8 @@ func (bs *branchSearch) lifetimeOf(s sighting) int64 {
 		until = max(until, b.lastsUntil)
 	}
 	for _, next := range bs.byFirstOffset[s.offset+1] { // the leaders that took over after this offset
-		endsPredecessor := b != nil && s.offset == b.top().Offset && b.to < next.from
+		endsJustBefore := b != nil && s.offset == b.top().Offset && b.to < next.from
+		endsPredecessor := endsJustBefore && !bs.mayContinueRival(next, b, rivals)
 		isFromNewLeader := b == nil && s.read != 0 && next.mayHaveServed(&bs.run.Reads[s.read-1])
 		if endsPredecessor || isFromNewLeader {
 			until = max(until, next.lastsUntil)
@@ -200,18 +203,30 @@ func (bs *branchSearch) lifetimeOf(s sighting) int64 {
 	return until
 }
 
+// mayContinueRival reports whether next may continue the log of a leader that came after predecessor,
+// and wrote another record at its last offset. The predecessor's tail then only happens to end just
+// below next. Only samples can rule that out.
+func (bs *branchSearch) mayContinueRival(next, predecessor *branch, rivals []sighting) bool {
+	return slices.ContainsFunc(rivals, func(s sighting) bool {
+		b := bs.originOf(s)
+		ledBetween := b != nil && predecessor.from < b.from && b.from < next.from
+		return ledBetween && !bs.epochs.StayedOutOfSync(next.node(), b.node(), timeline.Between(b.peaks[0].Call, next.peaks[0].Return))
+	})
+}
+
 // choose returns the sighting of the record that lasted longest, among all sightings at one offset,
-// and passes its lifetime on to lower offsets.
+// and passes its lifetime on to lower offsets. It stores each record's lifetime in rivals.
 func (bs *branchSearch) choose(rivals []sighting) sighting {
-	lastsUntil, seenUntil := make(map[int32]int64), make(map[int32]int64) // by send
+	bySend := make(map[int32]int64)
 	for _, s := range rivals {
-		lastsUntil[s.send] = max(lastsUntil[s.send], bs.lifetimeOf(s))
-		seenUntil[s.send] = max(seenUntil[s.send], bs.recency(s))
+		bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s, rivals))
 	}
-	for i, s := range rivals {
-		rivals[i].lastsUntil, rivals[i].seenUntil = lastsUntil[s.send], seenUntil[s.send]
+	for i := range rivals {
+		rivals[i].lastsUntil = bySend[rivals[i].send]
 	}
-	winner := bs.longestLived(rivals)
+	winner := slices.MaxFunc(rivals, func(a, b sighting) int {
+		return cmp.Or(cmp.Compare(a.lastsUntil, b.lastsUntil), cmp.Compare(bs.recency(a), bs.recency(b)), cmp.Compare(a.send, b.send))
+	})
 	for _, s := range rivals {
 		if b := bs.defeatedBranch(s, winner); b != nil {
 			b.lastsUntil = b.to
@@ -227,12 +242,6 @@ func (bs *branchSearch) choose(rivals []sighting) sighting {
 		}
 	}
 	return winner
-}
-
-func (bs *branchSearch) longestLived(rivals []sighting) sighting {
-	return slices.MaxFunc(rivals, func(a, b sighting) int {
-		return cmp.Or(cmp.Compare(a.lastsUntil, b.lastsUntil), cmp.Compare(bs.recency(a), bs.recency(b)), cmp.Compare(a.send, b.send))
-	})
 }
 
 // defeatedBranch returns the branch that acknowledged s, if another branch won its offset.
@@ -262,47 +271,45 @@ func (bs *branchSearch) settle(contests []contest) {
 		c.winner = bs.reconsider(c)
 		w := c.witness()
 		*bs.occupants.At(w.offset) = w.occupant
-		if bs.followsLoss(w) || w.lastsUntil < lastSent {
+		origin := bs.originOf(w)
+		followsLoss := origin != nil && origin.lostTo != nil
+		if followsLoss || w.lastsUntil < lastSent {
 			bs.doubtful[w.offset] = true
 		} else {
 			lastSent = max(lastSent, bs.run.Sends[w.send-1].Invoke)
 		}
 		for _, s := range c.rivals {
 			if b := bs.defeatedBranch(s, c.winner); b != nil {
-				b.isLost = true
+				b.lostTo = &w
 			}
 		}
 	}
 }
 
-// reconsider replaces a winner whose branch lost a lower offset with a record that was seen later.
-// Such a winner had only an inferred lifetime, and the loss refutes the inference. For example, a
-// truncated tail may happen to end just below the first offset of a later leader.
+// reconsider returns the final winner of an offset. A branch that took a lower offset from the first
+// choice's branch wins this one too, if it outlasted that choice.
 func (bs *branchSearch) reconsider(c contest) sighting {
-	if !bs.followsLoss(c.winner) {
+	chosen := bs.originOf(c.winner)
+	isOutlasted := chosen != nil && chosen.lostTo != nil && chosen.lostTo.lastsUntil > c.winner.lastsUntil
+	if !isOutlasted {
 		return c.winner
 	}
-	var later []sighting
+	survivor := bs.originOf(*chosen.lostTo)
 	for _, s := range c.rivals {
-		mayHaveSurvived := s.lastsUntil > 0 && !bs.followsLoss(s)
-		if mayHaveSurvived && s.seenUntil > c.winner.seenUntil {
-			later = append(later, s)
+		if survivor != nil && bs.originOf(s) == survivor {
+			return s
 		}
 	}
-	if len(later) == 0 {
-		return c.winner
-	}
-	return bs.longestLived(later)
+	return c.winner
 }
 
-// followsLoss reports whether a record belongs to a branch that lost a lower offset.
-func (bs *branchSearch) followsLoss(s sighting) bool {
-	origin := s.occupant
+// originOf returns the branch that acknowledged a record at its offset, or else the one that served
+// it. It may return nil.
+func (bs *branchSearch) originOf(s sighting) *branch {
 	if bs.run.Sends[s.send-1].Offset == s.offset {
-		origin = occupant{send: s.send}
+		return bs.branchOf(occupant{send: s.send})
 	}
-	b := bs.branchOf(origin)
-	return b != nil && b.isLost
+	return bs.branchOf(s.occupant)
 }
 
 // witness returns a read of the winning record if there is one, and otherwise its acknowledgement.

@@ -3,7 +3,9 @@ package recorded
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/histories"
@@ -34,8 +36,8 @@ func TestLossesBelowLogStart(t *testing.T) {
 			isConcurrent: true, lost: []int64{11},
 		},
 		"the old log is restored": {
-			responses: []response{{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}},
-			lost:      []int64{20, 21},
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 0, 20}, {ack, "n1", 2, 12}},
+			lost:      []int64{20},
 		},
 		"a send is mistaken for a retry": {
 			responses: []response{{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n1", 0, 12}, {ack, "n1", 2, 13}},
@@ -51,7 +53,7 @@ func TestLossesBelowLogStart(t *testing.T) {
 			},
 			lost: []int64{10, 11, 21},
 		},
-		"a truncated tail ends just below a later leader's first offset": {
+		"a read shows that the re-elected leader replicated the new log": {
 			responses: slices.Concat(reelection, []response{{poll, "n1", 0, 20}, {ack, "n1", 3, 33}}),
 			lost:      []int64{10, 11, 22},
 		},
@@ -63,16 +65,9 @@ func TestLossesBelowLogStart(t *testing.T) {
 			responses: slices.Concat(reelection, []response{{poll, "n1", 1, 11}, {poll, "n1", 0, 20}, {ack, "n1", 3, 33}}),
 			lost:      []int64{10, 21, 22}, doubtful: []int64{11},
 		},
-		"a third log replaces the restored one": {
-			responses: slices.Concat(reelection, []response{{ack, "n3", 0, 40}}),
-			lost:      []int64{10, 20, 21, 22}, doubtful: []int64{11, 32},
-		},
-		"the truncated tail is longer than the next leader's branch": {
-			responses: []response{
-				{ack, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 0, 20}, {ack, "n3", 1, 31},
-				{ack, "n1", 2, 42}, {poll, "n1", 0, 20}, {ack, "n1", 3, 43},
-			},
-			lost: []int64{10, 11},
+		"a deposed leader's tail reaches the next leader's first offset": {
+			responses:    []response{{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}, {ack, "n3", 2, 32}},
+			isConcurrent: true, lost: []int64{10, 11},
 		},
 	} {
 		var h histories.History
@@ -102,8 +97,46 @@ func TestLossesBelowLogStart(t *testing.T) {
 				doubtful = append(doubtful, run.Sends[i].Value)
 			}
 		}
-		require.Equal(t, c.lost, lost, name)
-		require.Equal(t, c.doubtful, doubtful, name)
+		assert.Equal(t, c.lost, lost, name)
+		assert.Equal(t, c.doubtful, doubtful, name)
+	}
+}
+
+// n1's tail ends just below the offset at which it leads again. It has continued either that tail, or
+// the log of n2, which led in between.
+func TestAnOldLogReturnsOnlyIfItsNodeStayedOutOfSync(t *testing.T) {
+	const replicated, restored = "n2's log", "n1's old log"
+	epoch := int64(2)
+	for name, c := range map[string]struct {
+		samples []histories.Observation
+		want    string
+	}{
+		"no sample":             {nil, replicated},
+		"no ISR was sampled":    {[]histories.Observation{{Leader: "n2"}}, replicated},
+		"another leader's ISR":  {[]histories.Observation{{Leader: "n3", ISR: []string{"n3"}}}, replicated},
+		"n1 stayed out of sync": {[]histories.Observation{{Leader: "n2", ISR: []string{"n2"}}}, restored},
+		"n1 joined the ISR": {
+			[]histories.Observation{{Leader: "n2", ISR: []string{"n2"}}, {Leader: "n2", ISR: []string{"n2", "n1"}}}, replicated,
+		},
+		"n1 reached the epoch": {
+			[]histories.Observation{{Leader: "n2", Epoch: &epoch, ISR: []string{"n2"}, Logs: []histories.ReplicaLog{{Node: "n1", Epoch: &epoch}}}},
+			replicated,
+		},
+	} {
+		b := histtest.New()
+		b.Send(1, 0, 10).On("n1").OK(0)
+		b.At(2*time.Second).Send(1, 0, 20).On("n2").OK(0)
+		b.Send(1, 0, 21).On("n2").OK(1)
+		for _, o := range c.samples {
+			o.Asked, o.Answered = 3e9, 3e9
+			b.At(3 * time.Second).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+		}
+		b.At(4*time.Second).Send(1, 0, 11).On("n1").OK(1)
+		b.Final(5, 0, 0).From(9).OK(9)
+		run := Of(b.History()).Retained()
+		assert.True(t, run.Lost(run.SendOf(21)), name)
+		assert.Equal(t, c.want == restored, run.Lost(run.SendOf(20)), name)
+		assert.Equal(t, c.want == replicated, run.Lost(run.SendOf(10)), name)
 	}
 }
 

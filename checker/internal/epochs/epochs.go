@@ -226,3 +226,25 @@ func (l Leadership) Inherited(offset int64) bool {
 	lacks := func(e epoch) bool { return e.start != histories.Unset && e.start <= offset }
 	return len(l.epochs) > 0 && !slices.ContainsFunc(l.epochs, mayLack) && !slices.ContainsFunc(l.later, lacks)
 }
+
+// StayedOutOfSync reports whether a leader's ISR was sampled in a period, and no sample shows a node
+// replicating from that leader: it was never in the ISR, and its log never reached the leader's epoch.
+func (h *History) StayedOutOfSync(node, leader string, during timeline.Interval) bool {
+	first := sort.Search(len(h.samples), func(i int) bool { return h.samples[i].Answered >= during.From })
+	isSampled := false
+	for _, o := range h.samples[first:] {
+		if o.Asked > during.To {
+			break
+		}
+		if o.Leader != leader {
+			continue
+		}
+		log := o.Log(node)
+		hasEpoch := log != nil && log.Epoch != nil && o.Epoch != nil && *log.Epoch == *o.Epoch
+		if hasEpoch || slices.Contains(o.ISR, node) {
+			return false
+		}
+		isSampled = isSampled || o.ISR != nil
+	}
+	return isSampled
+}
