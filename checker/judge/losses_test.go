@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/delivery"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -90,6 +91,45 @@ func TestAFormerLeaderMayReturnWithItsOwnTail(t *testing.T) {
 		sc := newLossScenario().observe(former, 0).observe("n1", 1).ack("n1", 0, 1, 2).kill("n1").observe("n2", 2)
 		sc.lastObservation().Terms = []histories.TermStart{{Epoch: 2, Start: 2}}
 		assert.Equal(t, want, rulingOn(t, sc.finish("n2", 1).judge(contract.Failover), checker.LostWrite), former)
+	}
+}
+
+// n1 stores messages 9 and 3, and fails before it responds. n2 acknowledges message 2, and a retry of
+// message 3 at the same offset as on n1. Then n2 fails, and n1 returns with its own log.
+func TestARetriedSendDoesNotProveThatALogSurvived(t *testing.T) {
+	for name, c := range map[string]struct {
+		mayRetry, isSentLater bool
+		want                  string
+	}{
+		"in flight during the failover": {mayRetry: true, want: "allowed"},
+		"producers do not retry":        {want: "unspecified"}, // no sample shows that n2 led throughout
+		"sent after the lost message":   {mayRetry: true, isSentLater: true, want: "unspecified"},
+	} {
+		b := histtest.New()
+		b.Send(1, 0, 1).On("n1").OK(0)
+		b.Send(9, 0, 9).Info()
+		lost := b.At(time.Second).Send(2, 0, 2)
+		var retried *histtest.Pending
+		if !c.isSentLater {
+			retried = b.Send(3, 0, 3)
+		}
+		b.At(3 * time.Second)
+		lost.On("n2").OK(1)
+		if c.isSentLater {
+			retried = b.Send(3, 0, 3)
+		}
+		retried.On("n2").OK(2)
+		b.Poll(5, 0, 0).On("n2").OK(3, histtest.Msgs(0, 1, 2, 3)...)
+		b.At(20*time.Second).Inject("kill", "n2")
+		b.At(21*time.Second).Heal("kill", "n2")
+		b.Send(4, 0, 4).On("n1").OK(3)
+		b.Final(7, 0, 0).On("n1").OK(4, histtest.Msgs(0, 1, 9, 3, 4)...)
+
+		rule := func(f contract.Facts) []contract.Permit {
+			return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, "a fault", f.StrikeSpans()), "unsafe")
+		}
+		in := judge.Input{History: b.History(), NoScans: true, Promise: contract.Promise{Permitted: rule, Resends: c.mayRetry}}
+		assert.Equal(t, c.want, rulingOn(t, judgeWith(in, delivery.New()), checker.LostWrite), name)
 	}
 }
 

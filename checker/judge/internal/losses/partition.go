@@ -25,6 +25,7 @@ type partitionLog struct {
 	final recorded.Grid[int32] // the send index plus one at each offset; 0 if none
 
 	survivors          []*recorded.Send            // acknowledged records that kept their offset, in offset order
+	earlierCopies      map[int64]bool              // by value: not a survivor, although the final log has it at its offset
 	ackedBy            map[string][]*recorded.Send // the survivors by node, if that is known
 	lostRecords        []lostRecord                // records lost from an offset at which they were acknowledged or read
 	unlocatedSendTimes []int64                     // call times of the other sends that may have been stored and lost, in order
@@ -59,6 +60,7 @@ func (ls *List) readPartition(p *recorded.Part) *partitionLog {
 	}
 	pl.final = pl.finalContents()
 	pl.compareAcks()
+	pl.dropEarlierCopies()
 	pl.compareReads()
 	if len(pl.lostRecords) > 0 {
 		for _, offset := range slices.Backward(pl.final.Keys()) {
@@ -127,7 +129,7 @@ func (pl *partitionLog) compareReads() {
 					seen.newestSurvivorSent = pl.newestSurvivorSendTime(r)
 				}
 				pl.recordLoss(i, m.Offset, r.Return, seen)
-			case !seen.precedesSurvivor && pl.run.Survived(i):
+			case !seen.precedesSurvivor && pl.run.Survived(i) && !pl.earlierCopies[m.Value]:
 				s := &pl.run.Sends[i]
 				seen.precedesSurvivor = s.Offset == m.Offset && s.Node == r.Node && s.Done < r.Done
 			}
