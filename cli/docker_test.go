@@ -62,20 +62,20 @@ type dockerRun struct {
 }
 
 // startRunWithActiveFaults starts a run, and returns once a network partition, a pause and a kill
-// have been injected. The faults outlast its waits.
+// have been injected. The faults last longer than the timeouts below.
 func startRunWithActiveFaults(t *testing.T) *dockerRun {
 	t.Helper()
 	dockertest.RequireDocker(t)
 	dir := t.TempDir()
 	plan := `{"seed":1,"strikes":[
-		{"id":1,"fault":"partition:leader/alone","at_ns":500000000,"for_ns":590000000000,"pick":1},
-		{"id":2,"fault":"pause:follower","at_ns":1000000000,"for_ns":590000000000,"pick":2},
-		{"id":3,"fault":"kill","at_ns":1500000000,"for_ns":590000000000,"pick":3}]}`
+		{"id":1,"fault":"partition:leader/alone","at_ns":500000000,"for_ns":290000000000,"pick":1},
+		{"id":2,"fault":"pause:follower","at_ns":1000000000,"for_ns":290000000000,"pick":2},
+		{"id":3,"fault":"kill","at_ns":1500000000,"for_ns":290000000000,"pick":3}]}`
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "plan.json"), []byte(plan), 0o644))
 	r := &dockerRun{t: t, triggerFile: filepath.Join(dir, "panic-trigger")}
 	store := filepath.Join(dir, "runs")
 	r.cmd = exec.Command(os.Args[0], "run", "--env", "docker", "--plan", filepath.Join(dir, "plan.json"), "--seed", "1", "--rate", "100",
-		"--time", "10m", "--store", store, "--json", "--progress")
+		"--time", "5m", "--store", store, "--json", "--progress")
 	r.cmd.Env = append(os.Environ(), commandTestEnv+"="+r.triggerFile)
 	r.cmd.Stdout, r.cmd.Stderr = &r.out, &r.err
 	require.NoError(t, r.cmd.Start())
