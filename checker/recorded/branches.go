@@ -204,14 +204,33 @@ func (bs *branchSearch) lifetimeOf(s sighting, rivals []sighting) int64 {
 }
 
 // mayContinueRival reports whether next may continue the log of a leader that came after predecessor,
-// and wrote another record at its last offset. The predecessor's tail then only happens to end just
-// below next. Only samples can rule that out.
+// and wrote past its last offset. The predecessor's tail then only happens to end just below next.
 func (bs *branchSearch) mayContinueRival(next, predecessor *branch, rivals []sighting) bool {
 	return slices.ContainsFunc(rivals, func(s sighting) bool {
 		b := bs.originOf(s)
 		ledBetween := b != nil && predecessor.from < b.from && b.from < next.from
-		return ledBetween && !bs.epochs.StayedOutOfSync(next.node(), b.node(), timeline.Between(b.peaks[0].Call, next.peaks[0].Return))
+		if !ledBetween || b.top().Offset <= s.offset {
+			return false
+		}
+		between := timeline.Between(b.peaks[0].Call, next.peaks[0].Return)
+		return !bs.epochs.ShowsOutOfSync(next.node(), b.node(), between) && !bs.wereSeparated(next.node(), b.node(), between)
 	})
+}
+
+// wereSeparated reports whether one fault, or two that overlap, kept two nodes from communicating for
+// a whole period.
+func (bs *branchSearch) wereSeparated(a, b string, during timeline.Interval) bool {
+	faults := bs.run.Timeline
+	for f := range faults.All(during) {
+		if f.Apart == nil {
+			continue
+		}
+		handover := max(f.Apart.From+1, during.From)
+		if faults.Separated(a, b, timeline.Between(during.From, handover)) && faults.Separated(a, b, timeline.Between(handover, during.To)) {
+			return true
+		}
+	}
+	return false
 }
 
 // choose returns the sighting of the record that lasted longest, among all sightings at one offset,
@@ -286,8 +305,8 @@ func (bs *branchSearch) settle(contests []contest) {
 	}
 }
 
-// reconsider returns the final winner of an offset. A branch that took a lower offset from the first
-// choice's branch wins this one too, if it outlasted that choice.
+// reconsider returns the final winner of an offset. If the chosen record's branch lost a lower offset
+// to a record that lasted longer, the branch of that record wins here too.
 func (bs *branchSearch) reconsider(c contest) sighting {
 	chosen := bs.originOf(c.winner)
 	isOutlasted := chosen != nil && chosen.lostTo != nil && chosen.lostTo.lastsUntil > c.winner.lastsUntil

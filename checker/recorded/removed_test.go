@@ -65,9 +65,15 @@ func TestLossesBelowLogStart(t *testing.T) {
 			responses: slices.Concat(reelection, []response{{poll, "n1", 1, 11}, {poll, "n1", 0, 20}, {ack, "n1", 3, 33}}),
 			lost:      []int64{10, 21, 22}, doubtful: []int64{11},
 		},
-		"a deposed leader's tail reaches the next leader's first offset": {
-			responses:    []response{{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}, {ack, "n3", 2, 32}},
-			isConcurrent: true, lost: []int64{10, 11},
+		"both tails end at one offset, and the older is read last": {
+			responses: []response{{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {poll, "n1", 0, 10}, {ack, "n1", 1, 11}, {ack, "n2", 1, 21}},
+			lost:      []int64{20, 11},
+		},
+		"a deposed leader's tail passes the next leader's first offset": {
+			responses: []response{
+				{ack, "n1", 0, 10}, {ack, "n2", 0, 20}, {ack, "n2", 1, 21}, {ack, "n1", 1, 11}, {ack, "n1", 2, 12}, {ack, "n3", 2, 32},
+			},
+			isConcurrent: true, lost: []int64{10, 11, 12},
 		},
 	} {
 		var h histories.History
@@ -118,6 +124,10 @@ func TestAnOldLogReturnsOnlyIfItsNodeStayedOutOfSync(t *testing.T) {
 		"n1 joined the ISR": {
 			[]histories.Observation{{Leader: "n2", ISR: []string{"n2"}}, {Leader: "n2", ISR: []string{"n2", "n1"}}}, replicated,
 		},
+		"n1 is in an older epoch": {
+			[]histories.Observation{{Leader: "n2", Epoch: &epoch, ISR: []string{"n2"}, Logs: []histories.ReplicaLog{{Node: "n1", Epoch: new(epoch - 1)}}}},
+			restored,
+		},
 		"n1 reached the epoch": {
 			[]histories.Observation{{Leader: "n2", Epoch: &epoch, ISR: []string{"n2"}, Logs: []histories.ReplicaLog{{Node: "n1", Epoch: &epoch}}}},
 			replicated,
@@ -137,6 +147,31 @@ func TestAnOldLogReturnsOnlyIfItsNodeStayedOutOfSync(t *testing.T) {
 		assert.True(t, run.Lost(run.SendOf(21)), name)
 		assert.Equal(t, c.want == restored, run.Lost(run.SendOf(20)), name)
 		assert.Equal(t, c.want == replicated, run.Lost(run.SendOf(10)), name)
+	}
+}
+
+// Without samples, the faults can show that n1 had no opportunity to replicate n2's log.
+func TestAnOldLogReturnsIfFaultsSeparatedItsNode(t *testing.T) {
+	for n1DownUntil, isRestored := range map[time.Duration]bool{5 * time.Second: true, 3 * time.Second: false} {
+		b := histtest.New()
+		kill := func(id int, node string, from, to time.Duration) histories.Op {
+			b.At(from).Did(histories.NewInject("kill", histories.Event{Strike: id, Harm: histories.HarmNone}, node))
+			heal := histories.NewHeal("kill", id, node)
+			heal.Effect, heal.Event.Apart = "killed", &histories.Apart{From: int64(from), To: int64(to)}
+			return heal
+		}
+		b.Send(1, 0, 10).On("n1").OK(0)
+		healN1 := kill(1, "n1", time.Second, n1DownUntil)
+		b.At(2*time.Second).Send(1, 0, 20).On("n2").OK(0)
+		b.Send(1, 0, 21).On("n2").OK(1)
+		healN2 := kill(2, "n2", 4*time.Second, 7*time.Second)
+		b.At(5 * time.Second).Did(healN1)
+		b.At(6*time.Second).Send(1, 0, 11).On("n1").OK(1)
+		b.At(7 * time.Second).Did(healN2)
+		b.Final(5, 0, 0).From(9).OK(9)
+		run := Of(b.History()).Retained()
+		assert.Equal(t, isRestored, run.Lost(run.SendOf(20)), "n1 is down until %v", n1DownUntil)
+		assert.Equal(t, !isRestored, run.Lost(run.SendOf(10)), "n1 is down until %v", n1DownUntil)
 	}
 }
 

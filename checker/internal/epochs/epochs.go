@@ -227,9 +227,9 @@ func (l Leadership) Inherited(offset int64) bool {
 	return len(l.epochs) > 0 && !slices.ContainsFunc(l.epochs, mayLack) && !slices.ContainsFunc(l.later, lacks)
 }
 
-// StayedOutOfSync reports whether a leader's ISR was sampled in a period, and no sample shows a node
-// replicating from that leader: it was never in the ISR, and its log never reached the leader's epoch.
-func (h *History) StayedOutOfSync(node, leader string, during timeline.Interval) bool {
+// ShowsOutOfSync reports whether a leader's ISR was sampled in a period, and none of those samples has
+// a node in the ISR, or its log in the leader's epoch.
+func (h *History) ShowsOutOfSync(node, leader string, during timeline.Interval) bool {
 	first := sort.Search(len(h.samples), func(i int) bool { return h.samples[i].Answered >= during.From })
 	isSampled := false
 	for _, o := range h.samples[first:] {
