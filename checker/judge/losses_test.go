@@ -94,42 +94,51 @@ func TestAFormerLeaderMayReturnWithItsOwnTail(t *testing.T) {
 	}
 }
 
-// n1 stores messages 9 and 3, and fails before it responds. n2 acknowledges message 2, and a retry of
-// message 3 at the same offset as on n1. Then n2 fails, and n1 returns with its own log.
+// n1 stores messages 3, 2 and 4, and fails before it responds. n2 acknowledges their retries in the
+// order 2, 3, 4. Then n2 fails, and n1 returns with its own log, which has message 4 at the same offset.
 func TestARetriedSendDoesNotProveThatALogSurvived(t *testing.T) {
 	for name, c := range map[string]struct {
-		mayRetry, isSentLater bool
-		want                  string
+		first, last string // the nodes that acknowledge the first and the last message
+		isSentLater bool   // message 4 is sent after the others were acknowledged
+		want        string
 	}{
-		"in flight during the failover": {mayRetry: true, want: "allowed"},
-		"producers do not retry":        {want: "unspecified"}, // no sample shows that n2 led throughout
-		"sent after the lost message":   {mayRetry: true, isSentLater: true, want: "unspecified"},
+		"in flight during the failover": {"n1", "n1", false, "unspecified"},
+		"sent after the failover":       {"n1", "n1", true, "forbidden"},
+		"the term began earlier":        {"n2", "n1", false, "forbidden"},
+		"the term continued":            {"n1", "n2", false, "forbidden"},
 	} {
 		b := histtest.New()
-		b.Send(1, 0, 1).On("n1").OK(0)
-		b.Send(9, 0, 9).Info()
-		lost := b.At(time.Second).Send(2, 0, 2)
-		var retried *histtest.Pending
+		b.Send(1, 0, 1).On(c.first).OK(0)
+		second, third := b.At(time.Second).Send(2, 0, 2), b.Send(3, 0, 3)
+		var fourth *histtest.Pending
 		if !c.isSentLater {
-			retried = b.Send(3, 0, 3)
+			fourth = b.Send(4, 0, 4)
 		}
 		b.At(3 * time.Second)
-		lost.On("n2").OK(1)
+		second.On("n2").OK(1)
+		third.On("n2").OK(2)
 		if c.isSentLater {
-			retried = b.Send(3, 0, 3)
+			fourth = b.Send(4, 0, 4)
 		}
-		retried.On("n2").OK(2)
-		b.Poll(5, 0, 0).On("n2").OK(3, histtest.Msgs(0, 1, 2, 3)...)
+		fourth.On("n2").OK(3)
+		b.Poll(6, 0, 0).On("n2").OK(4, histtest.Msgs(0, 1, 2, 3, 4)...)
 		b.At(20*time.Second).Inject("kill", "n2")
 		b.At(21*time.Second).Heal("kill", "n2")
-		b.Send(4, 0, 4).On("n1").OK(3)
-		b.Final(7, 0, 0).On("n1").OK(4, histtest.Msgs(0, 1, 9, 3, 4)...)
+		b.Send(5, 0, 5).On(c.last).OK(4)
+		b.Final(7, 0, 0).On(c.last).OK(5, histtest.Msgs(0, 1, 3, 2, 4, 5)...)
 
 		rule := func(f contract.Facts) []contract.Permit {
 			return contract.Through(contract.UncleanElection, contract.Permits(checker.LostWrite, "a fault", f.StrikeSpans()), "unsafe")
 		}
-		in := judge.Input{History: b.History(), NoScans: true, Promise: contract.Promise{Permitted: rule, Resends: c.mayRetry}}
-		assert.Equal(t, c.want, rulingOn(t, judgeWith(in, delivery.New()), checker.LostWrite), name)
+		in := judge.Input{History: b.History(), NoScans: true, Promise: contract.Promise{Permitted: rule, Resends: true}}
+		j := judgeWith(in, delivery.New())
+		var rulings []string
+		for a := range j.Report.All() {
+			if a.Class == checker.Duplicate {
+				rulings = append(rulings, rulingOf(j, a))
+			}
+		}
+		assert.Equal(t, []string{c.want, c.want}, rulings, name)
 	}
 }
 

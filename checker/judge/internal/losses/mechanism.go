@@ -31,6 +31,7 @@ const (
 	reasonExceedsDropped = "more data is missing than the power loss dropped"
 	reasonTooOld         = "more data was acknowledged after it than the power loss dropped on any node"
 	reasonNoTermBoundary = "the exemption covers a lost tail, but no leader change or truncation was observed at this message"
+	reasonEarlierCopies  = "the later messages of its leader may have survived only as copies that an earlier leader stored"
 	reasonStoredLate     = "the message was stored again after its acknowledgement, which only a delayed request explains"
 	reasonMaybeFollower  = "the leader stayed up, in office and undamaged, but a damaged follower may have served the read"
 	reasonMajorityIntact = "the message was observed on a majority of replicas, none of which was damaged"

@@ -25,7 +25,6 @@ type partitionLog struct {
 	final recorded.Grid[int32] // the send index plus one at each offset; 0 if none
 
 	survivors          []*recorded.Send            // acknowledged records that kept their offset, in offset order
-	earlierCopies      map[int64]bool              // by value: not a survivor, although the final log has it at its offset
 	ackedBy            map[string][]*recorded.Send // the survivors by node, if that is known
 	lostRecords        []lostRecord                // records lost from an offset at which they were acknowledged or read
 	unlocatedSendTimes []int64                     // call times of the other sends that may have been stored and lost, in order
@@ -60,7 +59,6 @@ func (ls *List) readPartition(p *recorded.Part) *partitionLog {
 	}
 	pl.final = pl.finalContents()
 	pl.compareAcks()
-	pl.dropEarlierCopies()
 	pl.compareReads()
 	if len(pl.lostRecords) > 0 {
 		for _, offset := range slices.Backward(pl.final.Keys()) {
@@ -129,7 +127,7 @@ func (pl *partitionLog) compareReads() {
 					seen.newestSurvivorSent = pl.newestSurvivorSendTime(r)
 				}
 				pl.recordLoss(i, m.Offset, r.Return, seen)
-			case !seen.precedesSurvivor && pl.run.Survived(i) && !pl.earlierCopies[m.Value]:
+			case !seen.precedesSurvivor && pl.run.Survived(i):
 				s := &pl.run.Sends[i]
 				seen.precedesSurvivor = s.Offset == m.Offset && s.Node == r.Node && s.Done < r.Done
 			}
@@ -226,6 +224,8 @@ func (pl *partitionLog) canCauseLoss(p *contract.Permit, w *lostWrite) bool {
 		seen := pl.sightings.get(w.record)
 		if w.reported && !seen.precedesSurvivor && !pl.evidenceFor(w.part).wasLeaderThroughout(seen.node, s.Call, pl.overwrittenAt(w)) {
 			w.candidate.markInconclusive(p, reasonNoTermBoundary)
+		} else if pl.mayPrecedeEarlierCopies(w) {
+			w.candidate.markInconclusive(p, reasonEarlierCopies)
 		}
 		return false
 	}
