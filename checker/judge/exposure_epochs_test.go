@@ -128,6 +128,39 @@ func TestALostEpochExplainsOnlyADeduplicatedSend(t *testing.T) {
 	}
 }
 
+// No disk has the second instance's record, because the partition took it for a retry.
+func TestADeduplicatedSendIsNoEarlyAck(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*epochScenario)
+		want   string
+	}{
+		"reused epoch":                {func(*epochScenario) {}, "allowed"},
+		"the first record is gone":    {func(s *epochScenario) { s.firstLost = true }, "unspecified"},
+		"new offset":                  {func(s *epochScenario) { s.offset = 1 }, "forbidden"},
+		"new epoch":                   {func(s *epochScenario) { s.second.Epoch++ }, "forbidden"},
+		"no state may have been lost": {func(s *epochScenario) { s.loss.At = 25e9 }, "forbidden"},
+	} {
+		s := newEpochScenario(c.change)
+		s.deduplicate(contract.Promise{})
+		early := checker.Anomaly{Class: checker.EarlyAck, Kind: checker.NotWritten, Values: []int64{20}}
+		stub := stubChecker{Anomalies: []checker.Anomaly{early}, Losses: []checker.Loss{s.loss}}
+		assert.Equal(t, c.want, rulingOn(t, judgeWith(judge.Input{History: s.History(), NoScans: true}, stub), checker.EarlyAck), name)
+	}
+}
+
+// Retention has removed the offset, so no response shows which of the two records it held.
+func TestARemovedOffsetMayHaveHeldTheDeduplicatedSendsOriginal(t *testing.T) {
+	for epoch, want := range map[int64]string{3: "unspecified", 4: "forbidden"} {
+		s := newEpochScenario(func(s *epochScenario) { s.second.Epoch = epoch })
+		s.start(1, s.first).Send(0, 10).OK(0)
+		s.start(2, s.second).Send(0, 20).OK(0)
+		s.Final(7, 0, 0).From(2).OK(2)
+		in := judge.Input{History: s.History(), NoScans: true, Promise: contract.Promise{Retention: contract.Retention{Removes: true}}}
+		j := judgeWith(in, delivery.New(), stubChecker{Verdict: checker.Valid, Losses: []checker.Loss{s.loss}})
+		assert.Equal(t, want, rulingOn(t, j, checker.LostWrite), "the second epoch is %d", epoch)
+	}
+}
+
 func TestAnEpochMayBeGrantedThreeTimes(t *testing.T) {
 	s := newEpochScenario(func(s *epochScenario) { s.bumped = true })
 	third := s.second

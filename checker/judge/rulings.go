@@ -86,6 +86,9 @@ func (f *runFacts) decide(found *checker.Anomaly) ruling {
 	if direct.Status == losses.Allowed {
 		return direct
 	}
+	if a.Class == checker.EarlyAck && len(a.Values) == 1 {
+		direct = losses.MostLenient(direct, f.losses.ExplainUnwritten(a.Values[0]))
+	}
 	return losses.MostLenient(a.rulingFromLoss(), direct)
 }
 

@@ -21,7 +21,7 @@ import (
 // ReusedEpoch is the exemption for a send that a partition acknowledged without storing it.
 var ReusedEpoch = contract.Definition{
 	Name:    "judge/reused-producer-epoch",
-	Classes: []checker.Class{checker.LostWrite},
+	Classes: []checker.Class{checker.LostWrite, checker.EarlyAck},
 	Condition: "an allowed loss of transaction state gave two producers the same epoch, and a batch that was never read " +
 		"was acknowledged at the offsets of the other producer's batch with the same sequence numbers",
 	Reason: "the partition took the send for a retry by another producer with the same epoch",
@@ -388,6 +388,7 @@ func (ls *List) lossOf(w *lostWrite, d decision) Loss {
 
 // decideByRival rules on a write whose offset went to another message, and was then removed. The
 // responses may not show which of the two was lost, so a logged loss of the other leaves it open.
+// So does a reused epoch, with which the other may never have been stored.
 func (ls *List) decideByRival(w *lostWrite) Ruling {
 	log := ls.parts[w.part]
 	if log == nil {
@@ -401,7 +402,24 @@ func (ls *List) decideByRival(w *lostWrite) Ruling {
 	if l := ls.loggedLoss(new(log.writeAt(lostRecord{record: record{w.part, w.offset, rival.Value}, send: send}))); l != nil {
 		return l.Ruling.Unproven()
 	}
+	if reuse, ok := ls.lifetimes.Deduplicated(rival.Value); ok && reuse.Earlier.Value == w.value {
+		return asReusedEpoch(ls.ExplainByTxnState(reuse.Forgotten)).Unproven()
+	}
 	return Ruling{}
+}
+
+// ExplainUnwritten rules on the acknowledgement of a value that had too few copies. The ReusedEpoch
+// exemption applies, but is proven only if the other producer's record kept the offset.
+func (ls *List) ExplainUnwritten(value int64) Ruling {
+	reuse, ok := ls.lifetimes.Deduplicated(value)
+	if !ok {
+		return Ruling{}
+	}
+	r := asReusedEpoch(ls.ExplainByTxnState(reuse.Forgotten))
+	if !reuse.Survived {
+		return r.Unproven()
+	}
+	return r
 }
 
 // decideDeduplicated applies the ReusedEpoch exemption to a write.
@@ -419,6 +437,11 @@ func (ls *List) decideDeduplicated(w *lostWrite) Ruling {
 		}
 		r.Status = min(r.Status, lostLater.Status)
 	}
+	return asReusedEpoch(r)
+}
+
+// asReusedEpoch turns a ruling on lost transaction state into one on a send that it deduplicated.
+func asReusedEpoch(r Ruling) Ruling {
 	if r.Status == Forbidden {
 		return Ruling{}
 	}
