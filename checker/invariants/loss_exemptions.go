@@ -85,8 +85,8 @@ var lossKinds = [...]struct{ name, condition, reason, source string }{
 	},
 	lastReplicaLostTail: {
 		name: "last-replica-standing",
-		condition: "`isr`: the last in-sync replica restarts without unflushed or corrupt records. With eligible leader " +
-			"replicas, a power loss counts only if they may also have restarted",
+		condition: "`isr`: the last in-sync replica restarts without unflushed or corrupt records. A power loss counts only " +
+			"if nothing newer was committed without that replica and, with eligible leader replicas, if they may also have restarted",
 		reason: "the last in-sync replica lost records and became leader again",
 		source: "KIP-966",
 	},

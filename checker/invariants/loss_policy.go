@@ -218,6 +218,9 @@ func lastReplicaStanding(acksUnflushed bool, eligible int, electionShrinksISR bo
 		if undetectable := k.Harm == corruption || acksUnflushed && k.Harm != wipe; !undetectable {
 			return nil
 		}
+		if k.Harm == powerLoss && t.committedWithout(n, k.From) {
+			return nil // n had left the ISR, and cannot have returned without the entry
+		}
 		onlyFault := !s.faults.Any(timeline.Between(min(t.lastCommit, k.From)-s.CatchUpGrace, now), timeline.Except(k))
 		crashedWithLeader := t.leader != n && slices.Contains(k.Nodes, t.leader.Node)
 		electedBeforeRegistering := electionShrinksISR && crashedWithLeader && n.registeredAlone
@@ -244,4 +247,12 @@ func lastReplicaStanding(acksUnflushed bool, eligible int, electionShrinksISR bo
 		}
 		return lastReplicaLostTail.afterFault(k)
 	})
+}
+
+// committedWithout reports whether a term committed an entry that was written after some time, and
+// its leader reported that it did not count a replica.
+func (t *term) committedWithout(n *node, since int64) bool {
+	last := t.committed.Last()
+	isUncounted := len(t.counted) > 0 && t.leader != n && !slices.Contains(t.counted, n.Node)
+	return isUncounted && last != nil && last.Time > since
 }
