@@ -31,6 +31,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/internal/reprocmd"
+	"github.com/assay-project/assay/internal/testcache"
 )
 
 // Spec describes an experiment. Its fields are the flags of `assay run`.
@@ -68,11 +69,14 @@ const ReplayEnv = "ASSAY_REPLAY"
 // experiment.KeepAlways. A stated spec.Store takes precedence over [StoreEnv]. If either is
 // set, `go test -artifacts` gets a copy of a failed run.
 //
+// go test does not cache the result of a package whose tests call Run.
+//
 // Do not call Run inside a synctest bubble.
 func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result {
 	t.Helper()
 	o := newOptions(opts)
 	o.catalog.SimTest(t)
+	disableTestCache(t)
 	spec.Gate = o.addConditions(spec.Gate)
 	if path := os.Getenv(ReplayEnv); path != "" {
 		return replay(t, o, path, spec.Gate)
@@ -114,6 +118,13 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		t.Logf("assay: could not remove the passing run: %v", err) // does not affect the verdict
 	}
 	return out.res
+}
+
+func disableTestCache(t *testing.T) {
+	t.Helper()
+	if err := testcache.Disable(); err != nil {
+		t.Logf("assay: note: %v", err)
+	}
 }
 
 // replay reruns a recorded run and returns the result of checking it.

@@ -12,6 +12,7 @@ import (
 //	func TestCorpus(t *testing.T) { assaytest.Corpus(t, "testdata/corpus") }
 func Corpus(t *testing.T, dir string, opts ...Option) {
 	t.Helper()
+	disableTestCache(t) // go test does not track a dir outside the module
 	o := newOptions(opts)
 	entries, err := corpus.Entries(dir)
 	if err != nil {

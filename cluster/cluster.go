@@ -29,6 +29,7 @@ import (
 
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/internal/reprocmd"
+	"github.com/assay-project/assay/internal/testcache"
 )
 
 // All selects every node in a fault method, such as [Cluster.Kill].
@@ -79,8 +80,13 @@ type Cluster struct {
 //
 // If the test fails, its log ends with the injected faults and a command to rerun it. ASSAY_SEED in
 // that command determines which data a power loss discards. It does not reproduce the timing.
+//
+// go test does not cache the result of a package whose tests call Start.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
+	if err := testcache.Disable(); err != nil {
+		t.Logf("assay: note: %v", err)
+	}
 	cfg := testcluster.Default()
 	for _, option := range options {
 		option(&cfg)

@@ -83,6 +83,7 @@ var layers = []layer{
 	{root: "internal/memory", allowed: []string{"internal/atomicfile", "internal/filelock", "internal/markup"}, reason: "it stores failures, and runs no experiment"},
 	{root: "internal/launch", allowed: []string{"internal/exactproc"}, reason: "it runs any version of a node, so it imports none"},
 	{root: "internal/reprocmd", allowed: nil, reason: "it only builds go test commands"},
+	{root: "internal/testcache", allowed: nil, reason: "it only talks to go test"},
 	{root: "internal/dockertest", allowed: []string{"internal"}, reason: "it helps tests", thirdParty: true},
 	{root: "internal/txnscript", allowed: []string{"internal/kafkaproxy"}, reason: "it helps tests", thirdParty: true},
 	{root: "internal/trials", allowed: nil, reason: "it helps tests", thirdParty: true},
@@ -106,12 +107,12 @@ var layers = []layer{
 	{root: "nemesis", allowed: []string{"=harness", "histories"}, reason: "a fault sees the system through harness interfaces", thirdParty: true},
 
 	{root: "cluster/testcluster", allowed: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/kafkacodec", "internal/kafkaproxy", "internal/netsim"}, reason: "it must stay light: users' tests import it", thirdParty: true},
-	{root: "cluster", allowed: []string{"internal/reprocmd"}, reason: "it must stay light: users' tests import it", thirdParty: true},
+	{root: "cluster", allowed: []string{"internal/reprocmd", "internal/testcache"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 
 	{root: "experiment/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafkaproxy", "internal/proctree", "internal/usertemplate"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/atomicfile"}, reason: "its callers decide what to run"},
 	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/disktrace", "internal/eventlog", "internal/filelock", "internal/markup", "internal/memory", "internal/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
-	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/cluster/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/owner", "internal/reprocmd"}, reason: "it is built on experiment", thirdParty: true},
+	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/cluster/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/owner", "internal/reprocmd", "internal/testcache"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
 	{root: "systems/internal/ownclient", allowed: []string{"checker/contract", "=harness", "=harness/target", "harness/target/targetfile", "histories"}, reason: "a target must not depend on an environment"},
 	{root: "systems", allowed: []string{"=experiment", "=harness", "harness/target", "workloads"}, reason: "it only lists targets and workloads", thirdParty: true},

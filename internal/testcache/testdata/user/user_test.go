@@ -1,0 +1,19 @@
+package user
+
+import (
+	"os"
+	"testing"
+
+	"github.com/assay-project/assay/internal/testcache"
+)
+
+// TestMain runs the tests twice, which makes package testing reopen its log.
+func TestMain(m *testing.M) { os.Exit(max(m.Run(), m.Run())) }
+
+func TestCached(*testing.T) {}
+
+func TestNotCached(t *testing.T) {
+	if err := testcache.Disable(); err != nil {
+		t.Fatal(err)
+	}
+}
