@@ -76,7 +76,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 	t.Helper()
 	o := newOptions(opts)
 	o.catalog.SimTest(t)
-	disableTestCache(t)
+	testcache.Disable(t)
 	spec.Gate = o.addConditions(spec.Gate)
 	if path := os.Getenv(ReplayEnv); path != "" {
 		return replay(t, o, path, spec.Gate)
@@ -118,13 +118,6 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		t.Logf("assay: could not remove the passing run: %v", err) // does not affect the verdict
 	}
 	return out.res
-}
-
-func disableTestCache(t *testing.T) {
-	t.Helper()
-	if err := testcache.Disable(); err != nil {
-		t.Logf("assay: note: %v", err)
-	}
 }
 
 // replay reruns a recorded run and returns the result of checking it.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/assay-project/assay/experiment/corpus"
+	"github.com/assay-project/assay/internal/testcache"
 )
 
 // Corpus checks each saved run in dir in its own subtest, which fails if the verdict has changed.
@@ -12,7 +13,7 @@ import (
 //	func TestCorpus(t *testing.T) { assaytest.Corpus(t, "testdata/corpus") }
 func Corpus(t *testing.T, dir string, opts ...Option) {
 	t.Helper()
-	disableTestCache(t) // go test does not track a dir outside the module
+	testcache.Disable(t) // go test does not track a dir outside the module
 	o := newOptions(opts)
 	entries, err := corpus.Entries(dir)
 	if err != nil {

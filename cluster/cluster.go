@@ -84,9 +84,7 @@ type Cluster struct {
 // go test does not cache the result of a package whose tests call Start.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
-	if err := testcache.Disable(); err != nil {
-		t.Logf("assay: note: %v", err)
-	}
+	testcache.Disable(t)
 	cfg := testcluster.Default()
 	for _, option := range options {
 		option(&cfg)

@@ -7,13 +7,18 @@ package testcache
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"sync"
+	"testing"
 )
 
 // Disable keeps the result of the running test binary out of go test's cache.
-func Disable() error { return disableOnce() }
+func Disable(t testing.TB) {
+	t.Helper()
+	if err := disableOnce(); err != nil {
+		t.Logf("assay: note: go test may reuse this result without running the test; pass -count=1: %v", err)
+	}
+}
 
 // Package testing has no API for this. go test caches a result only if the binary wrote a well-formed
 // log of its inputs, and it names that file only if caching is on. The binary holds the file open,
@@ -24,12 +29,8 @@ var disableOnce = sync.OnceValue(func() error {
 		return nil
 	}
 	path := inputLog.Value.String()
-	err := os.Remove(path)
-	if err == nil {
-		err = os.WriteFile(path, nil, 0o600)
+	if err := os.Remove(path); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("go test may reuse this result without running the test; pass -count=1: %w", err)
-	}
-	return nil
+	return os.WriteFile(path, nil, 0o600)
 })

@@ -12,8 +12,4 @@ func TestMain(m *testing.M) { os.Exit(max(m.Run(), m.Run())) }
 
 func TestCached(*testing.T) {}
 
-func TestNotCached(t *testing.T) {
-	if err := testcache.Disable(); err != nil {
-		t.Fatal(err)
-	}
-}
+func TestNotCached(t *testing.T) { testcache.Disable(t) }
