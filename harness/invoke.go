@@ -104,6 +104,7 @@ func (f Function) buildCompletion(op, resp histories.Op, t histories.Type) (hist
 		return done, f.undeclaredFieldError(op.Process, "HW")
 	}
 	done.Value, done.Offset, done.HW = resp.Value, resp.Offset, resp.HW
+	done.Excerpts = resp.Excerpts
 	if f.Answer&FieldHW != 0 {
 		done.LSO, done.Next = resp.LSO, resp.Next
 	}

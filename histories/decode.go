@@ -61,7 +61,7 @@ func (d *decoder) decodeOpSlow(line []byte, op *Op) error {
 		{"start", &op.Start}, {"msgs", &op.Msgs}, {"member", &op.Member}, {"err", &op.Err},
 		{"code", (*string)(&op.Code)}, {"fault", &op.Fault}, {"effect", &op.Effect}, {"event", &op.Event},
 		{"txn", &op.Txn}, {"transactor", &op.Transactor}, {"read_committed", &op.ReadCommitted},
-		{"lso", &op.LSO}, {"next", &op.Next},
+		{"lso", &op.LSO}, {"next", &op.Next}, {"excerpts", &op.Excerpts},
 	})
 }
 

@@ -60,6 +60,12 @@ func (d *decoder) decodeValue(dst any) (err error) {
 			*to = append(*to, 0)
 			return d.decodeValue(&(*to)[len(*to)-1])
 		})
+	case *[]Excerpt:
+		return d.decodeList('[', ']', false, func() error {
+			*to = append(*to, Excerpt{})
+			e := &(*to)[len(*to)-1]
+			return d.decodeObject(2, []field{{"offset", &e.Offset}, {"text", &e.Text}})
+		})
 	case **Member:
 		return d.decodeMember(allocate(to))
 	case **Transactor:

@@ -16,8 +16,8 @@ import (
 //	{"i":9,"t":134,"type":"ok","p":4,"f":"poll","node":"n1","part":1,"from":7,"hw":9,"msgs":[[7,47]]}
 //
 // Optional keys: topic follows node; producer, seq, acks, key and nth follow part; bytes, stamp and
-// start follow hw; and member, txn, transactor, read_committed, lso, next, err and code follow
-// msgs.
+// start follow hw; and member, txn, transactor, read_committed, lso, next, excerpts, err and
+// code follow msgs.
 //
 // i, t, type, p and f are always present. An absent value, offset, from or hw is Unset, any other
 // absent number is 0, an absent string is empty, and absent msgs, member and event are nil. part is
@@ -55,6 +55,7 @@ func AppendOp(b []byte, op *Op) []byte {
 		b = appendMember(b, op.Member)
 	}
 	b = appendTxn(b, op)
+	b = appendExcerpts(b, op.Excerpts)
 	b = appendNonEmpty(b, `,"err":`, op.Err)
 	b = appendNonEmpty(b, `,"code":`, string(op.Code))
 	b = appendNonEmpty(b, `,"fault":`, op.Fault)
@@ -72,6 +73,19 @@ func appendEvent(b []byte, e *Event) []byte {
 		panic(fmt.Sprintf("encoding an event: %v", err))
 	}
 	return append(b, text...)
+}
+
+func appendExcerpts(b []byte, excerpts []Excerpt) []byte {
+	if len(excerpts) == 0 {
+		return b
+	}
+	prefix := `,"excerpts":[`
+	for _, e := range excerpts {
+		b = strconv.AppendInt(append(append(b, prefix...), `{"offset":`...), e.Offset, 10)
+		b = append(appendString(append(b, `,"text":`...), e.Text), '}')
+		prefix = ","
+	}
+	return append(b, ']')
 }
 
 func appendMember(b []byte, m *Member) []byte {

@@ -104,7 +104,7 @@ type Message struct {
 // its invocation, and adds the results.
 //
 // Values are unique within a run, and not negative. A client that reads a damaged payload records a
-// negative value, so checkers report it as a phantom.
+// value below Unset, so checkers report it as a phantom, and an Excerpt: see AddMessage.
 type Op struct {
 	Index   int64 // line number from 0, dense
 	Time    int64 // ns since the start of the run, never decreasing
@@ -166,6 +166,9 @@ type Op struct {
 	// Next is the offset at which a reader continues, past any transaction markers and aborted
 	// records. 0: after the last of Msgs.
 	Next int64
+
+	// Excerpts show what the server returned for the first few corrupt values in Value and Msgs.
+	Excerpts []Excerpt
 }
 
 // New returns an Op with its value and offsets unset.

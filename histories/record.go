@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -45,7 +44,7 @@ func (r *Recorder) Keep() *Recorder {
 }
 
 // Record gives op its index and time, writes it, and returns it as written. The Msgs of op belong
-// to the Recorder afterwards.
+// to the Recorder afterwards. Long texts, such as a server's error message, are shortened.
 //
 // If op would make the history invalid, Record writes nothing and returns an error that wraps
 // ErrInvalid. After a failed write, this and every later call returns the error: the file may end
@@ -58,15 +57,10 @@ func (r *Recorder) Record(op Op) (Op, error) {
 	}
 	op.Index = r.validator.nextIndex
 	op.Time = max(int64(r.clock()), r.validator.lastTime)
-	// Replace invalid UTF-8, which cannot be written, so that the in-memory history matches the
-	// file. Checking the file later must give the same verdict.
-	op.F, op.Node = strings.ToValidUTF8(op.F, "\ufffd"), strings.ToValidUTF8(op.Node, "\ufffd")
-	op.Err, op.Effect = strings.ToValidUTF8(op.Err, "\ufffd"), strings.ToValidUTF8(op.Effect, "\ufffd")
-	op.Fault, op.Code = strings.ToValidUTF8(op.Fault, "\ufffd"), Code(strings.ToValidUTF8(string(op.Code), "\ufffd"))
-	if err := r.validator.Add(&op); err != nil {
+	op.limitTexts()
+	if err := r.encodeIfValid(&op); err != nil {
 		return op, fmt.Errorf("recording an op: %w", err)
 	}
-	r.line = append(AppendOp(r.line[:0], &op), '\n')
 	if _, err := r.w.Write(r.line); err != nil {
 		r.err = fmt.Errorf("recording op %d: the history ends before it: %w", op.Index, err)
 		return op, r.err
@@ -75,6 +69,19 @@ func (r *Recorder) Record(op Op) (Op, error) {
 		r.store(&op)
 	}
 	return op, nil
+}
+
+// encodeIfValid encodes op into r.line and adds it to the validator, unless a reader would reject it.
+func (r *Recorder) encodeIfValid(op *Op) error {
+	if err := checkEvent(op); err != nil { // an invalid event cannot be encoded
+		return err
+	}
+	r.line = append(AppendOp(r.line[:0], op), '\n')
+	if len(r.line) > maxLineBytes {
+		return invalidf("op %d, a %s with %d messages, takes %d bytes (want at most %d)",
+			op.Index, op.F, len(op.Msgs), len(r.line), maxLineBytes)
+	}
+	return r.validator.Add(op)
 }
 
 // store keeps op in memory.

@@ -22,13 +22,14 @@ type packedOps struct {
 	prescan prescan
 }
 
-// rareFields has the Op fields that only the nemesis, group members and transactional producers
-// set.
+// rareFields has the Op fields that only the nemesis, group members, transactional producers and
+// reads of corrupt data set.
 type rareFields struct {
 	member        *histories.Member
 	transactor    *histories.Transactor
 	event         *histories.Event
 	fault, effect string
+	excerpts      *[]histories.Excerpt // a pointer keeps the struct comparable
 }
 
 type packedPart struct {
@@ -67,7 +68,11 @@ func (p *packedOps) add(op *histories.Op) {
 	if op.Msgs != nil {
 		r[22] = int64(len(op.Msgs)) + 1
 	}
-	if x := (rareFields{op.Member, op.Transactor, op.Event, op.Fault, op.Effect}); x != (rareFields{}) {
+	x := rareFields{op.Member, op.Transactor, op.Event, op.Fault, op.Effect, nil}
+	if op.Excerpts != nil {
+		x.excerpts = new(op.Excerpts)
+	}
+	if x != (rareFields{}) {
 		p.rare = append(p.rare, x)
 		r[23] = int64(len(p.rare))
 	}
@@ -93,6 +98,7 @@ func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	op.Code = histories.Code(p.Text(r[24]))
 	op.Txn, op.LSO, op.Next, op.ReadCommitted = r[25], r[26], r[27], r[1]&readCommittedBit != 0
 	op.Msgs, op.Member, op.Transactor, op.Event, op.Fault, op.Effect = nil, nil, nil, nil, "", ""
+	op.Excerpts = nil
 	end := r[21] + r[22] - 1
 	if r[20] == consecutiveValues {
 		if !c.reuseBatch {
@@ -109,6 +115,9 @@ func (p *packedOps) unpack(i int, op *histories.Op, c *cursor) *histories.Op {
 	if r[23] > 0 {
 		x := &p.rare[r[23]-1]
 		op.Member, op.Transactor, op.Event, op.Fault, op.Effect = x.member, x.transactor, x.event, x.fault, x.effect
+		if x.excerpts != nil {
+			op.Excerpts = *x.excerpts
+		}
 	}
 	return op
 }
