@@ -14,7 +14,7 @@ import (
 )
 
 func TestFailureHistoriesOpenWhole(t *testing.T) {
-	for _, file := range []string{"testdata/pasts/4f99b478.json", "testdata/nights/4f99b478.json"} {
+	for _, file := range []string{"testdata/pasts/4f99b478.json", "testdata/pasts/42f284bc.json", "testdata/nights/4f99b478.json"} {
 		history, warning := memory.Load(file)
 		require.Empty(t, warning)
 		stored, err := os.ReadFile(file)

@@ -130,8 +130,8 @@ func checkHistoryRun(t *testing.T, binary string, run storedRun, checked []byte)
 		require.NotEmpty(t, out)
 	}
 	var manifest struct {
-		Env, Reproduce string
-		Plan           struct{ Strikes []struct{ Fault string } }
+		Env, Target, Mode, Reproduce string
+		Plan                         struct{ Strikes []struct{ Fault string } }
 	}
 	readJSON(t, filepath.Join(run.dir, "manifest.json"), &manifest)
 	// A canary's verdict counts all of its windows, but only one is stored.
@@ -142,7 +142,11 @@ func checkHistoryRun(t *testing.T, binary string, run storedRun, checked []byte)
 	// archive is enough.
 	if manifest.Env != "external" && !strings.Contains(run.name, "+") {
 		require.NotEmpty(t, manifest.Plan.Strikes)
-		out, _ := assay("run", "--json", "--plan", run.dir, "--time", "25s", "--rate", "20", "--seed", "1")
+		args := []string{"run", "--json", "--plan", run.dir, "--time", "25s", "--rate", "20", "--seed", "1"}
+		if manifest.Target == "reference" && manifest.Mode == "dledger" { // its plan may change the membership
+			args = append(args, "--mode", manifest.Mode)
+		}
+		out, _ := assay(args...)
 		name, _, _ := strings.Cut(manifest.Plan.Strikes[0].Fault, ":")
 		require.Contains(t, out, `"faults":[{"name":"`+name+`"`)
 	}
