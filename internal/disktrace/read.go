@@ -140,13 +140,16 @@ func (d *diskReader) add(r *Record) error {
 		d.Files = append(d.Files, File{Path: r.Text})
 	case KindSyncDir: // names can hold data too
 		d.Writes = append(d.Writes, Write{At: r.Time, Synced: r.Time})
-	case KindWrite, KindMapped, KindSync, KindSyncFailed:
+	case KindWrite, KindMapped, KindSync, KindSyncFailed, KindSyncRange:
 		if r.File < 1 || int(d.fileBase)+int(r.File) >= len(d.Files) {
 			return fmt.Errorf("unknown file %d", r.File)
 		}
-		if r.Kind == KindWrite || r.Kind == KindMapped {
+		switch r.Kind {
+		case KindWrite, KindMapped:
 			d.addWrite(r, d.fileBase+r.File)
-		} else {
+		case KindSyncRange:
+			d.addRangeSync(r, d.fileBase+r.File)
+		default:
 			d.addSync(r, d.fileBase+r.File)
 		}
 	default: // only its time matters
@@ -182,6 +185,16 @@ func (d *diskReader) addSync(r *Record, file int32) {
 		d.Writes[i].Synced = r.Time
 	}
 	d.unsynced[file] = slices.Delete(pending, 0, covered)
+}
+
+func (d *diskReader) addRangeSync(r *Record, file int32) {
+	pending := d.unsynced[file]
+	for _, age := range r.Numbers {
+		if 0 <= age && age < int64(len(pending)) {
+			d.Writes[pending[int64(len(pending))-1-age]].Synced = r.Time
+		}
+	}
+	d.unsynced[file] = slices.DeleteFunc(pending, func(i int32) bool { return d.Writes[i].Synced != Never })
 }
 
 // reset notes that each unsynced write was lost or became durable.

@@ -44,11 +44,14 @@ const (
 	KindSync
 	KindSyncFailed // like KindSync, but no later sync need make those writes durable
 	KindSyncDir    // a change to a directory became durable
+	// KindSyncRange means that a range of File became durable, as after a write with O_DSYNC. Numbers
+	// selects the file's unsynced writes that overlap the range: 0 is the latest, 1 the one before it.
+	KindSyncRange
 )
 
 var kindNames = [...]string{
 	"begin", "lost", "end", "open", "alive", "close", "reset", "blind", "file", "write", "mapped", "sync", "sync-failed",
-	"sync-dir",
+	"sync-dir", "sync-range",
 }
 
 // noNode stands for an empty Record.Node.
