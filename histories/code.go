@@ -11,6 +11,7 @@ const (
 	CodePastEnd       Code = "past-end"      // the node claims that the log ends before the requested offset
 	CodeLogTruncated  Code = "log-truncated" // the last message that the consumer read is no longer in the log
 	CodeTopicGone     Code = "topic-gone"    // the partition no longer exists: see NoteTopicGone
+	CodeMismatch      Code = "mismatch"      // a compare-and-set found another value than the expected one
 
 	CodeStorageError       Code = "KAFKA_STORAGE_ERROR"          // the node reports a disk failure
 	CodeOutOfOrderSequence Code = "OUT_OF_ORDER_SEQUENCE_NUMBER" // the batch does not follow the producer's previous one
@@ -24,4 +25,10 @@ func (op *Op) ErrorCode() Code {
 		return op.Code
 	}
 	return legacyCode(op.Err)
+}
+
+// IsMismatch reports whether op completes a compare-and-set that found another value than Op.From.
+// Any other failure says nothing about the register.
+func (op *Op) IsMismatch() bool {
+	return op.F == CAS && op.Type == Fail && (op.Code == CodeMismatch || isLegacyMismatch(op.Err))
 }

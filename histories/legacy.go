@@ -103,6 +103,11 @@ func legacyCode(err string) Code {
 	return CodeOther
 }
 
+// isLegacyMismatch recognizes the error that assay's clients recorded before CodeMismatch existed.
+func isLegacyMismatch(err string) bool {
+	return err == "not applied: the register has a different value" || err == "not applied: the register has another value"
+}
+
 func legacyOutcome(s *Strike) Outcome {
 	switch {
 	case strings.Contains(s.Effect, MayBeOut):

@@ -184,6 +184,12 @@ func (p *Pending) Weak(offset int64) { p.complete(histories.Weak, offset, nil, "
 // Fail completes an operation that definitely did not take effect.
 func (p *Pending) Fail() { p.complete(histories.Fail, histories.Unset, nil, "refused") }
 
+// Mismatch completes a compare-and-set that found another value than the expected one.
+func (p *Pending) Mismatch() {
+	p.op.Code = histories.CodeMismatch
+	p.complete(histories.Fail, histories.Unset, nil, "mismatch")
+}
+
 // Info completes an operation with an unknown outcome. Its process (logical client) must not be
 // used again.
 func (p *Pending) Info() { p.complete(histories.Info, histories.Unset, nil, "timed out") }

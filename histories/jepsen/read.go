@@ -43,6 +43,9 @@ type Op struct {
 	Key     Value // its :key, if it has one
 	In, Out Value // the values of the invocation and of the completion; Nil for none
 	Error   Value // the :error of a fail completion, if it has one
+	// Mismatch marks an ok cas that changed nothing, because it found another value than the expected
+	// one. Read never sets it: a :fail does not say why an operation had no effect.
+	Mismatch bool
 	// More is a map of the other fields that a checker needs: see isExtraField.
 	More Value
 	// Call and Return are unique positions in the file, which is in real-time order. The :time
