@@ -53,6 +53,9 @@ func totals(s *judge.Summary) string {
 			parts = append(parts, text.Count(n, strings.ReplaceAll(string(class), "-", " ")))
 		}
 	}
+	if loss := report.WeakLoss(&s.Messages); loss != "" {
+		parts = append(parts, loss)
+	}
 	if s.Strength.Unread > 0 {
 		parts = append(parts, text.Thousands(s.Strength.Unread)+" never read back")
 	}

@@ -199,6 +199,8 @@ type Result struct {
 	Linearizability Linearizability `json:"linearizability,omitzero"`
 	// Acknowledgements is set by the checker that counts the copies on the nodes' disks.
 	Acknowledgements Acknowledgements `json:"acknowledgements,omitzero"`
+	// Messages is set by the checker that looks for lost messages.
+	Messages Messages `json:"messages,omitzero"`
 }
 
 // Examples counts the anomalies of one class, and keeps one of them.

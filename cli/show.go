@@ -12,10 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
+	"github.com/assay-project/assay/workloads/register"
 )
 
 // showFlags are the flags of `assay show`.
@@ -218,6 +220,11 @@ func (a *app) showRun(ctx context.Context, path string, assume map[string]string
 	h, err := experiment.ReadRecorded(path)
 	if err != nil {
 		return err
+	}
+	if d.Summary.Messages == (checker.Messages{}) && d.Summary.Workload != register.Name { // an older version stored it
+		if res, err := a.catalog.Judge(ctx, path, experiment.JudgeOptions{Assume: assume}); err == nil {
+			d.Summary.Messages = res.Summary.Messages
+		}
 	}
 	d.Summary.Run = "" // omit the path: the user knows it, and the run may have moved
 	return report.DetailsText(a.stdout, d, new(report.Measure(h)), a.term)

@@ -164,6 +164,7 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 		sum.Interrupted = sum.Interrupted || s.Interrupted
 		sum.Ops.Add(s.Ops)
 		sum.Sends.Add(s.Sends)
+		sum.Messages.Add(s.Messages)
 		addStrength(&sum, s.Strength)
 		sum.Rules = series.AddRules(sum.Rules, s.Rules)
 		sum.Exemptions = judge.AddExemptions(sum.Exemptions, s.Exemptions)

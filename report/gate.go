@@ -5,6 +5,7 @@ package report
 
 import (
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,7 +51,7 @@ func SummaryJUnit(w io.Writer, s *judge.Summary) error {
 	for i := range s.Anomalies {
 		details = append(details, s.Anomalies[i].Explanation)
 	}
-	suite := JUnitSuite{Name: "assay"}
+	suite := JUnitSuite{Name: "assay", class: junitClass(s)}
 	suite.Add("verdict", "", status[s.Verdict], JUnitReason{
 		Message: headline(s), Details: strings.TrimSpace(strings.Join(append(details, s.Run, s.Reproduce), "\n")),
 	})
@@ -68,4 +69,14 @@ func SummaryJUnit(w io.Writer, s *judge.Summary) error {
 		}
 	}
 	return WriteJUnit(w, suite)
+}
+
+// junitClass names a run's configuration, without its seed. GitLab merges the files of a job, and keeps only
+// the first of the test cases with one class and name.
+func junitClass(s *judge.Summary) string {
+	words := []string{"assay", s.Target, s.Env, s.Mode, s.Workload, s.Nemesis}
+	for _, name := range slices.Sorted(maps.Keys(s.Set)) {
+		words = append(words, name+"="+s.Set[name])
+	}
+	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 }

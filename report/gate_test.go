@@ -54,3 +54,12 @@ func TestLostRangesSurviveReorderedAcknowledgements(t *testing.T) {
 	}
 	require.Equal(t, [][2]int64{{1, 2}, {4, 4}}, got)
 }
+
+// GitLab shows only an element's text, and only the first of several cases with one class and name.
+func TestJUnitHasReasonsAsTextAndNamesTheConfiguration(t *testing.T) {
+	var out strings.Builder
+	s := judge.Summary{Verdict: "error", Error: "no disk", Mode: "isr", Set: map[string]string{"acks": "1"}}
+	require.NoError(t, SummaryJUnit(&out, &s))
+	require.Contains(t, out.String(), `">the harness failed: no disk</error>`)
+	require.Contains(t, out.String(), `classname="assay isr acks=1"`)
+}

@@ -120,7 +120,8 @@ func (p *page) render(scriptJSON []byte) g.Node {
 	var top g.Node
 	switch {
 	case p.incidentCount > 1:
-		top = verdictHeader(s.Verdict, exit, p.incidentsHeadline(), strength)
+		weakLoss := WeakLoss(&s.Messages)
+		top = verdictHeader(s.Verdict, exit, p.incidentsHeadline(), g.Group{g.If(weakLoss != "", h.P(g.Text(weakLoss))), strength})
 	case p.incidentCount == 1:
 		c := &p.panels[0].Cause
 		top = verdictHeader(s.Verdict, exit, c.Text, g.Group{causeDetails(c), mutedParagraph(g.Text(headline(s))), strength})
@@ -136,9 +137,11 @@ func (p *page) render(scriptJSON []byte) g.Node {
 				return section("Pass conditions", tableLayout("hll").simpleTable(gateRows(s)))
 			}),
 			g.If(isInconclusive, p.noteSection()),
+			g.If(p.incidentCount == 0, p.messageSection()),
 			g.Iff(p.incidentCount == 0, p.linearizabilitySection),
 			h.Div(h.Class("viewer"), p.incidentList(),
 				h.Div(g.Map(p.panels, p.renderPanel), g.Iff(p.hasCharts(), p.chartSection))),
+			g.If(p.incidentCount > 0, p.messageSection()),
 			g.Iff(s.Acknowledgements.Measured > 0, p.copiesSection),
 			g.If(!isInconclusive, p.noteSection()),
 			g.If(p.incidentCount > 0, section("Run details", facts)),
@@ -187,6 +190,15 @@ func (p *page) noteSection() g.Node {
 		title = "Inconclusive checks and notes"
 	}
 	return g.If(len(p.notes) > 0, section(title, noteList(p.notes)))
+}
+
+func (p *page) messageSection() g.Node {
+	rows := fateRows(&p.Summary.Messages)
+	if rows == nil {
+		return nil
+	}
+	return section(messagesTitle(&p.Summary, p.Stats), h.ID("messages"), tableLayout("hr").simpleTable(rows),
+		mutedParagraph(g.Text(fatesLegend)))
 }
 
 func (p *page) operationSection() g.Node {

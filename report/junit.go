@@ -1,9 +1,11 @@
 package report
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"io"
+	"strings"
 )
 
 // JUnitSuites is the root of a JUnit XML document with several suites.
@@ -24,6 +26,8 @@ type JUnitSuite struct {
 	Properties *junitProperties `xml:"properties"`
 	Cases      []junitCase      `xml:"testcase"`
 	Output     string           `xml:"system-out,omitempty"`
+
+	class string // the cases' class name; the default is Name
 }
 
 type junitProperties struct {
@@ -42,20 +46,24 @@ type junitCase struct {
 	Failure *JUnitReason `xml:"failure"`
 	Error   *JUnitReason `xml:"error"`
 	Skipped *JUnitReason `xml:"skipped"`
+	Output  string       `xml:"system-out,omitempty"`
 }
 
-// JUnitReason says why a test case did not pass.
+// JUnitReason explains the result of a test case.
 type JUnitReason struct {
 	Message string `xml:"message,attr"`
 	Details string `xml:",chardata"`
 }
 
 // Add adds a test case; seconds may be empty. An unknown result is an error, because JUnit has no
-// such status and it must not count as a success.
+// such status and it must not count as a success. The element's text repeats the message, because
+// GitLab shows only the text. A passing case has that text as its output.
 func (s *JUnitSuite) Add(name, seconds string, status RowStatus, reason JUnitReason) {
-	c := junitCase{Name: name, Class: s.Name, Seconds: seconds}
+	c := junitCase{Name: name, Class: cmp.Or(s.class, s.Name), Seconds: seconds}
+	reason.Details = strings.TrimSpace(reason.Message + "\n" + reason.Details)
 	switch status {
 	case RowPass:
+		c.Output = reason.Details
 	case RowFail:
 		c.Failure = &reason
 		s.Failures++

@@ -69,14 +69,18 @@ func (p *printer) printMessageTotals(s *judge.Summary, st *Stats) {
 	}
 	add(discarded, "possibly aborted and compacted")
 	add(n.Weak, "weakly acknowledged")
-	add(n.Fail, "failed")
 	add(n.Info, "with an unknown outcome")
-	title := "Messages"
-	if coversOneWindow(s, st) {
-		title += " (in the saved window only)"
-	}
-	p.section(title)
+	add(n.Fail, "rejected")
+	p.section(messagesTitle(s, st))
 	p.item(2, sum)
+	p.printFates(&s.Messages)
+}
+
+func messagesTitle(s *judge.Summary, st *Stats) string {
+	if coversOneWindow(s, st) {
+		return "Messages (in the saved window only)"
+	}
+	return "Messages"
 }
 
 // coversOneWindow reports whether st lacks some of the run's operations, because a canary saves

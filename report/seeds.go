@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -30,6 +31,11 @@ func SeedsText(w io.Writer, s *judge.Summary, term Terminal) error {
 	p.paragraph(0, text.Count(int64(len(s.Seeds)), "seed")+": "+strings.Join(tally, ", "))
 	p.paragraph(0, "operations: "+Tally(s))
 	p.printDurations(s)
+	if s.Messages != (checker.Messages{}) {
+		p.section("Messages")
+		p.printFates(&s.Messages)
+		p.blankLine()
+	}
 	for _, note := range warnings(&Document{Summary: *s}) {
 		p.labeledParagraph("note:", p.style.bold("note:"), " "+note)
 	}

@@ -24,7 +24,7 @@ func TestTotalsCountEachMessageInBatch(t *testing.T) {
 	b.Batch(0, 0, 1, 2, 3).OK(0)
 	b.Batch(0, 0, 4, 5).Fail()
 	b.Send(0, 0, 6)
-	require.Contains(t, renderSummary(t, permittedDocument(), b.History(), Terminal{}), "6 sent = 3 acknowledged + 2 failed + 1 with an unknown outcome\n")
+	require.Contains(t, renderSummary(t, permittedDocument(), b.History(), Terminal{}), "6 sent = 3 acknowledged + 1 with an unknown outcome + 2 rejected\n")
 }
 
 func TestQueueTotalsCountOnlyEnqueues(t *testing.T) {

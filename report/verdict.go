@@ -27,8 +27,10 @@ func headline(s *judge.Summary) string {
 		if rejected := rejectedSendsText(s); rejected != "" {
 			text += "; " + rejected
 		}
-		return text
-	case "permitted", "invalid":
+		return withWeakLoss([]string{text}, &s.Messages)[0]
+	case "permitted":
+		return withWeakLoss([]string{classList(s) + ", " + allowedClause(s)}, &s.Messages)[0]
+	case "invalid":
 		return classList(s) + ", " + allowedClause(s)
 	case "unknown":
 		if loss := provenLossHeadline(s); loss != "" {
@@ -156,11 +158,13 @@ func verdictTexts(s *judge.Summary, st *Stats) []string {
 		if rejected := rejectedSendsText(s); rejected != "" {
 			texts = append(withSuffix(texts[:1], "; "+rejected), brief+rejected)
 		}
+		texts = withWeakLoss(texts, &s.Messages)
 	case "permitted":
 		texts = anomalyVerdictTexts(s)
 		if rejectedSendsText(s) != "" {
 			texts = withSuffix(texts, "; "+rejectedSendsText(s))
 		}
+		texts = withWeakLoss(texts, &s.Messages)
 	case "invalid":
 		texts = anomalyVerdictTexts(s)
 	case "unknown":

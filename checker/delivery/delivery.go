@@ -1,7 +1,6 @@
 // Package delivery checks whether every message is stored exactly once and where it belongs. It
 // finds lost-write, unseen, duplicate, phantom, aborted-read and inconsistent-offsets. It also
-// counts weak acknowledgements, which report a message as under-replicated or unflushed. It does
-// not check order or timing.
+// counts what became of every message, acknowledged or not. It does not check order or timing.
 //
 // The definitions are in docs/anomalies.md. They follow jepsen.tests.kafka, with one difference:
 // polls that skipped a message do not decide whether it is lost or unseen. That is decided after
@@ -56,16 +55,19 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	cs := &checkState{run: run, findings: finding.NewMessageSet(run), holders: make(map[int32][]string)}
 	cs.countSends()
 	for step := range finding.UntilCanceled(ctx, &cs.findings,
-		[]func(){cs.indexReads, cs.checkPhantoms, cs.checkOffsets, cs.checkDuplicates, cs.checkLost, cs.checkUnserved}) {
+		[]func(){cs.indexReads, cs.checkPhantoms, cs.checkOffsets, cs.checkDuplicates, cs.checkLost, cs.checkUnserved, cs.countFates}) {
 		step()
 	}
-	return cs.findings.Result()
+	res := cs.findings.Result()
+	res.Messages = cs.messages
+	return res
 }
 
 // checkState is the state of one call of Check.
 type checkState struct {
 	run      *recorded.Run
 	findings finding.Set
+	messages checker.Messages
 
 	// firstSeen has the first observation of each send. duplicates has all positions of the sends
 	// that were read at more than one. Both are keyed by index into Run.Sends.

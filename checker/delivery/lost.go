@@ -13,11 +13,9 @@ import (
 
 // checkLost reports acknowledged messages that are missing from the final log: the contents of
 // their partition as read after the faults (Part.Truth). Such a message is unseen if a direct scan
-// of the leader's log has it, and lost otherwise. Indeterminate sends, and weak ones (acknowledged
-// as under-replicated or unflushed), are only counted.
+// of the leader's log has it, and lost otherwise.
 func (cs *checkState) checkLost() {
 	var lostSends []int32
-	weak, info := 0, 0
 	for _, p := range cs.run.Parts {
 		if !p.Truth.Known {
 			cs.noteUnknownFinalLog(p)
@@ -25,25 +23,16 @@ func (cs *checkState) checkLost() {
 		}
 		cs.findHolders(p)
 		for _, s := range p.Sends {
-			if !cs.run.Lost(s) {
+			if cs.run.Sends[s].Type != histories.OK || !cs.run.Lost(s) {
 				continue
 			}
-			switch cs.run.Sends[s].Type {
-			case histories.Weak:
-				weak++
-			case histories.Info:
-				info++
-			case histories.OK:
-				if slices.Contains(cs.holders[s], p.Leader) {
-					cs.reportUnseen(p, s)
-				} else {
-					lostSends = append(lostSends, s)
-				}
+			if slices.Contains(cs.holders[s], p.Leader) {
+				cs.reportUnseen(p, s)
+			} else {
+				lostSends = append(lostSends, s)
 			}
 		}
 	}
-	cs.findings.SetMetric("weak_lost", float64(weak))
-	cs.findings.SetMetric("info_lost", float64(info))
 	cs.reportLostWrites(lostSends)
 }
 

@@ -161,7 +161,7 @@ func (j *Judgement) Fill(s *Summary) {
 		s.Protected = new(float64(j.Strength.Protected) / float64(n))
 	}
 	s.WaitingFor, s.Linearizability = j.waitingFor, j.Linearizability
-	s.Acknowledgements = j.measuredCopies()
+	s.Acknowledgements, s.Messages = j.measuredCopies(), j.messages()
 	s.Tested, s.Untested = slices.Clone(j.tested), slices.Clone(j.untested)
 	s.Rules, s.Transactions, s.Exemptions = nil, j.txns, j.exemptions
 	if j.facts != nil {
@@ -170,6 +170,22 @@ func (j *Judgement) Fill(s *Summary) {
 	for i := range j.Report.Results {
 		s.Rules = append(s.Rules, j.Report.Results[i].Result.Rules...)
 	}
+}
+
+// messages returns the fates of the messages. If no checker counted them, for example because of a
+// timeout, those of a log are all undetermined.
+func (j *Judgement) messages() (m checker.Messages) {
+	for i := range j.Report.Results {
+		if counted := j.Report.Results[i].Result.Messages; counted != (checker.Messages{}) {
+			return counted
+		}
+	}
+	if j.facts != nil {
+		for i := range j.facts.run.Sends {
+			m.Count(j.facts.run.Sends[i].Type, checker.Undetermined)
+		}
+	}
+	return m
 }
 
 // Judge runs the checkers on a history, and decides the verdict under the guarantee. The exit code

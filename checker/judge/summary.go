@@ -198,6 +198,10 @@ type Summary struct {
 	// value in a verdict that an older version stored.
 	Acknowledgements checker.Acknowledgements `json:"acknowledgements,omitzero"`
 
+	// Messages says how many messages survived, by the outcome of their send. It is the zero value for a
+	// workload without messages, and in a verdict that an older version stored.
+	Messages checker.Messages `json:"messages,omitzero"`
+
 	// Tested lists the promises of the guarantee that the run measured or attacked, and Untested the
 	// others. They are set only for a valid or permitted run.
 	Tested   []Promise  `json:"tested,omitempty"`
@@ -278,6 +282,7 @@ type SeedSummary struct {
 	Covered   *Covered           `json:"covered,omitempty"`
 
 	Linearizability checker.Linearizability `json:"linearizability,omitzero"`
+	Messages        checker.Messages        `json:"messages,omitzero"`
 }
 
 // Covered describes the coverage of a run.

@@ -134,6 +134,9 @@ func (p *partition) add(inv, done *histories.Op) error {
 func (p *partition) check(id int32) {
 	if p.final == nil {
 		p.res.Reason = fmt.Sprintf("no final read of partition %d", id)
+		for _, w := range p.byValue {
+			p.res.Messages.Count(w.outcome(), checker.Undetermined)
+		}
 		return
 	}
 	last, keys := p.lastRecords(p.final), slices.Sorted(maps.Keys(p.byKey))
@@ -144,6 +147,7 @@ func (p *partition) check(id int32) {
 	for _, key := range keys {
 		p.checkKey(key, last[key], byOffset)
 	}
+	p.countFates(last, byOffset)
 	for _, node := range slices.Sorted(maps.Keys(p.scans)) {
 		scan := p.scans[node]
 		if scan == nil {
@@ -195,22 +199,32 @@ func (p *partition) checkKey(key int64, last record, byOffset map[int64]int64) {
 			continue
 		}
 		offset := w.done.Offset
-		value, occupied := byOffset[offset]
-		problem := "the key has " + last.describe()
-		switch {
-		case occupied && value == w.Value:
+		if value, occupied := byOffset[offset]; occupied && value == w.Value {
 			continue
-		case occupied:
-			problem = fmt.Sprintf("that offset has record %d", value)
-		case offset >= p.final.HW:
-			problem = fmt.Sprintf("the partition ends at offset %d", p.final.HW)
-		case last.offset > offset, !last.hasValue() && p.mayBeDeleted(key, offset):
+		}
+		problem := p.unexplainedAbsence(w, last, byOffset)
+		if problem == "" {
 			p.checkCompacted(w)
 			continue
 		}
 		p.report(checker.LostWrite, fmt.Sprintf("%s %d of key %d was acknowledged at offset %d at %s, but %s in the final read",
 			w.F, w.Value, key, offset, histories.Seconds(w.done.Time), problem), w, p.final)
 	}
+}
+
+// unexplainedAbsence says why compaction cannot have removed a write from the offset that it was
+// acknowledged at. It returns "" if compaction can have.
+func (p *partition) unexplainedAbsence(w *write, last record, byOffset map[int64]int64) string {
+	offset := w.done.Offset
+	switch value, occupied := byOffset[offset]; {
+	case occupied:
+		return fmt.Sprintf("that offset has record %d", value)
+	case offset >= p.final.HW:
+		return fmt.Sprintf("the partition ends at offset %d", p.final.HW)
+	case last.offset > offset, !last.hasValue() && p.mayBeDeleted(w.Key, offset):
+		return ""
+	}
+	return "the key has " + last.describe()
 }
 
 // checkCompacted checks a write that compaction may have removed. That explains its absence, but not

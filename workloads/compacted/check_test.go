@@ -126,3 +126,18 @@ func TestCompactionHidesNoOverwrite(t *testing.T) {
 		require.Equal(t, []int64{77}, res.Anomalies[0].Values, offset)
 	}
 }
+
+func TestCompactionIsNeitherSurvivalNorLoss(t *testing.T) {
+	fates := func(final ...int64) checker.Messages {
+		b := writeHistory()
+		b.Final(20, 0, 0).OK(highWatermark, records(final...)...)
+		return compactionChecker{}.Check(t.Context(), b.History()).Messages
+	}
+	require.Equal(t, checker.Messages{
+		Acknowledged: checker.Fates{Sent: 6, Survived: 3, Removed: 3},
+		Unknown:      checker.Fates{Sent: 3, Missing: 3},
+		Rejected:     checker.Fates{Sent: 1, Missing: 1},
+	}, fates(1, 3, 7))
+	require.Equal(t, checker.Fates{Sent: 6, Survived: 3, Missing: 1, Removed: 2}, fates(0, 3, 7).Acknowledged)
+	require.Equal(t, checker.Fates{Sent: 1, Undetermined: 1}, fates(3, 4, 7).Rejected, "write 4 may have superseded it")
+}

@@ -66,6 +66,7 @@ func (deliveryChecker) Check(ctx context.Context, h histories.Reader) checker.Re
 		}
 	}
 	an.checkMissing(missing)
+	an.countFates()
 	if an.res.Reason != "" {
 		an.res.Verdict = checker.Unknown
 	}
@@ -182,7 +183,7 @@ func (an *analysis) checkMissing(missing []*message) {
 	case an.emptyFrom == nil:
 		an.res.Reason = "the queue was not drained at the end of the run"
 		return
-	case len(lost) > 0 && an.emptyTo.Time-an.emptyFrom.Time < int64(redeliveryWait):
+	case len(lost) > 0 && !an.waitedForRedelivery():
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
 			len(lost), redeliveryWait)
 		return
@@ -202,6 +203,45 @@ func (an *analysis) checkMissing(missing []*message) {
 			m.value, histories.Seconds(m.done.Time), recorded.OrSystem(m.done.Node), m.done.Process, outcome,
 			histories.Seconds(an.emptyFrom.Time), histories.Seconds(an.emptyTo.Time), caveat), an.emptyTo)
 	}
+}
+
+// waitedForRedelivery reports whether the drained queue stayed empty for redeliveryWait.
+func (an *analysis) waitedForRedelivery() bool {
+	return an.emptyTo.Time-an.emptyFrom.Time >= int64(redeliveryWait)
+}
+
+// countFates counts what became of the enqueued messages. Each indeterminate dequeue may have consumed
+// a message with any outcome, so it leaves one of each undetermined.
+func (an *analysis) countFates() {
+	unconsumed := make(map[histories.Type]int)
+	for _, m := range an.messages {
+		if m.invoke == nil {
+			continue
+		}
+		outcome, fate := histories.Info, checker.Undetermined
+		if m.done != nil {
+			outcome = m.done.Type
+		}
+		if slices.ContainsFunc(m.deliveries, mayConsume) {
+			fate = checker.Survived
+		} else if an.drainCovers(m) {
+			unconsumed[outcome]++
+			if unconsumed[outcome] > an.indeterminate {
+				fate = checker.Missing
+			}
+		}
+		an.res.Messages.Count(outcome, fate)
+	}
+}
+
+// drainCovers reports whether the drain would have returned a message that was still in the queue. One
+// that is known to have been stored gets time for a redelivery.
+func (an *analysis) drainCovers(m *message) bool {
+	if an.emptyFrom == nil || m.done != nil && m.done.Index > an.emptyFrom.Index {
+		return false
+	}
+	wasStored := m.completedAs(histories.OK) || m.completedAs(histories.Weak) || len(m.deliveries) > 0
+	return !wasStored || an.waitedForRedelivery()
 }
 
 // report adds an anomaly. Its witnesses are ops and the message's enqueue.

@@ -113,8 +113,9 @@ func (w *Workload) newDrain() harness.FinalRead {
 func (w *Workload) trackCompletion(op *histories.Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	isAcknowledged := op.Type == histories.OK || op.Type == histories.Weak
 	switch outstanding, known := w.outstanding[op.Value]; {
-	case op.F == histories.Enqueue && op.Type == histories.OK && !known:
+	case op.F == histories.Enqueue && isAcknowledged && !known:
 		w.outstanding[op.Value] = true
 		w.missing++
 	case mayConsume(op):

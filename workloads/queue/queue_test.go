@@ -250,3 +250,21 @@ func TestDuplicateOverlapsUnlessItFollowsAConfirmation(t *testing.T) {
 		require.Equal(t, want, res.Anomalies[0].Kind)
 	}
 }
+
+func TestFatesNeedADrainAndAllowForIndeterminateDequeues(t *testing.T) {
+	weakFates := func(end func(builder)) checker.Fates {
+		return check(t, func(h builder) {
+			for v := range int64(3) {
+				h.Enqueue(1, v).Weak(histories.Unset)
+			}
+			h.Dequeue(1).Got(0)
+			end(h)
+		}).Messages.Weak
+	}
+	require.Equal(t, checker.Fates{Sent: 3, Survived: 2, Missing: 1}, weakFates(func(h builder) { drain(h, 1) }))
+	require.Equal(t, checker.Fates{Sent: 3, Survived: 1, Undetermined: 2}, weakFates(func(builder) {}))
+	require.Equal(t, checker.Fates{Sent: 3, Survived: 1, Missing: 1, Undetermined: 1}, weakFates(func(h builder) {
+		h.Dequeue(2).Info()
+		drain(h)
+	}))
+}

@@ -12,7 +12,7 @@ import (
 func OfSeed(s *judge.Summary) judge.SeedSummary {
 	seed := judge.SeedSummary{
 		Seed: s.Seed, Run: s.Run, Verdict: s.Verdict, Exit: s.Exit, Ops: s.Ops, Why: series.Reason(s),
-		Anomalies: []checker.Class{}, Covered: s.Covered, Linearizability: s.Linearizability,
+		Anomalies: []checker.Class{}, Covered: s.Covered, Linearizability: s.Linearizability, Messages: s.Messages,
 	}
 	for i := range s.Anomalies {
 		if class := s.Anomalies[i].Class; !slices.Contains(seed.Anomalies, class) {
