@@ -162,6 +162,8 @@ func describeReturnedValue(op *histories.Op) string {
 	switch {
 	case op.Value == histories.Unset:
 		return "nothing"
+	case histories.IsCorrupt(op.Value):
+		return op.DescribeCorrupt(histories.Unset)
 	case op.Seq > 1:
 		return fmt.Sprintf("%d, redelivered", op.Value)
 	}
@@ -234,6 +236,9 @@ func describeReadResult(op *histories.Op, focus focusMessage) string {
 	shown := make([]string, 0, maxShownMsgs)
 	for _, m := range op.Msgs[from:to] {
 		s := fmt.Sprintf("%d:%d", m.Offset, m.Value)
+		if histories.IsCorrupt(m.Value) {
+			s = fmt.Sprintf("%d:corrupt", m.Offset)
+		}
 		if m.Value == focus.value {
 			s = "*" + s + "*"
 		}

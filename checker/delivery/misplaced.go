@@ -57,8 +57,8 @@ func (cs *checkState) reportPhantom(k phantomKey, at observation) {
 	}
 	switch {
 	case k.value < 0:
-		a.Explanation = fmt.Sprintf("a message that no client can have written (unreadable or corrupt) %s at offset %d of partition %d",
-			describeRead(r), at.offset, k.part)
+		a.Explanation = fmt.Sprintf("a message that no client wrote %s at offset %d of partition %d: %s",
+			describeRead(r), at.offset, k.part, cs.run.Op(r.Done).DescribeCorrupt(at.offset))
 	case early:
 		a.Explanation = fmt.Sprintf("message %d %s at offset %d of partition %d, before it was sent, at %s",
 			k.value, describeRead(r), at.offset, k.part, histories.Seconds(send.Call))

@@ -200,7 +200,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/goflags", "internal/payload", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
+	utilities := []string{"internal/disktrace", "internal/earlyack", "internal/goflags", "internal/payload", "internal/payload/payloadtest", "internal/semver", "internal/serverlog", "internal/stats", "internal/text", "internal/usage", "internal/waits"}
 	if slices.Contains(utilities, local) || local == "internal/yamlfile" && l.thirdParty {
 		return ""
 	}

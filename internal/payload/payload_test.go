@@ -2,6 +2,7 @@ package payload_test
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,4 +22,48 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 		}
 	}
 	require.EqualValues(t, payload.Corrupt, payload.Decode(nil))
+}
+
+func TestEveryCutIsDetected(t *testing.T) {
+	for size := range int64(200) {
+		text := payload.Encode(1234, size)
+		require.Len(t, text, max(int(size), len(payload.Marker(1234))+1))
+		require.EqualValues(t, 1234, payload.Decode(text))
+		for n := range len(text) {
+			removed := slices.Delete(slices.Clone(text), n, n+1)
+			repeated := slices.Insert(slices.Clone(text), n, text[n])
+			for _, damaged := range [][]byte{text[:n], text[n+1:], removed, repeated} {
+				if payload.Decode(damaged) != payload.Corrupt {
+					t.Fatalf("%q is accepted in place of %q", damaged, text)
+				}
+			}
+		}
+	}
+}
+
+// The disk looks for a number, a space and a checksum.
+func TestPayloadHasExactlyOneMarker(t *testing.T) {
+	require.Regexp(t, `^42 3224b088[g-v]+[G-Y]$`, string(payload.Encode(42, 10_000)))
+}
+
+// A canary's topic has payloads in this format, which later releases must read.
+func TestFormatIsStable(t *testing.T) {
+	require.Equal(t, "42 3224b088rgpmnmgphiljqotqrgsvjgtloijrI", string(payload.Encode(42, 40)))
+}
+
+func TestEarlierFormatsAreAcceptedOnlyForEarlierValues(t *testing.T) {
+	for _, text := range []string{"42 3224b088", "42 3224b088....", "42", "42   "} {
+		fresh, resumed := &payload.Codec{}, &payload.Codec{Resumed: true}
+		require.EqualValues(t, payload.Corrupt, fresh.Decode([]byte(text)), text)
+		require.EqualValues(t, 42, resumed.Decode([]byte(text)), text)
+		resumed.Encode(43, 0)
+		require.EqualValues(t, 42, resumed.Decode([]byte(text)), text)
+		sent := resumed.Encode(42, 100)
+		require.EqualValues(t, payload.Corrupt, resumed.Decode([]byte(text)), text)
+		require.EqualValues(t, 42, resumed.Decode(sent))
+	}
+	resumed := &payload.Codec{Resumed: true}
+	for _, text := range []string{"", "-1", "42 3224b089", "42 3224b088..x.", string(payload.Encode(42, 100)[:64])} {
+		require.EqualValues(t, payload.Corrupt, resumed.Decode([]byte(text)), text)
+	}
 }

@@ -101,7 +101,8 @@ func (c *client) execute(ctx context.Context, op *histories.Op) error {
 		})
 		op.Value = histories.Unset
 		if err == nil && len(resp.Responses[0].Range.Kvs) > 0 {
-			op.Value = payload.Decode(resp.Responses[0].Range.Kvs[0].Value)
+			stored := resp.Responses[0].Range.Kvs[0].Value
+			op.SetValue(payload.Decode(stored), stored)
 		}
 		return err
 	case histories.CAS:
@@ -159,7 +160,7 @@ func parseEndOffset(kvs []keyValue) (int64, error) {
 	if end := payload.Decode(kvs[0].Value); end != payload.Corrupt {
 		return end, nil
 	}
-	return 0, fmt.Errorf("%s is corrupt: %q", kvs[0].Key, kvs[0].Value)
+	return 0, fmt.Errorf("%s is corrupt: %s", kvs[0].Key, histories.Quote(kvs[0].Value))
 }
 
 // read reads a partition's end offset and up to limit messages, at a single revision.
@@ -172,14 +173,24 @@ func (c *client) read(ctx context.Context, op *histories.Op, limit int64, serial
 		return err
 	}
 	for _, kv := range resp.Responses[1].Range.Kvs {
-		m := histories.Message{Value: payload.Decode(kv.Value)}
-		if _, err := fmt.Sscanf(string(kv.Key), "log/%d/%d", new(int32), &m.Offset); err != nil {
+		var offset int64
+		if _, err := fmt.Sscanf(string(kv.Key), "log/%d/%d", new(int32), &offset); err != nil {
 			return fmt.Errorf("the key %q is corrupt", kv.Key)
 		}
-		op.Msgs = append(op.Msgs, m)
+		addMessage(op, offset, kv, messageKey(op.Part, offset))
 	}
 	op.HW, err = parseEndOffset(resp.Responses[0].Range.Kvs)
 	return err
+}
+
+// addMessage adds a message to a read. It is corrupt if its value or its key has changed.
+func addMessage(op *histories.Op, offset int64, kv keyValue, wantKey string) {
+	value := payload.Decode(kv.Value)
+	if value != payload.Corrupt && string(kv.Key) != wantKey {
+		op.AddMessage(offset, payload.Corrupt, kv.Key)
+		return
+	}
+	op.AddMessage(offset, value, kv.Value)
 }
 
 // cachedEndOffset returns a partition's end offset after the last successful send of any client. It

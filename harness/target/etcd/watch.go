@@ -59,9 +59,14 @@ func (c *client) readByRevision(ctx context.Context, op *histories.Op, serializa
 		op.HW = kv.Revision + 1
 	}
 	for _, kv := range resp.Responses[1].Range.Kvs {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: kv.Revision, Value: payload.Decode(kv.Value)})
+		addByRevision(op, kv)
 	}
 	return nil
+}
+
+// addByRevision adds a message that sendByRevision wrote to a read.
+func addByRevision(op *histories.Op, kv keyValue) {
+	addMessage(op, kv.Revision, kv, messageKey(op.Part, payload.Decode(kv.Value)))
 }
 
 // watchResponse is one line of a watch's response stream.
@@ -104,7 +109,7 @@ func (c *client) watch(ctx context.Context, op *histories.Op) error {
 			}
 			created = created || w.Result.Created
 			for _, e := range w.Result.Events {
-				op.Msgs = append(op.Msgs, histories.Message{Offset: e.Kv.Revision, Value: payload.Decode(e.Kv.Value)})
+				addByRevision(op, e.Kv)
 			}
 		}
 		return nil

@@ -18,7 +18,8 @@ import (
 func watchOptions() map[string]string { return map[string]string{"consistency": "watch"} }
 
 func keyValueJSON(revision, value int64) string {
-	return fmt.Sprintf(`{"mod_revision":"%d","value":%q}`, revision, encodeBase64(string(payload.Encode(value, 0))))
+	return fmt.Sprintf(`{"mod_revision":"%d","key":%q,"value":%q}`, revision,
+		encodeBase64(fmt.Sprintf("log/0/%012d", value)), encodeBase64(string(payload.Encode(value, 0))))
 }
 
 func TestWatchReturnsEventsUnfiltered(t *testing.T) {
@@ -84,5 +85,30 @@ func TestOnlyLinearizableReadsMustBeFresh(t *testing.T) {
 		guarantee, err := etcd.Target().Promise(target.Config{Nodes: 3, Options: map[string]string{"consistency": consistency}})
 		require.NoError(t, err)
 		require.Equal(t, want, guarantee.LinearReads(contract.Facts{}), consistency)
+	}
+}
+
+func TestDamagedPayloadsAndKeysAreDetected(t *testing.T) {
+	const key = "log/0/000000001234"
+	for _, c := range []struct {
+		f, format string
+		options   map[string]string
+	}{
+		{histories.Get, `{"succeeded":true,"responses":[{"response_range":{"kvs":[%s]}}]}`, nil},
+		{histories.Poll, `{"succeeded":true,"responses":[{},{"response_range":{"kvs":[%s]}}]}`, nil},
+		{histories.Final, `{"succeeded":true,"responses":[{},{"response_range":{"kvs":[%s]}}]}`, watchOptions()},
+		{histories.Poll, `{"result":{"events":[{"kv":%s}]}}`, watchOptions()},
+	} {
+		read := func(key string, body []byte) histories.Op {
+			kv := fmt.Sprintf(`{"key":%q,"value":%q}`, encodeBase64(key), encodeBase64(string(body)))
+			_, client := newFakeCluster(t, c.options, func(_, _ string) string { return fmt.Sprintf(c.format, kv) })
+			got, err := client.Invoke(t.Context(), targettest.NewOp(c.f))
+			require.NoError(t, err)
+			return got
+		}
+		targettest.RequireDamageDetected(t, func(body []byte) histories.Op { return read(key, body) })
+		if c.f != histories.Get {
+			require.EqualValues(t, payload.Corrupt, read(key+"x", payload.Encode(1234, 0)).Msgs[0].Value)
+		}
 	}
 }

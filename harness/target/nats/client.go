@@ -121,7 +121,7 @@ func (c *client) execute(ctx context.Context, op *histories.Op) error {
 		return c.dequeue(ctx, op)
 	case histories.Get:
 		m, err := c.getLastMsg(ctx, op)
-		op.Value = m.value()
+		op.SetValue(m.value(), m.Data)
 		return err
 	case histories.Put:
 		return c.put(ctx, op)
@@ -151,7 +151,7 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 	if len(op.Msgs) > 0 {
 		return wire.NotApplied(errors.New("a publish must have exactly one message"))
 	}
-	r := request{subject: c.streamName(op.Part), data: payload.Encode(op.Value, op.Bytes)}
+	r := request{subject: c.streamName(op.Part), data: c.payloads.Encode(op.Value, op.Bytes)}
 	if op.F == histories.Send {
 		r.header = headersOf(op.Value)
 	}
@@ -188,7 +188,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 		op.Value = histories.Unset
 		return nil
 	}
-	op.Value = payload.Decode(got[0].data)
+	op.SetValue(payload.Decode(got[0].data), got[0].data)
 	if err := wire.HandleDelivery(ctx, op); err != nil {
 		return err
 	}

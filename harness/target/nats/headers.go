@@ -1,12 +1,13 @@
 package nats
 
 import (
-	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/payload"
 )
 
@@ -34,14 +35,23 @@ func headersOf(value int64) string {
 	return ""
 }
 
-// verifiedValue returns the number that identifies a message, or payload.Corrupt if its payload
-// or headers have changed. A server may add headers of its own.
-func verifiedValue(header, data []byte) int64 {
-	value := payload.Decode(data)
-	if want := headersOf(value); want != "" && !bytes.Contains(header, []byte("\r\n"+want+"\r\n")) {
-		return payload.Corrupt
+// addMessage adds a message to a read. It is corrupt if its payload or its headers have changed.
+func (c *client) addMessage(op *histories.Op, offset int64, header, data []byte) {
+	value := c.payloads.Decode(data)
+	if value != payload.Corrupt && clientHeaders(header) != headersOf(value) {
+		op.AddMessage(offset, payload.Corrupt, slices.Concat(header, data))
+		return
 	}
-	return value
+	op.AddMessage(offset, value, data)
+}
+
+// clientHeaders returns the lines of a header block that headersOf may have written. A server may add
+// headers of its own.
+func clientHeaders(block []byte) string {
+	lines := slices.DeleteFunc(strings.Split(string(block), "\r\n"), func(line string) bool {
+		return !strings.HasPrefix(line, "Nats-Msg-Id:") && !strings.HasPrefix(line, "Assay-Tag:")
+	})
+	return strings.Join(lines, "\r\n")
 }
 
 // maybeResend sometimes publishes a committed message again with its id, after value was acknowledged at

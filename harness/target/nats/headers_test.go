@@ -43,17 +43,42 @@ func TestOnlyStoredMessagesAreResent(t *testing.T) {
 	}
 }
 
+// readMessage returns the result of a read from a stream whose only message is in response.
+func readMessage(t *testing.T, f, response string) histories.Op {
+	t.Helper()
+	op := targettest.NewOp(f)
+	op.From = 0
+	got, err := newFakeClient(t, func(subject, reply, _ string) string {
+		if strings.Contains(subject, "STREAM.INFO") {
+			return msgFrame(reply, `{"state":{"last_seq":1},"cluster":{"leader":"n3"}}`)
+		}
+		return msgFrame(reply, response)
+	}).Invoke(t.Context(), op)
+	require.NoError(t, err)
+	return got
+}
+
 func TestChangedHeadersAreDetected(t *testing.T) {
-	for header, want := range map[string]int64{headerBlock(9): 9, headerBlock(99): payload.Corrupt, "": payload.Corrupt} {
-		op := targettest.NewOp(histories.Poll)
-		op.From = 0
-		got, err := newFakeClient(t, func(subject, reply, _ string) string {
-			if strings.Contains(subject, "STREAM.INFO") {
-				return msgFrame(reply, `{"state":{"last_seq":1},"cluster":{"leader":"n3"}}`)
-			}
-			return msgFrame(reply, storedMessage(1, 9, header))
-		}).Invoke(t.Context(), op)
-		require.NoError(t, err)
-		require.Equal(t, []histories.Message{{Value: want}}, got.Msgs)
+	for _, c := range []struct {
+		header      string
+		value, want int64
+	}{
+		{headerBlock(9), 9, 9},
+		{"NATS/1.0\r\nNats-Msg-Id: 9\r\nNats-Stream: added\r\n\r\n", 9, 9},
+		{headerBlock(99), 9, payload.Corrupt},
+		{"", 9, payload.Corrupt},
+		{headerBlock(9) + headerBlock(9), 9, payload.Corrupt},
+		{headerBlock(9), 10, payload.Corrupt}, // 10 was sent without headers
+	} {
+		got := readMessage(t, histories.Poll, storedMessage(1, c.value, c.header))
+		require.Equal(t, []histories.Message{{Value: c.want}}, got.Msgs, c)
+	}
+}
+
+func TestDamagedPayloadsAreDetected(t *testing.T) {
+	for _, f := range []string{histories.Poll, histories.Get} {
+		targettest.RequireDamageDetected(t, func(body []byte) histories.Op {
+			return readMessage(t, f, fmt.Sprintf(`{"message":{"seq":1,"data":%s}}`, base64JSON(body)))
+		})
 	}
 }

@@ -157,7 +157,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 		return wire.NotApplied(err)
 	}
 	if ok {
-		op.Value = payload.Decode(m.Body)
+		op.SetValue(payload.Decode(m.Body), m.Body)
 		if m.Redelivered {
 			op.Seq = 2
 		}
@@ -211,7 +211,7 @@ func (c *client) consume(ctx context.Context, op *histories.Op) error {
 			if err := c.recordDelivery(op, offset); err != nil {
 				return err
 			}
-			op.Msgs = append(op.Msgs, histories.Message{Offset: offset, Value: payload.Decode(m.Body)})
+			op.AddMessage(offset, payload.Decode(m.Body), m.Body)
 			if offset+1 == op.HW {
 				return nil
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
 	"github.com/assay-project/assay/harness/target/rabbitmq"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/payload"
@@ -241,4 +242,18 @@ func TestPollWaitsLongerForSlowNode(t *testing.T) {
 		sc.sendDelay = 0
 	})
 	require.Len(t, got.Msgs, 1)
+}
+
+func TestDamagedPayloadsAreDetected(t *testing.T) {
+	states := []string{"0 leader 1 1"}
+	targettest.RequireDamageDetected(t, func(body []byte) histories.Op {
+		return invoke(t.Context(), t, histories.New(histories.Invoke, 0, histories.Dequeue), states, func(sc *serverConn) {
+			sc.writeContent(basicGetOK+firstDeliveryTag+"\x00\x00\x00"+encodeLongString(""), -1, string(body))
+		})
+	})
+	targettest.RequireDamageDetected(t, func(body []byte) histories.Op {
+		op := histories.New(histories.Invoke, 0, histories.Final)
+		op.From = 0
+		return invoke(t.Context(), t, op, states, deliverMessages(string(body)))
+	})
 }

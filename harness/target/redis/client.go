@@ -77,7 +77,7 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 		return c.read(ctx, op, list, maxFinalReadMessages)
 	case histories.Get:
 		r, err = c.conn.do(ctx, "GET", register)
-		op.Value = valueOf(r)
+		setValue(op, r)
 		return err
 	case histories.Send, histories.Enqueue:
 		args := []any{"RPUSH", list}
@@ -118,7 +118,7 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op, list string) err
 	if err != nil {
 		return wire.NotApplied(err)
 	}
-	op.Value = valueOf(got)
+	setValue(op, got)
 	if got.text == nil {
 		return nil
 	}
@@ -135,11 +135,12 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op, list string) err
 	return c.awaitDurability(ctx)
 }
 
-func valueOf(r reply) int64 {
-	if r.text == nil {
-		return histories.Unset
+// setValue records the result of a get or a dequeue.
+func setValue(op *histories.Op, r reply) {
+	op.Value = histories.Unset
+	if r.text != nil {
+		op.SetValue(payload.Decode(r.text), r.text)
 	}
-	return payload.Decode(r.text)
 }
 
 // awaitDurability waits until the last write is replicated and fsynced as the wait and waitaof
@@ -181,7 +182,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, list string, limit 
 	}
 	op.HW = r.list[0].number
 	for i, item := range r.list[1].list {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: op.From + int64(i), Value: payload.Decode(item.text)})
+		op.AddMessage(op.From+int64(i), payload.Decode(item.text), item.text)
 	}
 	return nil
 }

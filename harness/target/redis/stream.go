@@ -42,7 +42,11 @@ func (c *client) readStream(ctx context.Context, op *histories.Op, key string, l
 		if err != nil {
 			return err
 		}
-		op.Msgs = append(op.Msgs, histories.Message{Offset: n - 1, Value: payload.Decode(entry.list[1].list[1].text)})
+		if field, body := entry.list[1].list[0].text, entry.list[1].list[1].text; string(field) == "v" {
+			op.AddMessage(n-1, payload.Decode(body), body)
+		} else {
+			op.AddMessage(n-1, payload.Corrupt, field)
+		}
 	}
 	if op.F != histories.Poll || op.HW == 0 {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/targettest"
 	"github.com/assay-project/assay/harness/target/redis"
 	"github.com/assay-project/assay/histories"
@@ -45,5 +46,31 @@ func TestPollChecksConsumerGroupLag(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []histories.Message{{Offset: 0, Value: 7}}, got.Msgs)
 		require.EqualValues(t, 5, got.HW)
+	}
+}
+
+func TestDamagedPayloadsAreDetected(t *testing.T) {
+	streams := redis.Target()
+	streams.Modes = streams.Modes[1:]
+	for _, c := range []struct {
+		system           *target.Target
+		f, before, after string
+	}{
+		{redis.Target(), histories.Get, "", ""},
+		{redis.Target(), histories.Dequeue, "", ""},
+		{redis.Target(), histories.Poll, "*2\r\n:1\r\n*1\r\n", ""},
+		{streams, histories.Final, "*3\r\n:1\r\n*1\r\n*2\r\n+0-1\r\n*2\r\n+v\r\n", "\r\n*0"},
+	} {
+		targettest.RequireDamageDetected(t, func(body []byte) histories.Op {
+			_, client := newFakeClusterFor(t, c.system, nil, func(_ harness.NodeID, command string) string {
+				if strings.HasPrefix(command, "LREM") {
+					return ":1"
+				}
+				return c.before + bulkString(string(body)) + c.after
+			})
+			got, err := client.Invoke(t.Context(), targettest.NewOp(c.f))
+			require.NoError(t, err)
+			return got
+		})
 	}
 }

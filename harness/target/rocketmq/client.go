@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/payload"
 )
 
 // pullBatchSize is the maximum number of messages that a broker returns per pull by default.
@@ -97,11 +96,11 @@ func (c *client) call(ctx context.Context, node string, req command) (*command, 
 }
 
 func (c *client) send(ctx context.Context, q queue, op *histories.Op) error {
-	request := remoting.Send(q.topic, q.id, payload.Encode(op.Value, op.Bytes))
+	request := remoting.Send(q.topic, q.id, c.cluster.payloads.Encode(op.Value, op.Bytes))
 	if len(op.Msgs) > 0 {
 		var bodies [][]byte
 		for _, value := range op.Sent() {
-			bodies = append(bodies, payload.Encode(value, op.Bytes))
+			bodies = append(bodies, c.cluster.payloads.Encode(value, op.Bytes))
 		}
 		request = remoting.SendBatch(q.topic, q.id, bodies)
 	}
@@ -147,6 +146,7 @@ func (c *client) read(ctx context.Context, q queue, op *histories.Op) error {
 			return err
 		}
 		op.HW, op.Msgs = result.maxOffset, append(op.Msgs, result.messages...)
+		op.Excerpts = append(op.Excerpts, result.excerpts...)
 		switch n := len(result.messages); {
 		case offset < result.minOffset && op.F == histories.Scan:
 			if err := c.checkCommitLogComplete(ctx, op.Node); err != nil {
@@ -194,6 +194,7 @@ type pullResult struct {
 	minOffset, maxOffset int64 // the queue's offset range
 	nextOffset           int64 // the broker's suggested offset for the next pull
 	messages             []histories.Message
+	excerpts             []histories.Excerpt
 	status               string
 }
 
@@ -216,7 +217,9 @@ func (c *client) pull(ctx context.Context, q queue, op *histories.Op, offset int
 	if result.nextOffset, err = parseIntField(resp.Fields, "nextBeginOffset"); err != nil {
 		return result, err
 	}
-	if result.messages = decodeMessages(resp.Body, offset, result.nextOffset); len(result.messages) > 0 {
+	read := c.cluster.decodeMessages(resp.Body, offset, result.nextOffset)
+	result.messages, result.excerpts = read.Msgs, read.Excerpts
+	if len(result.messages) > 0 {
 		// The broker samples maxOffset before it reads, so it may return newer messages.
 		result.maxOffset = max(result.maxOffset, result.messages[len(result.messages)-1].Offset+1)
 	}

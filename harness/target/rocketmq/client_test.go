@@ -10,9 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target/internal/targettest"
 	"github.com/assay-project/assay/harness/target/rocketmq/remoting"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 // invoke executes an operation on partition 0 of a fake master, which replies to the request code
@@ -82,7 +84,7 @@ func TestPullResponseHandling(t *testing.T) {
 	offsets := fields{"minOffset": "0", "maxOffset": "5", "nextBeginOffset": "3"}
 	op := histories.New(histories.Invoke, 0, histories.Poll)
 	op.From = 3
-	got, err := invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Fields: offsets, Body: slices.Concat(encodeStoredMessage("10  "), encodeStoredMessage("11"), encodeStoredMessage("12"))})
+	got, err := invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Fields: offsets, Body: slices.Concat(storedValue(10), storedValue(11), storedValue(12))})
 	require.NoError(t, err)
 	require.Equal(t, histtest.Msgs(3, 10, 11, 12), got.Msgs)
 	require.EqualValues(t, 6, got.HW, "a message arrived during the pull")
@@ -103,15 +105,15 @@ func TestPullResponseHandling(t *testing.T) {
 
 // A DLedger replica may return bytes from the middle of other messages instead of a message.
 func TestCorruptMessagesDecodeAsInvalidValue(t *testing.T) {
-	flipped := bytes.Replace(encodeStoredMessage("11"), []byte("11"), []byte("13"), 1)
-	for _, bad := range [][]byte{flipped, encodeStoredMessage("11")[20:], encodeStoredMessage("text")} {
-		require.Equal(t, histtest.Msgs(4, 10, invalidValue), decodeMessages(slices.Concat(encodeStoredMessage("10"), bad), 4, 6))
+	flipped := bytes.Replace(storedValue(11), []byte("11"), []byte("13"), 1)
+	for _, bad := range [][]byte{flipped, storedValue(11)[20:], encodeStoredMessage("text")} {
+		require.Equal(t, histtest.Msgs(4, 10, payload.Corrupt), decodeMessages(slices.Concat(storedValue(10), bad), 4, 6))
 	}
 }
 
 // A broker skips empty consume queue entries.
 func TestDecodePreservesOffsetsAcrossGaps(t *testing.T) {
-	m := encodeStoredMessage("10")
+	m := storedValue(10)
 	m[posQueueOffset+7] = 1
 	require.Equal(t, histtest.Msgs(1, 10), decodeMessages(m, 0, 2))
 	require.Equal(t, histtest.Msgs(0, 10), decodeMessages(m, 0, 1), "a stored offset outside the pulled range is ignored")
@@ -119,7 +121,7 @@ func TestDecodePreservesOffsetsAcrossGaps(t *testing.T) {
 
 // The decoders must not panic on any input, or return more messages than the input can hold.
 func FuzzDecode(f *testing.F) {
-	f.Add(slices.Concat(encodeStoredMessage("1"), encodeStoredMessage("2")))
+	f.Add(slices.Concat(storedValue(1), storedValue(2)))
 	f.Add([]byte("\x00\x00\x00\x06\x00\x00\x00\x02{}"))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		require.LessOrEqual(t, len(decodeMessages(p, 0, 9)), len(p)/posBodySize+1)
@@ -165,4 +167,21 @@ func TestSendIncludesUnitModeField(t *testing.T) {
 		require.GreaterOrEqual(t, i, 0)
 		require.Equal(t, "false", n1.requests[i].Fields["k"])
 	})
+}
+
+func TestDamagedPayloadsAreDetected(t *testing.T) {
+	targettest.RequireDamageDetected(t, func(body []byte) histories.Op {
+		op := histories.New(histories.Invoke, 0, histories.Poll)
+		op.From = 0
+		offsets := fields{"minOffset": "0", "maxOffset": "1", "nextBeginOffset": "1"}
+		got, err := invoke(t, modeMasterSlave, op, remoting.CodePull, &command{Fields: offsets, Body: encodeStoredMessage(string(body))})
+		require.NoError(t, err)
+		return got
+	})
+}
+
+func storedValue(value int64) []byte { return encodeStoredMessage(string(payload.Encode(value, 0))) }
+
+func decodeMessages(p []byte, from, next int64) []histories.Message {
+	return new(cluster).decodeMessages(p, from, next).Msgs
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/payload"
 )
 
 const (
@@ -29,6 +30,7 @@ const (
 // routes may be 30 s out of date.
 type cluster struct {
 	consumerGroup string // see consumerGroupOf
+	payloads      payload.Codec
 
 	dialer
 	mode       string

@@ -1,29 +1,15 @@
 package rocketmq
 
 import (
-	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"net"
-	"strconv"
 
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/payload"
 )
 
 // This file encodes and decodes messages, as MessageDecoder.java does.
-
-// invalidValue is the value of a message that is corrupt, or that assay did not send.
-const invalidValue = payload.Corrupt
-
-// decodeBody returns the value in the body of a message. A topic may also hold the messages of an older
-// assay, whose bodies are the value in decimal, padded with spaces.
-func decodeBody(body []byte) int64 {
-	if value, err := strconv.ParseInt(string(bytes.TrimRight(body, " ")), 10, 64); err == nil {
-		return value
-	}
-	return payload.Decode(body)
-}
 
 // Byte positions of the fields in a stored message. "Born" refers to the producer, and "store" to
 // the broker.
@@ -46,24 +32,25 @@ const (
 	ipv6ExtraBytes                  = 12
 )
 
-// decodeMessages returns the messages in a pull response for the offsets [from, next). A message
+// decodeMessages returns the Msgs and Excerpts of a pull response for the offsets [from, next). A message
 // whose stored offset is outside that range gets the offset at which a consumer would receive it,
 // and so do bytes that are not a valid message. Decoding stops at such bytes, because the next
 // message boundary is unknown.
-func decodeMessages(p []byte, from, next int64) (all []histories.Message) {
+func (c *cluster) decodeMessages(p []byte, from, next int64) (read histories.Op) {
 	for len(p) > 0 {
-		m := histories.Message{Offset: from, Value: invalidValue}
 		body, size := parseFirstMessage(p)
 		if size == 0 {
-			return append(all, m)
+			read.AddMessage(from, payload.Corrupt, p)
+			break
 		}
+		offset := from
 		if storedOffset := int64(binary.BigEndian.Uint64(p[posQueueOffset:])); storedOffset > from && storedOffset < next {
-			m.Offset = storedOffset
+			offset = storedOffset
 		}
-		m.Value = decodeBody(body)
-		all, p, from = append(all, m), p[size:], m.Offset+1
+		read.AddMessage(offset, c.payloads.Decode(body), body)
+		p, from = p[size:], offset+1
 	}
-	return all
+	return read
 }
 
 // messageHeader records where and when a message was appended to the log.

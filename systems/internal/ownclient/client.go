@@ -16,6 +16,9 @@ import (
 
 var errCASMismatch = errors.New("the register has a different value")
 
+// maxReadMessages keeps a read within one line of the history. The next read continues after it.
+const maxReadMessages = 100_000
+
 // cluster is the state that the clients of one run share.
 type cluster struct {
 	Protocol
@@ -119,8 +122,9 @@ func invokeLog(ctx context.Context, log Log, op *histories.Op) error {
 	}
 	entries, end, err := log.Read(ctx, int(op.Part), op.From)
 	op.HW = end
-	for _, e := range entries {
-		op.Msgs = append(op.Msgs, histories.Message{Offset: e.Offset, Value: payload.Decode([]byte(e.Payload))})
+	for _, e := range entries[:min(len(entries), maxReadMessages)] {
+		raw := []byte(e.Payload)
+		op.AddMessage(e.Offset, payload.Decode(raw), raw)
 	}
 	return err
 }
@@ -140,7 +144,7 @@ func invokeRegister(ctx context.Context, register Register, op *histories.Op) er
 	got, err := register.Get(ctx, key)
 	op.Value = histories.Unset
 	if got != "" {
-		op.Value = payload.Decode([]byte(got))
+		op.SetValue(payload.Decode([]byte(got)), []byte(got))
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/payload"
+	"github.com/assay-project/assay/internal/payload/payloadtest"
 )
 
 var errBroken = errors.New("broken")
@@ -187,4 +188,22 @@ func TestFollowerThatKeepsUpUnderLoadHasCaughtUp(t *testing.T) {
 		require.True(t, states[1].CaughtUp)
 		require.False(t, states[2].CaughtUp)
 	})
+}
+
+func TestDamagedPayloadsAreDetected(t *testing.T) {
+	for _, r := range payloadtest.Responses() {
+		get, poll := newOp(histories.Get), newOp(histories.Poll)
+		require.NoError(t, invokeRegister(t.Context(), Register{
+			Get: func(context.Context, string) (string, error) { return string(r.Body), nil },
+		}, &get))
+		require.NoError(t, invokeLog(t.Context(), Log{
+			Read: func(context.Context, int, int64) ([]Entry, int64, error) { return []Entry{{5, string(r.Body)}}, 6, nil },
+		}, &poll))
+		require.Equal(t, r.Want, get.Value, r.Name)
+		require.Equal(t, []histories.Message{{Offset: 5, Value: r.Want}}, poll.Msgs, r.Name)
+		if histories.IsCorrupt(r.Want) {
+			require.Contains(t, get.DescribeCorrupt(histories.Unset), histories.Quote(r.Body))
+			require.Contains(t, poll.DescribeCorrupt(5), histories.Quote(r.Body))
+		}
+	}
 }

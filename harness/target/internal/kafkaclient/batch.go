@@ -95,27 +95,26 @@ func batchCRC(batch []byte) uint32 {
 }
 
 // decodeBatches decodes concatenated record batches, and appends the messages at or after offset
-// from to dst. Like Kafka's clients, it skips transaction markers and a partial last batch. A
+// from to read. Like Kafka's clients, it skips transaction markers and a partial last batch. A
 // message that this client cannot have written gets a negative value, as does every message of a
 // corrupt or compressed batch. An error means that the bytes are not record batches.
-func decodeBatches(dst []histories.Message, batches []byte, from int64) ([]histories.Message, error) {
+func decodeBatches(read *histories.Op, batches []byte, from int64) error {
 	records := 0
 	for b := range completeBatches(batches) {
 		if len(b) >= batchHeaderSize {
 			records += int(min(binary.BigEndian.Uint32(b[batchCountPos:]), maxBatchRecords))
 		}
 	}
-	dst = slices.Grow(dst, records)
+	read.Msgs = slices.Grow(read.Msgs, records)
 	for b := range completeBatches(batches) {
 		if len(b) < batchHeaderSize {
-			return dst, fmt.Errorf("a record batch of %d bytes", len(b))
+			return fmt.Errorf("a record batch of %d bytes", len(b))
 		}
-		var err error
-		if dst, err = decodeBatch(dst, b, from); err != nil {
-			return dst, err
+		if err := decodeBatch(read, b, from); err != nil {
+			return err
 		}
 	}
-	return dst, nil
+	return nil
 }
 
 // completeBatches iterates over the complete record batches of a fetch response. A batch that is
@@ -156,25 +155,25 @@ func firstOffsetAfterEpoch(batches []byte, epoch int32) int64 {
 // maxBatchRecords limits the memory that a corrupt record count can make the client allocate.
 const maxBatchRecords = 1 << 16
 
-func decodeBatch(dst []histories.Message, b []byte, from int64) ([]histories.Message, error) {
+func decodeBatch(read *histories.Op, b []byte, from int64) error {
 	var rb kmsg.RecordBatch
 	if err := rb.ReadFrom(b); err != nil {
-		return dst, fmt.Errorf("a record batch: %w", err)
+		return fmt.Errorf("a record batch: %w", err)
 	}
 	if rb.Magic != 2 || rb.NumRecords < 0 || rb.NumRecords > maxBatchRecords {
-		return dst, fmt.Errorf("a record batch of magic %d with %d records", rb.Magic, rb.NumRecords)
+		return fmt.Errorf("a record batch of magic %d with %d records", rb.Magic, rb.NumRecords)
 	}
 	valid := uint32(rb.CRC) == batchCRC(b)
 	if valid && rb.Attributes&^attrDeleteHorizon == attrTransactional|attrControl && markerKey(&rb) != "" {
-		return dst, nil
+		return nil
 	}
 	valid = valid && (rb.Attributes == 0 || rb.Attributes&^attrDeleteHorizon == attrTransactional)
 	rest := rb.Records
 	removed, skipped := max(0, rb.LastOffsetDelta+1-rb.NumRecords), int32(0) // records removed by compaction: in total, and so far
 	for i := range rb.NumRecords {
 		m := histories.Message{Offset: rb.FirstOffset + int64(i+skipped)}
+		var r kmsg.Record
 		if valid {
-			var r kmsg.Record
 			size, n := binary.Varint(rest)
 			valid = n > 0 && size >= 0 && size <= int64(len(rest)-n) && r.ReadFrom(rest[:n+int(size)]) == nil
 			if valid = valid && i+skipped <= r.OffsetDelta && r.OffsetDelta <= i+removed; valid {
@@ -188,9 +187,16 @@ func decodeBatch(dst []histories.Message, b []byte, from int64) ([]histories.Mes
 		if !valid {
 			m.Value = corruptValue(b)
 		}
-		if m.Offset >= from {
-			dst = append(dst, m)
+		if m.Offset < from {
+			continue
+		}
+		read.Msgs = append(read.Msgs, m)
+		switch {
+		case !valid:
+			read.AddExcerpt(m.Offset, "in a damaged batch with the records "+histories.Quote(rb.Records))
+		case histories.IsCorrupt(m.Value):
+			read.AddExcerpt(m.Offset, quoteRecord(&r))
 		}
 	}
-	return dst, nil
+	return nil
 }

@@ -61,10 +61,10 @@ func TestDecodeBatches(t *testing.T) {
 	}
 	require.NoError(t, records.NewInspector(records.Limits{}).Check(t.Context(), batchAt(0, 1, 2, 3), records.Bounds{}), "the broker must accept the client's batches")
 	two := append(batchAt(10, 1, 2), batchAt(12, 3)...)
-	got, err := decodeBatches(nil, two, 11)
+	got, err := decodeMessages(two, 11)
 	require.NoError(t, err)
 	require.Equal(t, []histories.Message{{Offset: 11, Value: 2}, {Offset: 12, Value: 3}}, got)
-	got, err = decodeBatches(nil, two[:len(two)-1], 0)
+	got, err = decodeMessages(two[:len(two)-1], 0)
 	require.NoError(t, err)
 	require.Len(t, got, 2, "the partial batch is skipped")
 
@@ -74,14 +74,14 @@ func TestDecodeBatches(t *testing.T) {
 	compressed[22] = 2
 	binary.BigEndian.PutUint32(compressed[17:], batchCRC(compressed))
 	for _, b := range [][]byte{flipped, compressed} {
-		got, err = decodeBatches(nil, b, 0)
+		got, err = decodeMessages(b, 0)
 		require.NoError(t, err)
 		require.Len(t, got, 2)
 		require.Less(t, got[0].Value, int64(histories.Unset), "a corrupt record gets a value that was never sent")
 		require.Less(t, got[1].Value, int64(histories.Unset))
 	}
 	for _, bad := range [][]byte{make([]byte, 61), func() []byte { b := batchAt(0, 1); b[16] = 1; return b }()} {
-		_, err = decodeBatches(nil, bad, 0)
+		_, err = decodeMessages(bad, 0)
 		require.Error(t, err)
 	}
 }
@@ -91,7 +91,7 @@ func FuzzDecodeBatches(f *testing.F) {
 	f.Add(Variety{}.encodeBatch([]int64{1, 2, 3}, 5, batchSequence{producerID: 7}, 5), int64(1))
 	f.Add([]byte(nil), int64(0))
 	f.Fuzz(func(t *testing.T, b []byte, from int64) {
-		got, _ := decodeBatches(nil, b, from)
+		got, _ := decodeMessages(b, from)
 		for _, m := range got {
 			require.GreaterOrEqual(t, m.Offset, from)
 		}

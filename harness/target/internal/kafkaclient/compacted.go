@@ -70,7 +70,7 @@ func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op,
 		resp, err := c.fetchWithLastEpoch(ctx, f, f.routes[0], -1)
 		if errors.Is(err, kerr.OffsetOutOfRange) { // compaction may advance the log start offset
 			if start, _, listErr := c.listOffset(ctx, f, histories.Earliest); listErr == nil && start > f.offset {
-				f.offset, op.Msgs = start, nil
+				f.offset, op.Msgs, op.Excerpts = start, nil, nil
 				continue
 			}
 		}
@@ -78,8 +78,8 @@ func (c Compacted) readKeys(ctx context.Context, op histories.Op) (histories.Op,
 			c.markMetadataStale(op.Part)
 			return op, notApplied("reading partition %d from %s at offset %d: %w", op.Part, op.Node, f.offset, err)
 		}
-		msgs, next, err := decodeKeyWrites(resp, f.offset)
-		op.Msgs, op.HW = append(op.Msgs, msgs...), max(resp.HighWatermark, logEnd, next)
+		next, err := addKeyWrites(&op, resp, f.offset)
+		op.HW = max(resp.HighWatermark, logEnd, next)
 		if err != nil || next == op.HW {
 			return op, err
 		}
@@ -100,7 +100,7 @@ const keyWriteFormat = "%d %d %t"
 
 func (w keyWrite) record() kmsg.Record {
 	header := fmt.Appendf(nil, keyWriteFormat+" ", w.key, w.value, w.tombstone)
-	header = append(header, payload.Encode(w.value, 0)...) // the disks recognize this form
+	header = append(header, payload.Marker(w.value)...) // the disks recognize this form
 	r := kmsg.Record{
 		Key:     fmt.Appendf(nil, "key-%d", w.key),
 		Headers: []kmsg.Header{{Key: clientID, Value: header}},
@@ -125,17 +125,25 @@ func (w keyWrite) batch(seq batchSequence, timestamp int64) []byte {
 	return out
 }
 
-// decodeKeyWrites returns the records of a response, and the offset to fetch next. kgo handles the
-// empty batches and delete horizons that the log cleaner leaves.
-func decodeKeyWrites(p *kmsg.FetchResponseTopicPartition, from int64) (msgs []histories.Message, next int64, err error) {
+// addKeyWrites adds the records of a response to a read, and returns the offset to fetch next. kgo
+// handles the empty batches and delete horizons that the log cleaner leaves.
+func addKeyWrites(read *histories.Op, p *kmsg.FetchResponseTopicPartition, from int64) (next int64, err error) {
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, kafkacodec.Decompressor{}, nil)
 	if got.Err != nil {
-		return nil, from, fmt.Errorf("%w: %w", harness.ErrNotApplied, got.Err)
+		return from, fmt.Errorf("%w: %w", harness.ErrNotApplied, got.Err)
 	}
 	for _, r := range got.Records {
-		msgs = append(msgs, histories.Message{Offset: r.Offset, Value: keyWriteValue(r)})
+		value := keyWriteValue(r)
+		read.Msgs = append(read.Msgs, histories.Message{Offset: r.Offset, Value: value})
+		if histories.IsCorrupt(value) {
+			var headers []kmsg.Header
+			for _, h := range r.Headers {
+				headers = append(headers, kmsg.Header(h))
+			}
+			read.AddExcerpt(r.Offset, quoteRecord(&kmsg.Record{Key: r.Key, Value: r.Value, Headers: headers}))
+		}
 	}
-	return msgs, next, nil
+	return next, nil
 }
 
 // keyWriteValue returns the value that identifies a record, or a negative one if it was altered.
@@ -146,7 +154,9 @@ func keyWriteValue(r *kgo.Record) int64 {
 	var w keyWrite
 	_, err := fmt.Sscanf(string(r.Headers[0].Value), keyWriteFormat, &w.key, &w.value, &w.tombstone)
 	want := w.record()
-	if err != nil || !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) || w.tombstone != (r.Value == nil) {
+	sameHeader := r.Headers[0].Key == want.Headers[0].Key && bytes.Equal(r.Headers[0].Value, want.Headers[0].Value)
+	sameValue := bytes.Equal(r.Value, want.Value) && w.tombstone == (r.Value == nil)
+	if err != nil || !sameHeader || !sameValue || !bytes.Equal(r.Key, want.Key) {
 		return corruptValue(r.Key, r.Value)
 	}
 	return w.value

@@ -14,15 +14,16 @@ import (
 func TestKeyWritesAreReadAcrossGaps(t *testing.T) {
 	put, tombstone := keyWrite{1, 10, false}.batch(batchSequence{producerID: -1}, 1), keyWrite{1, 11, true}.batch(batchSequence{producerID: -1}, 1)
 	binary.BigEndian.PutUint64(tombstone, 7)
-	msgs, next, err := decodeKeyWrites(&kmsg.FetchResponseTopicPartition{RecordBatches: append(put, tombstone...)}, 0)
+	var read histories.Op
+	next, err := addKeyWrites(&read, &kmsg.FetchResponseTopicPartition{RecordBatches: append(put, tombstone...)}, 0)
 	require.NoError(t, err)
-	require.Equal(t, []histories.Message{{Offset: 0, Value: 10}, {Offset: 7, Value: 11}}, msgs)
+	require.Equal(t, []histories.Message{{Offset: 0, Value: 10}, {Offset: 7, Value: 11}}, read.Msgs)
 	require.EqualValues(t, 8, next)
 }
 
-func TestAlteredTombstoneIsDetected(t *testing.T) {
-	header := []kgo.RecordHeader{{Key: clientID, Value: []byte("1 11 true")}}
-	require.EqualValues(t, 11, keyWriteValue(&kgo.Record{Key: []byte("key-1"), Headers: header}))
-	require.Negative(t, keyWriteValue(&kgo.Record{Key: []byte("key-2"), Headers: header}))
-	require.Negative(t, keyWriteValue(&kgo.Record{Key: []byte("key-1"), Value: []byte{}, Headers: header}))
+func TestEmptyValueIsNoTombstone(t *testing.T) {
+	sent := keyWrite{1, 11, true}.record()
+	header := []kgo.RecordHeader{kgo.RecordHeader(sent.Headers[0])}
+	require.EqualValues(t, 11, keyWriteValue(&kgo.Record{Key: sent.Key, Headers: header}))
+	require.Negative(t, keyWriteValue(&kgo.Record{Key: sent.Key, Value: []byte{}, Headers: header}))
 }

@@ -24,7 +24,7 @@ func TestNormalizeBatchesDoesNotHideCorruption(t *testing.T) {
 	binary.BigEndian.PutUint32(stored[batchLengthPos:], uint32(len(stored)-batchLengthPos-4))
 	binary.BigEndian.PutUint32(stored[batchCRCPos:], batchCRC(stored))
 
-	msgs, err := decodeBatches(nil, normalizeBatches(slices.Concat(stored, sent)), 1)
+	msgs, err := decodeMessages(normalizeBatches(slices.Concat(stored, sent)), 1)
 	require.NoError(t, err)
 	require.Equal(t, []histories.Message{{Offset: 1, Value: 5}, {Offset: 1, Value: 5}}, msgs)
 

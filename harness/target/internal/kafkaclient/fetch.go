@@ -36,6 +36,7 @@ type fetchParams struct {
 // fetchResult is the decoded response for one partition.
 type fetchResult struct {
 	msgs             []histories.Message
+	excerpts         []histories.Excerpt
 	highWatermark    int64
 	lastStableOffset int64
 	nextOffset       int64 // the offset to fetch next
@@ -48,6 +49,7 @@ func (r fetchResult) addTo(op *histories.Op) {
 	} else {
 		op.Msgs = append(op.Msgs, r.msgs...)
 	}
+	op.Excerpts = append(op.Excerpts, r.excerpts...)
 	op.HW, op.Next = r.highWatermark, 0
 	if r.nextOffset > offsetAfterMessages(op.Msgs, max(op.From, op.Start)) {
 		op.Next = r.nextOffset
@@ -206,9 +208,10 @@ func hasBatch(batches []byte) bool {
 // hasIntactRecords reports whether batches reach offset from or beyond, and contain no corrupt
 // records there.
 func hasIntactRecords(batches []byte, from int64) bool {
-	msgs, err := decodeBatches(nil, batches, from)
-	advances := len(msgs) > 0 || offsetAfter(batches, from) > from
-	return err == nil && advances && !slices.ContainsFunc(msgs, func(m histories.Message) bool { return m.Value < 0 })
+	var read histories.Op
+	err := decodeBatches(&read, batches, from)
+	advances := len(read.Msgs) > 0 || offsetAfter(batches, from) > from
+	return err == nil && advances && !slices.ContainsFunc(read.Msgs, func(m histories.Message) bool { return m.Value < 0 })
 }
 
 // requestPartitions returns the partition entries of the Fetch request.
@@ -251,16 +254,19 @@ func (c *Client) fetchAndDecode(ctx context.Context, f fetchParams, r route) (fe
 	if f.readCommitted {
 		visible = withoutAborted(visible, partResp.AbortedTransactions)
 	}
-	msgs, err := decodeBatches(nil, visible, f.offset)
-	if err != nil {
+	var read histories.Op
+	if err := decodeBatches(&read, visible, f.offset); err != nil {
 		return fetchResult{}, fmt.Errorf("%w: %w", harness.ErrContradiction, err)
 	}
-	next := offsetAfter(partResp.RecordBatches, offsetAfterMessages(msgs, f.offset))
+	next := offsetAfter(partResp.RecordBatches, offsetAfterMessages(read.Msgs, f.offset))
 	got := fetchResult{
-		msgs:             msgs,
+		msgs:             read.Msgs,
 		highWatermark:    partResp.HighWatermark,
 		lastStableOffset: partResp.LastStableOffset,
 		nextOffset:       next,
+	}
+	if !c.cfg.Options.Variety.Shared { // another application's records must not reach the history
+		got.excerpts = read.Excerpts
 	}
 	if next == f.offset {
 		return got, nil

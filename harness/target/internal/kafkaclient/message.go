@@ -142,6 +142,19 @@ func messageValue(r *kmsg.Record, timestamp int64) int64 {
 	return m.value
 }
 
+// quoteRecord returns the excerpt of a corrupt record.
+func quoteRecord(r *kmsg.Record) string {
+	text := "with key " + histories.Quote(r.Key) + " and value " + histories.Quote(r.Value)
+	if len(r.Headers) == 0 {
+		return text
+	}
+	var headers [][]byte
+	for _, h := range r.Headers {
+		headers = append(headers, append([]byte(h.Key+"="), h.Value...))
+	}
+	return text + " and headers " + histories.Quote(bytes.Join(headers, []byte(",")))
+}
+
 // identifyingKey returns a record's key or, if it has none, the header that stands in for it.
 func identifyingKey(r *kmsg.Record) []byte {
 	if len(r.Key) == 0 && len(r.Headers) > 0 {

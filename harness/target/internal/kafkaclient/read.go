@@ -182,7 +182,7 @@ func (c *Client) readToEnd(ctx context.Context, op histories.Op) (histories.Op, 
 		start := op.Start
 		got, err := c.fetchOrResetToLogStart(ctx, &f, &op)
 		if op.Start != start {
-			op.Msgs = nil // the records read so far have since been deleted
+			op.Msgs, op.Excerpts = nil, nil // the records read so far have since been deleted
 		}
 		if err != nil && first {
 			return op, err

@@ -160,7 +160,7 @@ func txnBatch(offset, producer int64, key string) []byte {
 }
 
 func visibleValues(t *testing.T, batches []byte, aborted ...abortedTxn) (values []int64) {
-	msgs, err := decodeBatches(nil, withoutAborted(batches, aborted), 0)
+	msgs, err := decodeMessages(withoutAborted(batches, aborted), 0)
 	require.NoError(t, err)
 	for _, m := range msgs {
 		values = append(values, m.Value)
@@ -207,7 +207,7 @@ func TestConsumerSkipsCompactedOffsets(t *testing.T) {
 		}
 		return sealBatch(b.AppendTo(nil))
 	}
-	msgs, err := decodeBatches(nil, sparse(1, 3), 0)
+	msgs, err := decodeMessages(sparse(1, 3), 0)
 	require.NoError(t, err)
 	require.Equal(t, []histories.Message{{Offset: 6, Value: 1}, {Offset: 8, Value: 3}}, msgs)
 	require.False(t, hasIntactRecords(sparse(1, 1), 0), "a repeated offset")
