@@ -158,6 +158,9 @@ func (an *analyzer) explain(d *diagnosis) (ex *explanation) {
 	if len(d.Txns) > 0 {
 		return an.explainTransaction(d)
 	}
+	if ex = an.explainComparison(d.Anomaly); ex != nil {
+		return ex
+	}
 	switch d.Class {
 	case checker.LostWrite:
 		if ex = an.explainFalseDeduplication(d.Anomaly); ex != nil {

@@ -17,6 +17,7 @@ const (
 	SentAgain             = "sent-again"
 	FormerLeader          = "former-leader"
 	LaggingReplica        = "lagging-replica"
+	WrongComparison       = "wrong-comparison"
 	LateRequest           = "late-request"
 	LostMarker            = "lost-marker"
 	LostCoordinatorState  = "lost-coordinator-state"
@@ -44,6 +45,7 @@ func Meanings() []Meaning {
 		{SentAgain, "A producer retried a send, and both attempts were stored."},
 		{FormerLeader, "A former leader served a consumer after a new leader had taken over."},
 		{LaggingReplica, "A follower, or a node that had just restarted or been elected, served a read before it had caught up."},
+		{WrongComparison, "A compare-and-set failed although the register had the expected value, or succeeded although it did not."},
 		{LateRequest, "A delayed request took effect in a later transaction, which the old protocol cannot detect (KAFKA-17754)."},
 		{LostMarker, "A partition kept a transaction's records, but lost its commit or abort marker."},
 		{LostCoordinatorState, "The transaction state log or the offsets topic lost entries of a transaction."},

@@ -45,7 +45,7 @@ func (r *staleRead) missedSighting() sighting {
 }
 
 func (r *staleRead) sighting() sighting {
-	if r.response.F == histories.Get {
+	if r.response.F != histories.Poll {
 		return getSighting(r.response)
 	}
 	return sightingf(r.response.Time, r.response.Node, "a read from %s (op %d) ended before message %d",
@@ -57,6 +57,9 @@ func getSighting(done *histories.Op) sighting {
 	found := "nothing"
 	if value := valueFoundBy(done); value != histories.Unset {
 		found = fmt.Sprint("value ", value)
+	}
+	if done.IsMismatch() {
+		found = fmt.Sprint("a value other than ", done.From)
 	}
 	return sightingf(done.Time, done.Node, "a %s on %s (op %d) found %s in register %d",
 		done.F, recorded.OrSystem(done.Node), done.Index, found, done.Key)

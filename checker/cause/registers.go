@@ -75,9 +75,12 @@ func (x *registerIndex) add(inv, done *histories.Op) {
 	}
 }
 
-// valueFoundBy returns the value that a successful get or compare-and-set found.
+// valueFoundBy returns the value that a successful get or compare-and-set found. A mismatch shows none.
 func valueFoundBy(done *histories.Op) int64 {
-	if done.F == histories.CAS {
+	switch {
+	case done.IsMismatch():
+		return histories.Unset
+	case done.F == histories.CAS:
 		return done.From
 	}
 	return done.Value

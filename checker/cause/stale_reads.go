@@ -231,7 +231,7 @@ func (r *staleRead) hadCaughtUp(since int64) bool {
 	if r.acknowledgedWithin(r.response.Part, node, since, r.call) {
 		return true
 	}
-	if r.response.F == histories.Get {
+	if r.response.F != histories.Poll {
 		return slices.ContainsFunc(r.indexRegisters().reads[r.missed.Value], func(earlier registerRead) bool {
 			return earlier.node == node && earlier.call > since && earlier.answer < r.call
 		})

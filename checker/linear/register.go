@@ -5,6 +5,7 @@ package linear
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/anishathalye/porcupine"
 
@@ -17,7 +18,9 @@ type RegisterOp struct{ Invoke, Done *histories.Op }
 
 func (op RegisterOp) completedAs(t histories.Type) bool { return op.Done != nil && op.Done.Type == t }
 
-func (op RegisterOp) isWrite() bool { return op.Invoke.F != histories.Get }
+func (op RegisterOp) isMismatch() bool { return op.Done != nil && op.Done.IsMismatch() }
+
+func (op RegisterOp) isWrite() bool { return op.Invoke.F != histories.Get && !op.isMismatch() }
 
 // isIndeterminate reports whether op is a write that may take effect at any later time, or never.
 func (op RegisterOp) isIndeterminate() bool {
@@ -43,11 +46,17 @@ func (s *RegisterSearch) Check(ctx context.Context, ops []RegisterOp) checker.Ve
 }
 
 // effectiveOps returns the operations that constrain a linearization. An indeterminate write does not,
-// unless another operation has its value: it can always take effect last.
+// unless another operation has its value, or a mismatch may have found it: it can always take effect last.
 func effectiveOps(all []RegisterOp) (ops []RegisterOp) {
-	isNeeded := make(map[int64]bool)
+	isNeeded, isWritten := make(map[int64]bool), make(map[int64]bool)
+	var mismatches []RegisterOp
 	for _, op := range all {
+		if op.isWrite() {
+			isWritten[op.Invoke.Value] = true
+		}
 		switch {
+		case op.isMismatch():
+			mismatches = append(mismatches, op)
 		case op.Invoke.F == histories.Get && op.completedAs(histories.OK):
 			isNeeded[op.Done.Value] = true
 		case op.Invoke.F == histories.CAS && !op.completedAs(histories.Fail):
@@ -55,14 +64,19 @@ func effectiveOps(all []RegisterOp) (ops []RegisterOp) {
 		}
 	}
 	for _, op := range all {
-		if op.completedAs(histories.OK) || op.isIndeterminate() && isNeeded[op.Invoke.Value] {
+		mayExplain := func(m RegisterOp) bool {
+			replacesExpected := op.Invoke.F == histories.Put || op.Invoke.From == m.Invoke.From
+			return isWritten[m.Invoke.From] && replacesExpected && op.Invoke.Index < m.Done.Index
+		}
+		hasResult := op.completedAs(histories.OK) || op.isMismatch()
+		if hasResult || op.isIndeterminate() && (isNeeded[op.Invoke.Value] || slices.ContainsFunc(mismatches, mayExplain)) {
 			ops = append(ops, op)
 		}
 	}
 	return ops
 }
 
-// registerHistory is the input of one search. Its operations are successful or indeterminate.
+// registerHistory is the input of one search. Its operations are successful, indeterminate or mismatches.
 type registerHistory []RegisterOp
 
 // registerState is a register's value, and the number of gets that have returned it.
@@ -74,6 +88,8 @@ type registerState struct {
 // step applies an operation to a value.
 func (op RegisterOp) step(value int64) (legal bool, next int64) {
 	switch {
+	case op.isMismatch():
+		return op.Invoke.From != value, value
 	case !op.isWrite():
 		return op.Done.Value == value, value
 	case op.Invoke.F == histories.CAS && op.Invoke.From != value:
@@ -87,7 +103,7 @@ func (op RegisterOp) step(value int64) (legal bool, next int64) {
 func (h registerHistory) porcupineModel(ctx context.Context) porcupine.Model {
 	reads := make(map[int64]int) // by value
 	for _, op := range h {
-		if !op.isWrite() {
+		if op.Invoke.F == histories.Get {
 			reads[op.Done.Value]++
 		}
 	}
@@ -99,7 +115,7 @@ func (h registerHistory) porcupineModel(ctx context.Context) porcupine.Model {
 			switch {
 			case !legal || ctx.Err() != nil:
 				return false, state
-			case !op.isWrite():
+			case op.Invoke.F == histories.Get:
 				return true, registerState{s.value, s.reads + 1}
 			case next == s.value:
 				return true, state

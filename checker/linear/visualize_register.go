@@ -22,17 +22,18 @@ const maxDrawnRegisterOps = 200
 // drawRegisterAnomaly visualizes an anomaly of a register. It returns nil for any other anomaly, and
 // if Porcupine does not confirm it.
 //
-// It shows the witnesses and the register's writes up to the last of them. Other gets are added only
-// if the violation depends on them, because Porcupine stops at the first one that is stale.
+// It shows the witnesses and the register's writes up to the last of them. Other reads, and then
+// later operations, are added only if the violation depends on them, because Porcupine stops at the
+// first read that is stale.
 func drawRegisterAnomaly(ctx context.Context, run *recorded.Run, a *checker.Anomaly) []byte {
 	key := registerOf(run, a)
 	if key == 0 || ctx.Err() != nil {
 		return nil
 	}
 	from, to := slices.Min(a.Witnesses), slices.Max(a.Witnesses)
-	var all, essential []RegisterOp
+	var all, earlier, essential []RegisterOp
 	for inv, done := range run.Walk() {
-		if inv.Key != key || inv.Index > to {
+		if inv.Key != key {
 			continue
 		}
 		op := RegisterOp{Invoke: new(*inv)}
@@ -40,11 +41,15 @@ func drawRegisterAnomaly(ctx context.Context, run *recorded.Run, a *checker.Anom
 			op.Done = new(*done)
 		}
 		all = append(all, op)
+		if inv.Index > to {
+			continue
+		}
+		earlier = append(earlier, op)
 		if op.isWrite() || slices.Contains(a.Witnesses, inv.Index) {
 			essential = append(essential, op)
 		}
 	}
-	for _, ops := range [][]RegisterOp{essential, all} {
+	for _, ops := range [][]RegisterOp{essential, earlier, all} {
 		h := registerHistory(effectiveOps(ops))
 		if len(h) > maxDrawnRegisterOps || h.search(ctx) != porcupine.Illegal {
 			continue
@@ -108,8 +113,11 @@ func (op RegisterOp) label() string {
 	case histories.CAS:
 		request = fmt.Sprintf("cas %s to %d", describeValue(op.Invoke.From), op.Invoke.Value)
 	}
-	if op.isIndeterminate() {
+	switch {
+	case op.isIndeterminate():
 		result = "indeterminate"
+	case op.isMismatch():
+		result = "mismatch"
 	}
 	return fmt.Sprintf("p%d %s -> %s", op.Invoke.Process, request, result)
 }

@@ -36,6 +36,10 @@ func (cs *checkState) checkRegister(all []*op) error {
 	sources := make(map[jepsen.Value]*op)
 	unique, firstWriteReturn := true, jepsen.Never
 	for _, o := range all {
+		if o.Mismatch {
+			ops, unique = append(ops, o), false
+			continue
+		}
 		if o.F != "read" {
 			_, v, ok := writeValues(o)
 			if !ok {
@@ -111,6 +115,12 @@ func registerMachine(ops []*op, initials []jepsen.Value) *machine {
 	const fewOps = 1000 // in shorter histories, explanations name the unobserved values too
 	for _, o := range ops {
 		from, to, _ := writeValues(o)
+		if o.Mismatch {
+			m.steps = append(m.steps, step{op: o, effect: "not " + string(from), readOnly: true, apply: func(state string) (string, bool) {
+				return state, state != string(from)
+			}})
+			continue
+		}
 		if o.F == "read" {
 			from, to = o.Out, o.Out
 		} else if !observed[to] && (!isOK(o) || len(ops) > fewOps) {

@@ -3,8 +3,9 @@ package register
 // This file checks each register in two passes. Values are unique, so the first pass can identify
 // every op that observed an overwritten value, and distinguish a lost write from a stale read. Each
 // such anomaly can be exempted individually, based on its time. The second pass searches for a
-// linearization of the remaining ops, so that an allowed loss masks no other anomaly. Porcupine
-// then checks the register again (porcupine.go).
+// linearization of the remaining ops, so that an allowed loss masks no other anomaly. It also
+// finds the impossible mismatches (comparisons.go). Porcupine then checks the register again
+// (porcupine.go).
 
 import (
 	"cmp"
@@ -60,7 +61,15 @@ type access struct {
 	// anomalous means that the observed value was already reported, or counted as an allowed stale
 	// read. It is not used as further evidence.
 	anomalous bool
+	// isMismatch means that the op is a compare-and-set that found another value than it expected.
+	isMismatch bool
 }
+
+// isRead reports whether the op only observed the register.
+func (a *access) isRead() bool { return a.invoke.F == histories.Get || a.isMismatch }
+
+// hasResult reports whether the op succeeded or is a mismatch.
+func (a *access) hasResult() bool { return a.completedAs(histories.OK) || a.isMismatch }
 
 func (a *access) completedAs(t histories.Type) bool { return a.done != nil && a.done.Type == t }
 
@@ -93,6 +102,9 @@ type register struct {
 	faults   timeline.Timeline
 	samples  []histories.Observation // of its partition
 	res      *checker.Result
+	// ignoresExpected means that the run has a proven false match, so a successful compare-and-set
+	// proves no loss.
+	ignoresExpected bool
 
 	anomalies []checker.Anomaly
 	undecided string // why the search found neither a linearization nor an anomaly
@@ -139,20 +151,27 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 	}
 	res.Figures["registers"] = float64(len(registers))
 	unread := 0
-	var secondCheck linear.RegisterSearch
-	for _, key := range slices.Sorted(maps.Keys(registers)) {
+	all := slices.SortedFunc(maps.Values(registers), func(a, b *register) int { return cmp.Compare(a.key, b.key) })
+	ignoresExpected := slices.ContainsFunc(all, (*register).provesFalseMatch)
+	for _, r := range all {
 		if ctx.Err() != nil {
 			res.Reason = "the check timed out"
 			break
 		}
-		r := registers[key]
 		if !r.markFinalRead(run.LoadOver) {
 			unread++
 		}
+		r.ignoresExpected = ignoresExpected
+		r.markFreshMismatches()
 		for _, a := range r.accesses {
 			r.checkAccess(a)
 		}
 		r.searchLinearization(ctx)
+	}
+	hasFalseMismatch := slices.ContainsFunc(all, (*register).provesFalseMismatch)
+	var secondCheck linear.RegisterSearch
+	for _, r := range all {
+		r.reportMismatches(hasFalseMismatch)
 		r.crossCheck(ctx, &secondCheck)
 		res.Anomalies = append(res.Anomalies, r.anomalies...)
 		res.Reason = cmp.Or(res.Linearizability.Reason, r.undecided, res.Reason)
@@ -167,7 +186,7 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 }
 
 func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Result) (map[int64]*register, error) {
-	registers := make(map[int64]*register)
+	registers, isMismatch := make(map[int64]*register), definiteMismatches(run)
 	for inv, done := range run.Pairs() {
 		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
 			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
@@ -186,11 +205,11 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 			}
 			registers[inv.Key] = r
 		}
-		isGet, completed := inv.F == histories.Get, done != nil
-		guaranteed := !isGet || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
-		a := &access{invoke: inv, done: done, mustBeCurrent: guaranteed || completed && c.includesExempt, exempt: !guaranteed}
+		a, completed := &access{invoke: inv, done: done, isMismatch: isMismatch(done)}, done != nil
+		guaranteed := !a.isRead() || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
+		a.mustBeCurrent, a.exempt = guaranteed || completed && c.includesExempt, !guaranteed
 		r.accesses = append(r.accesses, a)
-		if isGet {
+		if inv.F == histories.Get {
 			continue
 		}
 		if first := r.writes[inv.Value]; first != nil {
@@ -222,22 +241,27 @@ func (r *register) markFinalRead(loadEnd int64) bool {
 
 // checkAccess checks the value that an op observed. It must be called in completion order.
 func (r *register) checkAccess(a *access) {
-	if !a.completedAs(histories.OK) {
+	if !a.hasResult() {
 		return
 	}
 	r.res.Linearizability.Operations++
 	if !a.mustBeCurrent {
 		r.res.Linearizability.Exempt++
 	}
-	if a.invoke.F != histories.Get {
+	if !a.isRead() {
 		r.markStored(a.invoke.Value, a)
 	}
 	value, ok := a.valueBefore()
 	if !ok {
 		return
 	}
+	isUncompared := a.invoke.F == histories.CAS && r.ignoresExpected
 	switch w := r.writes[value]; {
 	case value == histories.Unset:
+	case w == nil && isUncompared:
+		a.anomalous = true
+		r.reportFalseMatch(a, nil)
+		return
 	case w == nil || w.invoke.Index > a.done.Index:
 		a.anomalous = true
 		r.report(checker.Phantom, value, a.describe()+", but that value was never written to it", a)
@@ -263,7 +287,11 @@ func (r *register) checkAccess(a *access) {
 			newer = append(newer, b)
 		}
 	}
-	if a.anomalous = len(newer) > 0; a.anomalous {
+	a.anomalous = len(newer) > 0
+	switch {
+	case a.anomalous && isUncompared:
+		r.reportFalseMatch(a, newer[len(newer)-1])
+	case a.anomalous:
 		r.reportStale(a, newer)
 	}
 }
@@ -308,7 +336,7 @@ func (r *register) reportStale(a *access, newer []*access) {
 			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though a concurrent write had replaced that value: %s",
 				b.describe(), a.describe()), b, a, w)
 			continue // another op may yet prove a loss
-		case w.completedAs(histories.OK) && w.done.Index > a.invoke.Index && a.invoke.F == histories.Get:
+		case w.completedAs(histories.OK) && w.done.Index > a.invoke.Index && a.isRead():
 			r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had served the newer value %d at %s, before its acknowledgement",
 				a.describe(), recorded.OrSystem(b.done.Node), value, histories.Seconds(b.done.Time)), a, b, w)
 			return // only an op after that acknowledgement can prove a loss
@@ -330,9 +358,13 @@ func (r *register) reportStale(a *access, newer []*access) {
 // describe returns a description of the op and the value that it observed.
 func (a *access) describe() string {
 	value, _ := a.valueBefore()
+	found := formatValue(value)
+	if a.isMismatch {
+		found = "a value other than " + formatValue(a.invoke.From)
+	}
 	return fmt.Sprintf("a %s by process %d at %s found %s in register %d of %s",
 		a.invoke.F, a.invoke.Process, histories.Seconds(a.done.Time),
-		formatValue(value), a.invoke.Key, recorded.OrSystem(a.done.Node))
+		found, a.invoke.Key, recorded.OrSystem(a.done.Node))
 }
 
 func formatValue(value int64) string {
@@ -342,9 +374,9 @@ func formatValue(value int64) string {
 	return strconv.FormatInt(value, 10)
 }
 
-// report adds an anomaly. value is histories.Unset if the anomaly concerns no particular value. The
-// first witness is the op that observed the wrong value, except in an anomaly of the class Nonlinearizable.
-func (r *register) report(class checker.Class, value int64, explanation string, witnesses ...*access) {
+// report adds an anomaly, and returns it. value is histories.Unset if the anomaly concerns no particular
+// value. The first witness is the op that observed the wrong value, except in the class Nonlinearizable.
+func (r *register) report(class checker.Class, value int64, explanation string, witnesses ...*access) *checker.Anomaly {
 	anomaly := checker.Anomaly{Class: class, Part: r.accesses[0].invoke.Part, Explanation: explanation}
 	if value != histories.Unset {
 		anomaly.Values = []int64{value}
@@ -361,20 +393,49 @@ func (r *register) report(class checker.Class, value int64, explanation string, 
 	slices.Sort(anomaly.Witnesses)
 	anomaly.Witnesses = slices.Compact(anomaly.Witnesses)
 	r.anomalies = append(r.anomalies, anomaly)
+	return &r.anomalies[len(r.anomalies)-1]
 }
 
 // searchLinearization searches for a valid order of the ops, ignoring the observations that the
 // first pass found anomalous.
 func (r *register) searchLinearization(ctx context.Context) {
-	var h jepsen.History
+	var ops, mismatches []*access
 	byCall := make(map[int]*access)
 	for _, a := range r.accesses {
-		if _, provesValue := a.valueAfter(); provesValue || a.invoke.F != histories.Get && !a.completedAs(histories.Fail) {
-			h.Ops, byCall[int(a.invoke.Index)] = append(h.Ops, a.toModelOp()), a
+		_, provesValue := a.valueAfter()
+		mayHaveWritten := a.invoke.F != histories.Get && !a.completedAs(histories.Fail)
+		switch {
+		case provesValue || mayHaveWritten:
+			ops, byCall[int(a.invoke.Index)] = append(ops, a), a
+		case a.isMismatch && a.mustBeCurrent:
+			mismatches = append(mismatches, a)
 		}
 	}
-	if len(h.Ops) == 0 {
-		return
+	anomalies := r.search(ctx, slices.Concat(ops, mismatches))
+	if len(anomalies) > 0 && len(mismatches) > 0 {
+		if anomalies = r.search(ctx, ops); len(anomalies) == 0 {
+			r.markImpossibleMismatches(ctx, ops, mismatches)
+		}
+	}
+	for _, anomaly := range anomalies {
+		var witnesses []*access
+		for _, op := range anomaly.Witnesses {
+			witnesses = append(witnesses, byCall[op.Call])
+		}
+		r.report(checker.Nonlinearizable, histories.Unset,
+			fmt.Sprintf("register %d: %s", r.key, anomaly.Explanation), witnesses...)
+	}
+}
+
+// search returns the anomalies that rule out a linearization of some ops. It sets r.undecided if it
+// reaches a limit.
+func (r *register) search(ctx context.Context, ops []*access) []models.Anomaly {
+	if len(ops) == 0 {
+		return nil
+	}
+	var h jepsen.History
+	for _, a := range ops {
+		h.Ops = append(h.Ops, a.toModelOp())
 	}
 	slices.SortFunc(h.Ops, func(a, b jepsen.Op) int { return a.Call - b.Call })
 	res, err := models.Check(ctx, &h, models.Options{Model: "cas-register", Initial: jepsen.Nil})
@@ -384,14 +445,7 @@ func (r *register) searchLinearization(ctx context.Context) {
 	if len(res.Undecided) > 0 {
 		r.undecided = fmt.Sprintf("register %d: %s", r.key, res.Undecided[0])
 	}
-	for _, anomaly := range res.Anomalies {
-		var witnesses []*access
-		for _, op := range anomaly.Witnesses {
-			witnesses = append(witnesses, byCall[op.Call])
-		}
-		r.report(checker.Nonlinearizable, histories.Unset,
-			fmt.Sprintf("register %d: %s", r.key, anomaly.Explanation), witnesses...)
-	}
+	return res.Anomalies
 }
 
 // toModelOp converts the op for package models. A weakly acknowledged write may be lost, so it is
@@ -411,6 +465,8 @@ func (a *access) toModelOp() jepsen.Op {
 		Call:   int(a.invoke.Index),
 		Return: jepsen.Never,
 		Invoke: place(a.invoke),
+
+		Mismatch: a.isMismatch,
 	}
 	if a.invoke.F == histories.CAS && !a.anomalous {
 		op.F, op.In = "cas", "["+value(a.invoke.From)+" "+op.In+"]"
@@ -419,7 +475,7 @@ func (a *access) toModelOp() jepsen.Op {
 	if a.invoke.F == histories.Get {
 		op.F, op.Out = "read", value(a.done.Value)
 	}
-	if a.completedAs(histories.OK) {
+	if a.hasResult() {
 		op.Type, op.Return, op.Done = histories.OK, int(a.done.Index), place(a.done)
 	}
 	return op

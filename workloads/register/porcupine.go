@@ -17,25 +17,31 @@ import (
 var _ checker.Drawer = linearizabilityChecker{}
 
 // crossCheck compares the register's anomalies with Porcupine's result, and counts the operations
-// that Porcupine decided. It leaves out the gets that may be stale, unless they are anomalies even so.
+// that Porcupine decided. It leaves out the reads that may be stale, unless they are anomalies even so.
 func (r *register) crossCheck(ctx context.Context, search *linear.RegisterSearch) {
+	if ctx.Err() != nil { // the register may not have had its first check
+		return
+	}
 	var ops []linear.RegisterOp
-	var successful int64
+	var checked int64
 	for _, a := range r.accesses {
 		isReported := func(anomaly checker.Anomaly) bool { return anomaly.Response == a.done.Index }
 		if !a.mustBeCurrent && (!a.anomalous || !slices.ContainsFunc(r.anomalies, isReported)) {
 			continue
 		}
+		if a.completedAs(histories.Fail) && !a.isMismatch {
+			continue
+		}
 		ops = append(ops, linear.RegisterOp{Invoke: a.invoke, Done: a.done})
-		if a.completedAs(histories.OK) {
-			successful++
+		if a.hasResult() {
+			checked++
 		}
 	}
 	verdict, l := search.Check(ctx, ops), &r.res.Linearizability
 	if verdict == checker.Unknown {
 		return
 	}
-	l.Porcupine += successful
+	l.Porcupine += checked
 	hasAnomaly := len(r.anomalies) > 0
 	isDecided := hasAnomaly || r.undecided == ""
 	if isDecided && hasAnomaly != (verdict == checker.Invalid) {

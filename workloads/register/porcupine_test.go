@@ -2,6 +2,7 @@ package register_test
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,12 +35,14 @@ func arbitraryHistory(rng *rand.Rand, steps int) histories.History {
 		} else {
 			last++
 			var w *histtest.Pending
+			var outcomes []func()
 			if seen != unset && rng.IntN(2) == 0 {
 				w = h.CAS(p, 1, seen, last).On(node)
+				outcomes = slices.Repeat([]func(){w.Mismatch}, 6)
 			} else {
 				w = h.Put(p, 1, last).On(node)
 			}
-			outcomes := []func(){w.Done, w.Done, w.Done, w.Done, w.Info, w.Fail, func() { w.Weak(unset) }, func() {}}
+			outcomes = append(outcomes, w.Done, w.Done, w.Done, w.Done, w.Info, w.Fail, func() { w.Weak(unset) }, func() {})
 			pending = append(pending, outcomes[rng.IntN(len(outcomes))])
 		}
 		for len(pending) > 0 && (rng.IntN(2) == 0 || p == steps-1) {

@@ -25,6 +25,9 @@ const Name = "register"
 const (
 	liveRegisters = 3  // registers in use at a time
 	maxWrites     = 20 // per register
+	// mismatchPeriod is the number of ops per compare-and-set that must fail. Clients that rarely
+	// overlap would otherwise never test the comparison.
+	mismatchPeriod = 10
 	// finalReaders is how many clients share the final reads.
 	finalReaders = 8
 )
@@ -119,6 +122,9 @@ type liveRegister struct {
 	key        int64
 	writesLeft int   // until the register is replaced
 	lastSeen   int64 // the value in the latest response
+	replaced   int64 // the previous lastSeen
+	// needsRead is set after a mismatch with lastSeen. A get then tells a lost write from a wrong comparison.
+	needsRead bool
 }
 
 type generator struct {
@@ -127,11 +133,12 @@ type generator struct {
 	lastValue int64
 	live      [liveRegisters]liveRegister
 	probes    int64
+	ops       int64
 }
 
 var _ harness.Prober = (*generator)(nil)
 
-// Next implements harness.Generator. Half of the ops are reads.
+// Next implements harness.Generator. About half of the ops are reads.
 func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	if c.WritesSuspended && g.w.keys > 0 { // the newest registers are the most likely to have lost a write
 		return g.w.newOp(histories.Get, g.w.keys-g.rng.Int64N(min(g.w.keys, 4*liveRegisters))), harness.Ready
@@ -139,10 +146,15 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	reg := &g.live[g.rng.IntN(liveRegisters)]
 	if reg.writesLeft == 0 {
 		g.w.keys++
-		*reg = liveRegister{key: g.w.keys, writesLeft: 1 + g.rng.IntN(maxWrites), lastSeen: histories.Unset}
+		*reg = liveRegister{key: g.w.keys, writesLeft: 1 + g.rng.IntN(maxWrites), lastSeen: histories.Unset, replaced: histories.Unset}
+	}
+	g.ops++
+	if g.ops%mismatchPeriod == 0 && !g.w.cfg.NoCAS {
+		return g.newFailingCAS(reg), harness.Ready
 	}
 	choice := g.rng.IntN(4)
-	if choice < 2 {
+	if choice < 2 || reg.needsRead {
+		reg.needsRead = false
 		return g.w.newOp(histories.Get, reg.key), harness.Ready
 	}
 	reg.writesLeft--
@@ -151,6 +163,19 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 		op.F, op.From = histories.CAS, reg.lastSeen
 	}
 	return op, harness.Ready
+}
+
+// newFailingCAS returns a compare-and-set that expects a value which is never written or, every
+// second time, one that was overwritten.
+func (g *generator) newFailingCAS(reg *liveRegister) histories.Op {
+	expected := reg.replaced
+	if expected == histories.Unset || g.ops/mismatchPeriod%2 == 1 {
+		g.lastValue++
+		expected = g.lastValue
+	}
+	op := g.newPut(reg.key)
+	op.F, op.From = histories.CAS, expected
+	return op
 }
 
 func (g *generator) newPut(key int64) histories.Op {
@@ -163,8 +188,13 @@ func (g *generator) newPut(key int64) histories.Op {
 // Observe implements harness.Generator.
 func (g *generator) Observe(_ harness.Context, op histories.Op) {
 	for i := range g.live {
-		if reg := &g.live[i]; reg.key == op.Key && op.Type == histories.OK {
+		switch reg := &g.live[i]; {
+		case reg.key != op.Key:
+		case op.Type == histories.OK && op.Value != reg.lastSeen:
+			reg.replaced = reg.lastSeen
 			reg.lastSeen = max(op.Value, histories.Unset) // never use a corrupt value in a compare-and-set
+		case op.IsMismatch() && op.From == reg.lastSeen:
+			reg.needsRead = true
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
@@ -162,6 +163,12 @@ func randomHistory(rng *rand.Rand, steps int, errorRate float64) histories.Histo
 			if rng.IntN(2) == 0 {
 				current = last
 			}
+		case last > 0 && rng.IntN(2) == 0:
+			expected := max(1, last-rng.Int64N(2))
+			if from != expected {
+				last++
+				pending = append(pending, h.CAS(p, 1, expected, last).Mismatch)
+			}
 		case from != unset && rng.IntN(2) == 0:
 			last++
 			current, pending = last, append(pending, h.CAS(p, 1, from, last).Done)
@@ -183,6 +190,9 @@ func randomHistory(rng *rand.Rand, steps int, errorRate float64) histories.Histo
 func TestVerdictsMatchPorcupine(t *testing.T) {
 	model := porcupine.Model{Init: func() any { return int64(unset) }, Step: func(state, input, _ any) (bool, any) {
 		op := input.(histories.Op)
+		if op.IsMismatch() {
+			return state != op.From, state
+		}
 		return op.F == histories.Put || op.F == histories.Get && state == op.Value || op.F == histories.CAS && state == op.From, op.Value
 	}}
 	verdicts := make(map[bool]int)
@@ -223,6 +233,7 @@ type memoryCluster struct {
 	values, snapshot map[int64]int64
 	ops              int
 	rollsBack        bool
+	matches          func(current, expected int64) bool
 }
 
 func (m *memoryCluster) Open(context.Context, int) (harness.Client, error) { return m, nil }
@@ -240,8 +251,8 @@ func (m *memoryCluster) Invoke(_ context.Context, op histories.Op) (histories.Op
 	switch current, ok := m.values[op.Key]; {
 	case op.F == histories.Get && ok:
 		op.Value = current
-	case op.F == histories.CAS && current != op.From:
-		return op, harness.ErrNotApplied
+	case op.F == histories.CAS && !m.matches(current, op.From):
+		return op, harness.WithCode(harness.ErrNotApplied, histories.CodeMismatch)
 	case op.F != histories.Get:
 		m.values[op.Key] = op.Value
 	}
@@ -249,17 +260,29 @@ func (m *memoryCluster) Invoke(_ context.Context, op histories.Op) (histories.Op
 }
 
 func TestVerdictsEndToEnd(t *testing.T) {
+	matches := func(current, expected int64) bool { return current == expected }
 	run := func(rollsBack bool, functions []string, opts ...assaytest.Option) *judge.Summary {
 		catalog := experiment.Standard()
 		catalog.Workloads, catalog.Targets[0].Functions = []experiment.Workload{experiment.RegisterWorkload()}, functions
 		catalog.Environments = []experiment.Environment{{Name: "fake", Virtual: true, New: func(experiment.ClusterConfig) (harness.Cluster, func() error, error) {
-			return &memoryCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3), values: make(map[int64]int64), rollsBack: rollsBack}, nil, nil
+			return &memoryCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3), values: make(map[int64]int64), rollsBack: rollsBack, matches: matches}, nil, nil
 		}}}
 		s := experiment.Default()
-		s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", register.Name, nil, 2*time.Minute, 200, 1
+		s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", register.Name, nil, 30*time.Second, 100, 1
 		return &assaytest.Run(t, s, append(opts, assaytest.With(catalog))...).Summary
 	}
 	run(false, nil)
 	run(false, []string{histories.Get, histories.Put})
 	require.Equal(t, checker.LostWrite, run(true, nil, assaytest.ExpectInvalid()).Anomalies[0].Class)
+	for _, matches = range []func(current, expected int64) bool{
+		func(current, expected int64) bool { return current == expected && expected%4 != 0 },
+		func(int64, int64) bool { return true },
+		func(current, expected int64) bool { return current == expected || current == 0 }, // an empty register
+	} {
+		s := run(false, nil, assaytest.ExpectInvalid())
+		require.Equal(t, checker.NotLinearizable, s.Linearizability.Result)
+		for _, incident := range s.Incidents {
+			require.Equal(t, cause.WrongComparison, incident.Cause.Name, incident.Cause.Text)
+		}
+	}
 }

@@ -14,9 +14,9 @@ import (
 )
 
 // survivor returns one of the newer ops, and a later one which shows that its state outlived a read
-// of an older value. It returns nil if there is none, or if read is not a get.
+// of an older value. It returns nil if there is none, or if the op also wrote.
 func (r *register) survivor(read *access, newer []*access) (established, later *access) {
-	if read.invoke.F != histories.Get {
+	if !read.isRead() {
 		return nil, nil
 	}
 	for _, b := range newer {
@@ -41,7 +41,7 @@ func (r *register) survivor(read *access, newer []*access) (established, later *
 // nothing: if it had, its own reads and the final read would show that.
 func (r *register) leaderBesideReader(read, since *access) string {
 	isFinal := read.invoke.From == 0
-	if read.invoke.F != histories.Get || isFinal || read.done.Node == "" {
+	if !read.isRead() || isFinal || read.done.Node == "" {
 		return ""
 	}
 	first := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].Answered > since.invoke.Time }) - 1

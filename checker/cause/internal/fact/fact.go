@@ -56,6 +56,8 @@ const (
 	ServedWhenDeposed             // Nodes, Reason
 	ServedAsFollower              // Nodes: stale reads
 	ServedWhenBehind              // Nodes: stale reads, in a role that is not known
+	DeniedValue                   // Nodes: compare-and-set operations failed although the value matched
+	IgnoredValue                  // Nodes: compare-and-set operations succeeded although the value differed
 	Omitted                       // Nodes: from a response, although the final log has the messages
 	CommittedPast                 // Reason: a consumer group committed offsets past the messages
 	GaveOffsetPast                // Nodes: a coordinator returned such an offset

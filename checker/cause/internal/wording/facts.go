@@ -71,6 +71,10 @@ func (p pronouns) opening(f *fact.Fact) (c clause, ending string) {
 		return clausef(node, "served %s as a follower", p.them), notCaughtUp
 	case fact.ServedWhenBehind:
 		return clausef(node, "served %s", p.them), notCaughtUp
+	case fact.DeniedValue:
+		return clausef(node, "reported a mismatch"), ", although the register had the expected value"
+	case fact.IgnoredValue:
+		return clausef(node, "stored the new value"), ", although the register did not have the expected one"
 	case fact.Omitted:
 		return clausef(node, "omitted %s from responses that included later offsets", p.them), ", although the final log has " + p.them
 	case fact.CommittedPast:

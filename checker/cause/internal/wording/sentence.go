@@ -138,6 +138,8 @@ func (a Anomalies) subject(account *fact.Account) (s string, counted bool) {
 		return count("message", "duplicated")
 	case slices.Contains([]fact.Kind{fact.ServedWhenDeposed, fact.ServedAsFollower, fact.ServedWhenBehind}, account.Opening.Kind):
 		return count("response", "stale")
+	case account.Opening.Kind == fact.DeniedValue, account.Opening.Kind == fact.IgnoredValue:
+		return count("compare-and-set result", "wrong")
 	}
 	return "Consumers missed messages", false
 }
