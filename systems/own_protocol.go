@@ -45,7 +45,8 @@ type RegisterConn interface {
 // CASRegisterConn is a RegisterConn that can also compare and set.
 type CASRegisterConn interface {
 	RegisterConn
-	// CompareAndSet stores value if the key has the value old, which is never "".
+	// CompareAndSet stores value if the key has the value old, which is never "". It returns false
+	// only if the key had another value, which assay checks. Any other refusal is ErrNotApplied.
 	CompareAndSet(ctx context.Context, key, old, value string) (swapped bool, err error)
 }
 

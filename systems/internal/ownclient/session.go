@@ -15,6 +15,10 @@ import (
 // errBypassedDial is returned when a request succeeds although nothing was sent through dial.
 var errBypassedDial = errors.New("the client sent nothing through the dial function that it was given, so no fault could affect it")
 
+// errUnansweredCAS replaces a mismatch that the node cannot have reported. A client may return false
+// for any request that wrote nothing, but only a node's response says anything about the register.
+var errUnansweredCAS = errors.New("the client returned false, although the node did not respond")
+
 // session is a user's connection to one node. It connects on demand, and again after an error. One
 // goroutine uses it.
 type session[M any] struct {
@@ -50,6 +54,9 @@ func (s *session[M]) call(ctx context.Context, request func(M) error) error {
 	switch wrote, dialFailed := sockets.activity(); {
 	case err == nil && !wrote:
 		return errBypassedDial
+	case errors.Is(err, errCASMismatch) && (!wrote || dialFailed || sockets.lostRequest() || ctx.Err() != nil):
+		s.close()
+		return notApplied(errUnansweredCAS)
 	case err != nil && !isRefusal && dialFailed && !wrote:
 		return notApplied(err)
 	}
@@ -87,8 +94,9 @@ type sockets struct {
 
 	mu         sync.Mutex       // guards the fields below; not held during I/O
 	open       map[*socket]bool // nil after close
-	wrote      bool             // since beginRequest, like dialFailed
+	wrote      bool             // since beginRequest, like the fields below
 	dialFailed bool
+	broke      bool // a socket failed between a request and its response
 }
 
 func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -102,7 +110,7 @@ func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, 
 	case s.open == nil:
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
-	tracked := &socket{conn, s}
+	tracked := &socket{Conn: conn, owner: s}
 	s.open[tracked] = true
 	return tracked, nil
 }
@@ -118,13 +126,19 @@ func (s *sockets) dialOwnNode(ctx context.Context, network, address string) (net
 func (s *sockets) beginRequest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wrote, s.dialFailed = false, false
+	s.wrote, s.dialFailed, s.broke = false, false, false
 }
 
 func (s *sockets) activity() (wrote, dialFailed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wrote, s.dialFailed
+}
+
+func (s *sockets) lostRequest() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.broke
 }
 
 // close closes every socket. Nothing is sent afterwards.
@@ -142,17 +156,34 @@ func (s *sockets) close() {
 type socket struct {
 	net.Conn
 	owner *sockets
+	// isWaiting means that nothing was read since the last write. owner.mu guards it.
+	isWaiting bool
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	s.owner.mu.Lock()
+	defer s.owner.mu.Unlock()
+	s.isWaiting = s.isWaiting && n == 0
+	s.owner.broke = s.owner.broke || err != nil && s.isWaiting
+	return n, err
 }
 
 func (s *socket) Write(p []byte) (int, error) {
 	s.owner.mu.Lock()
 	isOpen := s.owner.open[s]
-	s.owner.wrote = s.owner.wrote || isOpen
+	s.owner.wrote, s.isWaiting = s.owner.wrote || isOpen, true
 	s.owner.mu.Unlock()
 	if !isOpen {
 		return 0, net.ErrClosed
 	}
-	return s.Conn.Write(p)
+	n, err := s.Conn.Write(p)
+	if err != nil {
+		s.owner.mu.Lock()
+		s.owner.broke = true
+		s.owner.mu.Unlock()
+	}
+	return n, err
 }
 
 func (s *socket) Close() error {
