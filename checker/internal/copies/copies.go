@@ -65,7 +65,7 @@ func (Checker) Name() string { return "copies" }
 func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run := recorded.Of(h).Whole()
 	writes := collectWrites(run)
-	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, writes, c.Auxiliary)}
+	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, c.Auxiliary)}
 	for w := range finding.UntilCanceled(ctx, &s.findings, writes) {
 		if !s.checkAck(&w) {
 			s.checkFirstRead(&w)

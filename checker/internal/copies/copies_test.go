@@ -148,7 +148,7 @@ func TestProvesEarlyAcks(t *testing.T) {
 			"only the follower synced":    {Checker: Checker{Acked: Requirement{1, 1, 1}, OnLeader: true}, n1: lateSync, n2: inTime},
 			"only the brokers synced":     {Checker: Checker{Acked: Requirement{1, 1, 1}, Auxiliary: true}, n1: inTime, n2: inTime, db: lateSync},
 			"a failed sync":               {Checker: twoSynced, n1: inTime, n2: "11 write 1 7; 12 sync-failed 1"},
-			"a sync of the previous one":  {Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 write 1 7; 13 sync 1 1"},
+			"a sync of the previous one":  {Checker: twoSynced, n1: inTime, n2: "9 write 1 6; 12 write 1 7; 13 sync 1 1"},
 			"a sync of older data":        {Checker: twoSynced, n1: inTime, n2: "9 write 2; 11 write 1 7; 12 sync 2"},
 			"a mapped file without msync": {Checker: twoSynced, n1: inTime, n2: "21 mapped 1 7"},
 			"an encrypted register":       {Checker: twoSynced, n1: "11 write 1; 12 sync 1", n2: "11 write 1; 22 sync 1", ops: put},
@@ -156,7 +156,7 @@ func TestProvesEarlyAcks(t *testing.T) {
 		},
 		checker.NotWritten: {
 			"a late write":            {Checker: twoWritten, n1: inTime, n2: late},
-			"after other messages":    {Checker: twoWritten, n1: inTime, n2: "11 write 1 6; " + late, ops: put},
+			"after other messages":    {Checker: twoWritten, n1: inTime, n2: "9 write 1 6; " + late, ops: put},
 			"only an index is mapped": {Checker: twoWritten, n1: inTime, n2: late + "; 23 mapped 3"},
 		},
 	} {
@@ -185,20 +185,9 @@ func TestAccusesOnlyOnProof(t *testing.T) {
 			"a partly compressed log":               {Checker: twoSynced, n1: inTime, n2: "11 write 2 6; 12 sync 2; " + late},
 			"both in one file":                      {Checker: twoSynced, n1: inTime, n2: "11 write 1; 12 sync 1; " + late},
 			"a message in a file's name":            {Checker: twoSynced, n1: inTime, n2: "12 sync-dir 0; " + late},
-			"a split message returns in a page image": {
-				Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 sync 1; 21 write 1 8; " + late,
-				ops: func(b *histtest.Builder) {
-					put(b)
-					b.Put(0, 1, 8).Info()
-				},
-			},
-			"a later request quotes the value": {
-				Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 sync 1; " + late,
-				ops: func(b *histtest.Builder) {
-					put(b)
-					b.CAS(0, 1, 7, 8).Fail()
-				},
-			},
+			// The write with message 6 also has the changed bytes of 7, or its halves around a block's header.
+			"a message is whole only in a later record": {Checker: twoSynced, n1: inTime, n2: "11 write 1 6; 12 sync 1; " + late, ops: put},
+			"the same without syncs":                    {Checker: twoWritten, n1: inTime, n2: "11 write 1 6; " + late, ops: put},
 		},
 		storedEarlier: {"an unrecorded first attempt": {Checker: twoSynced, n1: "1 write 1 7; 2 sync 1; " + late, n2: "1 write 2; 2 sync 2"}},
 		maybeLost: {

@@ -3,7 +3,6 @@ package copies
 import (
 	"regexp"
 	"slices"
-	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -45,11 +44,10 @@ type disks struct {
 
 type disk struct {
 	*disktrace.Disk
-	mapsData bool           // a mapped file may hold messages
-	newest   func() []int64 // see newestRequests
+	mapsData bool // a mapped file may hold messages
 }
 
-func newDisks(run *recorded.Run, writes []write, auxiliary bool) *disks {
+func newDisks(run *recorded.Run, auxiliary bool) *disks {
 	trace := disktrace.Of(run)
 	if trace.Problem != "" {
 		return &disks{problem: trace.Problem}
@@ -64,20 +62,9 @@ func newDisks(run *recorded.Run, writes []write, auxiliary bool) *disks {
 	ds := &disks{faults: run.Timeline, clockError: trace.ClockError, auxiliary: auxiliary}
 	for _, d := range trace.Disks {
 		mapsData := slices.ContainsFunc(d.Files, func(f disktrace.File) bool { return f.Mapped && !kafkaIndex.MatchString(f.Path) })
-		ds.all = append(ds.all, disk{d, mapsData, sync.OnceValue(func() []int64 { return newestRequests(d, writes) })})
+		ds.all = append(ds.all, disk{d, mapsData})
 	}
 	return ds
-}
-
-// newestRequests returns, for each write to a disk, when the newest message in it was first sent.
-func newestRequests(d *disktrace.Disk, writes []write) []int64 {
-	newest := make([]int64, len(d.Writes))
-	for i := range writes {
-		for _, s := range d.Sightings(writes[i].value) {
-			newest[s.Write] = max(newest[s.Write], writes[i].sent)
-		}
-	}
-	return newest
 }
 
 // counts reports whether the guarantee counts a node's copy.
@@ -229,11 +216,10 @@ func (ds *disks) mayHaveSynced(d disk, c *claim) (bool, doubt) {
 
 // mayHaveStored reports whether a write that can contain a message was done by the time of the response.
 //
-// Any write since the request can contain it, compressed or encrypted. The exception is a write of
-// other recognized messages to a file in which this message is recognized later, in its proper order.
+// Any write since the request can contain it, even one in which other messages were recognized. A server may
+// compress or encrypt a message, split it with a header, or log only the bytes that it changed.
 func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) int64) (bool, doubt) {
 	earliest, latest := c.at-ds.clockError, c.at+ds.clockError
-	var plainFiles []int32
 	for _, s := range d.Sightings(c.value) {
 		switch w := &d.Writes[s.Write]; {
 		case doneAt(w) <= latest && doneAt(w) > earliest:
@@ -242,28 +228,8 @@ func (ds *disks) mayHaveStored(d disk, c *claim, doneAt func(*disktrace.Write) i
 			return true, maybeLost
 		case doneAt(w) <= latest:
 			return true, noDoubt
-		case !ds.mayBeRepeated(d, s, c):
-			plainFiles = append(plainFiles, w.File)
 		}
 	}
-	return slices.ContainsFunc(d.WritesBetween(c.sent-ds.clockError, latest), func(w disktrace.Write) bool {
-		holdsOnlyOthers := w.HasMessages && slices.Contains(plainFiles, w.File)
-		return doneAt(&w) <= latest && !holdsOnlyOthers
-	}), otherEncoding
-}
-
-// mayBeRepeated reports whether a sighting may be a file's second copy of a message, after one that was
-// not recognized. Another request may have quoted the message, or the server may have logged a whole page
-// again. A first copy precedes the messages that were sent after its acknowledgement.
-func (ds *disks) mayBeRepeated(d disk, s disktrace.Sighting, c *claim) bool {
-	seen := &d.Writes[s.Write]
-	if seen.At+ds.clockError >= c.quoted {
-		return true
-	}
-	for i := s.Write; i >= 0 && d.Writes[i].At > c.at; i-- {
-		if d.Writes[i].File == seen.File && d.newest()[i] > c.at {
-			return true
-		}
-	}
-	return false
+	wasDone := func(w disktrace.Write) bool { return doneAt(&w) <= latest }
+	return slices.ContainsFunc(d.WritesBetween(c.sent-ds.clockError, latest), wasDone), otherEncoding
 }

@@ -11,10 +11,7 @@ type write struct {
 	part          int32
 	// sent and invoke are the time and the op index of its first attempt. A retry may be acknowledged
 	// without any I/O.
-	sent, invoke int64
-	// quoted is when a request of another kind may first have contained the value, as a compare-and-set
-	// does; or histories.Never.
-	quoted         int64
+	sent, invoke   int64
 	ack, firstRead response
 }
 
@@ -39,11 +36,8 @@ func collectWrites(run *recorded.Run) []write {
 	index := writeIndex{all: make([]write, 0, len(run.Sends))}
 	for invoke, done := range run.Walk() {
 		switch invoke.F {
-		case histories.Send, histories.Enqueue, histories.Put, histories.Tombstone:
+		case histories.Send, histories.Enqueue, histories.Put, histories.Tombstone, histories.CAS:
 			index.addAttempts(invoke, done)
-		case histories.CAS:
-			index.addAttempts(invoke, done)
-			index.addQuote(invoke.From, invoke.Time)
 		case histories.Poll, histories.Get, histories.Dequeue:
 			index.addRead(invoke, done)
 		}
@@ -61,7 +55,7 @@ func collectWrites(run *recorded.Run) []write {
 func (x *writeIndex) at(value int64) *write {
 	slot := x.byValue.At(value)
 	if *slot == 0 {
-		x.all = append(x.all, write{value: value, offset: histories.Unset, sent: histories.Never, quoted: histories.Never})
+		x.all = append(x.all, write{value: value, offset: histories.Unset, sent: histories.Never})
 		*slot = int32(len(x.all))
 	}
 	return &x.all[*slot-1]
@@ -89,13 +83,7 @@ func (x *writeIndex) addAttempts(invoke, done *histories.Op) {
 }
 
 func (x *writeIndex) addRead(invoke, done *histories.Op) {
-	if done == nil {
-		return
-	}
-	if invoke.F == histories.Dequeue { // a client may remove a message by its contents
-		x.addQuote(done.Value, invoke.Time)
-	}
-	if done.Type != histories.OK {
+	if done == nil || done.Type != histories.OK {
 		return
 	}
 	messages := done.Msgs
@@ -111,9 +99,4 @@ func (x *writeIndex) addRead(invoke, done *histories.Op) {
 			w.offset = m.Offset
 		}
 	}
-}
-
-func (x *writeIndex) addQuote(value, at int64) {
-	w := x.at(value)
-	w.quoted = min(w.quoted, at)
 }
