@@ -92,7 +92,7 @@ func timedPlan(set *nemesis.Set, run *histories.Run) (*harness.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &harness.Plan{Seed: m.Plan.Seed, Strikes: replaceTriggersWithTimes(set, &m.Plan, recorded.Of(h))}, nil
+	return &harness.Plan{Seed: m.Plan.Seed, Quiet: m.Plan.Quiet, Strikes: replaceTriggersWithTimes(set, &m.Plan, recorded.Of(h))}, nil
 }
 
 // hasTrigger reports whether a node event starts or ends an injection.

@@ -164,7 +164,7 @@ func (p *resolvedSpec) execute(ctx context.Context, run *histories.Run, c harnes
 func (p *resolvedSpec) runHarness(ctx context.Context, c harness.Cluster, rec *histories.Recorder, log *slog.Logger) (harness.Execution, error) {
 	t := harness.Test{
 		Seed: p.Seed, Cluster: c, Workload: p.workload, Time: p.Time, Rate: float64(p.Rate),
-		Clients: p.Clients, Windows: p.plan.Load, Scans: p.plan.Scans, Recorder: rec, Logger: log,
+		Clients: p.Clients, Windows: p.plan.Load, Quiet: p.plan.Quiet, Scans: p.plan.Scans, Recorder: rec, Logger: log,
 		Divergence: p.allowsDivergence, Unsafe: p.mayForcePromotion, Standby: p.standbyClientCount(),
 	}
 	if p.plan.Patient {

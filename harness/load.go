@@ -44,6 +44,8 @@ type loadDriver struct {
 	cancelNemesis context.CancelFunc
 	err           error // the first harness error
 	finished      bool  // the generator has no more ops
+
+	lastResponse time.Duration // the time of the latest completion in the history
 }
 
 // runLoad generates load and runs the nemesis for Test.Time. It then waits until the ops in flight
@@ -183,6 +185,9 @@ func (l *loadDriver) issue(number int64) {
 
 // issueTo generates an op for the process in an idle slot, and passes it to the slot's worker.
 func (l *loadDriver) issueTo(slot int, number int64) {
+	if l.mustStayQuiet() {
+		return
+	}
 	process := int(l.workers[slot].process.Load())
 	isStandby := slot >= l.r.test.Clients
 	op, status := l.gen.Next(Context{
@@ -252,6 +257,7 @@ func (l *loadDriver) handleCompletion(c completion) {
 		return
 	}
 	l.ops.Count(c.op.Type)
+	l.lastResponse = max(l.lastResponse, time.Duration(c.op.Time))
 	if !l.r.functions[c.op.F].ReadOnly && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.writes.Add(1)
 	}

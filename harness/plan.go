@@ -92,6 +92,9 @@ type Plan struct {
 	// Scans makes a simulation scan the replicas and reread the partitions between faults, as a run in
 	// real time always does.
 	Scans bool `json:"scans,omitempty"`
+	// Quiet makes every other second of the load a quiet period, in which the clients send one request at a
+	// time. No other request's write can then explain a sync, so the disks can prove an early acknowledgement.
+	Quiet bool `json:"quiet,omitempty"`
 	// Load lists the time windows in which clients start operations. Empty: the whole load phase.
 	Load []Window `json:"load,omitempty"`
 	// Hardware describes the links and disks of a simulation. It needs a Simulator. nil: the

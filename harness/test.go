@@ -28,6 +28,8 @@ type Test struct {
 	Standby int
 	// Windows are the periods in which operations start. Empty: the whole load phase.
 	Windows []Window
+	// Quiet makes the clients send one request at a time in every other second. See Plan.Quiet.
+	Quiet bool
 	// Recovery is the timeout for the recovery after the faults. 0 means DefaultRecovery plus the
 	// StartTime of a SlowStarter.
 	Recovery time.Duration

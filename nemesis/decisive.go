@@ -21,7 +21,7 @@ import (
 // decisive episode, and several of those can be listed.
 const (
 	SwarmDecisive = Swarm + "/decisive" // every decisive episode that applies
-	SwarmControl  = Swarm + "/control"  // no fault
+	SwarmControl  = Swarm + "/control"  // no fault, with quiet periods
 )
 
 // IsSwarm reports whether a value of --nemesis is Swarm or one of its variants.
@@ -52,7 +52,7 @@ type DecisiveEpisode struct {
 // DecisivePlan returns a plan with the selected episodes that the cluster supports and the guarantee
 // covers. It describes all selected episodes, the most important first.
 func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode, error) {
-	plan := harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}}
+	plan := harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}, Quiet: slices.Equal(cfg.Selected, []string{SwarmControl})}
 	selected, err := selectDecisive(cfg.Selected)
 	if err != nil {
 		return plan, nil, err
