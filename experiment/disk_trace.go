@@ -107,11 +107,13 @@ func readDiskTrace(run *histories.Run, m *harness.Manifest) *disktrace.Trace {
 		defer f.Close()
 		return disktrace.Read(f)
 	case !errors.Is(err, os.ErrNotExist):
-		return disktrace.Unavailable(err.Error())
-	case m.Env == EnvSim || m.Options[optDisk] != "":
-		return disktrace.Unavailable("the run has no " + disktrace.FileName + "; an older version may have recorded it")
+		return &disktrace.Trace{Problem: err.Error(), Damaged: true}
+	case ranOnAssayDisks(m):
+		return disktrace.Unavailable("the run has no " + disktrace.FileName)
 	case m.Env == EnvDocker:
 		return disktrace.Unavailable("the containers did not run on assay's disk (--set disk=ext4)")
 	}
 	return disktrace.Unavailable("the nodes did not run on assay's disk")
 }
+
+func ranOnAssayDisks(m *harness.Manifest) bool { return m.Env == EnvSim || m.Options[optDisk] != "" }

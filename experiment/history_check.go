@@ -64,6 +64,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	}
 	if run != nil {
 		res.Summary.Run = run.Dir()
+		requireEvidence(res, run, manifest)
 	}
 	if recs.run.Len() == 0 {
 		res.Warnings = append(res.Warnings, "the history is empty: nothing was recorded")

@@ -243,7 +243,9 @@ func (p *resolvedSpec) finishRun(ctx context.Context, run *histories.Run, m *har
 	if scratch.Is(ctx) {
 		save = saveManifest
 	}
-	if err := save(run, m); err != nil {
+	var listErr error
+	m.Evidence, listErr = listEvidence(run)
+	if err := errors.Join(listErr, save(run, m)); err != nil {
 		s.Fail(err)
 		return res, errors.Join(runErr, err)
 	}

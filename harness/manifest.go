@@ -42,6 +42,9 @@ type Manifest struct {
 	// the run. ScriptFailure is why the script failed, if it did.
 	Scripted      bool   `json:"scripted,omitempty"`
 	ScriptFailure string `json:"script_failure,omitempty"`
+	// Evidence has the SHA-256 of each uncompressed file that the checks read beside the history, by name. It
+	// is nil until the run is over, and in runs of versions up to 42f284bc.
+	Evidence map[string]string `json:"evidence,omitzero"`
 	// Recording holds the inputs and expected results for replaying the run.
 	Recording Recording `json:"recording,omitzero"`
 }

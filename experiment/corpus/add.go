@@ -88,6 +88,7 @@ func (c *candidate) load() error {
 	if err := c.run.ReadJSON(histories.ManifestFile, &c.manifest); err != nil {
 		return fmt.Errorf("a run without a manifest has no guarantees to check against: %w", err)
 	}
+	c.manifest.Evidence = nil // an entry keeps only the files that its expected verdict needs
 	var historyErr, eventsErr, disksErr error
 	c.history, historyErr = packHistory(c.run)
 	c.events, eventsErr = packEvents(c.run)

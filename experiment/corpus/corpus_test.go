@@ -1,6 +1,7 @@
 package corpus_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"math/rand/v2"
 	"os"
@@ -109,7 +110,11 @@ func TestAddKeepsDiskTraceThatFits(t *testing.T) {
 	}{{disktrace.FileName, 100, true}, {packed, 100, true}, {disktrace.FileName, corpus.MaxBytes, false}} {
 		dir, content := copyRun(t, "runs/power-async"), make([]byte, c.size)
 		rand.NewChaCha8([32]byte{}).Read(content) // incompressible
-		require.NoError(t, os.WriteFile(filepath.Join(dir, c.name), content, 0o644))
+		var trace bytes.Buffer
+		w := disktrace.NewWriter(&trace, 0)
+		w.MarkLost(string(content))
+		require.NoError(t, w.Close())
+		require.NoError(t, os.WriteFile(filepath.Join(dir, c.name), trace.Bytes(), 0o644))
 		e, err := corpus.Add(t.Context(), experiment.Standard(), dir, t.TempDir(), "")
 		require.NoError(t, err)
 		require.Equal(t, c.kept, slices.Contains(listDir(t, e.Dir), packed), "%+v", c)

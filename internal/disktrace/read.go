@@ -25,11 +25,11 @@ func Read(in io.Reader) *Trace {
 	}
 	switch {
 	case err != nil:
-		return Unavailable(fmt.Sprintf("%s cannot be read: %v", FileName, err))
+		return &Trace{Problem: fmt.Sprintf("%s cannot be read: %v", FileName, err), Damaged: true}
 	case r.lost != "":
 		return Unavailable("the trace of the disks was lost: " + r.lost)
 	case !r.complete:
-		return Unavailable(FileName + " is incomplete")
+		return &Trace{Problem: FileName + " is incomplete", Damaged: true}
 	}
 	t := &Trace{ClockError: r.clockError}
 	for _, node := range slices.Sorted(maps.Keys(r.disks)) {

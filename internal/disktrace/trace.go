@@ -14,6 +14,7 @@ const Never = math.MaxInt64
 type Trace struct {
 	// Problem says why the trace proves nothing. If it is set, there are no Disks.
 	Problem    string
+	Damaged    bool    // the Problem is that the file is not as it was written
 	ClockError int64   // the most by which a time can be wrong
 	Disks      []*Disk // by node name
 }
