@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 )
 
 // encryptedFS hides the messages from the disk. Its files report a sync as complete after syncTimeout.
@@ -127,12 +128,45 @@ func TestDelayedSyncsExposeEarlyAcksOfEncryptedMessages(t *testing.T) {
 		spec := experiment.Spec{Mode: "dledger", Nodes: nodes, Time: 2 * time.Second, Rate: 100, Clients: 20, Seed: 1}
 		missed := assaytest.Run(t, spec, impatient).Summary
 		require.Zero(t, missed.Acknowledgements.Measured)
-		require.Equal(t, "--plan delayed-syncs", missed.Untested[0].Try)
 
-		spec.Plan.Scenario = missed.Untested[0].Change.Scenario
+		spec.Plan.Scenario, spec.Time = "delayed-syncs", 17*time.Second
 		require.Positive(t, assaytest.Run(t, spec, impatient, assaytest.ExpectInvalid()).Summary.Acknowledgements.Early)
 		passed := assaytest.Run(t, spec, correct)
-		require.Contains(t, passed.Summary.Tested, judge.PromiseFsync)
+		require.NotContains(t, passed.Summary.Tested, judge.PromiseFsync)
 		require.Empty(t, passed.Warnings)
+	}
+}
+
+func TestControlAndDelayedSyncsHaveQuietPeriods(t *testing.T) {
+	for name, spec := range map[string]experiment.Spec{
+		"control":       {Nemesis: []string{"swarm/control"}, Time: 3 * time.Second},
+		"delayed-syncs": {Plan: experiment.PlanFile{Scenario: "delayed-syncs"}, Time: 7 * time.Second},
+	} {
+		spec.Mode, spec.Nodes, spec.Rate, spec.Clients, spec.Seed = "dledger", 1, 400, 20, 1
+		spec.Options = map[string]string{"deaths": "0"} // a client that reconnects may start its op in the next period
+		res := assaytest.Run(t, spec)
+		run := res.Recorded()
+		var (
+			inFlight            int
+			invoked, overlapped [2]int // by the parity of the second
+		)
+		for _, op := range res.History[:run.LoadOver] {
+			switch {
+			case op.Process < 0: // the nemesis
+			case op.Type != histories.Invoke:
+				inFlight--
+			default:
+				// LoadFrom is only near the start of the load, so requests at the edge of a second do not count.
+				since := time.Duration(op.Time - run.LoadFrom)
+				if (since%time.Second - time.Second/2).Abs() < 450*time.Millisecond {
+					invoked[since/time.Second%2]++
+					overlapped[since/time.Second%2] += min(inFlight, 1)
+				}
+				inFlight++
+			}
+		}
+		require.Positive(t, overlapped[0], name)
+		require.Greater(t, invoked[1], 10, name)
+		require.Zero(t, overlapped[1], name)
 	}
 }

@@ -58,8 +58,8 @@ func ExpectLoss() Option { return func(o *options) { o.expectLoss = true } }
 // linearizable invalid, so [AllowPermitted] does not accept that run, and [ExpectInvalid] does.
 func RequireLinearizable() Option { return func(o *options) { o.requireLinearizable = true } }
 
-// RequireTested fails the test if a promise of the guarantee, such as fsync, was neither measured nor
-// attacked. It does not change the verdict.
+// RequireTested fails the test if a promise of the guarantee, such as fsync, was not tested. Only a power
+// loss of all replicas tests fsync. The option does not change the verdict.
 func RequireTested() Option { return func(o *options) { o.requireTested = true } }
 
 // addConditions returns the gate with the conditions of the options.

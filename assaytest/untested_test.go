@@ -26,7 +26,7 @@ func TestFaultsTestOnlyWhatTheyPutAtRisk(t *testing.T) {
 		"kill:all":                 {judge.PromiseCrash},
 		"power:leader":             {judge.PromiseCrash},
 		"power:all":                {judge.PromiseFsync, judge.PromiseCrash},
-		"slowdisk:all":             {judge.PromiseFsync},
+		"slowdisk:all":             nil,
 		"wipe:leader":              {judge.PromiseReplication, judge.PromiseCrash},
 		"partition:leader/alone":   {judge.PromiseReplication, judge.PromiseFreshReads},
 	} {
@@ -59,7 +59,6 @@ func TestSuggestionsTestTheirPromises(t *testing.T) {
 			require.GreaterOrEqual(t, len(untested), 3)
 			for _, u := range untested {
 				changed := spec
-				changed.Plan.Scenario = u.Change.Scenario
 				if u.Change.Nemesis != "" {
 					changed.Nemesis, changed.Time = []string{u.Change.Nemesis}, time.Duration(u.Change.Seconds)*time.Second
 				}
@@ -69,11 +68,27 @@ func TestSuggestionsTestTheirPromises(t *testing.T) {
 	}
 }
 
+func TestMeasuredCopiesDoNotShowThatMessagesSurvive(t *testing.T) {
+	for promise, c := range map[judge.Promise]struct {
+		spec  experiment.Spec
+		fault string
+	}{
+		judge.PromiseFsync: {experiment.Spec{Mode: "dledger"}, "power:all"},
+		judge.PromiseWrite: {experiment.Spec{Mode: "isr", Options: map[string]string{"min.insync.replicas": "2"}}, "kill:all"},
+	} {
+		c.spec.Time, c.spec.Rate, c.spec.Seed = 2*time.Second, 20, 1
+		s := assaytest.Run(t, c.spec).Summary
+		require.Equal(t, s.Acknowledgements.Total, s.Acknowledgements.Measured)
+		require.Equal(t, promise, s.Untested[0].Promise)
+		require.Equal(t, c.fault, s.Untested[0].Change.Nemesis)
+	}
+}
+
 // The default configuration derives copies=1, which is not valid as an option.
 func TestDerivedOptionsDoNotPreventSuggestions(t *testing.T) {
 	untested := assaytest.Run(t, experiment.Spec{Time: time.Second, Seed: 1}).Summary.Untested
-	require.Len(t, untested, 1)
-	require.Equal(t, "--nemesis kill:leader --time 30s", untested[0].Try)
+	require.Len(t, untested, 2)
+	require.Equal(t, "--nemesis kill:leader --time 30s", untested[1].Try)
 }
 
 func untestedPromises(s *judge.Summary) (all []judge.Promise) {
@@ -99,9 +114,9 @@ func TestMeasuredMessagesSayNothingOfCommits(t *testing.T) {
 		spec := experiment.Spec{Mode: "dledger", Workload: workload, Time: 30 * time.Second, Rate: 20, Seed: 1}
 		spec.Nemesis = []string{"kill:all"}
 		s := assaytest.Run(t, spec).Summary
-		require.Contains(t, s.Tested, judge.PromiseFsync, workload)
-		require.Equal(t, judge.PromiseCommits, s.Untested[0].Promise, workload)
-		spec.Nemesis = []string{s.Untested[0].Change.Nemesis}
+		require.Contains(t, s.Tested, judge.PromiseReplication, workload)
+		require.Equal(t, judge.PromiseCommits, s.Untested[1].Promise, workload)
+		spec.Nemesis = []string{s.Untested[1].Change.Nemesis}
 		require.Contains(t, assaytest.Run(t, spec).Summary.Tested, judge.PromiseCommits, workload)
 	}
 }

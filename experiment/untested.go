@@ -15,10 +15,9 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/disktrace"
 )
 
-// delayedSyncs is the scenario that tests fsync if the messages cannot be recognized on the disks.
+// delayedSyncs is the scenario that exposes an acknowledgement which does not wait for its sync.
 const delayedSyncs = "delayed-syncs"
 
 // minAttackSeconds is a duration of the load that has room for a fault and the election that it causes.
@@ -30,14 +29,9 @@ func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contr
 	if m.Env == EnvExternal || res.Summary.Acknowledgements.Total == 0 {
 		return
 	}
-	// A delay cannot tell a sync of the wrong file from that of a compressed log. It adds nothing to a
-	// measurement that found too few syncs.
-	trace, measured := disktrace.Of(res.run), &res.Summary.Acknowledgements
-	mayMissLog := measured.Unconfirmed > 0 || !trace.SyncsEveryFile(res.run.LoadFrom)
-	showsSyncs := trace.ShowsSyncsAt(res.run.LoadFrom) && !mayMissLog && measured.Measured < measured.Total
 	for i := range res.Summary.Untested {
 		u := &res.Summary.Untested[i]
-		for _, change := range c.waysToTest(u.Promise, m, guarantee, showsSyncs) {
+		for _, change := range c.waysToTest(u.Promise, m, guarantee) {
 			if change.Nemesis != "" && m.Load.Time < minAttackSeconds*time.Second {
 				change.Seconds = minAttackSeconds
 			}
@@ -49,19 +43,17 @@ func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contr
 	}
 }
 
-// waysToTest returns the changes that test a promise, best first. A measurement covers every message,
-// so it is better than a fault.
-func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *contract.Promise, showsSyncs bool) []judge.SpecChange {
+// waysToTest returns the changes that test a promise, best first. Where a measurement suffices,
+// it is better than a fault, because it covers every message.
+func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *contract.Promise) []judge.SpecChange {
 	inject := func(before []judge.SpecChange, faults ...string) []judge.SpecChange {
 		return append(before, mapSlice(faults, func(f string) judge.SpecChange { return judge.SpecChange{Nemesis: f} })...)
 	}
 	measure, kill := waysToMeasure(m), c.crashFault(histories.HarmNone)
+	powerLoss := []judge.SpecChange{{Env: replacementOfLocal(m), Nemesis: c.crashFault(histories.HarmUnsynced) + ":all"}}
 	switch p {
 	case judge.PromiseFsync:
-		if showsSyncs {
-			measure = []judge.SpecChange{{Scenario: delayedSyncs}}
-		}
-		return inject(measure, c.crashFault(histories.HarmUnsynced)+":all")
+		return powerLoss
 	case judge.PromiseWrite:
 		crashMayLose := slices.ContainsFunc(guarantee.Risks(m.Nodes), func(r contract.Risk) bool {
 			return r.Accident == contract.LeaderDies && r.Size != contract.SizeNone
@@ -69,7 +61,7 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 		if crashMayLose {
 			return measure
 		}
-		return inject(measure, kill+":all")
+		return inject(nil, kill+":all")
 	case judge.PromiseReplication:
 		acked := guarantee.Acked
 		if mayBeInMemory := acked == nil || acked.Written < guarantee.Copies; mayBeInMemory {
@@ -86,7 +78,7 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 		return inject(nil, kill+":leader", kill+":all")
 	case judge.PromiseCommits:
 		if guarantee.Acked != nil && guarantee.Acked.Synced > 0 {
-			return inject(nil, c.crashFault(histories.HarmUnsynced)+":all")
+			return powerLoss
 		}
 		return inject(nil, kill+":all")
 	case judge.PromiseFreshReads:

@@ -17,8 +17,8 @@ func TestSuggestionsFitTheEnvironment(t *testing.T) {
 	const isolate = "--nemesis partition:leader/alone"
 	for env, want := range map[string][]string{
 		EnvSim:      {"--nemesis power:all", isolate, isolate},
-		EnvDocker:   {"--set disk=ext4", isolate, isolate},
-		EnvLocal:    {"--env docker --set disk=ext4", "--env docker " + isolate, "--nemesis pause:leader"},
+		EnvDocker:   {"--nemesis power:all", isolate, isolate},
+		EnvLocal:    {"--env docker --nemesis power:all", "--env docker " + isolate, "--nemesis pause:leader"},
 		EnvExternal: {"", "", ""},
 	} {
 		m := &harness.Manifest{Env: env, Target: "reference", Mode: "dledger", Nodes: 3, Workload: "log"}

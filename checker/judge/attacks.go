@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // atRiskFor is how long (ns) after its request a write is at risk. After that, background flushes and
@@ -27,7 +26,6 @@ type attacks struct {
 	copies     int
 	acked      contract.Durability
 	unverified bool // see Input.UnverifiedFaults
-	mayMissLog bool // the syncs that writes waited for may have been of the wrong file
 	// The operations of the run are collected on demand.
 	writes         []writeAttempt // in order of invocation
 	reads, commits []request      // in order of completion
@@ -120,12 +118,13 @@ func completedBetween(all []request, from, to int64) []request {
 	return later[:sort.Search(len(later), func(i int) bool { return later[i].done > to })]
 }
 
-// testsFsync requires that no replica kept its page cache, or that the write had to wait for a slow sync.
-func (a *attack) testsFsync() bool {
-	return a.hitsEveryReplica(dropsCache) || a.delaysRequiredSync()
-}
+// testsFsync requires that no replica kept its page cache. A sync of the message's bytes is not enough, because
+// recovery may also need a commit record, an index or the file's name.
+func (a *attack) testsFsync() bool { return a.hitsEveryReplica(dropsCache) }
 
-func dropsCache(s *histories.Strike) bool { return s.Harm.DestroysData() }
+func dropsCache(s *histories.Strike) bool {
+	return s.Harm == histories.HarmUnsynced || s.Harm == histories.HarmDisk
+}
 
 func (a *attack) testsWrite() bool { return a.hitsEveryReplica(crashes) }
 
@@ -202,24 +201,6 @@ func (a *attack) countSpared(nodes []string, at int64, kind timeline.Filter) (sp
 		}
 	}
 	return spared
-}
-
-// delaysRequiredSync reports whether too few disks were fast for the write, and the trace would show an
-// acknowledgement that did not wait.
-func (a *attack) delaysRequiredSync() bool {
-	const delays = histories.DelaysDisk | histories.HangsDisk
-	if !a.fault.Has(delays) || a.mayMissLog {
-		return false
-	}
-	trace := disktrace.Of(a.run.Whole())
-	var holders []string
-	for _, d := range trace.Disks {
-		if a.acked.Auxiliary || slices.Contains(a.group, d.Node) {
-			holders = append(holders, d.Node)
-		}
-	}
-	isTraced := len(holders) >= len(a.group) && trace.ShowsSyncsAt(a.write.call)
-	return isTraced && a.countSpared(holders, a.write.call, timeline.With(delays)) < a.acked.Synced
 }
 
 // lacksQuorum reports whether a node was running, but reached too few members to acknowledge the write.

@@ -1,7 +1,7 @@
 package judge
 
-// This file decides which promises of a guarantee a run tested. A promise is tested if the copies of
-// the acknowledgements were measured, or if a fault attacked it (see attacks.go).
+// This file decides which promises of a guarantee a run tested. Only a fault (see attacks.go) can show that a
+// message survives. A promise that says no more than where copies are can also be measured.
 
 import (
 	"fmt"
@@ -9,7 +9,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // Promise names a part of a guarantee that a run can pass without testing.
@@ -25,7 +24,7 @@ const (
 	PromiseFreshReads  Promise = "fresh-reads" // a leader that has been replaced serves no stale reads
 )
 
-// Untested is a promise that a run neither measured nor attacked.
+// Untested is a promise that a passing run did not test.
 type Untested struct {
 	Promise Promise `json:"promise"`
 	// Change is how to change the experiment so that it tests the promise, and Try is the same as flags
@@ -64,17 +63,18 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		}
 	}
 	measured := j.measuredCopies()
-	written, synced := confirmedCopies(measured)
+	written := confirmedCopies(measured)
 	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
 	replicasMeasured := written >= copies && (acked.Written >= copies || measured.Measured == measured.Total)
-	faults.mayMissLog = measured.Unconfirmed > 0 || !disktrace.Of(j.facts.run.Whole()).SyncsEveryFile(j.facts.run.LoadFrom)
+	// If a crash may lose the message anyway, no fault can test the write, and the copies are all that is promised.
+	writesMeasured := written >= acked.Written && !survives[contract.LeaderDies]
 	for _, p := range []struct {
 		name           Promise
 		made, measured bool
 		attackedBy     func(*attack) bool
 	}{
-		{PromiseFsync, acked.Synced > 0, synced >= acked.Synced, (*attack).testsFsync},
-		{PromiseWrite, acked.Written > acked.Synced, written >= acked.Written, (*attack).testsWrite},
+		{PromiseFsync, acked.Synced > 0, false, (*attack).testsFsync},
+		{PromiseWrite, acked.Written > acked.Synced, writesMeasured, (*attack).testsWrite},
 		{PromiseReplication, copies > 1, replicasMeasured, (*attack).testsReplication},
 		{PromiseCrash, survives[contract.LeaderDies], false, (*attack).testsCrash},
 		{PromiseCommits, j.facts.promisesDurableCommits(survives), false, (*attack).testsCommits},
@@ -108,15 +108,15 @@ func (f *runFacts) groupMembers(planned *Expected) []string {
 // minMeasuredPercent is below 100 because faults, and the end of the trace, leave a few messages in doubt.
 const minMeasuredPercent = 99
 
-// confirmedCopies returns the copies that a measurement confirms for the run as a whole.
-func confirmedCopies(a checker.Acknowledgements) (written, synced int) {
+// confirmedCopies returns the written copies that a measurement confirms for the run as a whole.
+func confirmedCopies(a checker.Acknowledgements) int {
 	switch {
 	case a.MinSynced == nil || a.Unconfirmed > 0 || 100*a.Measured < minMeasuredPercent*a.Total:
-		return 0, 0
+		return 0
 	case a.MinWritten == nil: // a write to a mapped file is seen only when it is synced
-		return *a.MinSynced, *a.MinSynced
+		return *a.MinSynced
 	}
-	return *a.MinWritten, *a.MinSynced
+	return *a.MinWritten
 }
 
 // survivedAccidents returns the names of the failure scenarios in which no message may be lost.
