@@ -76,7 +76,7 @@ func (s *system) nodeOrNext(n harness.NodeID) harness.NodeID {
 	return n
 }
 
-var errCASMismatch = errors.New("the register has a different value")
+var errCASMismatch = harness.WithCode(errors.New("the register has a different value"), histories.CodeMismatch)
 
 func (c *client) execute(ctx context.Context, op *histories.Op) error {
 	register := "register/" + strconv.FormatInt(op.Key, 10)

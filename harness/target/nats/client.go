@@ -251,10 +251,11 @@ func (c *client) putIfLastSeq(ctx context.Context, op *histories.Op, lastSeq int
 	return err
 }
 
-var errCASMismatch = errors.New("the register has a different value")
+var errCASMismatch = harness.WithCode(errors.New("the register has a different value"), histories.CodeMismatch)
 
 // compareAndSwap reads a register and, if it has the expected value, writes it unless it has
-// changed since, like a KV bucket's Update.
+// changed since, like a KV bucket's Update. Only the read can show a mismatch: the server also rejects
+// the expected sequence number while another write is in flight.
 func (c *client) compareAndSwap(ctx context.Context, op *histories.Op) error {
 	m, err := c.getLastMsg(ctx, op)
 	if err == nil && m.value() != op.From {

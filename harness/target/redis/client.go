@@ -65,7 +65,7 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, e
 	return op, err
 }
 
-var errCASMismatch = errors.New("the register has a different value")
+var errCASMismatch = harness.WithCode(errors.New("the register has a different value"), histories.CodeMismatch)
 
 func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 	list, register := "list:"+strconv.Itoa(int(op.Part)), "register:"+strconv.FormatInt(op.Key, 10)

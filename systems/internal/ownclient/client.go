@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/internal/payload"
 )
 
-var errCASMismatch = errors.New("the register has a different value")
+var errCASMismatch = harness.WithCode(errors.New("the register has a different value"), histories.CodeMismatch)
 
 // maxReadMessages keeps a read within one line of the history. The next read continues after it.
 const maxReadMessages = 100_000
