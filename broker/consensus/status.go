@@ -79,16 +79,25 @@ func (s *Server) Begun() bool { return s.lastIndex() > 0 }
 // Term returns the current term: the highest that this server has persisted.
 func (s *Server) Term() uint64 { return s.vote.get().Term }
 
-// Leading reports whether this server is the leader.
-func (s *Server) Leading() bool { return s.leadership().Term > 0 }
+// Leading reports whether this server is the leader of the current term.
+func (s *Server) Leading() bool { return s.leadingTerm() > 0 }
+
+// leadingTerm returns the current term if this server leads it, and otherwise 0. A leader persists a
+// higher term before it steps down, and a slow disk can keep it between those steps for long.
+func (s *Server) leadingTerm() uint64 {
+	if term := uint64(s.leadership().Term); term == s.Term() {
+		return term
+	}
+	return 0
+}
 
 // Committed returns this server's commit index.
 func (s *Server) Committed() uint64 { return s.store.getCommitIndex() }
 
 // Leader returns the current leader and its term. The ID is zero if the leader is unknown.
 func (s *Server) Leader() (ID, uint64) {
-	if lead := s.leadership(); lead.Term > 0 {
-		return s.id, uint64(lead.Term)
+	if term := s.leadingTerm(); term > 0 {
+		return s.id, term
 	}
 	r := s.runningInstance()
 	if r == nil {

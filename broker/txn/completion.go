@@ -18,6 +18,9 @@ const (
 	maxBackoff = 250 * time.Millisecond
 )
 
+// markerWarningInterval is the time between two warnings about an undelivered marker.
+const markerWarningInterval = 10 * time.Second
+
 // startCompletion stores a decision, and starts to write its markers. The caller holds s.mu.
 func (s *shard) startCompletion(e *entry) {
 	e.coordinatorEpoch, e.completed = max(e.coordinatorEpoch, s.log.Epoch()), make(chan struct{})
@@ -36,7 +39,13 @@ func (s *shard) startCompletion(e *entry) {
 
 // deliverMarker retries a marker until all partitions have it. It fails only if the term ends.
 func (s *shard) deliverMarker(e *entry, m coordinator.Marker, partitions []Partition) error {
+	warnAt := time.Now().Add(markerWarningInterval)
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		if len(partitions) > 0 && time.Now().After(warnAt) {
+			warnAt = time.Now().Add(markerWarningInterval)
+			s.c.cfg.Logger.Warn("a transaction cannot complete: its marker is undelivered", "transactional.id", e.id,
+				"partitions", len(partitions), "topic", partitions[0].Topic, "partition", partitions[0].Index)
+		}
 		var raiseEpoch bool
 		if partitions, raiseEpoch = s.c.sendMarker(s.ctx, m, partitions); len(partitions) == 0 {
 			return nil

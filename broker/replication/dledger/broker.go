@@ -44,7 +44,8 @@ type Broker struct {
 
 	mu sync.Mutex // guards the fields below; never held during I/O
 	state
-	peers map[int32]peerStatus
+	peers        map[int32]peerStatus
+	groupLeaders map[int32]groupLeader // of the other groups, by group
 }
 
 // state is this node's replication state and its role in the group.
@@ -72,7 +73,10 @@ type logStartSnapshot struct {
 
 // Open recovers the node from its disk. On an error, it leaves nothing open.
 func Open(cfg Config) (*Broker, error) {
-	b := &Broker{cfg: cfg, opts: cfg.Options, logger: cfg.Logger, peers: make(map[int32]peerStatus)}
+	b := &Broker{
+		cfg: cfg, opts: cfg.Options, logger: cfg.Logger,
+		peers: make(map[int32]peerStatus), groupLeaders: make(map[int32]groupLeader),
+	}
 	var err error
 	if b.self, err = replication.Find(cfg.Members, cfg.Node); err != nil {
 		return nil, err

@@ -6,7 +6,6 @@ import (
 	"github.com/assay-project/assay/broker/commitlog"
 	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/events"
-	"github.com/assay-project/assay/broker/replication"
 )
 
 // emit records an event, if events are enabled.
@@ -60,10 +59,4 @@ func decodeVoteEvent(file []byte) (events.Event, bool) {
 		e.Vote, e.Leader = int32(v.VotedIn), id.Node
 	}
 	return e, true
-}
-
-// remoteLeaderEvent returns the event that records that this node now advertises m as the leader of
-// another group.
-func remoteLeaderEvent(m replication.Member, s Status) events.Event {
-	return events.Event{Kind: events.Named, Group: m.Group, Epoch: s.Term, Leader: m.ID}
 }

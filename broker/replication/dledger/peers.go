@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication"
 )
@@ -63,9 +64,16 @@ func (b *Broker) callPeer(ctx context.Context, m replication.Member, req Request
 // peerStatus is the last status that pollPeer received from a node.
 type peerStatus struct {
 	Status
-	receivedAt     time.Time
-	lastLeaderTerm int32 // last term in which the node reported being leader
+	receivedAt time.Time
 }
+
+// claimsLeadership reports whether the node has recently said that it is the leader.
+func (s *peerStatus) claimsLeadership() bool {
+	return s.Leads && time.Since(s.receivedAt) < 2*statusTimeout
+}
+
+// groupLeader is the leader of another replication group, and its term.
+type groupLeader struct{ node, term int32 }
 
 const (
 	// peerPollInterval is the interval between status requests to a peer. The shorter retryInterval
@@ -103,12 +111,24 @@ func (b *Broker) pollPeer(m replication.Member) {
 func (b *Broker) recordPeerStatus(m replication.Member, s Status) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	lastLeaderTerm := b.peers[m.ID].lastLeaderTerm
-	if s.Leads && s.Term > lastLeaderTerm {
-		lastLeaderTerm = s.Term
-		if m.Group != b.self.Group {
-			b.emit(remoteLeaderEvent(m, s))
+	b.peers[m.ID] = peerStatus{Status: s, receivedAt: time.Now()}
+	if m.Group != b.self.Group {
+		b.updateGroupLeader(m.Group)
+	}
+}
+
+// updateGroupLeader selects another group's leader: the node that currently claims the highest
+// term. Earlier claims do not count, because terms can repeat after an unsafe recovery or the loss of
+// every disk. While no node claims leadership, the last leader remains. The caller holds mu.
+func (b *Broker) updateGroupLeader(group int32) {
+	var leader groupLeader
+	for _, m := range b.cfg.Members {
+		if s := b.peers[m.ID]; m.Group == group && s.claimsLeadership() && s.Term > leader.term {
+			leader = groupLeader{node: m.ID, term: s.Term}
 		}
 	}
-	b.peers[m.ID] = peerStatus{Status: s, receivedAt: time.Now(), lastLeaderTerm: lastLeaderTerm}
+	if leader.node != 0 && leader != b.groupLeaders[group] {
+		b.groupLeaders[group] = leader
+		b.emit(events.Event{Kind: events.Named, Group: group, Epoch: leader.term, Leader: leader.node})
+	}
 }

@@ -54,7 +54,7 @@ func (p replica) View() (replication.View, error) {
 		return replication.View{}, kerr.UnknownTopicOrPartition // deleted, or the log was truncated since the handle was made
 	}
 	v := replication.View{
-		Part: p.part, Cut: b.truncations, Epoch: int32(term), Leading: b.leadership.Term > 0,
+		Part: p.part, Cut: b.truncations, Epoch: int32(term), Leading: term > 0 && b.leadership.Term == term,
 		Rebuilding: b.rebuilding, Visible: p.part.HighWatermark(b.highWatermark),
 	}
 	v.Serves = v.Leading

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
@@ -18,7 +17,7 @@ type Status struct {
 	Group     int32  `json:"group"`
 	Begun     bool   `json:"begun,omitempty"`   // bootstrapped: the node has a log
 	Leader    int32  `json:"leader,omitempty"`  // 0 if unknown
-	Leads     bool   `json:"leads,omitempty"`   // this node is the leader
+	Leads     bool   `json:"leads,omitempty"`   // this node is the leader of Term
 	Serves    bool   `json:"serves,omitempty"`  // it is the leader, and has committed an entry of its term
 	Term      int32  `json:"term"`              // current term
 	LastTerm  int32  `json:"last_term"`         // term of the last entry
@@ -48,11 +47,14 @@ func (b *Broker) Status() Status { return b.status(nil) }
 
 func (b *Broker) status(topics []string) Status {
 	log, tail := b.server.Log(), b.server.Log().Tail()
-	leader, term := b.server.Leader()
+	leader, term := b.server.Leader() // one call, so that a claim of leadership names its own term
+	if leader.Node == 0 {
+		term = b.server.Term()
+	}
 	s := Status{
 		Node: b.cfg.Node, Disk: b.server.ID().Disk, Group: b.self.Group,
-		Begun: b.server.Begun(), Leader: leader.Node, Leads: b.server.Leading(),
-		Term: int32(max(term, b.server.Term())), LastTerm: int32(tail.Epoch), End: tail.Position, Flushed: log.Flushed(),
+		Begun: b.server.Begun(), Leader: leader.Node, Leads: leader == b.server.ID(),
+		Term: int32(term), LastTerm: int32(tail.Epoch), End: tail.Position, Flushed: log.Flushed(),
 	}
 	for _, m := range b.server.Followers() {
 		position := int64(0)
@@ -69,7 +71,7 @@ func (b *Broker) status(topics []string) Status {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s.Committed, s.Serves = b.highWatermark, b.leadership.Ready && !b.rebuilding
+	s.Committed, s.Serves = b.highWatermark, s.Leads && b.leadership.Ready && !b.rebuilding
 	s.Refused = b.rejectionReason()
 	s.Holds = b.Holdings(b.log.machine, topics, s.Flushed, b.highWatermark)
 	return s
@@ -83,8 +85,7 @@ func (b *Broker) rejectionReason() string {
 	}
 	for _, m := range b.cfg.Members {
 		status := b.peers[m.ID]
-		isLeader := m.Group == b.self.Group && status.Leads && uint64(status.Term) >= term &&
-			time.Since(status.receivedAt) < 2*statusTimeout
+		isLeader := m.Group == b.self.Group && status.claimsLeadership() && uint64(status.Term) >= term
 		if isLeader && b.server.IsMember() &&
 			!slices.ContainsFunc(status.Members, func(member MemberStatus) bool { return member.Node == b.cfg.Node }) {
 			return fmt.Sprintf("this node was removed from the group: node %d is the leader, and does not list it as a member; add it", m.ID)

@@ -57,8 +57,7 @@ var (
 	_ grouptopics.Leadership = (*entryWriter)(nil)
 )
 
-// Leader implements grouptopics.Cluster. For another group, it returns the node that has claimed
-// leadership with the highest term.
+// Leader implements grouptopics.Cluster. For another group, see updateGroupLeader.
 func (l topicLog) Leader(group int32) (leader, epoch int32) {
 	b := l.b
 	if group == b.self.Group {
@@ -70,13 +69,10 @@ func (l topicLog) Leader(group int32) (leader, epoch int32) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	leader = -1
-	for _, m := range b.cfg.Members {
-		if status := b.peers[m.ID]; m.Group == group && status.lastLeaderTerm > epoch {
-			leader, epoch = m.ID, status.lastLeaderTerm
-		}
+	if known, ok := b.groupLeaders[group]; ok {
+		return known.node, known.term
 	}
-	return leader, epoch
+	return -1, 0
 }
 
 // Copies implements grouptopics.Cluster. It returns the voters as the replicas, and those that have
