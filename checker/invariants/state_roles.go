@@ -24,6 +24,8 @@ type roleHistory struct {
 	proofOverdue    bool               // since it joined, it has had the time to prove its log complete
 	registeredAlone bool               // since its start, it has learned that it is the only ISR member of a leaderless partition
 	lastDegraded    int64              // when it last led without waiting for followers; 0: never
+	shownEpoch      int64              // the latest epoch in which its current process began to serve consumers
+	shownSince      int64              // when it did so
 }
 
 // ballot is a vote for a node, by its number, in an epoch. The zero value is no vote.
@@ -57,6 +59,15 @@ type promise struct {
 // leads reports whether the node acts as a leader.
 func (n *node) leads() bool { return n.termsInRole > 0 }
 
+// servingRole returns the epoch in which the node serves consumers, and when it got its role. A node
+// adopts a newer epoch at once, so it can serve in one that it is still writing to disk.
+func (n *node) servingRole() (epoch, since int64) {
+	if n.shownEpoch > n.Epoch {
+		return n.shownEpoch, n.shownSince
+	}
+	return n.Epoch, n.roleSince
+}
+
 // termStart returns the position at which the node began its latest term, or 0.
 func (n *node) termStart() int64 {
 	if n.Term == nil {
@@ -72,6 +83,7 @@ func (s *state) trackRole(n *node, e *event) {
 	switch e.Kind {
 	case histories.NodeOpened:
 		n.termsInRole, n.roleSince, n.resumesLeader = 0, e.Time, e.Leading
+		n.shownEpoch = 0
 		n.startedEmpty, n.registeredAlone = e.Epoch == 0 && e.End == 0, false
 		if n.restarted() && n.Assignment == nil && n.Epoch > n.Prev.Epoch {
 			s.trackPromise(n, e) // the previous process recorded the epoch, but exited before logging it
@@ -83,6 +95,10 @@ func (s *state) trackRole(n *node, e *event) {
 	case histories.NodeRecorded:
 		s.trackRecordedRole(n, e)
 		n.trackVote(e)
+	case histories.NodeShows:
+		if e.Epoch > n.shownEpoch {
+			n.shownEpoch, n.shownSince = e.Epoch, e.Time
+		}
 	case histories.NodeSound:
 		n.provenAt = e.Time
 	case histories.NodeAppended:

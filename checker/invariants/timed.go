@@ -35,10 +35,11 @@ func CommitBeforeServing(owns EpochOwner) Rule {
 	underFault := r.unlessUnderFault()
 	pendingEpoch := r.unless("pending-epoch", "the node already acts in a newer epoch, which it is still writing to disk")
 	r.check = func(s *state, n *node, e *event) outcome {
+		epoch, roleSince := n.servingRole()
 		switch {
-		case !owns(n.Epoch, n.Node):
+		case !owns(epoch, n.Node):
 			return skipped()
-		case e.Time-n.roleSince < s.ResponseGrace:
+		case e.Time-roleSince < s.ResponseGrace:
 			return newRole
 		case n.leads() && n.HighWatermark >= n.termStart():
 			return holds()
@@ -47,7 +48,7 @@ func CommitBeforeServing(owns EpochOwner) Rule {
 		case s.willRecordNewerEpoch(n, e.Time+s.ResponseGrace):
 			return pendingEpoch
 		case !n.leads():
-			return violated("%s, but does not lead epoch %d, which it owns", describeResponse(e), n.Epoch)
+			return violated("%s, but does not lead epoch %d, which it owns", describeResponse(e), epoch)
 		}
 		return violated("%s, but had committed only position %d, and started epoch %d at position %d",
 			describeResponse(e), n.HighWatermark, n.Epoch, n.termStart())
@@ -80,12 +81,13 @@ func FollowerReadsMatchLeader() Rule {
 		if joiningSinceStart && e.Time < s.workloadEnd {
 			return violated("%s, but is still joining", describeResponse(e))
 		}
-		leader, since := n.group.leaderIn(n.Epoch), e.Time-s.ResponseGrace
-		follows := leader != nil && leader != n && leader.Epoch == n.Epoch && leader.leads()
+		epoch, roleSince := n.servingRole()
+		leader, since := n.group.leaderIn(epoch), e.Time-s.ResponseGrace
+		follows := leader != nil && leader != n && leader.Epoch == epoch && leader.leads()
 		switch {
 		case e.Topic == 0 || !follows:
 			return skipped()
-		case leader.roleSince > since || n.roleSince > since:
+		case leader.roleSince > since || roleSince > since:
 			return newRole
 		case s.underFault(n, since, e.Time) || s.underFault(leader, since, e.Time):
 			return underFault
