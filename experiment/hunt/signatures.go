@@ -25,12 +25,12 @@ import (
 
 func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 	for name, value := range s.Set {
-		if settingValue(res, name) != value {
+		if effectiveSetting(res, name) != value {
 			return false
 		}
 	}
 	for name, value := range s.Unless {
-		if settingValue(res, name) == value {
+		if effectiveSetting(res, name) == value {
 			return false
 		}
 	}
@@ -40,6 +40,15 @@ func (f *failure) matches(s *findings.Signature, res *experiment.Result) bool {
 	isAffectedVersion := s.Before == "" || semver.Before(res.Summary.Version, s.Before)
 	predatesBug := s.Since != "" && semver.Before(res.Summary.Version, s.Since)
 	return hasSymptom && isSameExperiment && isAffectedVersion && !predatesBug && f.hasEvidence(s, res)
+}
+
+// effectiveSetting is like settingValue, but returns the transaction protocol that the producers used:
+// with auto, a server that lacks v2 makes them use v1.
+func effectiveSetting(res *experiment.Result, name string) string {
+	if t := res.Summary.Transactions; name == "transaction.protocol" && t != nil && len(t.Protocols) == 1 {
+		return "v" + strconv.FormatInt(t.Protocols[0], 10)
+	}
+	return settingValue(res, name)
 }
 
 // hasSymptom compares the class and detail. A loss and a failed recovery are reported only at the end of

@@ -61,6 +61,20 @@ func TestLostConsumeQueueDoesNotResembleATruncatedOne(t *testing.T) {
 	}
 }
 
+// Kafka 3 has only the old protocol, so its producers use that with transaction.protocol=auto.
+func TestLateRequestIsKnownOnlyIfProducersUsedTheOldProtocol(t *testing.T) {
+	known, err := newKnownFailures(nil)
+	require.NoError(t, err)
+	for protocol, want := range map[int64][]string{histories.TxnProtocolV1: {"kafka-17754"}, histories.TxnProtocolV2: nil} {
+		res := new(experiment.Result)
+		res.Summary.Target = "kafka"
+		res.Summary.Transactions = &judge.TxnSummary{Protocols: []int64{protocol}}
+		res.Settings = []report.Setting{{Name: "transaction.protocol", Value: "auto"}}
+		addIncident(res, newFinding(checker.AbortedRead, 11, 1)).Cause.Name = "late-request"
+		require.ElementsMatch(t, want, known.recognizeAll(res), "protocol %d", protocol)
+	}
+}
+
 func TestRunIsKnownOnlyIfEveryFailureIs(t *testing.T) {
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
