@@ -49,6 +49,7 @@ func (p *resolvedSpec) randomizeSettings() (err error) {
 	}
 	fixed := maps.Clone(r.options)
 	r.chooseOptions()
+	r.chooseEnvOptions()
 	r.chooseTargetSwarmOptions(fixed)
 	r.chooseLoad()
 	r.spec.Options = r.options
@@ -182,10 +183,9 @@ func (r *randomizer) validate(extra map[string]string) error {
 	return nil
 }
 
-// chooseOptions randomizes the options that declare swarm values. It skips target options that do
-// not apply to the configuration chosen so far.
+// chooseOptions randomizes the options of the target and the workload, alike in every environment.
+// It skips target options that do not apply to the configuration chosen so far.
 func (r *randomizer) chooseOptions() {
-	env := r.env
 	targetOptions := slices.Clone(r.target.Options)
 	if config, err := r.config(nil); err == nil { // on error, a randomized option may still make it valid
 		targetOptions = slices.DeleteFunc(targetOptions, func(o harness.Option) bool {
@@ -193,27 +193,12 @@ func (r *randomizer) chooseOptions() {
 			return !ok
 		})
 	}
-	if !env.usesOptions(r.options) {
-		env.Options = nil
-	}
-	wanted := make(map[string]string)
-	for _, o := range slices.Concat(targetOptions, r.workload.Options, env.Options) {
-		_, given := r.options[o.Name]
-		_, limited := r.target.Only[o.Name]
-		values := o.Swarm
-		if !env.Virtual {
-			values = slices.Concat(values, o.RealTimeSwarm)
-		}
-		if _, chosen := wanted[o.Name]; !given && !limited && !chosen && o.In(r.mode) && len(values) > 0 {
-			wanted[o.Name] = pick(r, "option "+o.Name, values...)
-		}
-	}
+	wanted := r.pickValues(slices.Concat(targetOptions, r.workload.Options))
 	if _, drawn := wanted[log.OptRemake]; drawn && r.staysWithinGuarantee() {
 		wanted[log.OptRemake] = "never" // a deleted topic has no final read that could show a loss
 	}
 	if r.spec.isDecisive() {
 		delete(wanted, "trims") // deleted records can no longer be checked
-		delete(wanted, optDisk) // on a strict POSIX disk, one unsynced directory would fail every episode
 	}
 	r.dropUnsupported(wanted)
 	r.addCompatibleOptions(wanted)
@@ -225,6 +210,36 @@ func (r *randomizer) chooseOptions() {
 		}
 	}
 	r.addCompatibleOptions(wanted)
+}
+
+// chooseEnvOptions randomizes the environment's own options. They follow chooseOptions, so that they
+// cannot change how it resolves conflicts.
+func (r *randomizer) chooseEnvOptions() {
+	if !r.env.usesOptions(r.options) {
+		return
+	}
+	wanted := r.pickValues(r.env.Options)
+	if r.spec.isDecisive() {
+		delete(wanted, optDisk) // on a strict POSIX disk, one unsynced directory would fail every episode
+	}
+	r.addCompatibleOptions(wanted)
+}
+
+// pickValues picks a swarm value for each option that neither the user nor the target has set. The
+// first declaration of an option with swarm values wins.
+func (r *randomizer) pickValues(options []harness.Option) map[string]string {
+	wanted := make(map[string]string)
+	for _, o := range options {
+		_, given := r.options[o.Name]
+		_, limited := r.target.Only[o.Name]
+		_, setForWorkload := r.target.Defaults[r.workload.Name][o.Name]
+		_, chosen := wanted[o.Name]
+		isOpen := !given && !limited && !setForWorkload && !chosen
+		if values := slices.Concat(o.Swarm, o.RealTimeSwarm); isOpen && o.In(r.mode) && len(values) > 0 {
+			wanted[o.Name] = pick(r, "option "+o.Name, values...)
+		}
+	}
+	return wanted
 }
 
 // chooseTargetSwarmOptions randomizes the options of Target.SwarmOptions, except the fixed ones. They

@@ -4,10 +4,12 @@ package experiment_test
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/systems"
 )
@@ -46,14 +48,55 @@ func TestSwarmVariesEveryWorkloadOptionOnRealSystems(t *testing.T) {
 		}
 		values := swarmValues(t, target, w.Name)
 		for _, o := range w.Options {
-			// commit=before is a deliberate bug. Only the few seeds that may exceed the guarantee
-			// vary the remake option.
-			if o.Name != "commit" && o.Name != "remake" {
+			// commit=before and transaction.protocol=v1 are known to be unsafe. Only the few seeds
+			// that may exceed the guarantee vary the remake option.
+			if o.Name != "commit" && o.Name != "transaction.protocol" && o.Name != "remake" {
 				require.Greater(t, len(values[o.Name]), 1, "%s: %s", w.Name, o.Name)
 			}
 		}
 	}
 	require.Len(t, swarmValues(t, "nats", "register")["put"], 3)
+}
+
+// The simulated hunts vouch for the reference broker only in the configurations that they choose.
+func TestSwarmChoosesTheSameOptionsInEveryEnvironment(t *testing.T) {
+	catalog := systems.Catalog()
+	isEnvOption := func(name, _ string) bool { return strings.HasPrefix(name, "disk") }
+	for _, mode := range []string{"master-slave", "dledger", "isr"} {
+		for _, workload := range []string{"log", "keyed", "group", "txn"} {
+			s := realSystemSpec("reference", mode, "")
+			s.Workload, s.Nemesis = workload, []string{nemesis.Swarm}
+			for s.Seed = 41; s.Seed <= 50; s.Seed++ {
+				s.Env = experiment.EnvSim
+				simulated, err := catalog.EffectiveOptions(s)
+				require.NoError(t, err)
+				s.Env = experiment.EnvLinux
+				inRealTime, err := catalog.EffectiveOptions(s)
+				require.NoError(t, err)
+				maps.DeleteFunc(inRealTime, isEnvOption)
+				require.Equal(t, simulated, inRealTime, "%s, %s, seed %d", mode, workload, s.Seed)
+			}
+		}
+	}
+}
+
+// With the old protocol, a delayed EndTxn breaks atomicity on a correct server.
+func TestOnlyTheUserSelectsTheOldTransactionProtocol(t *testing.T) {
+	catalog := systems.Catalog()
+	for _, target := range []string{"reference", "kafka", "kafka@3.9.1"} {
+		s := realSystemSpec(target, "", "")
+		s.Workload, s.Nemesis = "txn", []string{nemesis.Swarm}
+		for s.Seed = 81100001; s.Seed <= 81100050; s.Seed++ {
+			options, err := catalog.EffectiveOptions(s)
+			require.NoError(t, err)
+			require.Equal(t, "auto", options["transaction.protocol"], "%s, seed %d", target, s.Seed)
+			require.NotContains(t, []string{"0", "1"}, options["transaction.version"], "%s, seed %d", target, s.Seed)
+		}
+		s.Options["transaction.protocol"] = "v1"
+		options, err := catalog.EffectiveOptions(s)
+		require.NoError(t, err)
+		require.Equal(t, "v1", options["transaction.protocol"])
+	}
 }
 
 func TestOnlySwarmShortensTimeouts(t *testing.T) {

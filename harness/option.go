@@ -22,8 +22,8 @@ type Option struct {
 	// Swarm lists the values that --nemesis swarm chooses from. A value that is listed twice is
 	// twice as likely. nil: swarm keeps the default.
 	Swarm []string `json:"-"`
-	// RealTimeSwarm lists additional Swarm values for real-time runs. Simulations ignore them, so
-	// that recorded seeds keep their settings.
+	// RealTimeSwarm lists additional Swarm values. Every environment chooses from them, so new code
+	// should use Swarm.
 	RealTimeSwarm []string `json:"-"`
 }
 

@@ -10,7 +10,7 @@ import (
 func compactedWorkload() experiment.Workload {
 	tombstones := harness.Option{
 		Name: "tombstones", Default: "true", Values: []string{"true", "false"}, Doc: "some writes delete their key",
-		RealTimeSwarm: []string{"true", "true", "false"},
+		Swarm: []string{"true", "true", "false"},
 	}
 	return experiment.Workload{
 		Name: compacted.Name, Judging: compacted.Judging, Options: []harness.Option{tombstones},

@@ -90,8 +90,8 @@ func Options() []harness.Option {
 		},
 		{
 			Name: OptSession, Default: "6000", Allowed: fmt.Sprintf("%d to %d", minSessionMillis, maxSessionMillis),
-			RealTimeSwarm: []string{"6000", "6000", "9000"},
-			Doc:           "session timeout of the group's members, for every rebalance protocol",
+			Swarm: []string{"6000", "6000", "9000"},
+			Doc:   "session timeout of the group's members, for every rebalance protocol",
 		},
 		{
 			Name: OptIdle, Default: "5s", Allowed: "a duration, or never", Swarm: []string{"2s", "5s", "5s", "12s"},
@@ -103,7 +103,7 @@ func Options() []harness.Option {
 		},
 		{
 			Name: OptPartitions, Default: "3", Allowed: fmt.Sprintf("1 to %d", maxPartitions),
-			RealTimeSwarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
+			Swarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
 		},
 		{
 			Name: OptProtocol, Default: protocols[0], Values: protocols,

@@ -61,7 +61,7 @@ func Options() []harness.Option {
 		},
 		{
 			Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", maxPartitions),
-			RealTimeSwarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
+			Swarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
 		},
 	}
 }

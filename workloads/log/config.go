@@ -155,7 +155,7 @@ func Options() []harness.Option {
 		},
 		{
 			Name: OptPartitions, Default: strconv.Itoa(defaultPartitions), Allowed: fmt.Sprintf("1 to %d", maxPartitions),
-			RealTimeSwarm: []string{"1", "1", "2", "3"}, Doc: "number of partitions per topic",
+			Swarm: []string{"1", "1", "2", "3"}, Doc: "number of partitions per topic",
 		},
 		{
 			Name: OptRemake, Default: "15s", Allowed: "a duration, or never", Swarm: []string{"5s", "15s", never},

@@ -52,8 +52,8 @@ func Options() []harness.Option {
 		},
 		{
 			Name: optSession, Default: "6000", Allowed: "100 to 60000",
-			RealTimeSwarm: []string{"6000", "6000", "9000"},
-			Doc:           "session timeout of the group's members, for every rebalance protocol",
+			Swarm: []string{"6000", "6000", "9000"},
+			Doc:   "session timeout of the group's members, for every rebalance protocol",
 		},
 		{
 			Name: optMembers, Default: "2", Allowed: "0 to 100", Swarm: []string{"2", "2", "3"},
@@ -61,7 +61,7 @@ func Options() []harness.Option {
 		},
 		{
 			Name: optPartitions, Default: "3", Allowed: "1 to 1000",
-			RealTimeSwarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
+			Swarm: []string{"1", "3", "3", "5"}, Doc: "number of topic partitions",
 		},
 		{
 			Name: optProducers, Default: "3", Allowed: "1 to 100", Swarm: []string{"1", "3", "3", "5"},
@@ -73,7 +73,7 @@ func Options() []harness.Option {
 		},
 		{
 			Name: optTxnProtocol, Default: "auto", Values: []string{"auto", "v1", "v2"},
-			RealTimeSwarm: []string{"auto", "auto", "auto", "v1"},
+			// Swarm does not choose v1: any fault that delays an EndTxn then breaks atomicity (KAFKA-17754).
 			Doc: "the clients' transaction protocol; v1: one epoch for many transactions; v2: KIP-890; " +
 				"auto: v2 if the cluster has transaction.version=2",
 		},
