@@ -28,8 +28,9 @@ import (
 const (
 	// initEnv marks a process that a Machine has started as its init.
 	initEnv = "ASSAY_INIT"
-	// The descriptors that init inherits: the control socket to its Machine, and /dev/fuse.
-	controlFD, deviceFD = 3, 4
+	// The descriptors that init inherits: the control socket to its Machine, /dev/fuse, the socket
+	// of serveHolds, and the file LastPIDFile.
+	controlFD, deviceFD, holdFD, lastPIDFD = 3, 4, 5, 6
 	// freezeTimeout limits the wait for all threads to stop. A thread may be blocked on a slow
 	// disk.
 	freezeTimeout = 5 * time.Second
@@ -52,8 +53,8 @@ func Init() (ExitStatus, error) {
 		return 1, errors.New("only assay itself starts a node's init")
 	}
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP) // meant for the program, so init ignores them
-	unix.CloseOnExec(controlFD)
-	control := os.NewFile(controlFD, "control")
+	control, lastPID := inherit(controlFD, "control"), inherit(lastPIDFD, LastPIDFile)
+	go serveHolds(inherit(holdFD, "holds"))
 	requests, responses := json.NewDecoder(control), json.NewEncoder(control)
 	var s Spec
 	if err := requests.Decode(&s); err != nil {
@@ -65,6 +66,7 @@ func Init() (ExitStatus, error) {
 	if err := responses.Encode(initResponse{}); err != nil {
 		return 1, err
 	}
+	resumePIDs(lastPID)
 	pid, syncInterceptErr, err := spawn(s)
 	if err != nil {
 		return 1, responses.Encode(initResponse{Err: err.Error()})
@@ -82,6 +84,7 @@ func Init() (ExitStatus, error) {
 	exit, err := reap(pid)
 	_ = unix.Kill(-1, unix.SIGKILL) // fails if no process is left
 	_, _ = reap(0)                  // returns when no child is left
+	savePIDs(lastPID)
 	awaitWriteback(s.Mount)
 	if err == nil && s.Settle {
 		if err = syncDisk(s.Mount); err != nil {
@@ -89,6 +92,12 @@ func Init() (ExitStatus, error) {
 		}
 	}
 	return exit, err
+}
+
+// inherit returns a file that init was started with, and hides it from the program.
+func inherit(fd int, name string) *os.File {
+	unix.CloseOnExec(fd)
+	return os.NewFile(uintptr(fd), name)
 }
 
 // setUpMounts sets the host name, and creates the mounts that the program sees.
@@ -179,7 +188,7 @@ func reap(pid int) (ExitStatus, error) {
 	for {
 		var status syscall.WaitStatus
 		switch exitedPID, err := syscall.Wait4(-1, &status, 0, nil); {
-		case exitedPID == pid:
+		case exitedPID == pid && !status.Stopped(): // holdThread causes stops
 			return ExitStatusOf(status), nil
 		case err != nil && !errors.Is(err, syscall.EINTR):
 			return 1, fmt.Errorf("wait for the program: %w", err)

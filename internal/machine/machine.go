@@ -16,6 +16,9 @@ import (
 // CmdInit is the agent subcommand that runs Init.
 const CmdInit = "init"
 
+// LastPIDFile is the file in a machine's directory that has the latest process ID which it assigned.
+const LastPIDFile = "last-pid"
+
 // Op is an operation on a machine.
 type Op string
 

@@ -25,6 +25,7 @@ type Machine struct {
 	Launch func(*exec.Cmd) error
 
 	treeDir   string
+	lastPID   *os.File // only init reads and writes it
 	disk      *powerfs.Disk
 	latest    atomic.Pointer[instance] // nil before the first start
 	exitSyncs atomic.Int64             // syncs that init makes after the program exits (Spec.Settle)
@@ -35,6 +36,7 @@ type instance struct {
 	requestLock chan struct{} // capacity 1; serializes requests to init
 	control     *os.File
 	responses   *json.Decoder
+	holds       *os.File      // connected to serveHolds
 	exited      chan struct{} // closed when all processes have exited and the disk is unmounted
 	exit        ExitStatus    // set before exited is closed
 }
@@ -45,13 +47,17 @@ func Open(dir string, o powerfs.Options) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Machine{treeDir: filepath.Join(dir, powerfs.Tree), disk: disk}, nil
+	lastPID, err := os.OpenFile(filepath.Join(dir, LastPIDFile), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, errors.Join(err, disk.Close())
+	}
+	return &Machine{treeDir: filepath.Join(dir, powerfs.Tree), lastPID: lastPID, disk: disk}, nil
 }
 
 // Close kills the program and closes the disk. It does not delete the disk's files.
 func (m *Machine) Close() error {
 	m.kill(func() { m.disk.PowerOff() })
-	return m.disk.Close()
+	return errors.Join(m.disk.Close(), m.lastPID.Close())
 }
 
 // IsRunning reports whether a program is running.
@@ -162,7 +168,7 @@ func (m *Machine) start(s Spec) (syncInterceptErr string, err error) {
 	awaitUnmount := func() {}
 	if _, err = inst.awaitStartupStep(); err != nil {
 		_ = unix.Close(device) // nothing was mounted with it
-	} else if awaitUnmount, err = m.disk.Serve(device); err != nil {
+	} else if awaitUnmount, err = m.disk.Serve(device, holdVia(inst.holds)); err != nil {
 		awaitUnmount = func() {}
 	} else {
 		syncInterceptErr, err = inst.awaitStartupStep()
@@ -228,19 +234,25 @@ func (m *Machine) startInit(s Spec, device int) (*instance, *exec.Cmd, error) {
 		return nil, nil, err
 	}
 	defer childEnd.Close()
-	cmd.ExtraFiles = []*os.File{childEnd, fuse}
+	holds, childHolds, err := SocketPair(unix.SOCK_STREAM)
+	if err != nil {
+		return nil, nil, errors.Join(err, parentEnd.Close())
+	}
+	defer childHolds.Close()
+	cmd.ExtraFiles = []*os.File{childEnd, fuse, childHolds, m.lastPID}
 	start := m.Launch
 	if start == nil {
 		start = (*exec.Cmd).Start
 	}
 	if err := start(cmd); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("make its namespaces: %w", err), parentEnd.Close())
+		return nil, nil, errors.Join(fmt.Errorf("make its namespaces: %w", err), parentEnd.Close(), holds.Close())
 	}
 	_ = json.NewEncoder(parentEnd).Encode(s) // awaitStartupStep reports it if init has exited
 	return &instance{
 		requestLock: make(chan struct{}, 1),
 		control:     parentEnd,
 		responses:   json.NewDecoder(parentEnd),
+		holds:       holds,
 		exited:      make(chan struct{}),
 	}, cmd, nil
 }
@@ -279,6 +291,6 @@ func (inst *instance) awaitExit(cmd *exec.Cmd, awaitUnmount func()) {
 		inst.exit = ExitStatusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
 	awaitUnmount()
-	_ = inst.control.Close()
+	_ = errors.Join(inst.control.Close(), inst.holds.Close())
 	close(inst.exited)
 }

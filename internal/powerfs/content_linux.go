@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"maps"
+	"math"
 	"math/bits"
 	"os"
 	"slices"
@@ -38,10 +39,23 @@ type fileData struct {
 	extendedAtSeq   uint64        // Disk.lastSeq when a write last extended the file
 	truncatedToZero bool          // truncated to length 0 since the last close
 
-	traceID  int32  // 0 before the first traced write
-	linkDir  *inode // the directory and the name of its latest link, for the trace
-	linkName string
+	traceID        int32       // 0 before the first traced write
+	unsyncedWrites []pageRange // the traced writes that no sync has covered, oldest first
+	linkDir        *inode      // the directory and the name of its latest link, for the trace
+	linkName       string
 }
+
+// pageRange is a range of page numbers, without its end.
+type pageRange struct{ first, end int64 }
+
+var allPages = pageRange{0, math.MaxInt64 / pageSize}
+
+// pagesOf returns the pages that contain size bytes at an offset.
+func pagesOf(offset int64, size int) pageRange {
+	return pageRange{offset / pageSize, (offset + int64(size) + pageSize - 1) / pageSize}
+}
+
+func (r pageRange) overlaps(o pageRange) bool { return r.first < o.end && o.first < r.end }
 
 // pageSet is a sparse bitmap of page numbers.
 type pageSet map[int64]uint64
@@ -51,8 +65,10 @@ func (s pageSet) has(p int64) bool { return s[p/64]>>(p%64)&1 != 0 }
 func (s pageSet) add(p int64) { s[p/64] |= 1 << (p % 64) }
 
 func (s pageSet) remove(p int64) {
-	if s.has(p) {
-		s[p/64] &^= 1 << (p % 64)
+	if rest := s[p/64] &^ (1 << (p % 64)); rest != 0 {
+		s[p/64] = rest
+	} else {
+		delete(s, p/64)
 	}
 }
 
@@ -74,6 +90,19 @@ func (s pageSet) all() iter.Seq[int64] {
 			}
 		}
 	}
+}
+
+// within returns the pages that are in a range, in ascending order.
+func (s pageSet) within(r pageRange) (pages []int64) {
+	if r == allPages {
+		return slices.Collect(s.all())
+	}
+	for p := r.first; p < r.end; p++ {
+		if s.has(p) {
+			pages = append(pages, p)
+		}
+	}
+	return pages
 }
 
 func (d *Disk) openBackingFile(n *inode) (err error) {
@@ -281,44 +310,55 @@ func (n *inode) setDurableSize(size int64, shrink bool) {
 	}
 }
 
-// needsJournal reports whether the file's data depends on uncommitted metadata: its name, its size
-// or a new block. A page whose durable contents are all zeros counts as a new block.
-func (n *inode) needsJournal() bool {
-	if !n.lastLinkChange.isCommitted() || !n.lastResize.isCommitted() || n.size != n.durableSize {
+// needsJournal reports whether some dirty pages, which end at size, depend on uncommitted metadata:
+// the file's name, its size or a new block. A page whose durable contents are all zeros counts as a
+// new block.
+func (n *inode) needsJournal(pages []int64, size int64) bool {
+	if !n.lastLinkChange.isCommitted() || !n.lastResize.isCommitted() || size > n.durableSize {
 		return true
 	}
-	for p := range n.dirty.all() {
-		if n.durablePages[p] == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(pages, func(p int64) bool { return n.durablePages[p] == nil })
 }
 
 // writeBack makes the dirty pages and the size of a file durable.
-func (d *Disk) writeBack(n *inode) {
-	if !d.opts.POSIX && n.needsJournal() {
+func (d *Disk) writeBack(n *inode) { d.writeBackPages(n, allPages) }
+
+// writeBackPages makes the dirty pages in a range durable, and the size that is needed to read them.
+// After a power loss, dirty pages below that size may read as zeros.
+func (d *Disk) writeBackPages(n *inode, r pageRange) {
+	pages, size := n.dirty.within(r), min(n.size, r.end*pageSize)
+	if !d.opts.POSIX && n.needsJournal(pages, size) {
 		d.commitAll()
 	}
 	n.lastResize.commit()
+	for _, p := range pages {
+		delete(n.durablePages, p)
+		n.dirty.remove(p)
+	}
+	d.dirtyPages -= len(pages)
+	n.durableSize = min(max(n.durableSize, size), n.size)
+	if len(n.dirty) > 0 || n.durableSize < n.size {
+		d.traceRangeSync(n, r)
+		return
+	}
 	maps.DeleteFunc(n.durablePages, func(p int64, _ []byte) bool { return !n.failed.has(p) })
 	if len(n.durablePages) == 0 && n.failed.len() == 0 {
 		n.durablePages, n.failed = nil, nil // maps never shrink
 	}
-	n.durableSize, n.writtenEnd = n.size, min(n.writtenEnd, n.size)
+	n.writtenEnd = min(n.writtenEnd, n.size)
 	d.markClean(n)
 	d.traceSync(n, true)
 }
 
-// failPages marks a file's dirty pages as clean without making them durable, as Linux does after a
-// writeback error.
-func (d *Disk) failPages(n *inode) {
+// failPages marks the dirty pages in a range as clean without making them durable, as Linux does
+// after a writeback error.
+func (d *Disk) failPages(n *inode, r pageRange) {
 	d.traceSync(n, false)
-	for i, word := range n.dirty {
-		n.failed[i] |= word
+	for _, p := range n.dirty.within(r) {
+		n.failed.add(p)
+		n.dirty.remove(p)
+		d.dirtyPages--
 	}
-	d.dirtyPages -= n.dirty.len()
-	n.dirty = nil
 }
 
 func (d *Disk) markClean(n *inode) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +22,6 @@ const (
 	commitInterval       = 5 * time.Second      // ext4's commit interval
 	defaultMaxDirtyPages = 256 << 20 / pageSize // more dirty pages trigger writeback
 	maxOrderedPages      = 16 << 20 / pageSize  // most dirty pages that a journal entry may carry
-	writeDelayDivisor    = 20                   // ratio of sync delay to write delay on a slow disk
 	tickInterval         = 250 * time.Millisecond
 )
 
@@ -49,6 +47,7 @@ type Disk struct {
 	poweredOff       chan struct{}   // closed by PowerOff, replaced by ApplyPowerLoss
 	powerLossPending bool            // from PreparePowerLoss until ApplyPowerLoss
 	mounted          bool
+	hold             HoldFunc // of the current mount; may be nil
 	faults           Faults
 	counters         Counters
 	trace            *recorder.Recorder
@@ -163,61 +162,6 @@ func (d *Disk) Counters() Counters {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.counters
-}
-
-// injectDelay sleeps for a slow disk's sync delay divided by divisor. The caller holds d.mu, which
-// is released during the sleep.
-func (d *Disk) injectDelay(divisor time.Duration) {
-	f, off := d.faults, d.poweredOff
-	if f.SlowMax <= 0 || d.isPoweredOff() {
-		return
-	}
-	delay := (f.SlowMin + rand.N(max(0, f.SlowMax-f.SlowMin)+1)) / divisor
-	d.counters.SlowedOps++
-	d.counters.SlowedTime += delay
-	d.mu.Unlock()
-	defer d.mu.Lock()
-	select {
-	case <-time.After(delay):
-	case <-off:
-	}
-}
-
-// sync is fsync of a file or a directory, or syncfs if n is nil.
-func (d *Disk) sync(n *inode) error { return d.flush(n, false) }
-
-// datasync is fdatasync. Unlike fsync, it does not commit the journal for a new modification time.
-func (d *Disk) datasync(n *inode) error { return d.flush(n, n.hasType(syscall.S_IFREG)) }
-
-func (d *Disk) flush(n *inode, dataOnly bool) error {
-	d.injectDelay(1)
-	if d.isPoweredOff() {
-		return syscall.EIO
-	}
-	defer d.traceCommittedNames(d.uncommittedNames())
-	flushFile := d.writeBack
-	if d.faults.FailSync {
-		flushFile = d.failPages
-	}
-	if n == nil {
-		for file := range d.dirtyFiles {
-			flushFile(file)
-		}
-	} else if n.hasType(syscall.S_IFREG) {
-		flushFile(n)
-	}
-	switch {
-	case d.faults.FailSync:
-		d.counters.FailedSyncs++
-		return syscall.EIO
-	case n == nil || !d.opts.POSIX && !dataOnly:
-		d.commitAll()
-	default:
-		for _, e := range n.pending {
-			e.commit()
-		}
-	}
-	return nil
 }
 
 // Files returns the regular files, sorted by path.

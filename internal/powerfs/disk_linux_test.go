@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -87,7 +88,7 @@ func TestDurabilityUnderExt4AndPOSIX(t *testing.T) {
 		}, files{"f": "old"}, files{"f": "old"}},
 		"fdatasync of an overwrite does not commit the journal": {func(t *testing.T, d *Disk, f *inode) {
 			newFile(t, d, "g", "new")
-			require.NoError(t, errors.Join(d.write(f, []byte("new"), 0), d.datasync(f)))
+			require.NoError(t, errors.Join(d.write(f, []byte("new"), 0), d.flush(f, syncCall{dataOnly: true})))
 		}, files{"f": "new"}, files{"f": "new"}},
 		"fsync of an overwrite": {func(t *testing.T, d *Disk, f *inode) {
 			newFile(t, d, "g", "new")
@@ -95,10 +96,11 @@ func TestDurabilityUnderExt4AndPOSIX(t *testing.T) {
 		}, files{"f": "new", "g": ""}, files{"f": "new"}},
 		"fdatasync of an append": {func(t *testing.T, d *Disk, f *inode) {
 			newFile(t, d, "g", "new")
-			require.NoError(t, errors.Join(d.write(f, []byte("er"), 3), d.datasync(f)))
+			require.NoError(t, errors.Join(d.write(f, []byte("er"), 3), d.flush(f, syncCall{dataOnly: true})))
 		}, files{"f": "older", "g": ""}, files{"f": "older"}},
 		"fdatasync of a directory": {func(t *testing.T, d *Disk, _ *inode) {
-			require.NoError(t, errors.Join(d.rename(d.root, "f", d.root, "g", 0), d.datasync(d.root)))
+			require.NoError(t, d.rename(d.root, "f", d.root, "g", 0))
+			require.Zero(t, (&server{d: d}).FsyncDir(nil, &fuse.FsyncIn{InHeader: fuse.InHeader{NodeId: d.root.id}, FsyncFlags: 1}))
 		}, files{"g": "old"}, files{"g": "old"}},
 		"a truncated file that only the power loss closes": {func(t *testing.T, d *Disk, f *inode) {
 			require.NoError(t, errors.Join(d.truncate(f, 0), d.write(f, []byte("new"), 0)))

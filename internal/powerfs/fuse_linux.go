@@ -22,16 +22,20 @@ const cacheSeconds = 3600
 
 // Serve handles the FUSE requests of one mount. It takes ownership of fd, a /dev/fuse descriptor
 // that was mounted with MountData. wait returns when the disk is unmounted and all requests have
-// finished. Unsynced data outlives the mount, as the page cache outlives a process.
-func (d *Disk) Serve(fd int) (wait func(), err error) {
+// finished. Unsynced data outlives the mount, as the page cache outlives a process. If hold is nil,
+// no write overlaps a sync of its file.
+func (d *Disk) Serve(fd int, hold HoldFunc) (wait func(), err error) {
 	d.mu.Lock()
 	busy := d.mounted
-	d.mounted = true
+	if !busy {
+		d.mounted, d.hold = true, hold
+	}
 	d.mu.Unlock()
 	if busy {
 		return nil, errors.Join(errMounted, unix.Close(fd))
 	}
-	s, err := fuse.NewServer(&server{fuse.NewDefaultRawFileSystem(), d}, fmt.Sprintf("/dev/fd/%d", fd), &fuse.MountOptions{
+	handler := &server{RawFileSystem: fuse.NewDefaultRawFileSystem(), d: d, syncWrites: map[writer]pageRange{}}
+	s, err := fuse.NewServer(handler, fmt.Sprintf("/dev/fd/%d", fd), &fuse.MountOptions{
 		Name: "assay", MaxWrite: maxRequest, MaxBackground: 64,
 		DisableXAttrs: true, DisableReadDirPlus: true, DisableSplice: true, ExplicitDataCacheControl: true,
 		Logger: log.New(io.Discard, "", 0), // go-fuse logs every failed response to a killed process
@@ -70,6 +74,15 @@ func (d *Disk) onUnmount() {
 type server struct {
 	fuse.RawFileSystem
 	d *Disk
+	// syncWrites has the pages of each write with O_SYNC or O_DSYNC that is in progress. The kernel
+	// ends that write with an fsync from the same thread, but omits the range. d.mu guards the map.
+	syncWrites map[writer]pageRange
+}
+
+// writer is a thread that writes to an inode.
+type writer struct {
+	thread uint32
+	inode  uint64
 }
 
 // withInode calls f with an inode, under the disk's lock.
@@ -340,7 +353,7 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 		// so faults do not apply.
 		mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
 		if !mapped {
-			s.d.injectDelay(writeDelayDivisor)
+			s.d.sleep(s.d.chooseDelay(writeDelayDivisor))
 			fits, err := s.d.writableBytes(n, int64(in.Offset), int64(in.Offset)+int64(len(data)))
 			if err != nil {
 				return err
@@ -352,9 +365,26 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 			return err
 		}
 		s.d.traceWrite(n, int64(in.Offset), len(data), mapped)
+		if !mapped {
+			s.noteSyncWrite(in, len(data))
+		}
 		return nil
 	})
 	return uint32(len(data)), status
+}
+
+// noteSyncWrite adds a completed request to syncWrites, if it is synchronous. The kernel splits a large
+// write into several requests.
+func (s *server) noteSyncWrite(in *fuse.WriteIn, size int) {
+	isSynchronous := in.Flags&syscall.O_DSYNC != 0  // O_SYNC includes it, and RWF_DSYNC sets it
+	if !isSynchronous || in.Pid == 0 || size == 0 { // the kernel's own threads all have the ID 0
+		return
+	}
+	w, pages := writer{in.Pid, in.NodeId}, pagesOf(int64(in.Offset), size)
+	if earlier, ok := s.syncWrites[w]; ok {
+		pages = pageRange{min(earlier.first, pages.first), max(earlier.end, pages.end)}
+	}
+	s.syncWrites[w] = pages
 }
 
 func (s *server) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
@@ -367,15 +397,15 @@ func (s *server) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	const dataOnly = 1 // FUSE_FSYNC_FDATASYNC
 	return s.withInode(in.NodeId, func(n *inode) error {
 		s.d.counters.Usage.Synced = true
-		if in.FsyncFlags&dataOnly != 0 {
-			return s.d.datasync(n)
-		}
-		return s.d.sync(n)
+		w := writer{in.Pid, in.NodeId}
+		call := syncCall{thread: in.Pid, dataOnly: in.FsyncFlags&dataOnly != 0, only: s.syncWrites[w]}
+		delete(s.syncWrites, w)
+		return s.d.flush(n, call)
 	})
 }
 
 func (s *server) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return s.withInode(in.NodeId, s.d.sync)
+	return s.withInode(in.NodeId, func(dir *inode) error { return s.d.flush(dir, syncCall{thread: in.Pid}) })
 }
 
 func (s *server) Ioctl(_ <-chan struct{}, in *fuse.IoctlIn, _ []byte, _ *fuse.IoctlOut, _ []byte) fuse.Status {

@@ -103,13 +103,14 @@ func TestFileContentsMatchDurabilityModel(t *testing.T) {
 			require.NoError(t, err)
 			return b
 		}
-		write := func(t *rapid.T, off int) {
+		write := func(t *rapid.T, off int) (size int) {
 			fill = fill%255 + 1
 			data := bytes.Repeat([]byte{fill}, 1+offsets.Draw(t, "length")/2)
 			require.NoError(t, d.write(n, data, int64(off)))
 			current := resized(m.current, max(len(m.current), off+len(data)))
 			copy(current[off:], data)
 			m.recordChange(current, off, off+len(data))
+			return len(data)
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"write":  func(t *rapid.T) { write(t, offsets.Draw(t, "offset")) },
@@ -129,7 +130,7 @@ func TestFileContentsMatchDurabilityModel(t *testing.T) {
 				m.recordChange(current, from, to)
 			},
 			"sync": func(t *rapid.T) {
-				require.NoError(t, d.flush(n, rapid.Bool().Draw(t, "data only")))
+				require.NoError(t, d.flush(n, syncCall{dataOnly: rapid.Bool().Draw(t, "data only")}))
 				if len(m.failed) == 0 {
 					m.markDurable(m.current)
 					require.Empty(t, n.durablePages, "a sync must free the saved pages")
@@ -145,6 +146,19 @@ func TestFileContentsMatchDurabilityModel(t *testing.T) {
 					}
 				}
 				clear(m.dirty)
+			},
+			"synchronous write": func(t *rapid.T) {
+				off := offsets.Draw(t, "offset")
+				pages := pagesOf(int64(off), write(t, off))
+				require.NoError(t, d.flush(n, syncCall{dataOnly: rapid.Bool().Draw(t, "data only"), only: pages}))
+				// Every version now has these pages, and is long enough to contain them.
+				from, to := int(pages.first)*pageSize, min(int(pages.end)*pageSize, len(m.current))
+				for i, v := range m.versions {
+					m.versions[i] = resized(v, max(len(v), to))
+					copy(m.versions[i][from:to], m.current[from:to])
+				}
+				maps.DeleteFunc(m.dirty, func(p int, _ bool) bool { return from <= p*pageSize && p*pageSize < to })
+				m.onlyAppends = false
 			},
 			"failed sync": func(t *rapid.T) {
 				d.faults.FailSync = true

@@ -73,7 +73,7 @@ func serveChild(t testing.TB, d *Disk, args ...string) string {
 	require.NoError(t, err)
 	fds, err := unix.ParseUnixRights(&messages[0])
 	require.NoError(t, err)
-	wait, err := d.Serve(fds[0])
+	wait, err := d.Serve(fds[0], nil)
 	require.NoError(t, err)
 	err = cmd.Wait()
 	wait()

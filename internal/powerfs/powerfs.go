@@ -57,7 +57,8 @@ type Faults struct {
 	// Full simulates a disk without free space. A write stops at a hole or after the file's last
 	// sector, and fails with ENOSPC if it has written nothing. Writes to mapped files succeed.
 	Full bool
-	// Each sync takes between SlowMin and SlowMax longer, and each write a twentieth of that.
+	// Each sync takes between SlowMin and SlowMax longer, and each write a twentieth of that. A sync
+	// does not cover the writes of its last quarter.
 	SlowMin, SlowMax time.Duration
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/internal/disktrace/recorder"
@@ -56,6 +57,7 @@ func (d *Disk) traceWrite(n *inode, offset int64, size int, mapped bool) {
 		}
 		n.traceID = d.trace.NewFile(path)
 	}
+	n.unsyncedWrites = append(n.unsyncedWrites, pagesOf(offset, size))
 	record := d.trace.Wrote
 	if mapped {
 		record = d.trace.WroteMapped
@@ -69,6 +71,24 @@ func (d *Disk) traceWrite(n *inode, offset int64, size int, mapped bool) {
 func (d *Disk) traceSync(n *inode, ok bool) {
 	if n.traceID != 0 {
 		d.trace.Synced(n.traceID, 0, ok)
+	}
+	if ok {
+		n.unsyncedWrites = nil
+	}
+}
+
+// traceRangeSync records that some pages of a file became durable. That covers each write that
+// overlaps them, so that no durable message appears as unsynced. The caller holds d.mu.
+func (d *Disk) traceRangeSync(n *inode, pages pageRange) {
+	var ages []int64
+	for i, written := range n.unsyncedWrites {
+		if pages.overlaps(written) {
+			ages = append(ages, int64(len(n.unsyncedWrites)-1-i))
+		}
+	}
+	if len(ages) > 0 {
+		n.unsyncedWrites = slices.DeleteFunc(n.unsyncedWrites, pages.overlaps)
+		d.trace.SyncedRange(n.traceID, ages)
 	}
 }
 

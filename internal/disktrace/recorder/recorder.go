@@ -86,6 +86,12 @@ func (r *Recorder) Synced(file int32, laterWrites int, ok bool) {
 	r.add(record)
 }
 
+// SyncedRange records that only some unsynced writes of a file became durable. An age of 0 means the
+// latest unsynced write, and 1 the one before it.
+func (r *Recorder) SyncedRange(file int32, ages []int64) {
+	r.add(disktrace.Record{Kind: disktrace.KindSyncRange, File: file, Numbers: ages})
+}
+
 // SyncedDir records that a change to a directory became durable.
 func (r *Recorder) SyncedDir() { r.Note(disktrace.KindSyncDir, "") }
 
