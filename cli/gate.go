@@ -36,9 +36,17 @@ func (f *gateFlags) bind(fl *pflag.FlagSet) {
 	fl.StringVar(&f.junit, "junit", "", "write the verdict and the gate to this `FILE` as JUnit XML")
 }
 
-// resolve validates and normalizes the flags, and resets the JUnit file. An empty value most likely
-// comes from an unset shell variable, which must not disable the gate.
+// resolve validates and normalizes the flags, and resets the JUnit file.
 func (f *gateFlags) resolve(isSet func(flag string) bool) error {
+	if err := f.normalize(isSet); err != nil {
+		return err
+	}
+	return cmp.Or(f.resetJUnit(), f.Validate())
+}
+
+// normalize rejects empty values. They most likely come from an unset shell variable, which must not
+// disable the gate.
+func (f *gateFlags) normalize(isSet func(flag string) bool) error {
 	switch {
 	case isSet("fail-on") && len(f.FailOn) == 0:
 		return errors.New("--fail-on is empty: specify anomaly kinds, or omit the flag")
@@ -52,7 +60,7 @@ func (f *gateFlags) resolve(isSet func(flag string) bool) error {
 			f.FailOn[i] = string(userlog.Lost)
 		}
 	}
-	return cmp.Or(f.resetJUnit(), f.Validate())
+	return nil
 }
 
 // resetJUnit writes an error to the JUnit file, so that a command that fails or is killed does not

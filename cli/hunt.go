@@ -56,9 +56,10 @@ Ctrl-C stops the hunt and keeps the results so far.`,
 func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 	var run cobra.Command
 	f.run.bind(&run, environments)
+	f.run.gate.bind(run.Flags())
 	o, fl := &f.options, cmd.Flags()
 	fl.SortFlags = false
-	for _, name := range strings.Fields("target program env set nodes time rate clients seed jobs json progress bootstrap compose") {
+	for _, name := range strings.Fields("target program env set nodes time rate clients seed jobs json progress bootstrap compose fail-on") {
 		fl.AddFlag(run.Flags().Lookup(name))
 	}
 	fl.Lookup("bootstrap").Hidden, fl.Lookup("compose").Hidden = true, true // defined only so that the error can explain why they are rejected
@@ -86,16 +87,18 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 	groupFlags(fl, loadFlags, "workload", "time")
 	groupFlags(fl, seedFlags, "seed", "seeds", "shard")
 	groupFlags(fl, outputFlags, "out")
-	groupFlags(fl, pipelineFlags, "accept", "past", "commit", "reruns-only", "junit")
+	groupFlags(fl, pipelineFlags, "fail-on", "accept", "past", "commit", "reruns-only", "junit")
 }
 
 // resolve validates and normalizes the flags that `assay run` does not have.
 func (f *huntFlags) resolve(isSet func(flag string) bool) (err error) {
 	o := &f.options
-	if !f.isJUnitInOutputDir() { // the output directory must stay empty until the hunt starts
-		if err := f.run.gate.resolve(isSet); err != nil {
-			return err
-		}
+	resolveGate := f.run.gate.resolve
+	if f.isJUnitInOutputDir() { // the output directory must stay empty until the hunt starts
+		resolveGate = f.run.gate.normalize
+	}
+	if err := resolveGate(isSet); err != nil {
+		return err
 	}
 	for flag, list := range map[string]*[]string{"mode": &o.Modes, "workload": &o.Workloads, "accept": &o.Accept} {
 		for i, word := range *list {
@@ -145,6 +148,7 @@ func (a *app) hunt(ctx context.Context, f *huntFlags) error {
 	defer stop()
 	o := f.options
 	o.Spec, o.Jobs, o.Hooks, o.Meanings = f.run.spec, f.run.jobs, a.hooks(), glossary.Classes
+	o.Spec.Gate = f.run.gate.Gate
 	stopProgress := a.showHuntProgress(f, &o)
 	r, err := hunt.Run(ctx, a.catalog, o)
 	stopProgress()

@@ -41,6 +41,7 @@ func TestHuntRejectsBadFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"--compose compose.yaml": "destroys data", "--shard 5/4": "bad --shard", "--budget 10": "with its unit",
 		"--jobs 0": "--jobs 0", "--seeds 0": "--seeds 0", "--mode=": "--mode is empty", "--target nat": "unknown target",
+		"--fail-on loss": "--fail-on", "--fail-on= --junit hunt/junit.xml": "--fail-on is empty",
 		"--junit missing/junit.xml": "--junit", "--program server": "no configurable executable",
 	} {
 		r := runHunt(t, args)

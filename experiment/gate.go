@@ -75,6 +75,15 @@ func (g Gate) Validate() error {
 	return nil
 }
 
+// FailsOn reports whether an anomaly of a class fails the gate. The kind nonlinearizable selects no class,
+// because it concerns the whole history.
+func (g Gate) FailsOn(class checker.Class) bool {
+	return slices.ContainsFunc(g.FailOn, func(name string) bool {
+		kind, ok := anomalyKinds()[name]
+		return ok && (kind.classes == nil || slices.Contains(kind.classes, class))
+	})
+}
+
 func (g Gate) flags() (args []string) {
 	if len(g.FailOn) > 0 {
 		args = append(args, "--fail-on", strings.Join(g.FailOn, ","))
@@ -164,7 +173,7 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 	}
 	var found []string
 	for _, class := range slices.Sorted(maps.Keys(counts)) {
-		if n := counts[class]; n > 0 && (kind.classes == nil || slices.Contains(kind.classes, class)) {
+		if n := counts[class]; n > 0 && (Gate{FailOn: []string{name}}).FailsOn(class) {
 			c.Value += n
 			found = append(found, text.Thousands(n)+" "+string(class))
 		}

@@ -29,7 +29,7 @@ import (
 type Options struct {
 	// Spec has the target, the first seed and the settings that the user chose. A mode or workload
 	// limits the search. The hunt chooses the faults, and keeps its runs in Out, so it rejects other
-	// faults than swarm, a plan and a gate.
+	// faults than swarm, and a plan. Of its gate, only FailOn may be set; it applies to every search run.
 	Spec      experiment.Spec
 	Modes     []string // empty or "all": every mode
 	Workloads []string // empty: all that the target supports

@@ -14,11 +14,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/trials"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -28,6 +30,7 @@ import (
 type fakeSystem struct {
 	faulty           int64                                   // the first this many clusters have the bug
 	options          func(cluster int64) fakecluster.Options // adds bugs to the n-th cluster; may be nil
+	permitted        contract.Rule                           // replaces the exemptions of the guarantee; may be nil
 	startDelay       time.Duration
 	closeErr         error
 	startErr         error
@@ -74,6 +77,13 @@ func (s *fakeSystem) catalog() experiment.Catalog {
 		c.Targets[0].Options[i].Swarm = nil
 	}
 	c.Targets[0].Modes[0].Setups = nil
+	if promise := c.Targets[0].Promise; s.permitted != nil {
+		c.Targets[0].Promise = func(cfg target.Config) (contract.Promise, error) {
+			p, err := promise(cfg)
+			p.Permitted = s.permitted
+			return p, err
+		}
+	}
 	return c
 }
 

@@ -4,6 +4,7 @@ package hunt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -40,14 +41,25 @@ func (o Occurrence) describeSize() string {
 	return size
 }
 
-// addFailures adds each forbidden incident of a run to a group, and returns the IDs of those groups. It
-// starts to investigate the new ones, so ctx must be the hunt's.
-func (h *hunter) addFailures(ctx context.Context, run *completedRun) (ids []string, err error) {
+// addFailures reports the anomalies of a run, and returns the IDs of the groups that make it invalid. It
+// starts to investigate new violations, so ctx must be the hunt's.
+func (h *hunter) addFailures(ctx context.Context, run *completedRun) ([]string, error) {
+	openBefore := h.result.openFailures
+	ids, err := h.addViolations(ctx, run)
+	if err != nil {
+		return ids, err
+	}
+	gated, err := h.addGateFailures(run)
+	return append(ids, gated...), errors.Join(err, h.addInconclusive(ctx, run, h.result.openFailures > openBefore))
+}
+
+// addViolations adds each forbidden incident of a run to a group, and returns the IDs of those groups.
+func (h *hunter) addViolations(ctx context.Context, run *completedRun) (ids []string, err error) {
 	group := h.known.groupRun
 	if run.isControl() {
 		group = h.known.groupControl
 	}
-	gr := group(run.Result, independentFailures(run.Result), h.result.Groups, run.kind)
+	gr := group(run.Result, independentFailures(run.Result), h.result.violationGroups(), run.kind)
 	run.assignments = gr.assignments
 	h.result.openFailures += len(gr.open)
 	var opened []*Group
@@ -95,12 +107,18 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 		return err
 	}
 	run.keptAs = g.Reproducer.Run
-	h.result.Groups = append(h.result.Groups, g)
+	if g.NoVerdict == "" {
+		h.result.Groups = append(h.result.Groups, g)
+	} else {
+		h.result.Inconclusive = append(h.result.Inconclusive, g)
+	}
 	g.Title = f.provenTitle(run.Result)
 	if g.WithoutFaults = run.isControl(); g.WithoutFaults {
 		g.Title = g.Symptom.titleWithoutFaults()
 	}
 	switch {
+	case !g.isViolation():
+		g.NotShrunk = "a hunt shrinks only violations of the guarantee"
 	case g.Accepted:
 		g.NotShrunk = "the failure is accepted"
 	case g.WithoutFaults:

@@ -33,6 +33,9 @@ func (h *hunter) writeReport(g *Group) error {
 	m.linef("# %s: %s\n", h.result.systemName(), g.Title)
 	m.linef("Found by assay, which runs clients against a cluster, injects faults, and checks the responses and replicas. "+
 		"The failure occurred in %s. With the plan below: **%s**.", g.describeRuns(), p.describeRecurrence())
+	if note := g.rulingNote(); note != "" {
+		m.linef("\n**No violation of the guarantee is proven:** %s.", note)
+	}
 	for _, r := range g.Resembles {
 		m.linef("\nThe symptom resembles the known finding %s, but may have another cause: %s. %s", r.Name, r.Title, r.Source)
 	}
@@ -51,8 +54,10 @@ func (h *hunter) writeReport(g *Group) error {
 
 func (m *markdown) writeReproduction(g *Group) {
 	p := g.Reproducer
-	m.linef("\n## Reproduce\n\nRun this in the directory of this report. Exit code 3 means that this symptom recurred, " +
-		"and 2 that the run had only other violations or was inconclusive. Nodes and times can differ between runs.")
+	m.linef("\n## Reproduce\n\nRun this in the directory of this report. Nodes and times can differ between runs.")
+	if g.isViolation() {
+		m.linef("Exit code 3 means that this symptom recurred, and 2 that the run had only other violations or was inconclusive.")
+	}
 	m.codeBlock(p.Command)
 	m.linef("\nResult of this command: %s. The runs that found or shrank the plan are not counted.", p.describeRecurrence())
 	if lines := strings.Split(strings.TrimSpace(p.planText), "\n"); p.Faults <= maxSteps && len(lines) <= 2*maxSteps {
@@ -70,7 +75,12 @@ func (m *markdown) writeReproduction(g *Group) {
 		m.codeBlock(g.Search)
 	}
 	m.linef("\nThe directory `%s` has the run that this report describes, with all server logs and the diagrams in `report.html`.", path.Base(p.Run))
-	m.linef("To accept this symptom in later hunts, use `--accept %s`.", g.Symptom.id())
+	switch {
+	case g.isViolation():
+		m.linef("To accept this symptom in later hunts, use `--accept %s`.", g.Symptom.id())
+	case g.FailOn != "":
+		m.linef("To accept this symptom in later hunts, use `--accept %s`.", g.ID)
+	}
 	if note := g.twinNote(); note != "" {
 		m.linef("Note that %s.", note)
 	}
@@ -212,7 +222,11 @@ func (f *failure) provenTitle(res *experiment.Result) string {
 }
 
 func expectedBehavior(f *failure, meaning string) string {
-	switch {
+	switch why := cmp.Or(f.anomaly.Why, "it makes no such promise"); {
+	case f.anomaly.Doubtful:
+		return "The guarantee neither allows nor forbids this: " + why + "."
+	case f.anomaly.Permitted:
+		return "The guarantee allows this: " + why + "."
 	case f.anomaly.Statement != "":
 		return "This always holds: " + f.anomaly.Statement + "."
 	case f.Class == checker.LostWrite:

@@ -59,6 +59,9 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 	if err != nil {
 		return nil, err
 	}
+	if !g.isViolation() {
+		spec.Gate = h.Spec.Gate
+	}
 	p := &Reproducer{
 		Run: path.Join(g.ID, name), Workload: spec.Workload,
 		Explanation: f.anomaly.Explanation, Faults: len(spec.Plan.Plan.Strikes),
@@ -79,7 +82,10 @@ func (h *hunter) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	if !symptom.recursAs(p.failure.Symptom) { // the group has the ID of an earlier release
 		symptom = p.failure.Symptom
 	}
-	p.Command = h.catalog.Command(p.spec) + " --symptom " + symptom.id()
+	p.Command = h.catalog.Command(p.spec)
+	if g.isViolation() {
+		p.Command += " --symptom " + symptom.id()
+	}
 	if err = series.WriteFile(h.path(p.Plan), []byte(p.planText)); err != nil {
 		return err
 	}

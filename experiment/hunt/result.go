@@ -35,6 +35,12 @@ type Result struct {
 	Observation memory.Observation `json:"observation"`
 	RerunsOnly  bool               `json:"reruns_only,omitempty"`
 
+	FailOn []string `json:"fail_on,omitempty"`
+	// Inconclusive groups the anomalies of runs without a verdict. They have reports, but do not fail the hunt.
+	Inconclusive []*Group `json:"inconclusive,omitempty"`
+	// Messages sums what became of the messages of the search runs.
+	Messages checker.Messages `json:"messages,omitzero"`
+
 	Runs           Counts               `json:"runs"`
 	List           List                 `json:"list"`
 	Groups         []*Group             `json:"groups"`
@@ -161,6 +167,10 @@ type Group struct {
 	// Search is the command that repeats the first search run from its seed. Only a simulation has
 	// one.
 	Search string `json:"search,omitempty"`
+	// A group whose anomalies are no violations has one of these fields. FailOn is the value of --fail-on
+	// that they fail, and NoVerdict says why their first run was inconclusive.
+	FailOn    string `json:"fail_on,omitempty"`
+	NoVerdict string `json:"no_verdict,omitempty"`
 
 	related    []Symptom               // all symptoms of its incidents, including consequences
 	rules      []Symptom               // the invariants that all incidents with its ID violate
@@ -172,11 +182,13 @@ type Group struct {
 	needsSignature bool
 }
 
+func (g *Group) isViolation() bool { return g.FailOn == "" && g.NoVerdict == "" }
+
 // rank orders groups for the reader. Those that recurred on known nodes come first, because they
 // make the best bug reports. Those named with --accept come last.
 func (g *Group) rank() int {
 	recurred, located := g.Reproducer.Recurred > 0, len(g.Reproducer.failure.nodes()) > 0
-	return slices.Index([]bool{recurred && located, recurred, g.Original != nil, !g.Accepted, true}, true)
+	return slices.Index([]bool{recurred && located, recurred, g.Original != nil, !g.Accepted && g.isViolation(), !g.Accepted, true}, true)
 }
 
 // Problem groups the runs that were inconclusive, or had a harness error, for the same reason.
@@ -208,6 +220,7 @@ func newResult(o *Options) *Result {
 		Out: o.Out, Seed: o.Spec.Seed, Env: o.Spec.Env, Target: o.Spec.Target, BudgetMS: o.Budget.Milliseconds(),
 		Groups: []*Group{}, Problems: []*Problem{}, Configurations: []*Configuration{}, NeverReached: []Gap{},
 		ExemptionRuns: make(map[string]ExemptionRun), RerunsOnly: o.Past.RerunsOnly, List: List{Entries: []*ListEntry{}},
+		FailOn: o.Spec.Gate.FailOn,
 	}
 }
 

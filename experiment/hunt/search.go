@@ -111,6 +111,7 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 		return nil
 	}
 	r.Runs.add(s)
+	r.Messages.Add(s.Messages)
 	run.config.Runs.add(s)
 	run.config.Coverage.add(s, h.virtual)
 	r.Rules, r.Exemptions = series.AddRules(r.Rules, s.Rules), judge.AddExemptions(r.Exemptions, s.Exemptions)

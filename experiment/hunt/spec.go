@@ -18,15 +18,15 @@ func (o *Options) applySpec(c experiment.Catalog) error {
 	switch {
 	case listsFaults, s.Plan != experiment.PlanFile{}:
 		return errors.New("a hunt chooses its own faults, so omit the spec's Nemesis and Plan")
-	case len(s.Gate.FailOn) > 0, s.Gate.MaxUnavailable != 0:
-		return errors.New("a hunt reports only violated guarantees, so omit the spec's Gate")
+	case s.Gate.MaxUnavailable != 0:
+		return errors.New("a hunt chooses how long its faults last, so omit the spec's Gate.MaxUnavailable")
 	}
 	workload := s.Workload
 	isPinned := slices.Contains(s.Pinned, "workload") && len(o.Workloads) == 0 // --workload pins it, but fills only the list
 	if s.Complete && workload == c.Default().Workload && !isPinned {
 		workload = ""
 	}
-	return cmp.Or(limitTo(&o.Modes, "mode", s.Mode), limitTo(&o.Workloads, "workload", workload))
+	return cmp.Or(s.Gate.Validate(), limitTo(&o.Modes, "mode", s.Mode), limitTo(&o.Workloads, "workload", workload))
 }
 
 // limitTo makes a stated mode or workload the only one to search, unless a list already includes it.

@@ -22,7 +22,8 @@ func TestHuntUsesOrRejectsItsSpec(t *testing.T) {
 	for want, s := range map[string]experiment.Spec{
 		"Nemesis":  {Nemesis: []string{"kill"}},
 		"Plan":     {Plan: experiment.PlanFile{File: "leader-down"}},
-		"Gate":     {Gate: experiment.Gate{FailOn: []string{"lost"}}},
+		"Gate":     {Gate: experiment.Gate{MaxUnavailable: 1}},
+		"fail-on":  {Gate: experiment.Gate{FailOn: []string{"loss"}}},
 		"mode isr": {Mode: "isr"},
 	} {
 		_, err := prepare(s, "dledger")

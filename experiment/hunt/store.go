@@ -44,7 +44,7 @@ func (h *hunter) keepRun(run *completedRun, name string) (command string, err er
 		if spec, err = experiment.RerunSpec(run.Summary.Run); err != nil {
 			return "", err
 		}
-		spec.Plan.File = h.path(name)
+		spec.Plan.File, spec.Gate = h.path(name), run.spec.Gate
 	}
 	command = h.catalog.Command(spec)
 	return command, h.copyRun(run.Result, name, command)

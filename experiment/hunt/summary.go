@@ -50,6 +50,8 @@ func (r *Result) status(g *Group) string {
 	switch {
 	case g.Accepted:
 		return "accepted"
+	case g.NoVerdict != "":
+		return "inconclusive"
 	case r.isOngoing(g):
 		return "ongoing"
 	}
@@ -80,6 +82,28 @@ func (g *Group) sizeNote() string {
 	}
 	return fmt.Sprintf("a %s had a far larger failure, which may be another bug (%s; %s): %s",
 		largest.Kind, largest.describeSize(), cmp.Or(largest.Run, "not kept"), largest.Summary)
+}
+
+// rulingNote says why a group without a violation is reported. It returns "" for a violation.
+func (g *Group) rulingNote() string {
+	switch {
+	case g.FailOn != "":
+		return "it fails --fail-on " + g.FailOn
+	case g.NoVerdict != "":
+		return "its run had no verdict: " + shorten(g.NoVerdict, 300)
+	}
+	return ""
+}
+
+// describeNoGroups stands in for an empty list of failures, which alone would read as a pass.
+func (r *Result) describeNoGroups() string {
+	switch {
+	case r.Exit == judge.ExitUnknown, r.Exit == judge.ExitError, len(r.Problems) > 0:
+		return "No violation was proven, but the hunt or some of its runs had no verdict."
+	case len(r.Exemptions) > 0:
+		return "No guarantee was violated, but there were anomalies: see the exemptions below."
+	}
+	return "None were found."
 }
 
 func describeExemption(use judge.ExemptionUse) string {
@@ -113,7 +137,7 @@ func (r *Result) headline() string {
 	case judge.ExitError:
 		return "the harness failed: " + r.Error
 	case judge.ExitUnknown:
-		return "inconclusive: " + r.Unknown[0]
+		return "inconclusive: " + r.Unknown[0] + r.describeLosses()
 	}
 	var runs []string
 	if !r.RerunsOnly {
@@ -131,6 +155,17 @@ func (r *Result) headline() string {
 	}
 	if n := r.List.Untested(); n > 0 && r.Exit != judge.ExitInvalid {
 		s += "; " + text.CountOf(n, "entry of the decisive list is", "entries of the decisive list are") + " untested"
+	}
+	return s + r.describeLosses()
+}
+
+// describeLosses returns clauses about what may be lost or damaged without failing the hunt.
+func (r *Result) describeLosses() (s string) {
+	if n := len(r.Inconclusive); n > 0 {
+		s += "; " + text.Count(n, "report") + " of anomalies in inconclusive runs"
+	}
+	if loss := report.WeakLoss(&r.Messages); loss != "" {
+		s += "; " + loss
 	}
 	return s
 }
@@ -182,9 +217,12 @@ func (r *Result) Text() string {
 	for _, note := range r.recommendedNotes() {
 		linef("  %s", note)
 	}
-	for _, g := range r.Groups {
+	for _, g := range r.reported() {
 		linef("")
 		linef("%s (%s): %s", g.ID, r.status(g), g.Title)
+		if note := g.rulingNote(); note != "" {
+			linef("  %s", note)
+		}
 		linef("  found in %s; plan with %s; %s",
 			g.describeRuns(), text.Count(g.Reproducer.Faults, "fault"), g.Reproducer.describeRecurrence())
 		for _, known := range g.Resembles {
@@ -245,21 +283,31 @@ func (r *Result) recommendedNotes() (notes []string) {
 
 // JUnit writes a test case for the verdict, one for each group of failures with the same symptom,
 // and one for each reason why runs had no verdict. Groups named with --accept and inconclusive runs
-// are skipped cases, and so is a list with untested entries.
+// are skipped cases, and so is a list with untested entries. Each anomaly class that an exemption covered
+// is a passing case, whose output has the count.
 func (r *Result) JUnit(w io.Writer) error {
 	suite := report.JUnitSuite{Name: "assay hunt " + r.systemName()}
 	suite.Add("verdict", "", series.OutcomeOf(r.Exit).Status(),
 		report.JUnitReason{Message: r.headline(), Details: r.describeEffort()})
-	for _, g := range r.Groups {
+	for _, g := range r.reported() {
 		status, p := report.RowFail, g.Reproducer
-		if g.Accepted {
+		if g.Accepted || g.NoVerdict != "" {
 			status = report.RowUnsupported
 		}
 		suite.Add(g.ID, "", status, report.JUnitReason{
 			Message: r.status(g) + ": " + g.Title,
-			Details: strings.TrimSpace(strings.Join([]string{p.Explanation, p.describeRecurrence(),
+			Details: strings.TrimSpace(strings.Join([]string{g.rulingNote(), p.Explanation, p.describeRecurrence(),
 				filepath.Join(r.Out, g.Report), p.Command, g.twinNote()}, "\n")),
 		})
+	}
+	for _, use := range r.Exemptions {
+		first, exemption := r.ExemptionRuns[use.Name], cmp.Or(use.Name, "without a name")
+		for _, class := range slices.Sorted(maps.Keys(use.Anomalies)) {
+			suite.Add(fmt.Sprintf("%s under exemption %s", class, exemption), "", report.RowPass, report.JUnitReason{
+				Message: fmt.Sprintf("%d %s, which the configuration does not forbid", use.Anomalies[class], class),
+				Details: filepath.Join(r.Out, first.Run) + "\n" + first.Reproduce,
+			})
+		}
 	}
 	if r.List.Untested() > 0 {
 		suite.Add("decisive-episodes", "", report.RowUnsupported, report.JUnitReason{Message: r.List.String()})
@@ -282,6 +330,7 @@ func writeIndex(file string, r *Result) error {
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
 		"list": r.List.table, "pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "sizeNote": (*Group).sizeNote, "size": Occurrence.describeSize, "exemption": describeExemption,
+		"groups": r.reported, "noGroups": r.describeNoGroups, "rulingNote": (*Group).rulingNote,
 		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {
