@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
-	"github.com/assay-project/assay/workloads/register"
 )
 
 // showFlags are the flags of `assay show`.
@@ -221,7 +220,8 @@ func (a *app) showRun(ctx context.Context, path string, assume map[string]string
 	if err != nil {
 		return err
 	}
-	if d.Summary.Messages == (checker.Messages{}) && d.Summary.Workload != register.Name { // an older version stored it
+	hasMessages := d.Summary.Workload != "register"
+	if hasMessages && d.Summary.Messages == (checker.Messages{}) { // an older version stored the verdict
 		if res, err := a.catalog.Judge(ctx, path, experiment.JudgeOptions{Assume: assume}); err == nil {
 			d.Summary.Messages = res.Summary.Messages
 		}
