@@ -150,6 +150,8 @@ type Event struct {
 	Age int64 `json:"age_ns,omitempty"`
 	// Version holds the details of a NoteVersion.
 	Version *VersionChange `json:"version,omitempty"`
+	// Exit holds the details of a NoteExit.
+	Exit *Exit `json:"exit,omitempty"`
 	// Dropped, on a heal, is the data that a power loss destroyed. It is nil if not measured.
 	Dropped *Dropped `json:"dropped,omitempty"`
 	// ClockOffset, on a heal, is how far the nodes' wall clocks were ahead, in ns. It may be negative.

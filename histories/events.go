@@ -109,9 +109,10 @@ type Noted struct {
 	Promote *Promote       // set for a successful NotePromote
 	Held    []Held         // for NotePromote: states of the responding replicas; nil if not recorded
 	Load    *Load          // set for NoteLoad
-	Cause   Cause          // set for NoteAway, NoteLags and a rejected NotePromote
+	Cause   Cause          // set for NoteAway, NoteLags, NoteExit and a rejected NotePromote
 	Setting string         // set for NoteSetting
 	Version *VersionChange // set for NoteVersion
+	Exit    *Exit          // set for NoteExit
 	Age     int64          // set for NoteUserTopicGone
 	Episode int            // set for NoteEpisode and NoteWaitExpired
 	Err     string
@@ -169,7 +170,7 @@ func (r *EventReader) Add(op *Op) {
 		}
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part,
-			Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load,
+			Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load, Exit: e.Exit,
 			Err: op.Err, Cause: e.Cause, Setting: e.Setting, Version: e.Version, Age: e.Age, Episode: e.Episode,
 		})
 	}

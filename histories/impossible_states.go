@@ -4,7 +4,7 @@ package histories
 // reaches. Op.Node is the node, Op.Err says what happened, and Op.Time is when the harness learned
 // of it.
 const (
-	// NotePanic records that a node panicked. Op.Err has the panic message.
+	// NotePanic records a node's panic that no NoteExit has. Op.Err has the panic message.
 	NotePanic = "panic"
 	// NoteContradiction records that a node reported a self-contradictory state.
 	NoteContradiction = "contradiction"

@@ -1,0 +1,18 @@
+package histories
+
+// NoteExit records that the process of Op.Node has just exited, although the harness did not stop it.
+// Op.Err has its last lines of output, and Event.Exit the details. Event.Cause is set if the process
+// got errors from its disk, or if that disk was corrupt.
+const NoteExit = "exit"
+
+// Exit describes how a node's process ended.
+type Exit struct {
+	// Status is the exit code or, as in a shell, 128 plus the number of the fatal signal.
+	Status int `json:"status"`
+	// Uptime is the time from the start of the process to the note, in ns.
+	Uptime int64 `json:"uptime_ns"`
+	// Listened means that the process had accepted a connection.
+	Listened bool `json:"listened,omitempty"`
+	// Panic is the message and location of a Go panic in its output, or empty.
+	Panic string `json:"panic,omitempty"`
+}
