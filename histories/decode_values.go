@@ -101,11 +101,13 @@ func (d *decoder) decodeEventValue(dst any) error {
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
 			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings}, {"version", &e.Version},
 			{"age_ns", &e.Age}, {"episode", boundedInt{"episode", 0, &e.Episode}},
-			{"clock_offset", &e.ClockOffset}, {"late", &e.Late},
+			{"clock_offset", &e.ClockOffset}, {"late", &e.Late}, {"exit", &e.Exit},
 		})
 	case **VersionChange:
 		return decodeStdJSON(d, to)
 	case **Deliveries:
+		return decodeStdJSON(d, to)
+	case **Exit:
 		return decodeStdJSON(d, to)
 	case **Dropped:
 		return decodeStdJSON(d, to)
