@@ -72,6 +72,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if manifest == nil {
 		res.Warnings = append(res.Warnings, "there is no manifest, so the guarantees are unknown and every anomaly counts; "+
 			"the weakest guarantee is assumed for every setting that --assume does not name")
+		c.withholdAssumedPass(&res.Summary, opts.Assume)
 	}
 	if recs.warnings.Any() {
 		res.Warnings = append(res.Warnings, recs.warnings.String())
