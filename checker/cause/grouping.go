@@ -393,7 +393,8 @@ func (g *grouping) recurring(d *diagnosis) *incident {
 	if run, ok := g.lostRunOf(d); ok && g.lostRuns[run] != nil {
 		return g.lostRuns[run]
 	}
-	if previous := g.recurrences[g.recurrenceOf(d)]; previous != nil && d.at-previous.at <= maxRecurrenceGap {
+	previous := g.recurrences[g.recurrenceOf(d)]
+	if previous != nil && (d.at-previous.at <= maxRecurrenceGap || d.name == WrongComparison) {
 		return previous.incident
 	}
 	return nil
@@ -403,6 +404,8 @@ func (g *grouping) recurrenceOf(d *diagnosis) recurrence {
 	r := recurrence{kind: d.kind(), variant: d.Kind, rule: d.Rule, name: d.name, node: d.Node}
 	r.period = sort.Search(len(g.run.Strikes), func(i int) bool { return g.run.Strikes[i].From > d.at })
 	switch {
+	case d.name == WrongComparison: // one bug, whatever the expected value, the node and the faults
+		r.kind, r.node, r.period = kind{checker.Nonlinearizable, d.ruling}, "", 0
 	case d.isLoss():
 		r.node = g.writerOf(d)
 	case d.Class == checker.ReplicaDivergence && g.onsetOf(d.Anomaly) != nil:

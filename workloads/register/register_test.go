@@ -281,8 +281,7 @@ func TestVerdictsEndToEnd(t *testing.T) {
 	} {
 		s := run(false, nil, assaytest.ExpectInvalid())
 		require.Equal(t, checker.NotLinearizable, s.Linearizability.Result)
-		for _, incident := range s.Incidents {
-			require.Equal(t, cause.WrongComparison, incident.Cause.Name, incident.Cause.Text)
-		}
+		require.Len(t, s.Incidents, 1)
+		require.Equal(t, cause.WrongComparison, s.Incidents[0].Cause.Name, s.Incidents[0].Cause.Text)
 	}
 }
