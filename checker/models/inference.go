@@ -161,7 +161,8 @@ func traitsOf(h *jepsen.History) valueTraits {
 				s.messages = s.messages || f == "send" || f == "poll"
 				s.microOps = s.microOps || s.messages || f == "read" || f == "write"
 			}
-			s.listsWritten = s.listsWritten || o.F == "write" && (o.In.IsList() || o.In.IsMap())
+			isCollection := o.In.IsList() || o.In.IsMap() || isOK(o) && (o.Out.IsList() || o.Out.IsMap())
+			s.listsWritten = s.listsWritten || o.F == "write" && isCollection
 			if strings.HasSuffix(o.F, "read") && isOK(o) {
 				_, number := o.Out.Int()
 				s.numbers, s.lists, s.maps = s.numbers || number, s.lists || o.Out.IsList(), s.maps || o.Out.IsMap()

@@ -48,6 +48,8 @@ type Result struct {
 	Anomalies []Anomaly
 	Undecided []string // the reasons why parts of the check were inconclusive
 	Notes     []string // noteworthy behavior that the model allows
+
+	ops []*op // all checked ops, in call order
 }
 
 // Verdict returns Invalid if there is an anomaly, Unknown if a part of the check was inconclusive,
@@ -70,9 +72,9 @@ type model struct {
 	name     string
 	funcSpec string // its functions, separated by spaces; a=b makes a an alias of b
 	check    func(cs *checkState, ops []*op) error
-	// rejectUnknown rejects a history with an unknown function, because such an op could change the
-	// state. Other models ignore such ops, like their Jepsen counterparts.
-	rejectUnknown bool
+	// A linearizable model rejects a history with an unknown function, because such an op could change
+	// the state. Other models ignore such ops, like their Jepsen counterparts.
+	linearizable bool
 }
 
 func allModels() []model {
@@ -173,6 +175,7 @@ func (cs *checkState) run(h *jepsen.History, m *model, opts Options) error {
 	if err != nil {
 		return err
 	}
+	cs.res.ops = ops
 	groups := [][]*op{ops}
 	if m.name != "log" {
 		if groups, err = groupByKey(ops, opts.Independent); err != nil {
@@ -182,6 +185,9 @@ func (cs *checkState) run(h *jepsen.History, m *model, opts Options) error {
 	for _, group := range groups {
 		if len(group) > 0 && group[0].Key != "" && m.name != "log" {
 			cs.key, cs.res.Keys = group[0].Key, len(groups)
+		}
+		if m.linearizable {
+			cs.useCompletedValues(group)
 		}
 		if err := m.check(cs, group); err != nil {
 			return err
@@ -225,7 +231,7 @@ func (cs *checkState) selectOps(h *jepsen.History, m *model) ([]*op, error) {
 		case m.name == "log" && o.F == "crash":
 			ops = append(ops, o)
 		case isNoOp(o.F):
-		case m.rejectUnknown && o.Type != histories.Fail:
+		case m.linearizable && o.Type != histories.Fail:
 			return nil, opErrorf(o, "the %s model has no function %s%s", m.name, o.F, modelHint(h))
 		default:
 			unknown = cmp.Or(unknown, o)
@@ -258,6 +264,20 @@ func normalizeValues(ops []*op) {
 		}
 		if v := slices.Collect(o.In.Items()); len(v) == 3 {
 			o.In = "[" + v[0] + " [" + v[1] + " " + v[2] + "]]"
+		}
+	}
+}
+
+// useCompletedValues gives each ok write the value of its completion, as Knossos does for its
+// linearizable models (knossos.history/complete). A completion without a value changes nothing, and
+// neither does that of a cas without [old new]. The puts of kv follow Porcupine, which uses the input.
+func (cs *checkState) useCompletedValues(ops []*op) {
+	for _, o := range ops {
+		_, _, isPair := o.Out.Pair()
+		storesOut := o.F == "write" || o.F == "enqueue" || o.F == "add" || o.F == "cas" && isPair
+		if storesOut && isOK(o) && o.Out != jepsen.Nil && o.Out != o.In {
+			o.In = o.Out
+			cs.countNote(1, "writes that completed with another value than they were invoked with, which counts as stored, as in Knossos: %d")
 		}
 	}
 }
