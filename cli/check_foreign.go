@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -34,6 +35,9 @@ be inferred from the operations. Only the log model has transactions.`
 type foreignFlags struct {
 	model, initial string
 	independent    bool
+
+	gate *gateFlags // for --junit
+	logs *logFlags  // for --allow and --html
 }
 
 func (f *foreignFlags) bind(cmd *cobra.Command) {
@@ -46,8 +50,10 @@ func (f *foreignFlags) bind(cmd *cobra.Command) {
 		"even if this is not detected")
 }
 
+func (f *foreignFlags) anySet() bool { return f.model != "" || f.initial != "" || f.independent }
+
 // isForeign reports whether the flags or the path mark the input as a foreign history.
-func (f *foreignFlags) isForeign(path string) bool { return *f != foreignFlags{} || path == "-" }
+func (f *foreignFlags) isForeign(path string) bool { return f.anySet() || path == "-" }
 
 // foreignResult is the output of `assay check --as --json`. It has every field of checkResult.
 type foreignResult struct {
@@ -75,7 +81,7 @@ func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nat
 	if err != nil {
 		return err
 	}
-	for _, flag := range []string{"assume", "fail-on", "max-unavailable", "junit"} {
+	for _, flag := range []string{"assume", "fail-on", "max-unavailable"} {
 		if cmd.Flags().Changed(flag) {
 			return fmt.Errorf("--%s applies only to assay histories: omit it", flag)
 		}
@@ -94,11 +100,45 @@ func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nat
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	out := newForeignResult(h, res)
+	if err := validateAllowed(f.logs.Allow, res.Model); err != nil {
+		return err
+	}
+	out := newForeignResult(h, res, f.logs.Allow)
 	out.CheckMS = time.Since(start).Milliseconds()
+	s := out.summary(res)
+	writeReport := func(w io.Writer) error { return report.ImportedHTML(w, &s, res, out.Notes) }
+	if err := cmp.Or(f.logs.writeHTML(writeReport), f.gate.writeJUnit(&s)); err != nil {
+		return err
+	}
 	return a.printResult(asJSON, out, out.Exit, func() error {
 		return a.printf("%s", a.foreignResultText(h, res, &out, f.model == ""))
 	})
+}
+
+// validateAllowed accepts only the anomalies after which a model still checks everything else.
+func validateAllowed(allowed []string, model string) error {
+	for _, kind := range allowed {
+		if kind != string(checker.Duplicate) {
+			return fmt.Errorf("--allow %s: only duplicate can be allowed in another tool's history", kind)
+		}
+		if model == "queue" {
+			return errors.New("--allow duplicate: a queue with duplicates has no order to check (want --as unordered-queue or total-queue)")
+		}
+	}
+	return nil
+}
+
+// summary returns the result in the form that the reports of all runs take.
+func (r *foreignResult) summary(res *models.Result) judge.Summary {
+	s := judge.Summary{Verdict: r.Verdict, Exit: r.Exit, Unknown: r.Unknown, Incomplete: r.Incomplete, Ops: r.Ops}
+	for i := range r.Anomalies {
+		an := r.Anomalies[i].AnomalySummary
+		for _, op := range res.Anomalies[i].Witnesses {
+			an.Explanation += "\n" + foreignOpText(op)
+		}
+		s.Anomalies = append(s.Anomalies, an)
+	}
+	return s
 }
 
 // readForeign reads a history from a file, from standard input, or from a Jepsen store directory.
@@ -164,7 +204,7 @@ func fillPollResults(h *jepsen.History, path string) {
 	h.Notes = append(h.Notes, note)
 }
 
-func newForeignResult(h *jepsen.History, res *models.Result) foreignResult {
+func newForeignResult(h *jepsen.History, res *models.Result, allowed []string) foreignResult {
 	out := foreignResult{
 		Anomalies: []foreignAnomaly{},
 		Model:     res.Model,
@@ -172,11 +212,14 @@ func newForeignResult(h *jepsen.History, res *models.Result) foreignResult {
 		Notes:     append(append([]string{}, h.Notes...), res.Notes...),
 	}
 	out.Unknown, out.Incomplete = []string{}, []string{}
-	switch res.Verdict() {
-	case checker.Invalid:
+	isForbidden := func(a models.Anomaly) bool { return !slices.Contains(allowed, string(a.Class)) }
+	switch {
+	case slices.ContainsFunc(res.Anomalies, isForbidden):
 		out.Exit, out.Incomplete = judge.ExitInvalid, append(out.Incomplete, res.Undecided...)
-	case checker.Unknown:
+	case len(res.Undecided) > 0:
 		out.Exit, out.Unknown = judge.ExitUnknown, res.Undecided
+	case len(res.Anomalies) > 0:
+		out.Exit = judge.ExitPermitted
 	}
 	out.Verdict = judge.VerdictName(out.Exit)
 	for i := range h.Ops {
@@ -188,6 +231,7 @@ func newForeignResult(h *jepsen.History, res *models.Result) foreignResult {
 			Truncated: len(found.Values) == models.MaxValues && found.Count > models.MaxValues,
 		}
 		an.Class, an.Count, an.Explanation = found.Class, int64(found.Count), found.Explanation
+		an.Permitted = !isForbidden(found)
 		for _, op := range found.Witnesses {
 			for _, loc := range opLocations(op) {
 				an.Witnesses, an.Lines = append(an.Witnesses, loc.Index), append(an.Lines, loc.Line)
@@ -207,6 +251,15 @@ func opLocations(op *jepsen.Op) (all []jepsen.Place) {
 		}
 	}
 	return all
+}
+
+// foreignOpText describes an operation with its locations.
+func foreignOpText(op *jepsen.Op) string {
+	var locations []string
+	for _, p := range opLocations(op) {
+		locations = append(locations, fmt.Sprintf("op %d (line %d)", p.Index, p.Line))
+	}
+	return strings.Join(locations, " to ") + ": " + op.String()
 }
 
 // foreignResultText formats the result for a terminal. Its last line has the verdict and the model.
@@ -240,11 +293,7 @@ func (a *app) foreignResultText(h *jepsen.History, res *models.Result, out *fore
 		paragraph(0, "%s x %d%s", an.Class, an.Count, sampleValuesText(an.Values))
 		paragraph(2, "%s", an.Explanation)
 		for _, op := range an.Witnesses {
-			var locations []string
-			for _, p := range opLocations(op) {
-				locations = append(locations, fmt.Sprintf("op %d (line %d)", p.Index, p.Line))
-			}
-			paragraph(4, "%s: %s", strings.Join(locations, " to "), op)
+			paragraph(4, "%s", foreignOpText(op))
 		}
 	}
 	if len(res.Undecided) > 0 {

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 const staleReadHistory = `; a stale read
@@ -66,6 +68,8 @@ func TestCheckForeignRejectsBadInput(t *testing.T) {
 		{staleReadHistory, "--as set --initial 1", "omit --initial"},
 		{staleReadHistory, "--initial [", "want a value in EDN"},
 		{staleReadHistory, "--assume acks=all", "--assume applies only to assay histories"},
+		{staleReadHistory, "--as register --allow lost", "only duplicate can be allowed"},
+		{"0 :invoke :enqueue 1\n", "--as queue --allow duplicate", "want --as unordered-queue"},
 		{string(native), "--as log", "is an assay history"},
 		{"BZh91AY", "--as log", "compressed with bzip2"},
 		{"", "--as log", "not a Jepsen history"},
@@ -103,4 +107,55 @@ func TestCheckForeignStripsControlCharacters(t *testing.T) {
 	got := runCLI(t, "check", file, "--as", "set")
 	require.Contains(t, got.stdout, "phantom x 2", got.stderr)
 	require.NotContains(t, got.stdout, "\u009b")
+}
+
+func TestCheckForeignWritesReports(t *testing.T) {
+	dir := t.TempDir()
+	file, page, junit := filepath.Join(dir, "history.txt"), filepath.Join(dir, "out.html"), filepath.Join(dir, "out.xml")
+	const twice = "0 :invoke :add 7\n0 :ok :add 7\n1 :invoke :read nil\n1 :ok :read [7 7]\n"
+	const markup = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read \"<script>\"\n"
+	for _, c := range []struct {
+		text, flags       string
+		exit              int
+		inPage, inResults string
+	}{
+		{staleReadHistory, "", 3, "process 0 write 2: ok", "op 4 (line 6) to op 5 (line 7): process 1 read"},
+		{markup, "", 3, "process 0 write 1: ok", `failures="1"`}, // a neighbor of the witness
+		{twice, "--as set-full", 3, "process 1 read: ok [7 7]", `failures="1"`},
+		{twice, "--as set-full --allow duplicate", 4, "1 duplicate", `failures="0" errors="0"`},
+		{strings.Replace(twice, "7 7", "7 7 8", 1), "--as set-full --allow duplicate", 3, "1 phantom", `failures="1"`},
+		{twice, "--as set", 0, "no anomalies", `failures="0" errors="0"`},
+		{"0 :invoke :add 1\n", "--as set", 2, "Notes", `errors="1"`},
+	} {
+		require.NoError(t, os.WriteFile(file, []byte(c.text), 0o600))
+		r := runCLI(t, append([]string{"check", file, "--html", page, "--junit", junit}, strings.Fields(c.flags)...)...)
+		require.Equal(t, c.exit, r.code, r.stdout+r.stderr)
+		for path, want := range map[string]string{page: c.inPage, junit: c.inResults} {
+			got, err := os.ReadFile(path)
+			require.NoError(t, err)
+			require.Contains(t, string(got), want)
+			require.NotContains(t, string(got), "<script>")
+		}
+	}
+	require.Contains(t, runCLI(t, "check", file, "--html", file).stderr, "is not a report")
+}
+
+func TestHistoryWithoutManifestPassesOnlyIfStaleReadsAreAllowed(t *testing.T) {
+	h := histtest.New()
+	h.Send(1, 0, 100).OK(0)
+	h.At(9*time.Second).Poll(2, 0, 0).OK(0)
+	h.Recovered("")
+	h.Whole(0, 100)
+	var lines bytes.Buffer
+	require.NoError(t, histories.Write(&lines, h.History()))
+	file, page := filepath.Join(t.TempDir(), "stale.jsonl"), filepath.Join(t.TempDir(), "out.html")
+	require.NoError(t, os.WriteFile(file, lines.Bytes(), 0o600))
+	for flags, exit := range map[string]int{
+		"--html " + page: 2, "--assume nodes=3": 2, "--assume acks=all": 2, "--assume read-from=follower": 0,
+		"--assume acks=all --assume read-from=leader": 3, "--fail-on nonlinearizable": 3,
+	} {
+		r := runCLI(t, append([]string{"check", file}, strings.Fields(flags)...)...)
+		require.Equal(t, exit, r.code, flags+r.stdout+r.stderr)
+	}
+	require.FileExists(t, page)
 }

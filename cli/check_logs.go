@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -71,9 +72,9 @@ func (f *logFlags) bind(cmd *cobra.Command) {
 	s.StringVar(&f.Zone, "zone", "", "time zone for timestamps without one, such as Europe/Berlin or +01:00 (default: local)")
 	s.StringVar(&f.Dates, "dates", "", "how to read dates like 01/02/2026\ndmy: day first\nmdy: month first")
 	s.BoolVar(&f.ReadToEnd, "read-to-end", false, "assume that the consumers had caught up, so unread messages are lost")
-	s.StringSliceVar(&f.Allow, "allow", nil, "comma-separated anomaly `KINDS` to allow\n"+
+	s.StringSliceVar(&f.Allow, "allow", nil, "comma-separated anomaly `KINDS` to allow; for another tool's history, only duplicate\n"+
 		"duplicate\nredelivered\nstored_twice\nreordered\nunexpected\nlost\nnot_read_yet")
-	s.StringVar(&f.html, "html", "", "write a report with the timeline of --sent and --read to `FILE`")
+	s.StringVar(&f.html, "html", "", "write a report, with a picture of the anomalies, to `FILE`")
 	f.set = s
 	cmd.Flags().AddFlagSet(s)
 }
@@ -82,6 +83,38 @@ func (f *logFlags) bind(cmd *cobra.Command) {
 func (f *logFlags) anySet() (used bool) {
 	f.set.VisitAll(func(flag *pflag.Flag) { used = used || flag.Changed })
 	return used
+}
+
+// isSelected reports whether the command line asks for a check of logs. --allow and --html also apply
+// to a history, so with only those a file is tried as a history first. A pipe can be read only once.
+func (f *logFlags) isSelected(args []string, foreign *foreignFlags) bool {
+	needsLogs := false
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		needsLogs = needsLogs || flag.Changed && flag.Name != "allow" && flag.Name != "html"
+	})
+	if needsLogs || !f.anySet() || foreign.anySet() {
+		return needsLogs
+	}
+	if len(args) != 1 {
+		return true
+	}
+	info, err := os.Stat(args[0])
+	return err != nil || !info.Mode().IsRegular() && !info.IsDir()
+}
+
+// writeHTML writes the file that --html names, if any.
+func (f *logFlags) writeHTML(write func(io.Writer) error) error {
+	if f.html == "" {
+		return nil
+	}
+	var page bytes.Buffer
+	if err := write(&page); err != nil {
+		return err
+	}
+	if err := os.WriteFile(f.html, page.Bytes(), 0o666); err != nil {
+		return fmt.Errorf("--html: %w", err)
+	}
+	return nil
 }
 
 // checkLogs checks a user's producer and consumer logs. Without --sent and --read, the positional
@@ -116,14 +149,8 @@ func (a *app) checkLogs(cmd *cobra.Command, f *logFlags, args []string, asJSON b
 	if err != nil {
 		return err
 	}
-	if f.html != "" {
-		var page bytes.Buffer
-		if err := report.LogsHTML(&page, res); err != nil {
-			return err
-		}
-		if err := os.WriteFile(f.html, page.Bytes(), 0o666); err != nil {
-			return fmt.Errorf("--html: %w", err)
-		}
+	if err := f.writeHTML(func(w io.Writer) error { return report.LogsHTML(w, res) }); err != nil {
+		return err
 	}
 	return a.printResult(asJSON, res, res.Exit, func() error { return report.Logs(a.stdout, res, a.term) })
 }
