@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
@@ -46,8 +47,7 @@ type partialConfig struct {
 // system does not fail merely because its configuration is unknown. The result never has exemptions
 // (rules that allow an anomaly after certain faults), whatever is assumed.
 func (c Catalog) rulesFromAssumptions(assume map[string]string) (judge.Input, error) {
-	defaults := c.Default()
-	w, err := c.workload(cmp.Or(assume[assumeWorkload], defaults.Workload))
+	w, err := c.workload(cmp.Or(assume[assumeWorkload], c.Default().Workload))
 	if err != nil {
 		return judge.Input{}, err
 	}
@@ -59,13 +59,26 @@ func (c Catalog) rulesFromAssumptions(assume map[string]string) (judge.Input, er
 	if len(assume) == 0 {
 		return judge.Input{Rules: rules}, nil
 	}
-	partial := partialConfig{known: assume, config: target.Config{Nodes: defaults.Nodes, Options: make(map[string]string)}}
-	if partial.target, err = c.target(cmp.Or(assume[assumeTarget], defaults.Target)); err != nil {
+	partial, err := c.partialConfigOf(w, assume)
+	if err != nil {
 		return judge.Input{}, err
+	}
+	guarantee, err := partial.weakestGuarantee()
+	if err != nil {
+		return judge.Input{}, fmt.Errorf("--assume: %w", err)
+	}
+	return judge.Input{Rules: rules, Promise: guarantee, NoScans: !partial.target.Scans(partial.config)}, nil
+}
+
+func (c Catalog) partialConfigOf(w Workload, assume map[string]string) (_ *partialConfig, err error) {
+	defaults := c.Default()
+	partial := &partialConfig{known: assume, config: target.Config{Nodes: defaults.Nodes, Options: make(map[string]string)}}
+	if partial.target, err = c.target(cmp.Or(assume[assumeTarget], defaults.Target)); err != nil {
+		return nil, err
 	}
 	partial.config.Mode = cmp.Or(assume[assumeMode], partial.target.Modes[0].Name)
 	if err := partial.target.CheckMode(partial.config.Mode); err != nil {
-		return judge.Input{}, err
+		return nil, err
 	}
 	for _, o := range partial.target.Options {
 		if o.In(partial.config.Mode) {
@@ -74,14 +87,36 @@ func (c Catalog) rulesFromAssumptions(assume map[string]string) (judge.Input, er
 	}
 	for _, key := range slices.Sorted(maps.Keys(assume)) {
 		if err := partial.set(c, w, key, assume[key]); err != nil {
-			return judge.Input{}, fmt.Errorf("--assume: %w", err)
+			return nil, fmt.Errorf("--assume: %w", err)
 		}
 	}
-	guarantee, err := partial.weakestGuarantee()
-	if err != nil {
-		return judge.Input{}, fmt.Errorf("--assume: %w", err)
+	return partial, nil
+}
+
+// withholdAssumedPass makes a history without a manifest unknown if it is not linearizable, and
+// passed only because stale reads were assumed to be allowed.
+func (c Catalog) withholdAssumedPass(s *judge.Summary, assume map[string]string) {
+	if s.Exit != judge.ExitValid || s.Linearizability.Result != checker.NotLinearizable || c.statesReadGuarantee(assume) {
+		return
 	}
-	return judge.Input{Rules: rules, Promise: guarantee, NoScans: !partial.target.Scans(partial.config)}, nil
+	worsenVerdict(s, judge.ExitUnknown, []judge.Reason{judge.ReasonMissingEvidence},
+		"not linearizable, and no manifest or --assume says whether stale reads are allowed")
+}
+
+// statesReadGuarantee reports whether reads have the same guarantee with the defaults of the unstated
+// settings as with their weakest values.
+func (c Catalog) statesReadGuarantee(assume map[string]string) bool {
+	w, err := c.workload(cmp.Or(assume[assumeWorkload], c.Default().Workload))
+	if err != nil || len(assume) == 0 {
+		return false
+	}
+	partial, err := c.partialConfigOf(w, assume)
+	if err != nil {
+		return false
+	}
+	stated, statedErr := partial.target.Promise(partial.config)
+	weakest, err := partial.weakestGuarantee()
+	return cmp.Or(statedErr, err) == nil && hasLinearizableReads(stated) == hasLinearizableReads(weakest)
 }
 
 // set validates and applies one --assume setting.
