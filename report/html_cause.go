@@ -11,6 +11,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -67,7 +68,7 @@ func (p *page) diagramCaption(d *causeDiagram) string {
 	if len(d.messages) > 0 {
 		names := make([]string, len(d.messages))
 		for i, slot := range d.messages {
-			names[i] = fmt.Sprintf("message %d at offset %d", slot.value, slot.Offset)
+			names[i] = fmt.Sprintf("%s at offset %d", recorded.DescribeValue("message", slot.value), slot.Offset)
 		}
 		text = fmt.Sprintf("Each box is one offset of partition %d: %s. ", d.Part, strings.Join(names, ", "))
 		if !d.fromEventLogs && len(d.traced) == 0 {
@@ -125,7 +126,8 @@ func (d *causeDiagram) renderCell(i, n int) g.Node {
 			continue
 		}
 		stateStyle := messageStateStyles[state]
-		label := fmt.Sprintf("%s, message %d at offset %d: %s", node, d.messages[j].value, d.messages[j].Offset, stateStyle.text)
+		label := fmt.Sprintf("%s, %s at offset %d: %s",
+			node, recorded.DescribeValue("message", d.messages[j].value), d.messages[j].Offset, stateStyle.text)
 		boxes = append(boxes, h.B(h.Class("box "+stateStyle.class), h.Role("img"),
 			h.Aria("label", label), h.Title(label), g.Textf("%d", d.messages[j].Offset)))
 	}

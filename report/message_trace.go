@@ -189,6 +189,9 @@ func (l *MessageLife) describeReplacement(op *histories.Op) string {
 	if i < 0 {
 		return ""
 	}
+	if histories.IsCorrupt(op.Msgs[i].Value) {
+		return ", its offset has " + op.DescribeCorrupt(l.Offset)
+	}
 	return fmt.Sprintf(", message %d is at its offset", op.Msgs[i].Value)
 }
 
@@ -340,7 +343,7 @@ func (p *printer) printFate(l *MessageLife) {
 	if l.Offset != histories.Unset {
 		offsetText = fmt.Sprintf("offset %d", l.Offset)
 	}
-	title := fmt.Sprintf("message %d, partition %d, %s", l.Value, l.Part, offsetText)
+	title := fmt.Sprintf("%s, partition %d, %s", recorded.DescribeValue("message", l.Value), l.Part, offsetText)
 	if l.storeOp != nil && l.storeOp.Key > 0 {
 		title = fmt.Sprintf("value %d of register %d", l.Value, l.storeOp.Key)
 	} else if l.storeOp != nil {

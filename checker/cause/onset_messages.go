@@ -387,8 +387,11 @@ func (m *messageSearch) isPermanentReplacement(r *recorded.Read, other int64) bo
 
 // replacementOnset describes a read that has other messages from the offset on.
 func (m *messageSearch) replacementOnset(r *recorded.Read, others []histories.Message) *onset {
-	o := &onset{firstBad: sightingf(r.Return, r.Node, "%s returned another message (%d) at offset %d",
-		describeRead(r), others[0].Value, m.Offset)}
+	found := fmt.Sprintf("another message (%d)", others[0].Value)
+	if histories.IsCorrupt(others[0].Value) {
+		found = m.run.Op(r.Done).DescribeCorrupt(m.Offset)
+	}
+	o := &onset{firstBad: sightingf(r.Return, r.Node, "%s returned %s at offset %d", describeRead(r), found, m.Offset)}
 	var unacked []*recorded.Send
 	for _, other := range others {
 		i := m.run.SendOf(other.Value)
@@ -418,8 +421,8 @@ func (m *messageSearch) setLastGood(o *onset) {
 	node, onNode := o.firstBad.node, m.lastSampleWith(o.firstBad)
 	var elsewhere sighting
 	for _, r := range m.readsWithMessage {
-		held := sightingf(r.Call, r.Node, "%s returned message %d at offset %d of partition %d",
-			describeRead(r), m.Value, m.Offset, m.part.ID)
+		held := sightingf(r.Call, r.Node, "%s returned %s at offset %d of partition %d",
+			describeRead(r), recorded.DescribeValue("message", m.Value), m.Offset, m.part.ID)
 		held.answered = r.Return
 		switch {
 		case r.Return >= o.firstBad.at:

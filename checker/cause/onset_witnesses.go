@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
@@ -36,7 +37,7 @@ func opSighting(op *histories.Op) sighting {
 		phrase += fmt.Sprintf(" of key %d", op.Key)
 	}
 	if op.Value != histories.Unset {
-		phrase += fmt.Sprintf(" with value %d", op.Value)
+		phrase += " with " + recorded.DescribeValue("value", op.Value)
 	}
 	if op.Offset != histories.Unset {
 		phrase += fmt.Sprintf(" at offset %d", op.Offset)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -79,7 +80,7 @@ func (s *subject) describe(node string) string {
 		}
 		return fmt.Sprintf("%s %s of partition %d", text.Plural(len(numbers), "offset", "offsets"), text.And(numbers), s.part)
 	case len(s.values) > 0:
-		return fmt.Sprint("message ", s.values[0])
+		return recorded.DescribeValue("message", s.values[0])
 	case s.part >= 0:
 		return fmt.Sprint("partition ", s.part)
 	case node != "":

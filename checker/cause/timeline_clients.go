@@ -102,7 +102,7 @@ func (b *timelineBuilder) readsAt(offset int64) (steps []step) {
 func (b *timelineBuilder) describeOffset(r *recorded.Read, offset int64) string {
 	switch rest, occupied := messagesFrom(r, offset); {
 	case occupied:
-		return fmt.Sprintf("returned message %d at offset %d", rest[0].Value, offset)
+		return fmt.Sprintf("returned %s at offset %d", recorded.DescribeValue("message", rest[0].Value), offset)
 	case len(rest) > 0:
 		return fmt.Sprintf("skipped offset %d and continued at offset %d", offset, rest[0].Offset)
 	}

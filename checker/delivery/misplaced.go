@@ -186,8 +186,8 @@ func (cs *checkState) reportOffsetConflict(p *recorded.Part, first recorded.Clai
 	cs.findings.Add(checker.Anomaly{
 		Class: checker.InconsistentOffsets, Part: p.ID, Values: values, Offsets: []int64{m.Offset},
 		Witnesses: []int64{first.Op, op},
-		Explanation: fmt.Sprintf("offset %d of partition %d holds message %d according to op %d, and message %d according to op %d",
-			m.Offset, p.ID, first.Value, first.Op, m.Value, op),
+		Explanation: fmt.Sprintf("offset %d of partition %d holds %s according to op %d, and %s according to op %d",
+			m.Offset, p.ID, recorded.DescribeValue("message", first.Value), first.Op, recorded.DescribeValue("message", m.Value), op),
 	})
 }
 

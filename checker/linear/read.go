@@ -72,8 +72,8 @@ func (m *model) checkContents(r *recorded.Read) (*violation, bool) {
 		}
 		if s < 0 || !m.mayBeStored(s) {
 			if m.enabled(rulePhantom) {
-				return m.newViolation(msg, fmt.Sprintf("a read of partition %d returned message %d, which no send can have written",
-					m.part.ID, msg.Value)), false
+				return m.newViolation(msg, fmt.Sprintf("a read of partition %d returned %s, which no send can have written",
+					m.part.ID, recorded.DescribeValue("message", msg.Value))), false
 			}
 			nextOffset = max(nextOffset, msg.Offset+1)
 			continue
@@ -122,8 +122,8 @@ func (m *model) newViolation(msg histories.Message, text string) *violation {
 func (m *model) conflictViolation(msg histories.Message) *violation {
 	s := m.sendAt.Get(msg.Offset) - 1
 	holder := &m.run.Sends[s]
-	viol := m.newViolation(msg, fmt.Sprintf("offset %d of partition %d holds message %d, but a read returned message %d from it",
-		msg.Offset, m.part.ID, holder.Value, msg.Value))
+	viol := m.newViolation(msg, fmt.Sprintf("offset %d of partition %d holds message %d, but a read returned %s from it",
+		msg.Offset, m.part.ID, holder.Value, recorded.DescribeValue("message", msg.Value)))
 	viol.values = append(viol.values, holder.Value)
 	viol.ops = []int64{holder.Invoke, holder.Done}
 	viol.placements = []placement{{s, msg.Offset}}

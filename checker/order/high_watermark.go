@@ -33,8 +33,9 @@ func (cs *checkState) checkBelowHighWatermark(r *recorded.Read) {
 	if n == 0 {
 		return
 	}
-	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got message %d at offset %d, although the response reports high watermark %d",
-		r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return), a.Values[0], a.Offsets[0], r.HW)
+	a.Explanation = fmt.Sprintf("process %d read partition %d from %s at %s and got %s at offset %d, although the response reports high watermark %d",
+		r.Proc, r.Part, recorded.OrSystem(r.Node), histories.Seconds(r.Return),
+		recorded.DescribeValue("message", a.Values[0]), a.Offsets[0], r.HW)
 	if n > 1 {
 		a.Explanation += fmt.Sprintf(" (%d messages are above it)", n)
 	}

@@ -197,14 +197,15 @@ func (cs *checkState) reportNonmonotonicPoll(r *recorded.Read, k int) {
 	}
 	if k == 0 {
 		a.Kind = checker.AcrossResponses
-		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, but got message %d at offset %d",
-			r.Proc, r.Part, r.From, m.Value, m.Offset)
+		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, but got %s at offset %d",
+			r.Proc, r.Part, r.From, recorded.DescribeValue("message", m.Value), m.Offset)
 	} else {
 		prev := r.Msgs[k-1]
 		a.Kind = checker.WithinResponse
 		a.Values, a.Offsets = []int64{prev.Value, m.Value}, []int64{prev.Offset, m.Offset}
-		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, and got message %d at offset %d before message %d at offset %d",
-			r.Proc, r.Part, r.From, prev.Value, prev.Offset, m.Value, m.Offset)
+		a.Explanation = fmt.Sprintf("process %d read partition %d from offset %d, and got %s at offset %d before %s at offset %d",
+			r.Proc, r.Part, r.From, recorded.DescribeValue("message", prev.Value), prev.Offset,
+			recorded.DescribeValue("message", m.Value), m.Offset)
 	}
 	cs.findings.Add(a)
 }

@@ -180,16 +180,17 @@ func (d *difference) explain(p *recorded.Part, ref, r *replica) string {
 			offsets = "offsets"
 		}
 		m := d.conflicts.first
-		return fmt.Sprintf("replicas %s and %s of partition %d hold different messages at %d %s: at offset %d, %s has message %d and %s has message %d",
+		return fmt.Sprintf("replicas %s and %s of partition %d hold different messages at %d %s: at offset %d, %s has %s and %s has %s",
 			ref.chain.Node, r.chain.Node, p.ID, d.conflicts.count, offsets, m.Offset,
-			ref.chain.Node, ref.log.Get(m.Offset).value, r.chain.Node, m.Value)
+			ref.chain.Node, recorded.DescribeValue("message", ref.log.Get(m.Offset).value),
+			r.chain.Node, recorded.DescribeValue("message", m.Value))
 	case d.holes.count > 0:
 		m, has, lacks := d.holes.first, ref.chain.Node, r.chain.Node
 		if !ref.log.Get(m.Offset).present {
 			has, lacks = lacks, has
 		}
-		return fmt.Sprintf("the log of %s for partition %d has a gap: it lacks message %d, at offset %d of %s, but has later ones (messages that only one of the two has: %d)",
-			lacks, p.ID, m.Value, m.Offset, has, d.holes.count)
+		return fmt.Sprintf("the log of %s for partition %d has a gap: it lacks %s, at offset %d of %s, but has later ones (messages that only one of the two has: %d)",
+			lacks, p.ID, recorded.DescribeValue("message", m.Value), m.Offset, has, d.holes.count)
 	case d.extraTail.count == 0:
 		return fmt.Sprintf("the log of %s for partition %d ends at %d, although the cluster had recovered: the log of %s continues with %d messages, the first %d at offset %d",
 			r.chain.Node, p.ID, r.chain.End, describeReference(p, ref),

@@ -137,7 +137,7 @@ func (c *interimCheck) report(scan *recorded.Read, values map[int64]int64, damag
 	}
 	found := "a gap"
 	if value, present := values[first.Offset]; present {
-		found = fmt.Sprintf("message %d", value)
+		found = recorded.DescribeValue("message", value)
 	}
 	a.Explanation = fmt.Sprintf("at %s, the committed log of %s for partition %d had %s at offset %d, where message %d was acknowledged at %s",
 		histories.Seconds(scan.Return), scan.Node, scan.Part, found, first.Offset, first.Value, histories.Seconds(first.Return))

@@ -134,7 +134,7 @@ func DescribeLoss(p *recorded.Part, replacement recorded.Claim) string {
 	case replacement.Value == histories.Unset:
 		return fmt.Sprintf("is missing from a later read (op %d), made before that offset was removed", replacement.Op)
 	}
-	return fmt.Sprintf("was overwritten by message %d (op %d)", replacement.Value, replacement.Op)
+	return fmt.Sprintf("was overwritten by %s (op %d)", recorded.DescribeValue("message", replacement.Value), replacement.Op)
 }
 
 // Violation completes an anomaly that has Rule, Statement, At and Detail with its class and

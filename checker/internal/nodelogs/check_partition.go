@@ -69,8 +69,8 @@ func (r response) checkMessages(verb string, log *batch) error {
 			x = log.at(m.Offset)
 		}
 		if other := r.describeOther(x, m); other != "" {
-			return fmt.Errorf("%s message %d at offset %d of partition %d, where its log had %s",
-				verb, m.Value, m.Offset, r.op.Part, other)
+			return fmt.Errorf("%s %s at offset %d of partition %d, where its log had %s",
+				verb, recorded.DescribeValue("message", m.Value), m.Offset, r.op.Part, other)
 		}
 	}
 	return nil
