@@ -248,7 +248,7 @@ func suggestShowFlags(d *Document) string {
 	if len(d.Summary.Incidents) == 0 {
 		flags, values = "--anomaly 1", d.Findings[0].Values
 	}
-	if len(values) > 0 {
+	if len(values) > 0 && values[0] >= 0 { // a corrupt message has no number
 		flags += fmt.Sprintf(", --message %d", values[0])
 	}
 	return flags

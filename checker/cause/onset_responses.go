@@ -58,6 +58,9 @@ func getSighting(done *histories.Op) sighting {
 	if value := valueFoundBy(done); value != histories.Unset {
 		found = fmt.Sprint("value ", value)
 	}
+	if histories.IsCorrupt(done.Value) {
+		found = done.DescribeCorrupt(histories.Unset)
+	}
 	if done.IsMismatch() {
 		found = fmt.Sprint("a value other than ", done.From)
 	}

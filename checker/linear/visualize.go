@@ -181,7 +181,7 @@ func (w *window) readNotes(op *windowOp) (notes []string) {
 		o := w.offsets[want.slot]
 		if want.kind == wantValue && slices.Contains(w.violation.offsets, o) &&
 			!slices.Contains(w.violation.values, want.value) && len(notes) < maxShown {
-			notes = append(notes, fmt.Sprintf("%d at %d", want.value, o))
+			notes = append(notes, fmt.Sprintf("%s at %d", recorded.DescribeValue("", want.value), o))
 		}
 	}
 	return notes
@@ -193,7 +193,7 @@ func (w *window) describeValueInRead(op *windowOp, value int64) string {
 	for _, i := range op.reads {
 		for _, msg := range w.m.run.Reads[i].Msgs {
 			if msg.Value == value {
-				return fmt.Sprintf("%d at %d", value, msg.Offset)
+				return fmt.Sprintf("%s at %d", recorded.DescribeValue("", value), msg.Offset)
 			}
 		}
 	}

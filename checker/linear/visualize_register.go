@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"html"
 	"slices"
-	"strconv"
 
 	"github.com/anishathalye/porcupine"
 
@@ -135,5 +134,5 @@ func describeValue(value int64) string {
 	if value == histories.Unset {
 		return "nothing"
 	}
-	return strconv.FormatInt(value, 10)
+	return recorded.DescribeValue("", value)
 }

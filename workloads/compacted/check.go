@@ -172,8 +172,11 @@ func (p *partition) lastRecords(read *histories.Op) map[int64]record {
 	for i, m := range read.Msgs {
 		w := p.byValue[m.Value]
 		report := func(class checker.Class, problem string) {
-			text := fmt.Sprintf("%s returned record %d at offset %d, %s",
-				recorded.OrSystem(read.Node), m.Value, m.Offset, problem)
+			found := fmt.Sprint("record ", m.Value)
+			if histories.IsCorrupt(m.Value) {
+				found = read.DescribeCorrupt(m.Offset)
+			}
+			text := fmt.Sprintf("%s returned %s at offset %d, %s", recorded.OrSystem(read.Node), found, m.Offset, problem)
 			p.report(class, text, w, read)
 		}
 		switch {
@@ -218,7 +221,7 @@ func (p *partition) unexplainedAbsence(w *write, last record, byOffset map[int64
 	offset := w.done.Offset
 	switch value, occupied := byOffset[offset]; {
 	case occupied:
-		return fmt.Sprintf("that offset has record %d", value)
+		return "that offset has " + recorded.DescribeValue("record", value)
 	case offset >= p.final.HW:
 		return fmt.Sprintf("the partition ends at offset %d", p.final.HW)
 	case last.offset > offset, !last.hasValue() && p.mayBeDeleted(w.Key, offset):

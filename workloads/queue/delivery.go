@@ -133,8 +133,12 @@ func (an *analysis) indexHistory() error {
 // checkDelivered checks a message that was delivered at least once.
 func (an *analysis) checkDelivered(m *message) {
 	first, n := m.deliveries[0], len(m.deliveries)
-	firstDelivery := fmt.Sprintf("message %d was dequeued from %s at %s",
-		m.value, recorded.OrSystem(first.Node), histories.Seconds(first.Time))
+	subject := fmt.Sprint("message ", m.value)
+	if histories.IsCorrupt(m.value) {
+		subject = first.DescribeCorrupt(histories.Unset)
+	}
+	firstDelivery := fmt.Sprintf("%s was dequeued from %s at %s",
+		subject, recorded.OrSystem(first.Node), histories.Seconds(first.Time))
 	switch {
 	case m.invoke == nil || m.invoke.Index > first.Index:
 		an.report(checker.Phantom, m, firstDelivery+", but was never enqueued", first)

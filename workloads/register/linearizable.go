@@ -359,6 +359,9 @@ func (r *register) reportStale(a *access, newer []*access) {
 func (a *access) describe() string {
 	value, _ := a.valueBefore()
 	found := formatValue(value)
+	if histories.IsCorrupt(value) {
+		found = a.done.DescribeCorrupt(histories.Unset)
+	}
 	if a.isMismatch {
 		found = "a value other than " + formatValue(a.invoke.From)
 	}

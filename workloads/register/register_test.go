@@ -285,3 +285,17 @@ func TestVerdictsEndToEnd(t *testing.T) {
 		require.Equal(t, cause.WrongComparison, s.Incidents[0].Cause.Name, s.Incidents[0].Cause.Text)
 	}
 }
+
+func TestCorruptValueIsQuoted(t *testing.T) {
+	got := check(t, true, afterInitialPut(func(h builder) {
+		get := histories.New(histories.Invoke, 2, histories.Get)
+		get.Key = 1
+		h.Did(get)
+		get.Type = histories.OK
+		get.SetValue(-2, []byte("busy, try later"))
+		h.Did(get)
+		finalRead(h, 1)
+	}))
+	require.Len(t, got.Anomalies, 1)
+	require.Contains(t, got.Anomalies[0].Explanation, `found corrupt data "busy, try later" (15 bytes) in register 1`)
+}
