@@ -236,7 +236,8 @@ func withImpossibleStateChecker(rules func(contract.Terms) judge.Rules) func(con
 	return func(t contract.Terms) judge.Rules {
 		r := rules(t)
 		if len(r.Checkers) > 0 {
-			r.Checkers = append([]checker.Checker{impossible.Checker{AcksShown: t.AckersServe || t.LinearReads}}, r.Checkers...)
+			first := impossible.Checker{AcksShown: t.AckersServe || t.LinearReads, NeverPanics: t.NeverPanics}
+			r.Checkers = append([]checker.Checker{first}, r.Checkers...)
 		}
 		return r
 	}

@@ -88,7 +88,7 @@ func (r *run) readOne(ctx context.Context, read FinalRead, newProbe probeFactory
 	fr := &finalReader{run: r, FinalRead: read, newProbe: newProbe}
 	defer fr.close()
 	backoff := minFinalBackoff
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !r.isClusterDown() {
 		var err error
 		if fr.client == nil {
 			fr.client, err = openClient(ctx, r.test.Cluster, fr.Op.Process)

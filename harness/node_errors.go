@@ -64,12 +64,16 @@ func PanicsIn(nodes []NodeID, logPath func(NodeID) string) []Panic {
 	return all
 }
 
-// recordPanics records the panics of the nodes, and reports whether there was one.
+// recordPanics records the panics that no recorded exit has, and reports whether any node panicked.
 func (r *run) recordPanics() (panicked bool, err error) {
 	defer Guard("collecting node panics", &err)
 	if p, ok := Can[Panicker](r.test.Cluster); ok {
+		exits, _ := r.exits.recorded() // Run reports the error
 		for _, nodePanic := range p.Panics() {
-			panicked, err = true, errors.Join(err, r.recordNote(nodePanic.Note()))
+			panicked = true
+			if !slices.ContainsFunc(exits, func(e Exit) bool { return e.Node == nodePanic.Node && e.Panic == nodePanic.Words }) {
+				err = errors.Join(err, r.recordNote(nodePanic.Note()))
+			}
 		}
 	}
 	return panicked, err

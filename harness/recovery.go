@@ -26,8 +26,14 @@ const (
 // A group is healthy when its leader is serving and all other members have caught up. If a group
 // cannot recover on its own, the operator intervenes once: see repairStuckGroups.
 func (r *run) runRecovery(ctx context.Context) error {
+	if err := r.checkAdmission(); err != nil { // after a load that was shorter than its timeout
+		return err
+	}
 	g, ok := Can[Groups](r.test.Cluster)
 	if !ok {
+		if err := r.restartExited(ctx); err != nil {
+			return err
+		}
 		r.result.Recovered = true // the state is unknown; the probes and final reads will show any failure
 		if err := r.recordRecovery("not measured: the cluster does not report its state"); err != nil {
 			return err
@@ -80,13 +86,18 @@ func (r *run) awaitHealthy(ctx context.Context, m *healthMonitor) error {
 	return nil
 }
 
-// pollUntilHealthy polls the groups until they are healthy, only permanently stuck followers
-// remain, the recovery times out, or the run is interrupted. It returns the elapsed time.
+// pollUntilHealthy polls the groups until they are healthy, only permanent problems remain, the
+// recovery times out, or the run is interrupted. It returns the elapsed time, not counting restarts.
 func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Duration, error) {
 	ctx, end := waits.Begin(ctx, "the cluster to recover")
 	defer end()
 	start := time.Now()
 	for {
+		restarting := time.Now()
+		if err := r.restartExited(ctx); err != nil {
+			return 0, err
+		}
+		start = start.Add(time.Since(restarting))
 		if err := m.poll(ctx); err != nil {
 			if r.interrupted(ctx) {
 				err = nil
@@ -94,7 +105,9 @@ func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Dura
 			return 0, err
 		}
 		elapsed := time.Since(start)
-		mayRecover := slices.ContainsFunc(m.problems, func(p healthProblem) bool { return !p.permanent })
+		mayRecover := slices.ContainsFunc(m.problems, func(p healthProblem) bool {
+			return r.exits.mayResolve(&p, m.cluster.Groups()[p.group])
+		})
 		if !mayRecover || elapsed >= r.test.Recovery {
 			return elapsed, nil
 		}

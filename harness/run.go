@@ -33,10 +33,12 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 	defer func() {
 		stopErr := r.stop(ctx)
 		panicked, noteErr := r.recordPanics()
-		if panicked && r.startupFailed {
-			err = nil // a node panic, not the harness, caused the startup failure
+		exits, exitErr := r.exits.recorded()
+		_, isReal := Can[Supervisor](t.Cluster) // a real server may also panic because it is misconfigured
+		if crashed := len(exits) > 0 || panicked && !isReal; crashed && r.startupFailed {
+			err = nil // a node, not the harness, caused the startup failure
 		}
-		err = errors.Join(err, stopErr, noteErr, r.recordCaveats())
+		err = errors.Join(err, stopErr, noteErr, exitErr, r.recordCaveats())
 		ex.Took = time.Since(start)
 	}()
 	defer Guard("the harness", &err)
@@ -58,6 +60,8 @@ type run struct {
 	nemesisLog  nemesisLog
 	endOffsets  endOffsets
 	addedReads  addedReads
+	exits       exitLog
+	admission   admission
 	waits       *waits.Tracker
 	load        *loadDriver
 	nextProcess int // the first unused process number
@@ -114,13 +118,16 @@ func (r *run) start(ctx context.Context) error {
 	return nil
 }
 
-// setUp prepares the cluster for the load.
+// setUp prepares the cluster for the load. It stops waiting if a node exits.
 func (r *run) setUp(ctx context.Context) (err error) {
 	defer func() { r.startupFailed = err != nil }()
 	ctx, end := waits.Begin(ctx, "the workload to be set up")
 	defer end()
 	sctx, cancel := context.WithTimeout(ctx, r.withStartupTime(setupTimeout))
 	defer cancel()
+	if err := r.watchExits(cancel); err != nil {
+		return err
+	}
 	if err := r.test.Workload.Setup(sctx, r.test.Cluster); err != nil && !r.interrupted(ctx) {
 		return fmt.Errorf("setting up the workload %s: %w", r.test.Workload.Name(), err)
 	}
@@ -128,7 +135,10 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if w, ok := Can[Witness](r.test.Cluster); ok {
 		w.Witness(r.record)
 	}
-	return r.recordGroups(sctx)
+	if err := r.recordGroups(sctx); err != nil {
+		return err
+	}
+	return r.probeAdmission(sctx)
 }
 
 // withStartupTime extends the timeout of a step during which nodes start. It adds three start

@@ -112,6 +112,8 @@ type Promise struct {
 	// StepsDown is the longest time that a leader keeps its role without a majority. 0 means no
 	// limit.
 	StepsDown time.Duration
+	// NeverPanics forbids a panic even where a node may exit, as on a failing disk.
+	NeverPanics bool
 }
 
 // Offsets describes the guarantees for consumer groups. The zero value forbids all their anomalies.
@@ -188,6 +190,7 @@ type Terms struct {
 	Unserved []Span
 
 	CommittedScans bool // direct reads of a replica return only committed entries
+	NeverPanics    bool // a panic is a violation even on a failing disk
 }
 
 // Linear reports whether a read of a partition between two times (ns) must be linearizable.
@@ -214,7 +217,7 @@ func (p Promise) After(f Facts) (Contract, Terms) {
 		LinearReads: p.LinearReads != nil && p.LinearReads(f),
 	}
 	t.Removes, t.KeepsOffsets, t.TxnExpiry = p.Retention.Removes, p.Offsets.Retention, p.TxnExpiry
-	t.CommittedScans = p.CommittedScans
+	t.CommittedScans, t.NeverPanics = p.CommittedScans, p.NeverPanics
 	if p.TwoLeaders != nil {
 		t.TwoLeaders = p.TwoLeaders(f)
 	}

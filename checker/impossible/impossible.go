@@ -1,6 +1,6 @@
-// Package impossible detects behaviour that is wrong under any configuration and any fault: a
-// panic, a self-contradictory response, or a response that contradicts the leader's own log. These
-// anomalies have the invariant class, which is never allowed. Event logs are not required.
+// Package impossible detects behaviour that is wrong under any configuration: a crash on a healthy
+// disk, a self-contradictory response, or a response that contradicts the leader's own log. These
+// anomalies have the invariant class. Event logs are not required.
 //
 // The definitions are in docs/anomalies.md.
 package impossible
@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/epochs"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
@@ -23,6 +24,8 @@ type Checker struct {
 	// must cover every message that was fully acknowledged, or that any node has served. Otherwise
 	// it must cover only the messages that the leader has served itself.
 	AcksShown bool
+	// NeverPanics means that a panic is an anomaly even on a failing disk.
+	NeverPanics bool
 }
 
 var _ checker.Checker = Checker{}
@@ -30,7 +33,7 @@ var _ checker.Checker = Checker{}
 // Name implements checker.Checker.
 func (Checker) Name() string { return "impossible" }
 
-// Check reports the panics and the impossible responses in a history.
+// Check reports the crashes and the impossible responses in a history.
 func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	cs := &checkState{
 		run:       recorded.Of(h),
@@ -42,6 +45,9 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	for i := range cs.run.Events.Notes {
 		switch n := &cs.run.Events.Notes[i]; n.Note {
 		case histories.NotePanic:
+			if !c.NeverPanics && exits.IsDiskPanic(cs.run, n) {
+				continue
+			}
 			// The note's time is when the panic was noticed, not when it happened.
 			cs.report(violation{noPanic, -1, n.Node(), 0}, []int64{n.Index}, "%s crashed with: %s", n.Node(), n.Err)
 		case histories.NoteContradiction:
@@ -49,6 +55,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 				[]int64{n.Index}, "a response was inconsistent: %s", n.Err)
 		}
 	}
+	cs.checkExits(c.NeverPanics)
 	for inv, done := range cs.run.Walk() {
 		switch {
 		case done == nil, inv.IsInterimScan(): // a replica that is read directly mid-run may be catching up

@@ -26,9 +26,40 @@ var (
 		Reason: "the workload caused the anomaly, so no configuration can prevent it",
 		Source: "docs/spec/matrix.md: VMS-15, VMS-20",
 	}
+	exitDueToMachine = contract.Definition{
+		Name:    "judge/exit-due-to-machine",
+		Classes: []checker.Class{checker.Invariant, checker.Stall},
+		Condition: "a node gets a SIGKILL that assay did not send, or exits and says that it lacks memory or that its " +
+			"address is in use",
+		Reason:      "the test machine may have stopped the node, as its OOM killer does",
+		Source:      exitDocs,
+		Unspecified: true,
+	}
+	exitByDesign = contract.Definition{
+		Name:    "judge/exit-by-design",
+		Classes: []checker.Class{checker.Invariant, checker.Stall},
+		Condition: "a node exits while it is removed from its group or its clock is shifted, or fails to start while " +
+			"other nodes are down or partitioned. It must start once all faults are healed",
+		Reason:      "some servers exit by design when they are removed, have a wrong clock, or start without their peers",
+		Source:      exitDocs,
+		Unspecified: true,
+	}
+	exitAfterLoss = contract.Definition{
+		Name:    "judge/exit-after-loss",
+		Classes: []checker.Class{checker.Invariant},
+		Condition: "a node exits after its own power loss, or after another node was wiped or corrupted, and the " +
+			"guarantee allows that acknowledged messages were lost by then",
+		Reason:      "a node may stop when it finds that acknowledged data is missing",
+		Source:      exitDocs,
+		Unspecified: true,
+	}
 )
+
+const exitDocs = "docs/anomalies.md"
 
 // Exemptions returns the exemptions that Judge applies in addition to those of a guarantee.
 func Exemptions() []contract.Definition {
-	return []contract.Definition{coordinatorChange, causedByWorkload, losses.ReusedEpoch}
+	return []contract.Definition{
+		coordinatorChange, causedByWorkload, losses.ReusedEpoch, exitDueToMachine, exitByDesign, exitAfterLoss,
+	}
 }

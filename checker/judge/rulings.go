@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
@@ -23,6 +24,7 @@ type runFacts struct {
 	guarantee         *contract.Promise
 	losses            *losses.List
 	lifetimes         *txnlife.Index
+	nodeExits         []exits.Exit
 	workloadExemption func(*checker.Anomaly) string // Rules.Permits; may be nil
 	lossConsequences  []checker.Class               // classes that a checker declares to be possible consequences of a loss
 	implyLoss         []checker.Class               // those of them that need no other evidence of the loss
@@ -40,6 +42,7 @@ func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j
 		run:               run,
 		guarantee:         guarantee,
 		lifetimes:         txnlife.New(run),
+		nodeExits:         exits.Of(run),
 		workloadExemption: rules.Permits,
 		finalOffsetCache:  make(map[int32]map[int64][]int64),
 		coordinatorMoves:  sync.OnceValue(func() []coordinatorMove { return findCoordinatorMoves(run) }),
@@ -78,6 +81,9 @@ func (f *runFacts) decide(found *checker.Anomaly) ruling {
 	a.startTime, a.endTime = losses.Period(f.run, found)
 	if a.Kind == checker.Interim {
 		return a.decideInterimDivergence()
+	}
+	if exit, ok := a.reportedExit(); ok {
+		return f.decideExit(exit)
 	}
 	if a.isAlwaysViolation() || a.Class == checker.ReplicaDivergence && a.repeatsViolation() {
 		return ruling{}
@@ -146,7 +152,7 @@ func (a anomaly) directExemption() ruling {
 	}
 	switch a.Class {
 	case checker.Stall:
-		return a.decideStall(c)
+		return losses.MostLenient(a.decideStall(c), a.rulingFromExit())
 	case checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup:
 		return a.decideConsumerGroup(c)
 	case checker.Duplicate:

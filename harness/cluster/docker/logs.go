@@ -105,11 +105,16 @@ func (o *nodeOutput) waitBriefly(ctx context.Context) {
 
 // lastLines returns the last lines of a container that has stopped.
 func (o *nodeOutput) lastLines(ctx context.Context) string {
+	lines := strings.Split(strings.TrimSpace(o.lastBytes(ctx)), "\n")
+	return strings.Join(lines[max(0, len(lines)-lastLineCount):], "\n")
+}
+
+// lastBytes returns the end of the output of a container that has stopped.
+func (o *nodeOutput) lastBytes(ctx context.Context) string {
 	o.waitBriefly(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	lines := strings.Split(strings.TrimSpace(string(o.tail)), "\n")
-	return strings.Join(lines[max(0, len(lines)-lastLineCount):], "\n")
+	return string(o.tail)
 }
 
 // lineWriter passes on whole lines, so that standard output and error do not mix within a line.

@@ -79,8 +79,8 @@ var (
 	incompleteWrite = contract.Definition{
 		Name:    "target-file/incomplete-write",
 		Classes: []checker.Class{checker.Stall},
-		Condition: "a power loss drops data, or a disk is full or failing. With `majority`, the brokers must stay " +
-			"available while a majority is intact",
+		Condition: "a power loss drops data, or a disk is full or failing. With `flushed`, only the latter, and the node " +
+			"must start again. With `majority`, the brokers must stay available while a majority is intact",
 		Reason:      "the guarantee does not say whether a node recovers from an incomplete write",
 		Source:      guaranteeSource,
 		Unspecified: true,

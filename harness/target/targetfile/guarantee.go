@@ -85,7 +85,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	case ackLevel == ackAuxiliary:
 		brokerRule, auxiliaryRule = contract.All(), exempt.WithMechanism(contract.OneCopy(storage).Named(storeDamaged))
 	}
-	p.Permitted = contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true), d.outageRule(ackLevel))
+	p.Permitted = contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true), d.outageRule(ackLevel, storage))
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
 	p.AckersServe = false // another server may separate its read and write paths
 	p.StepsDown = 0       // that limit depends on the built-in server's timers
@@ -123,18 +123,30 @@ func forcedPromotionRule(f contract.Facts) []contract.Permit {
 	return laggingReplicaPromoted.Permits(f.PromoteSpans(func(p *contract.Promotion) bool { return !p.Safe }))
 }
 
-// outageRule allows a node with a destroyed disk to stay down. Whether a node must restart without
-// repair after a power loss or a write error is unspecified.
-func (d *definition) outageRule(ackLevel string) contract.Rule {
-	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool) contract.Rule {
+// outageRule allows a node with a destroyed disk to stay down. A node that flushes acknowledged
+// messages must also restart after an incomplete write, or else they would not survive a power loss.
+// For any other node that is unspecified, as is whether a node resumes after its disk returned errors.
+func (d *definition) outageRule(ackLevel string, storage contract.Storage) contract.Rule {
+	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool, cause histories.Cause) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
 			needed := func(damage *contract.Damage) bool {
 				_, auxiliary := d.Auxiliary[damage.Node]
 				return auxiliary || ackLevel != ackMajority || 2*len(f.Beside(damage, matches)) >= len(f.Members[damage.Group])
 			}
-			return exemption.Permits(f.Stalls(matches, contract.Excuse{Lasts: true}, needed))
+			return exemption.Permits(f.Stalls(matches, contract.Excuse{Cause: cause, Lasts: true}, needed))
 		}
 	}
-	hasTornWrite := func(d *contract.Damage) bool { return d.LostUnflushed() || d.Harm == histories.HarmWrites }
-	return contract.All(stallRule(needsReplacement, contract.Flushed.Destroys), stallRule(incompleteWrite, hasTornWrite))
+	flushes := func(node string) bool {
+		_, auxiliary := d.Auxiliary[node]
+		return storage == contract.Flushed && auxiliary == (ackLevel == ackAuxiliary)
+	}
+	failedWrites := func(damage *contract.Damage) bool { return damage.Harm == histories.HarmWrites }
+	mayNotRestart := func(damage *contract.Damage) bool {
+		return (damage.LostUnflushed() || failedWrites(damage)) && !flushes(damage.Node)
+	}
+	return contract.All(
+		stallRule(needsReplacement, contract.Flushed.Destroys, ""),
+		stallRule(incompleteWrite, mayNotRestart, ""),
+		stallRule(incompleteWrite, failedWrites, histories.CauseDisk),
+	)
 }

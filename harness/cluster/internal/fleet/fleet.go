@@ -64,14 +64,6 @@ func Addr(s *target.System, id harness.NodeID, host netip.Addr, port string) str
 // LogPath returns the path of a node's log in a directory.
 func LogPath(dir string, id harness.NodeID) string { return filepath.Join(dir, string(id)+".log") }
 
-// Panics returns the panics found in the node logs in dir, or nil if dir is empty.
-func Panics(dir string, nodes []harness.NodeID) []harness.Panic {
-	if dir == "" {
-		return nil
-	}
-	return harness.PanicsIn(nodes, func(n harness.NodeID) string { return LogPath(dir, n) })
-}
-
 // KillEffect describes a successful kill for the run's history. pid is 0 if the process ID is
 // meaningless outside the node's namespace.
 func KillEffect(id harness.NodeID, pid int) harness.Effect {

@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
-// maxTailBytes limits how much of a log's tail is read for error messages.
-const maxTailBytes = 4 << 10
+// Limits on how much of a log's tail is read.
+const (
+	maxTailBytes  = 4 << 10 // for an error message
+	maxCrashBytes = 1 << 20 // to find a panic, which may list every goroutine
+)
 
 // Output is the part of a node's log file that one process has written.
 type Output struct {
@@ -27,7 +30,7 @@ func OutputFromNow(path string) Output {
 
 // LastWords returns the last three lines of output, for error messages.
 func (o Output) LastWords() string {
-	text, err := o.readTail()
+	text, err := o.readTail(maxTailBytes)
 	if err != nil {
 		return "its log cannot be read: " + err.Error()
 	}
@@ -35,7 +38,7 @@ func (o Output) LastWords() string {
 	return strings.Join(lines[max(0, len(lines)-3):], "\n")
 }
 
-func (o Output) readTail() (string, error) {
+func (o Output) readTail(limit int64) (string, error) {
 	f, err := os.Open(o.path)
 	if err != nil {
 		return "", err
@@ -45,7 +48,7 @@ func (o Output) readTail() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	from := max(o.startOffset, info.Size()-maxTailBytes)
+	from := max(o.startOffset, info.Size()-limit)
 	text, err := io.ReadAll(io.NewSectionReader(f, from, max(0, info.Size()-from)))
 	return string(text), err
 }

@@ -24,7 +24,7 @@ import (
 
 // Processes manages a cluster whose nodes run as operating system processes. The target, which is
 // the adapter for the system under test, describes each one with a target.Process. Processes
-// implements harness.Killer, harness.Wiper and harness.Pauser.
+// implements harness.Killer, harness.Wiper, harness.Pauser and harness.Supervisor.
 //
 // An environment (package local or linux) sets the first group of fields, and then calls Admit to
 // register the nodes.
@@ -44,6 +44,7 @@ type Processes struct {
 	Addr func(n harness.NodeID, port string) string
 
 	sys      *target.System
+	exits    Exits
 	Members  []*Member     // in the order of target.System.Nodes
 	Patience time.Duration // shutdown timeout, from SIGTERM to SIGKILL
 }
@@ -115,6 +116,15 @@ func (f *Processes) Down(id harness.NodeID) (harness.NodeState, bool) {
 		return harness.NodeState{Role: harness.RoleFailed, Cause: p.Cause, Detail: "down, exited " +
 			"unexpectedly: " + p.Exit.String()}, true
 	}
+}
+
+// OnExit implements harness.Supervisor.
+func (f *Processes) OnExit(report func(harness.Exit)) { f.exits.OnExit(report) }
+
+// HasExited implements harness.Supervisor.
+func (f *Processes) HasExited(id harness.NodeID) bool {
+	state, _ := f.Down(id)
+	return state.Role == harness.RoleFailed
 }
 
 // IsLog reports whether a node's file belongs to its message log, so that the corruption fault may
@@ -208,13 +218,18 @@ func (f *Processes) boot(ctx context.Context, n *Member) (err error) {
 		}
 		n.diskInitialized, spec.Files = true, n.spec.Files // formatting may have changed the initial files
 	}
-	if _, err := f.spawn(ctx, n, spec); err != nil {
+	p, err := f.spawn(ctx, n, spec)
+	if err != nil {
 		return err
 	}
 	n.diskInitialized = true
 	firstAddr := f.Addr(n.ID, f.sys.PortsOf(n.ID)[0].Name)
 	err = awaitUnlessNodeExits(ctx, []*Member{n}, func(ctx context.Context) error {
-		return AwaitListening(ctx, f.sys, func(ctx context.Context) (net.Conn, error) { return f.Dial(ctx, firstAddr) })
+		return AwaitListening(ctx, f.sys, func(ctx context.Context) (net.Conn, error) {
+			conn, err := f.Dial(ctx, firstAddr)
+			p.listened.Store(err == nil)
+			return conn, err
+		})
 	})
 	if err == nil {
 		f.Events.Started(string(n.ID))
@@ -284,7 +299,7 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
-	p := NewProcess()
+	p, started := NewProcess(), time.Now()
 	p.Log = OutputFromNow(spec.Output)
 	p.onExit = func() {
 		switch {
@@ -292,6 +307,10 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 			p.Asked.Store(true) // the format command is expected to exit; set before waiters wake
 		case p.Lost == nil && !p.Asked.Load() && !spec.Settle && !f.Life.Over():
 			f.Logger.Warn("a node exited unexpectedly", "node", n.ID, "how", p.Exit, "words", p.Log.LastWords())
+			output, _ := p.Log.readTail(maxCrashBytes) // the warning has the error
+			f.exits.Report(harness.Exit{
+				Node: n.ID, Status: int(p.Exit), Started: started, Listened: p.listened.Load(), Cause: p.Cause,
+			}, output)
 		}
 	}
 	if err := f.Spawn(ctx, n, spec, p); err != nil {

@@ -61,6 +61,7 @@ func (c *Config) mayNeedForcedPromotion(f *contract.Facts, group int) bool {
 func (c Config) Promise() contract.Promise {
 	return contract.Promise{
 		Groups: c.Groups, Copies: c.NeededCopies(), NoAcks: c.Acks == "0", AckersServe: c.Acks == "all" && !c.FollowerReads,
+		NeverPanics: true,
 		LinearReads: func(contract.Facts) bool { return c.hasLinearizableReads() },
 		TwoLeaders: func(f contract.Facts) []contract.Span {
 			switch c.Mode {

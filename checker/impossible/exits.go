@@ -1,0 +1,52 @@
+package impossible
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/exits"
+	"github.com/assay-project/assay/checker/internal/finding"
+)
+
+// exitStatement states the rule noPanic for a node that exited in another way.
+const exitStatement = "no node exits while its disk is healthy"
+
+// checkExits reports each exit that the node's disk does not explain.
+func (cs *checkState) checkExits(neverPanics bool) {
+	for _, e := range exits.Of(cs.run) {
+		panicked := e.Exit.Panic != ""
+		switch forbidsPanic := panicked && neverPanics; {
+		case !forbidsPanic && e.IsExplainedByDisk():
+		case panicked:
+			cs.report(violation{noPanic, -1, e.Node(), e.Time}, []int64{e.Index}, "%s crashed with: %s", e.Node(), e.Exit.Panic)
+		default:
+			cs.findings.Add(exitAnomaly(e))
+		}
+	}
+}
+
+// exitAnomaly describes an exit. Hunts group anomalies by their Detail, so it has only the last line of
+// output: the earlier ones vary between runs.
+func exitAnomaly(e exits.Exit) checker.Anomaly {
+	event, status := "exited", fmt.Sprintf("exit code %d", e.Exit.Status)
+	if e.IsFailedStart() {
+		event = "failed to start"
+	}
+	if e.Signal() != 0 {
+		status = fmt.Sprintf("signal %d", e.Signal())
+	}
+	lines := strings.Split(e.Err, "\n")
+	detail := fmt.Sprintf("%s %s (%s)", e.Node(), event, status)
+	if last := lines[len(lines)-1]; last != "" {
+		detail += ", and last logged: " + last
+	}
+	a := finding.Violation(checker.Anomaly{
+		Part: -1, Node: e.Node(), At: e.Time, Witnesses: []int64{e.Index},
+		Rule: rules[noPanic].id, Statement: exitStatement, Detail: detail,
+	})
+	if len(lines) > 1 {
+		a.Explanation += " (after: " + strings.Join(lines[:len(lines)-1], " | ") + ")"
+	}
+	return a
+}

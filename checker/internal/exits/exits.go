@@ -1,0 +1,173 @@
+// Package exits derives the circumstances in which a node exited by itself: the state of its disk, and
+// what the faults and the machine were doing. None of them depends on the server's language or exit
+// code. The package does not know what a guarantee allows.
+package exits
+
+import (
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+const (
+	// reactionTime is how long a node may keep serving before it reacts to the state of its disk.
+	reactionTime = int64(3 * time.Second)
+	// steadyTime is how long a node must run to count as recovered, if it neither serves nor catches up.
+	steadyTime = int64(30 * time.Second)
+	// openingTime is how long a server may listen before it has opened its data.
+	openingTime = int64(2 * time.Second)
+)
+
+// Exit statuses above signalBase stand for signals.
+const (
+	signalBase = 128
+	sigkill    = 9
+)
+
+// Exit is a histories.NoteExit of a run.
+type Exit struct {
+	*histories.Noted
+	run     *recorded.Run
+	started int64 // ns
+}
+
+// Of returns the exits of a run, in order.
+func Of(run *recorded.Run) (all []Exit) {
+	for i := range run.Events.Notes {
+		if n := &run.Events.Notes[i]; n.Note == histories.NoteExit && n.Exit != nil {
+			all = append(all, Exit{n, run, n.Time - n.Exit.Uptime})
+		}
+	}
+	return all
+}
+
+// Signal returns the number of the signal that ended the process, or 0.
+func (e Exit) Signal() int {
+	const maxSignal = 31
+	if n := e.Exit.Status - signalBase; n > 0 && n <= maxSignal {
+		return n
+	}
+	return 0
+}
+
+// IsFailedStart reports whether the process exited before it had begun to work.
+func (e Exit) IsFailedStart() bool {
+	isRestart := e.started > e.run.LoadFrom
+	wasOpening := !e.Exit.Listened || e.Exit.Uptime < openingTime
+	return isRestart && wasOpening && !e.servedSince(e.started)
+}
+
+// IsExplainedByDisk reports whether the node stopped on a disk that was failing, full, corrupt or
+// replaced. A correct server may do that.
+func (e Exit) IsExplainedByDisk() bool {
+	for fault := range e.ownFaults(failsDisk) {
+		ranIntoFault := e.started < fault.From && e.Time <= fault.To
+		sawErrors := e.Cause == histories.CauseDisk && e.started <= fault.To
+		if ranIntoFault || sawErrors && (quotesDiskError(e.Exit.Panic+e.Err) || !e.recoveredFrom(fault)) {
+			return true
+		}
+	}
+	for fault := range e.ownFaults(destroysFlushedData) {
+		isCorrupt := fault.Harm == histories.HarmBits && e.run.Events.BitsOf(fault, e.Node()) >= e.Time
+		if isCorrupt || fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsDiskPanic reports whether a histories.NotePanic quotes an error that a fault made its node's disk
+// return. Such a note is not dated, so nothing else can tie it to a fault.
+func IsDiskPanic(run *recorded.Run, n *histories.Noted) bool {
+	isFromOutput := strings.HasPrefix(n.Err, "panic: ") // not an assertion of the simulation
+	return isFromOutput && quotesDiskError(n.Err) && run.Timeline.Any(timeline.Ever(), timeline.On(n.Node()), failsDisk)
+}
+
+// Follows reports whether the node had not yet recovered from a fault with this harm.
+func (e Exit) Follows(harm histories.Harm) bool {
+	for fault := range e.ownFaults(timeline.Harming(harm)) {
+		if !e.recoveredFrom(fault) {
+			return true
+		}
+	}
+	return false
+}
+
+// FollowsDamageElsewhere reports whether a fault had destroyed synced data of another node.
+func (e Exit) FollowsDamageElsewhere() bool {
+	return e.run.Timeline.Any(timeline.Until(e.Time), destroysFlushedData, e.affectsOthers)
+}
+
+// MayBeDueToMachine reports whether the test machine may have ended the process: it was killed by
+// someone else, such as the kernel's OOM killer, or it says that it lacked memory or its port.
+func (e Exit) MayBeDueToMachine() bool {
+	return e.Signal() == sigkill || e.Exit.Panic == "" &&
+		containsAny(e.Err, "out of memory", "outofmemoryerror", "cannot allocate memory", "address already in use")
+}
+
+// MayBeByDesign reports whether a fault gave the node a reason to exit that some servers document: it
+// was removed from its group, its clock was wrong, or it started while other nodes were unreachable.
+func (e Exit) MayBeByDesign() bool {
+	const hidesNodes = histories.Crashes | histories.StopsCleanly | histories.Freezes
+	failedStart := e.IsFailedStart()
+	return slices.ContainsFunc(e.run.Events.Struck(), func(fault histories.Strike) bool {
+		if fault.From > e.Time || fault.To < e.started {
+			return false
+		}
+		isDisowned := (fault.RemovesReplica() || fault.Has(histories.ShiftsClock)) && slices.Contains(fault.Nodes, e.Node())
+		hidesPeers := fault.Has(histories.CutsNetwork) || fault.Has(hidesNodes) && e.affectsOthers(&fault)
+		return isDisowned && e.Time-reactionTime <= fault.To || failedStart && hidesPeers
+	})
+}
+
+func (e Exit) affectsOthers(fault *histories.Strike) bool {
+	return slices.ContainsFunc(fault.Nodes, func(n string) bool { return n != e.Node() })
+}
+
+// ownFaults yields the node's faults before the exit that pass a filter.
+func (e Exit) ownFaults(filter timeline.Filter) iter.Seq[*histories.Strike] {
+	return e.run.Timeline.All(timeline.Until(e.Time), timeline.On(e.Node()), filter)
+}
+
+// recoveredFrom reports whether the node had worked normally between the heal of a fault and the exit.
+func (e Exit) recoveredFrom(fault *histories.Strike) bool {
+	if fault.To >= e.Time {
+		return false
+	}
+	caughtUp := slices.ContainsFunc(e.run.Events.Notes, func(n histories.Noted) bool {
+		return n.Note == histories.NoteCaughtUp && n.Node() == e.Node() && n.Time >= fault.To && n.Time+timeline.CatchUpGrace < e.Time
+	})
+	ranSteadily := e.Exit.Listened && max(e.started, fault.To)+steadyTime < e.Time
+	return caughtUp || ranSteadily || e.servedSince(fault.To+reactionTime)
+}
+
+// servedSince reports whether the node completed an op that was invoked between a time and the exit.
+func (e Exit) servedSince(from int64) bool {
+	for inv, done := range e.run.Walk() {
+		if done != nil && done.Type == histories.OK && done.Node == e.Node() && inv.Time >= from && done.Time <= e.Time {
+			return true
+		}
+	}
+	return false
+}
+
+func failsDisk(fault *histories.Strike) bool {
+	return fault.Harm == histories.HarmWrites || fault.Has(histories.HangsDisk)
+}
+
+func destroysFlushedData(fault *histories.Strike) bool { return fault.Harm.DestroysFlushedData() }
+
+// quotesDiskError reports whether a server's output has the system's text for EIO or ENOSPC.
+func quotesDiskError(output string) bool {
+	return containsAny(output, "input/output error", "no space left on device")
+}
+
+func containsAny(output string, phrases ...string) bool {
+	output = strings.ToLower(output)
+	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(output, phrase) })
+}

@@ -1,0 +1,83 @@
+package judge
+
+// This file rules on the exits of nodes. The checker has already left out those on a failing, full,
+// corrupt or replaced disk.
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/exits"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/histories"
+)
+
+// reportedExit returns the exit that an anomaly reports, if it does.
+func (a anomaly) reportedExit() (exits.Exit, bool) {
+	if a.Class == checker.Invariant {
+		for _, e := range a.nodeExits {
+			if slices.Contains(a.Witnesses, e.Index) {
+				return e, true
+			}
+		}
+	}
+	return exits.Exit{}, false
+}
+
+// decideExit returns the most lenient ruling that the circumstances of an exit support.
+func (f *runFacts) decideExit(e exits.Exit) ruling {
+	if e.Exit.Panic != "" && f.guarantee.NeverPanics {
+		return ruling{}
+	}
+	policy, now := &f.losses.Messages, contract.Case{Group: contract.AnyGroup, Began: e.Time, Seen: e.Time}
+	rulings := []ruling{policy.Decide(checker.Invariant, now, nil), doubtAbout(e)}
+	lostPower := e.Follows(histories.HarmUnsynced)
+	if lostPower || e.Follows(histories.HarmWrites) { // a node that may stay down may also exit
+		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Cause: cmp.Or(e.Cause, histories.CauseOther), Reason: e.Err}
+		rulings = append(rulings, policy.Decide(checker.Stall, now, nil))
+	}
+	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time) {
+		rulings = append(rulings, unspecifiedBy(exitAfterLoss))
+	}
+	return losses.MostLenient(rulings...)
+}
+
+// mayHaveLostData reports whether the guarantee allows that damage destroyed fully acknowledged
+// messages before a time.
+func (f *runFacts) mayHaveLostData(until int64) bool {
+	c := contract.Case{Group: contract.AnyGroup, Seen: until, Ack: contract.AckFull}
+	needsDamage := func(p *contract.Permit) bool { return p.From > 0 && p.Mechanism != contract.Failover }
+	return f.losses.Messages.Decide(checker.LostWrite, c, needsDamage).Status != losses.Forbidden
+}
+
+// doubtAbout leaves an exit unspecified if it need not be the server's fault.
+func doubtAbout(e exits.Exit) ruling {
+	switch {
+	case e.MayBeDueToMachine():
+		return unspecifiedBy(exitDueToMachine)
+	case e.MayBeByDesign():
+		return unspecifiedBy(exitByDesign)
+	}
+	return ruling{}
+}
+
+// rulingFromExit leaves a stall unspecified if such an exit preceded it. The harness starts a node again
+// for the recovery, so only the machine can also explain a node that is still down then.
+func (a anomaly) rulingFromExit() ruling {
+	recovery := a.run.Events.Recovery()
+	isFinal := recovery != nil && a.endTime >= recovery.Time
+	for i, e := range slices.Backward(a.nodeExits) {
+		isLatest := !slices.ContainsFunc(a.nodeExits[i+1:], func(later exits.Exit) bool { return later.Node() == e.Node() })
+		keptDown := isLatest && e.Index > a.run.Events.LoadOver() && e.MayBeDueToMachine()
+		if r := doubtAbout(e); r.Status != losses.Forbidden && e.Time <= a.endTime && (!isFinal || keptDown) {
+			return r
+		}
+	}
+	return ruling{}
+}
+
+func unspecifiedBy(d contract.Definition) ruling {
+	return ruling{Status: losses.Unspecified, Exemption: d.Exemption("")}
+}

@@ -1,0 +1,122 @@
+package harness
+
+// This file records the nodes that exit by themselves, and starts them again for the recovery. The
+// checkers decide whether an exit is a failure.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// Supervisor is an environment that runs its nodes as real processes, and sees them exit.
+type Supervisor interface {
+	// OnExit is called once, after Cluster.Start. Until Cluster.Stop, the environment then calls report
+	// for each exit that was not requested. Calls may be concurrent.
+	OnExit(report func(Exit))
+	// HasExited reports whether a node is down after such an exit.
+	HasExited(n NodeID) bool
+}
+
+// Exit is an exit of a node's process that the harness did not request.
+type Exit struct {
+	Node      NodeID
+	Status    int // see histories.Exit
+	Started   time.Time
+	Listened  bool            // the process had accepted a connection
+	Cause     histories.Cause // the state of its disk; empty: intact, and it returned no errors
+	LastLines string
+	Panic     string // see LastWords
+}
+
+// exitLog is the state of a run's exits.
+type exitLog struct {
+	supervisor Supervisor // nil if the environment is none
+	restarted  []NodeID   // by restartExited
+
+	mu   sync.Mutex // guards the fields below; held only to access them
+	seen []Exit
+	err  error // from the recorder
+}
+
+// watchExits begins to record exits, and calls onExit after each.
+func (r *run) watchExits(onExit func()) error {
+	s, ok := Can[Supervisor](r.test.Cluster)
+	if !ok {
+		return nil
+	}
+	r.exits.supervisor = s
+	s.OnExit(func(e Exit) {
+		op := histories.NewNote(histories.NoteExit, string(e.Node))
+		op.Err, op.Event = e.LastLines, &histories.Event{Cause: e.Cause, Exit: &histories.Exit{
+			Status: e.Status, Uptime: int64(time.Since(e.Started)), Listened: e.Listened, Panic: e.Panic,
+		}}
+		err := r.recordNote(op)
+		r.exits.mu.Lock()
+		r.exits.seen, r.exits.err = append(r.exits.seen, e), errors.Join(r.exits.err, err)
+		r.exits.mu.Unlock()
+		onExit()
+	})
+	for _, n := range r.test.Cluster.Nodes() {
+		if s.HasExited(n) {
+			return fmt.Errorf("starting the cluster: node %s: %w; see its log", n, ErrNodeExited)
+		}
+	}
+	return nil
+}
+
+// recorded returns the exits so far, and any failure to record one.
+func (l *exitLog) recorded() ([]Exit, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.seen), l.err
+}
+
+// restartExited starts each node that has exited, at most once in a run. All faults are healed by
+// now, so this shows whether the node can run again, whatever stopped it.
+func (r *run) restartExited(ctx context.Context) error {
+	k, ok := Can[Killer](r.test.Cluster)
+	if !ok || r.exits.supervisor == nil {
+		return nil
+	}
+	nodes := r.test.Cluster.Nodes()
+	errs := make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		if !r.exits.supervisor.HasExited(n) || slices.Contains(r.exits.restarted, n) {
+			continue
+		}
+		r.test.Logger.Info("starting a node that has exited", "node", n)
+		r.exits.restarted = append(r.exits.restarted, n)
+		wg.Go(func() {
+			defer Guard("starting "+string(n), &errs[i])
+			if err := k.Boot(ctx, n); err != nil && !errors.Is(err, ErrNodeExited) && !r.interrupted(ctx) {
+				errs[i] = fmt.Errorf("starting %s after its exit: %w", n, err)
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// staysDown reports whether all of the nodes have exited again after restartExited, so that waiting for
+// them is pointless.
+func (l *exitLog) staysDown(nodes ...NodeID) bool {
+	mayRun := func(n NodeID) bool { return !slices.Contains(l.restarted, n) || !l.supervisor.HasExited(n) }
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, mayRun)
+}
+
+// mayResolve reports whether waiting can still fix a problem of a group with the given members.
+func (l *exitLog) mayResolve(p *healthProblem, members []NodeID) bool {
+	return !p.permanent && !l.staysDown(p.node) && !l.staysDown(members...)
+}
+
+// isClusterDown reports whether no broker is left to respond.
+func (r *run) isClusterDown() bool {
+	return len(r.exits.restarted) > 0 && r.exits.staysDown(slices.Concat(GroupsOf(r.test.Cluster)...)...)
+}

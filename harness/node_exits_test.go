@@ -1,0 +1,137 @@
+package harness_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/histories"
+)
+
+// supervised is a cluster of one real-looking node, n1.
+type supervised struct {
+	*fakecluster.Cluster
+	exitAfter  time.Duration // 0: never
+	failsStart bool
+	reject     func(op *histories.Op) bool // nil: no op
+	report     func(harness.Exit)
+	exited     atomic.Bool
+}
+
+func (s *supervised) OnExit(report func(harness.Exit)) {
+	s.report = report
+	if s.exitAfter > 0 {
+		time.AfterFunc(s.exitAfter, s.exit)
+	}
+}
+
+func (s *supervised) HasExited(harness.NodeID) bool { return s.exited.Load() }
+
+func (s *supervised) exit() {
+	_, _ = s.Kill(context.Background(), "n1") // it never fails
+	s.report(harness.Exit{Node: "n1", Status: 1, Started: time.Now().Add(-time.Second), LastLines: "bad index", Panic: "panic: first"})
+	s.exited.Store(true)
+}
+
+func (s *supervised) Boot(ctx context.Context, n harness.NodeID) error {
+	if s.failsStart {
+		s.exit()
+		return harness.ErrNodeExited
+	}
+	s.exited.Store(false)
+	return s.Cluster.Boot(ctx, n)
+}
+
+func (s *supervised) Panics() []harness.Panic {
+	return []harness.Panic{{Node: "n1", Words: "panic: first"}, {Node: "n1", Words: "panic: second"}}
+}
+
+func (s *supervised) Open(ctx context.Context, process int) (harness.Client, error) {
+	c, err := s.Cluster.Open(ctx, process)
+	return rejectingClient{c, s.reject}, err
+}
+
+type rejectingClient struct {
+	harness.Client
+	reject func(op *histories.Op) bool
+}
+
+func (c rejectingClient) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
+	if c.reject != nil && c.reject(&op) {
+		return op, fmt.Errorf("%w: no such user", harness.ErrNotApplied)
+	}
+	return c.Client.Invoke(ctx, op)
+}
+
+func TestExitedNodeIsRecordedAndStartedOnce(t *testing.T) {
+	for failsStart, want := range map[bool][]string{
+		false: {"exit: bad index", "panic: panic: second"},
+		true:  {"exit: bad index", "exit: bad index", "panic: panic: second"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1), exitAfter: 3 * time.Second, failsStart: failsStart}
+			r := run(t.Context(), t, c, "none", nil)
+			require.NoError(t, r.err)
+			var got []string
+			for _, n := range histories.EventsOf(r.file).Notes {
+				if n.Note == histories.NoteExit {
+					require.Equal(t, histories.Exit{Status: 1, Uptime: 1e9, Panic: "panic: first"}, *n.Exit)
+				}
+				if n.Note == histories.NoteExit || n.Note == histories.NotePanic {
+					got = append(got, n.Note+": "+n.Err)
+				}
+			}
+			require.Equal(t, want, got)
+			require.Equal(t, !failsStart, r.ex.Recovered)
+			require.Less(t, r.elapsed, 26*time.Second, "the run does not wait for a process that has exited")
+		})
+	}
+}
+
+// panicsAtStart is a real server that cannot start for the first time.
+type panicsAtStart struct{ *supervised }
+
+func (panicsAtStart) Start(context.Context) error { return errors.New("unknown flag") }
+
+func TestFailedFirstStartIsAnErrorEvenWithAPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := panicsAtStart{&supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1)}}
+		require.ErrorContains(t, run(t.Context(), t, c, "none", nil).err, "unknown flag")
+	})
+}
+
+func TestClusterThatRejectsEveryClientIsAnError(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		load     time.Duration
+		reject   func(f string, elapsed time.Duration) bool
+		rejected bool
+	}{
+		{"always", 20 * time.Second, func(string, time.Duration) bool { return true }, true},
+		{"always, in a short run", time.Second, func(string, time.Duration) bool { return true }, true},
+		{"until it is ready", 20 * time.Second, func(_ string, d time.Duration) bool { return d < 8*time.Second }, false},
+		{"reads of an empty log", 20 * time.Second, func(f string, d time.Duration) bool { return f != histories.Send && d < 15*time.Second }, false},
+		{"after it has served", 20 * time.Second, func(_ string, d time.Duration) bool { return d > 0 }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			cluster := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1)}
+			cluster.reject = func(op *histories.Op) bool { return c.reject(op.F, time.Since(start)) }
+			r := run(t.Context(), t, cluster, "none", func(test *harness.Test) { test.Time = c.load })
+			if !c.rejected {
+				require.NoError(t, r.err, c.name)
+				return
+			}
+			require.ErrorContains(t, r.err, "no such user", c.name)
+			require.Less(t, r.elapsed, 11*time.Second, c.name)
+		})
+	}
+}

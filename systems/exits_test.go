@@ -1,0 +1,175 @@
+package systems_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/impossible"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/reference/promise"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/systems"
+	"github.com/assay-project/assay/workloads/log"
+)
+
+// exitStory is a scenario in which n1 exits in a given way.
+type exitStory struct {
+	*scenario
+	how histories.Exit
+}
+
+var (
+	failingDisk = histories.Event{Harm: histories.HarmWrites, Traits: histories.Unclassified}
+	crash       = histories.Event{Harm: histories.HarmNone, Traits: histories.Crashes}
+)
+
+// during injects a fault on a node, calls each step at 6 s, and heals it. The fault's name is meaningless.
+func (s exitStory) during(e histories.Event, node string, steps ...func()) {
+	s.faults++
+	e.Strike = s.faults
+	s.Did(histories.NewInject("fault", e, node))
+	s.send(1)
+	s.At(6 * time.Second)
+	for _, step := range steps {
+		step()
+	}
+	heal := histories.NewHeal("fault", s.faults, node)
+	heal.Effect, heal.Event.Outcome = "done", histories.OutcomeEffective
+	s.Did(heal)
+}
+
+func (s exitStory) exit(uptime time.Duration, cause histories.Cause, lastLines string) {
+	s.how.Uptime, s.how.Listened = int64(uptime), true
+	op := histories.NewNote(histories.NoteExit, "n1")
+	op.Err, op.Event = lastLines, &histories.Event{Exit: &s.how, Cause: cause}
+	s.Did(op)
+}
+
+func (s exitStory) stop()        { s.exit(6*time.Second, "", "giving up") }
+func (s exitStory) stopOnError() { s.exit(6*time.Second, histories.CauseDisk, "giving up") }
+func (s exitStory) failStart()   { s.exit(time.Millisecond, "", "opening\nbad manifest") }
+
+// serveUntil lets n1 acknowledge a send at a later time.
+func (s exitStory) serveUntil(at time.Duration) { s.At(at); s.send(1) }
+
+// crashRules checks the log workload as an experiment does.
+func crashRules(terms contract.Terms) judge.Rules {
+	rules := log.Judging(terms)
+	rules.Checkers = append(rules.Checkers, impossible.Checker{NeverPanics: terms.NeverPanics})
+	return rules
+}
+
+// judgeOnTargetFile checks a scenario against a guarantee of a target file.
+func judgeOnTargetFile(t *testing.T, s *scenario, guarantee string) judge.Judgement {
+	t.Helper()
+	noBug(s)
+	catalog := systems.Catalog()
+	parsed, err := catalog.ParseTarget(target.UserFile{Text: []byte(minimalTarget)}, true)
+	require.NoError(t, err)
+	in := judge.Input{History: s.History(), NoScans: true, Rules: crashRules}
+	in.Promise, err = parsed.Promise(target.Config{Mode: "replication", Nodes: 3, Options: map[string]string{"guarantee": guarantee}})
+	require.NoError(t, err)
+	return judge.Judge(t.Context(), in)
+}
+
+func TestExitIsJudgedByItsCircumstances(t *testing.T) {
+	const flushed, cached = "majority-flushed", "majority-cached"
+	const valid, unknown, invalid = judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid
+	wipe, corrupt := histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, histories.Event{Harm: histories.HarmBits, Traits: histories.Restarts}
+	cut, clock := histories.Event{Harm: histories.HarmNone, Traits: histories.CutsNetwork}, histories.Event{Harm: histories.HarmNone, Traits: histories.ShiftsClock}
+	for _, c := range []struct {
+		name, guarantee string
+		want            int
+		story           func(s exitStory)
+	}{
+		{"no fault", flushed, invalid, func(s exitStory) { s.At(6 * time.Second); s.stop() }},
+		{"failing disk", flushed, valid, func(s exitStory) { s.during(failingDisk, "n1", s.stopOnError) }},
+		{"another node's disk", flushed, invalid, func(s exitStory) { s.during(failingDisk, "n2", s.stop) }},
+		{"just after disk errors", flushed, valid, func(s exitStory) { s.during(failingDisk, "n1"); s.stopOnError() }},
+		{"long after disk errors", flushed, invalid, func(s exitStory) {
+			s.during(failingDisk, "n1")
+			s.serveUntil(12 * time.Second)
+			s.exit(12*time.Second, histories.CauseDisk, "nil map")
+		}},
+		{"long after a disk error that it quotes", flushed, valid, func(s exitStory) {
+			s.during(failingDisk, "n1")
+			s.serveUntil(12 * time.Second)
+			s.exit(12*time.Second, histories.CauseDisk, "checkpoint: Input/output error")
+		}},
+		{"no start on the healed disk", flushed, invalid, func(s exitStory) { s.during(failingDisk, "n1", s.stopOnError, s.failStart) }},
+		{"no start after a kill", cached, invalid, func(s exitStory) { s.during(crash, "n1", s.failStart) }},
+		{"no start after a power loss", flushed, invalid, func(s exitStory) { s.during(powerLossEvent, "n1", s.failStart) }},
+		{"no start after a power loss, not promised", cached, unknown, func(s exitStory) { s.during(powerLossEvent, "n1", s.failStart) }},
+		{"long after a power loss", cached, invalid, func(s exitStory) {
+			s.during(powerLossEvent, "n1")
+			s.serveUntil(12 * time.Second)
+			s.stop()
+		}},
+		{"no start after corruption", flushed, valid, func(s exitStory) { s.during(corrupt, "n1"); s.failStart() }},
+		{"no start after a wipe", flushed, valid, func(s exitStory) { s.during(wipe, "n1", s.failStart) }},
+		{"long after a wipe", flushed, invalid, func(s exitStory) { s.during(wipe, "n1"); s.serveUntil(12 * time.Second); s.stop() }},
+		{"no start without a peer", flushed, unknown, func(s exitStory) { s.during(crash, "n2", s.failStart) }},
+		{"no start with the peer either", flushed, invalid, func(s exitStory) {
+			s.during(crash, "n2", s.failStart)
+			s.At(7 * time.Second)
+			s.failStart()
+		}},
+		{"isolated", flushed, invalid, func(s exitStory) { s.during(cut, "n1", s.stop) }},
+		{"wrong clock", flushed, unknown, func(s exitStory) { s.during(clock, "n1", s.stop) }},
+	} {
+		for _, how := range []histories.Exit{{Status: 0}, {Status: 1}, {Status: 134}, {Status: 2, Panic: "panic: giving up"}} {
+			s := exitStory{newScenario(), how}
+			c.story(s)
+			j := judgeOnTargetFile(t, s.scenario, c.guarantee)
+			require.Equal(t, c.want, j.Exit, "%s, %+v: %+v %v", c.name, how, j.Anomalies, j.Unknown)
+		}
+	}
+}
+
+func TestFailedStartQuotesTheNode(t *testing.T) {
+	s := exitStory{newScenario(), histories.Exit{Status: 1}}
+	s.during(crash, "n1", s.failStart)
+	j := judgeOnTargetFile(t, s.scenario, "leader-cached")
+	require.Contains(t, j.Anomalies[0].Explanation, "n1 failed to start (exit code 1), and last logged: bad manifest (after: opening)")
+}
+
+func TestMachineIsNotTheServersFault(t *testing.T) {
+	for lastLines, status := range map[string]int{"serving": 137, "bind: Address already in use": 1} {
+		s := exitStory{newScenario(), histories.Exit{Status: status}}
+		s.exit(time.Second, "", lastLines)
+		require.Equal(t, judge.ExitUnknown, judgeOnTargetFile(t, s.scenario, "leader-flushed").Exit, lastLines)
+	}
+}
+
+// Earlier releases recorded only an undated panic, at the end of the run.
+func TestUndatedPanicMustQuoteItsDiskError(t *testing.T) {
+	for _, c := range []struct {
+		message, faulted string
+		want             int
+	}{
+		{"panic: saving the term: input/output error", "n1", judge.ExitValid},
+		{"panic: saving the term: input/output error", "n2", judge.ExitInvalid},
+		{"panic: index out of range", "n1", judge.ExitInvalid},
+	} {
+		s, note := exitStory{scenario: newScenario()}, histories.NewNote(histories.NotePanic, "n1")
+		note.Err = c.message
+		s.during(failingDisk, c.faulted)
+		s.Did(note)
+		require.Equal(t, c.want, judgeOnTargetFile(t, s.scenario, "majority-flushed").Exit, "%+v", c)
+	}
+}
+
+func TestReferenceBrokerNeverPanics(t *testing.T) {
+	for message, want := range map[string]int{"": judge.ExitValid, "panic: input/output error": judge.ExitInvalid} {
+		s := exitStory{newScenario(), histories.Exit{Status: 2, Panic: message}}
+		s.during(failingDisk, "n1", s.stopOnError)
+		noBug(s.scenario)
+		guarantee := promise.Config{Mode: promise.DLedger, Groups: 1, Acks: "all"}.Promise()
+		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
+		require.Equal(t, want, j.Exit, "%+v %v", j.Anomalies, j.Unknown)
+	}
+}
