@@ -271,7 +271,7 @@ func (g *grouping) explaining(d *diagnosis) *incident {
 	case roleViolation:
 		return g.violatedIn(d)
 	case rolePanic, roleStall:
-		return g.stalledBy(d)
+		return cmp.Or(g.earlierFailedStart(d), g.stalledBy(d))
 	}
 	// A violation can name a lost message without following from the loss. A replica that diverged
 	// earlier can cause a loss.

@@ -59,6 +59,7 @@ type Cluster struct {
 	runID        string
 	logDir       string // empty if logs are discarded
 	logTimes     fleet.LogTimes
+	exits        fleet.Exits
 	program      string // see findProgram
 	forceTunnel  bool   // use the tunnel even if container addresses are routable
 	logger       *slog.Logger

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -156,6 +157,7 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 		return err
 	}
 	n.output.Store(output)
+	started := time.Now()
 	if c.disks != nil {
 		err = c.disks.startContainer(callCtx, e, n, nil)
 	} else {
@@ -168,7 +170,9 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 	n.down.Store(nil)
 	n.clearFrozen()
 	n.appliedRules, n.diskInitialized = rules, true
-	if err := c.awaitListening(ctx, e, n); err != nil {
+	err = c.awaitListening(ctx, e, n)
+	go c.superviseNode(e, n, output, started, err == nil)
+	if err != nil {
 		return err
 	}
 	// A process that accepts connections has created its event file.
