@@ -197,7 +197,7 @@ func (p *page) messageSection() g.Node {
 	if rows == nil {
 		return nil
 	}
-	return section(messagesTitle(&p.Summary, p.Stats), h.ID("messages"), tableLayout("hr").simpleTable(rows),
+	return section(messagesTitle(&p.Summary, p.Stats), h.ID("messages"), tableLayout("lr").simpleTable(rows),
 		mutedParagraph(g.Text(fatesLegend)))
 }
 

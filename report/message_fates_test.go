@@ -24,7 +24,7 @@ func TestEveryViewShowsLostWeakAcknowledgements(t *testing.T) {
 				lines := strings.Split(strings.TrimSpace(out), "\n")
 				require.Equal(t, lost > 0, strings.Contains(lines[len(lines)-1], "57 of 87 weak"), out)
 			}
-			require.Contains(t, page.String(), "<th>weak</th><td>87</td>")
+			require.Contains(t, page.String(), ">weak</td><td>87</td>")
 			for _, out := range []string{page.String(), junit.String()} {
 				require.Equal(t, lost > 0, strings.Contains(out, "57 of 87 weakly acknowledged messages lost"))
 			}

@@ -34,7 +34,7 @@ func (h *hunter) writeReport(g *Group) error {
 	m.linef("Found by assay, which runs clients against a cluster, injects faults, and checks the responses and replicas. "+
 		"The failure occurred in %s. With the plan below: **%s**.", g.describeRuns(), p.describeRecurrence())
 	if note := g.rulingNote(); note != "" {
-		m.linef("\n**No violation of the guarantee is proven:** %s.", note)
+		m.linef("\n**Note:** %s.", note)
 	}
 	for _, r := range g.Resembles {
 		m.linef("\nThe symptom resembles the known finding %s, but may have another cause: %s. %s", r.Name, r.Title, r.Source)

@@ -88,9 +88,9 @@ func (g *Group) sizeNote() string {
 func (g *Group) rulingNote() string {
 	switch {
 	case g.FailOn != "":
-		return "it fails --fail-on " + g.FailOn
+		return "no violation is proven, but it fails --fail-on " + g.FailOn
 	case g.NoVerdict != "":
-		return "its run had no verdict: " + shorten(g.NoVerdict, 300)
+		return "no violation is proven, but its run had no verdict: " + shorten(g.NoVerdict, 300)
 	}
 	return ""
 }
