@@ -195,7 +195,7 @@ func TestCheckAndShowReportLostWrite(t *testing.T) {
 	var got map[string]any
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &got))
 	require.Equal(t, "invalid", got["verdict"])
-	require.ElementsMatch(t, []string{"verdict", "exit", "unknown", "incomplete", "anomalies", "ops", "check_ms", "causes", "incidents", "protected", "strength", "losses", "linearizability", "acknowledgements"}, keys(got))
+	require.ElementsMatch(t, []string{"verdict", "exit", "unknown", "incomplete", "anomalies", "ops", "check_ms", "causes", "incidents", "protected", "strength", "losses", "linearizability", "acknowledgements", "messages"}, keys(got))
 	require.Contains(t, r.stdout, `"lost-write"`)
 	require.Contains(t, r.stderr, "the guarantees are unknown")
 

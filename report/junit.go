@@ -57,13 +57,15 @@ type JUnitReason struct {
 
 // Add adds a test case; seconds may be empty. An unknown result is an error, because JUnit has no
 // such status and it must not count as a success. The element's text repeats the message, because
-// GitLab shows only the text. A passing case has that text as its output.
+// GitLab shows only the text. A passing case with a message has that text as its output.
 func (s *JUnitSuite) Add(name, seconds string, status RowStatus, reason JUnitReason) {
 	c := junitCase{Name: name, Class: cmp.Or(s.class, s.Name), Seconds: seconds}
 	reason.Details = strings.TrimSpace(reason.Message + "\n" + reason.Details)
 	switch status {
 	case RowPass:
-		c.Output = reason.Details
+		if reason.Message != "" {
+			c.Output = reason.Details
+		}
 	case RowFail:
 		c.Failure = &reason
 		s.Failures++

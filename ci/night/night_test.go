@@ -246,7 +246,7 @@ func TestPages(t *testing.T) {
 	cases, err := os.ReadFile(dir.path("junit.xml"))
 	require.NoError(t, err)
 	require.Contains(t, string(cases), `tests="6" failures="2" errors="0" skipped="3"`)
-	require.Contains(t, string(cases), `<failure message="lost-write: a | b &lt;i&gt;">assay run --mode isr --seed 3</failure>`)
+	require.Contains(t, string(cases), `<failure message="lost-write: a | b &lt;i&gt;">lost-write: a | b &lt;i&gt;&#xA;assay run --mode isr --seed 3</failure>`)
 }
 
 // Passing runs are deleted, and the number of retained runs is limited.
