@@ -121,6 +121,8 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		hasFailed := s.Exit == judge.ExitInvalid || s.Exit == judge.ExitError
 		if hasFailed || !run.isControl() { // a pass without faults says too little to count as a run
 			err = h.recordRun(ctx, run)
+		} else {
+			err = h.addInconclusive(ctx, run, false)
 		}
 		if run.isControl() && s.Exit == judge.ExitInvalid && !mayHideViolations(run.Result) {
 			h.result.failedControls++
