@@ -9,9 +9,9 @@ import (
 // Codec encodes and decodes the payloads of one run. The zero value behaves like Encode and Decode. It is
 // safe for concurrent use.
 type Codec struct {
-	// Resumed means that the topic may hold messages of an earlier release, as a canary's does. Set it
-	// before the first use.
-	Resumed bool
+	// Shared means that the topic existed before the run, so it may hold messages of an earlier release.
+	// Set it before the first use.
+	Shared bool
 
 	mu         sync.Mutex // guards the fields below
 	hasSent    bool
@@ -28,12 +28,12 @@ func (c *Codec) Encode(value, size int64) []byte {
 	return Encode(value, size)
 }
 
-// Decode is like the function Decode. With Resumed, it also accepts the formats of earlier releases.
+// Decode is like the function Decode. With Shared, it also accepts the formats of earlier releases.
 // A truncated payload can look like those, so it does so only for values below all that this run has
-// sent. A canary that resumes continues above its earlier values.
+// sent.
 func (c *Codec) Decode(text []byte) int64 {
 	value := Decode(text)
-	if value != Corrupt || !c.Resumed {
+	if value != Corrupt || !c.Shared {
 		return value
 	}
 	value = decodeEarlierFormat(text)

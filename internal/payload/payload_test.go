@@ -46,24 +46,24 @@ func TestPayloadHasExactlyOneMarker(t *testing.T) {
 	require.Regexp(t, `^42 3224b088[g-v]+[G-Y]$`, string(payload.Encode(42, 10_000)))
 }
 
-// A canary's topic has payloads in this format, which later releases must read.
+// A user's topic may keep payloads in this format, which later releases must read.
 func TestFormatIsStable(t *testing.T) {
 	require.Equal(t, "42 3224b088rgpmnmgphiljqotqrgsvjgtloijrI", string(payload.Encode(42, 40)))
 }
 
 func TestEarlierFormatsAreAcceptedOnlyForEarlierValues(t *testing.T) {
 	for _, text := range []string{"42 3224b088", "42 3224b088....", "42", "42   "} {
-		fresh, resumed := &payload.Codec{}, &payload.Codec{Resumed: true}
+		fresh, shared := &payload.Codec{}, &payload.Codec{Shared: true}
 		require.EqualValues(t, payload.Corrupt, fresh.Decode([]byte(text)), text)
-		require.EqualValues(t, 42, resumed.Decode([]byte(text)), text)
-		resumed.Encode(43, 0)
-		require.EqualValues(t, 42, resumed.Decode([]byte(text)), text)
-		sent := resumed.Encode(42, 100)
-		require.EqualValues(t, payload.Corrupt, resumed.Decode([]byte(text)), text)
-		require.EqualValues(t, 42, resumed.Decode(sent))
+		require.EqualValues(t, 42, shared.Decode([]byte(text)), text)
+		shared.Encode(43, 0)
+		require.EqualValues(t, 42, shared.Decode([]byte(text)), text)
+		sent := shared.Encode(42, 100)
+		require.EqualValues(t, payload.Corrupt, shared.Decode([]byte(text)), text)
+		require.EqualValues(t, 42, shared.Decode(sent))
 	}
-	resumed := &payload.Codec{Resumed: true}
+	shared := &payload.Codec{Shared: true}
 	for _, text := range []string{"", "-1", "42 3224b089", "42 3224b088..x.", string(payload.Encode(42, 100)[:64])} {
-		require.EqualValues(t, payload.Corrupt, resumed.Decode([]byte(text)), text)
+		require.EqualValues(t, payload.Corrupt, shared.Decode([]byte(text)), text)
 	}
 }

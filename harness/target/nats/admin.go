@@ -17,7 +17,6 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/payload"
 )
 
 const (
@@ -39,7 +38,6 @@ type system struct {
 	putMode       string // value of the put option
 	resendEnabled bool   // false on an existing cluster, which may limit the duplicate window
 	storage       storage
-	payloads      payload.Codec
 
 	nextNode          atomic.Int64       // round-robin counter for new connections
 	viewFlight        singleflight.Group // lets concurrent State calls share one fetchClusterView

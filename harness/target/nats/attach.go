@@ -60,7 +60,6 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 		streamPrefix: r.Topic + "-",
 		addr:         func(n harness.NodeID, _ string) string { return a.addrs[n] },
 	}
-	a.payloads.Resumed = true
 	return &target.Attached{
 		Inspect: a.inspect, Prepare: a.prepare, Survey: a.pollState, Remove: a.remove,
 		Open: func(ctx context.Context, process int) (harness.Client, error) {

@@ -151,7 +151,7 @@ func (c *client) send(ctx context.Context, op *histories.Op) error {
 	if len(op.Msgs) > 0 {
 		return wire.NotApplied(errors.New("a publish must have exactly one message"))
 	}
-	r := request{subject: c.streamName(op.Part), data: c.payloads.Encode(op.Value, op.Bytes)}
+	r := request{subject: c.streamName(op.Part), data: payload.Encode(op.Value, op.Bytes)}
 	if op.F == histories.Send {
 		r.header = headersOf(op.Value)
 	}

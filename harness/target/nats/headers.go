@@ -36,8 +36,8 @@ func headersOf(value int64) string {
 }
 
 // addMessage adds a message to a read. It is corrupt if its payload or its headers have changed.
-func (c *client) addMessage(op *histories.Op, offset int64, header, data []byte) {
-	value := c.payloads.Decode(data)
+func addMessage(op *histories.Op, offset int64, header, data []byte) {
+	value := payload.Decode(data)
 	if value != payload.Corrupt && clientHeaders(header) != headersOf(value) {
 		op.AddMessage(offset, payload.Corrupt, slices.Concat(header, data))
 		return

@@ -67,7 +67,7 @@ func (c *client) read(ctx context.Context, op *histories.Op, limit int64) error 
 		case m.Seq <= offset:
 			err = fmt.Errorf("received message %d for a request that starts at %d", m.Seq, offset+1)
 		default:
-			c.addMessage(op, m.Seq-1, m.Header, m.Data)
+			addMessage(op, m.Seq-1, m.Header, m.Data)
 			if m.Seq > op.HW && op.F == histories.Poll {
 				op.Node = "" // the message may be from a newer leader than the one that reported the end
 			}
@@ -116,7 +116,7 @@ func (c *client) scan(ctx context.Context, op *histories.Op) error {
 			if want := int64(len(op.Msgs)) + 1; d.consumerSeq != want && op.IsInterimScan() {
 				return fmt.Errorf("received delivery %d of the consumer instead of %d", d.consumerSeq, want)
 			}
-			c.addMessage(op, d.streamSeq-1, d.header, d.data)
+			addMessage(op, d.streamSeq-1, d.header, d.data)
 			op.HW = d.streamSeq + d.pending
 		}
 		if len(got) == pullBatchSize || len(got) > 0 && !op.IsInterimScan() {

@@ -72,7 +72,7 @@ func attach(_ context.Context, c target.Config, r target.Remote) (*target.Attach
 	a.cluster = newCluster(d, c.Mode, nil, func(n harness.NodeID) string { return a.addrs[n] })
 	a.fetchLogEnd, a.consumerGroup = a.countMessages, r.Group
 	a.controllerAddress = func(n harness.NodeID) string { return string(n) }
-	a.payloads.Resumed = true
+	a.payloads.Shared = r.Existing
 	return &target.Attached{
 		Inspect: a.inspect, Prepare: a.prepare, Survey: a.pollState,
 		Observe: a.ObservePartitions, Remove: a.remove, Close: func() {},
