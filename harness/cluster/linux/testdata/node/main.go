@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -66,6 +67,9 @@ func do(conn net.Conn, words []string) (string, error) {
 	case "who":
 		host, err := os.Hostname()
 		return fmt.Sprint(host, " ", os.Getuid(), " ", conn.RemoteAddr().(*net.TCPAddr).IP), err
+	case "pids": // its own, and the latest of any process or thread
+		load, err := os.ReadFile("/proc/loadavg")
+		return fmt.Sprint(os.Getpid(), " ", strings.Fields(string(load))[4]), err
 	case "env":
 		return os.Getenv(words[1]), nil
 	case "routes":
@@ -82,6 +86,8 @@ func do(conn net.Conn, words []string) (string, error) {
 		return string(data), err
 	case "write":
 		return "", write(words[1], words[2], words[3])
+	case "overlap":
+		return writeDuringSync(words[1], words[2])
 	case "daemon":
 		cmd := exec.Command("/proc/self/exe", "tick")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -131,4 +137,29 @@ func write(name, text, how string) error {
 		return errors.Join(unix.Syncfs(int(other.Fd())), other.Close())
 	}
 	return nil
+}
+
+// writeDuringSync appends text to a file while another thread syncs it, and says which call ended first.
+func writeDuringSync(name, text string) (first string, err error) {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+	must(err)
+	defer f.Close()
+	thread, ended := make(chan int), make(chan string, 2)
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		thread <- unix.Gettid()
+		must(f.Sync())
+		ended <- "sync"
+	}()
+	current := fmt.Sprintf("/proc/self/task/%d/syscall", <-thread)
+	for call := []byte(nil); !strings.HasPrefix(string(call), fmt.Sprint(unix.SYS_FSYNC, " ")); time.Sleep(time.Millisecond) {
+		call, err = os.ReadFile(current)
+		must(err)
+	}
+	_, err = f.WriteString(text)
+	ended <- "write"
+	first = <-ended
+	<-ended
+	return first, err
 }
