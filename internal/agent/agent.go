@@ -34,6 +34,8 @@ const (
 	// FirstBootEnv is the environment variable with an encoded FirstBoot. run-node executes it when
 	// the container starts for the first time.
 	FirstBootEnv = "ASSAY_NODE_FIRST"
+	// StartsEnv is the environment variable with the number of the node's starts in earlier containers.
+	StartsEnv = "ASSAY_NODE_STARTS"
 )
 
 // The subcommands of the agent.

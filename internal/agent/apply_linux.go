@@ -71,11 +71,19 @@ func runNode(command []string, rulesPath string, stderr io.Writer) error {
 	if err := applyRulesFile(self, rulesPath, stderr); err != nil {
 		return err
 	}
-	if err := prepareFiles(stderr); err != nil {
-		return err
-	}
-	if _, err := os.Stat(DiskPath); err == nil {
+	switch disk, diskErr := readDisk(); {
+	case errors.Is(diskErr, os.ErrNotExist):
+		err = cmp.Or(prepareFiles(stderr), skipEarlierPIDs())
+	case diskErr != nil:
+		return diskErr
+	default:
+		if err = unmountNestedVolumes(disk.Data); err == nil {
+			err = prepareFiles(stderr)
+		}
 		path, command = self, append([]string{self, "agent", CmdRunDisk, "--"}, command...)
+	}
+	if err != nil {
+		return err
 	}
 	return fmt.Errorf("start the node %q: %w", command, syscall.Exec(path, command, os.Environ()))
 }

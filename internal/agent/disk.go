@@ -14,6 +14,11 @@ const (
 	// LastReplyPath is the file to which the disk's server (`assay agent run-disk`) writes its
 	// final DiskReply before it exits.
 	LastReplyPath = "/etc/assay/reply.json"
+	// backingDir is the subdirectory of the data directory that stores the disk's files. The FUSE
+	// mount hides it from the node.
+	backingDir = ".assay"
+	// LastPIDPath is the agent's own file in the data directory.
+	LastPIDPath = backingDir + "/" + machine.LastPIDFile
 	// MountHelp is the advice that is shown if a container cannot mount a Disk.
 	MountHelp = "disk faults need an engine that runs as root and has /dev/fuse, or --env linux"
 )

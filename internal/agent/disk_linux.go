@@ -21,12 +21,7 @@ import (
 	"github.com/assay-project/assay/internal/powerfs"
 )
 
-const (
-	diskSocket = "@assay-disk" // an abstract Unix socket, like delaySocket
-	// backingDir is the subdirectory of the data directory that stores the disk's files. The FUSE
-	// mount hides it from the node.
-	backingDir = ".assay"
-)
+const diskSocket = "@assay-disk" // an abstract Unix socket, like delaySocket
 
 // diskServer handles disk requests from the start of a node until its exit.
 type diskServer struct {
@@ -42,13 +37,9 @@ func runDisk(command []string) (code int, err error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 	_ = os.Remove(LastReplyPath) // left by the previous start, if any
-	var disk Disk
-	text, err := os.ReadFile(DiskPath)
-	if err == nil {
-		err = json.Unmarshal(text, &disk)
-	}
+	disk, err := readDisk()
 	if err != nil {
-		return 0, fmt.Errorf("read the description of the disk: %w", err)
+		return 0, err
 	}
 	dir := filepath.Join(disk.Data, backingDir)
 	if err := moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree)); err != nil {
@@ -66,10 +57,41 @@ func runDisk(command []string) (code int, err error) {
 	}
 	s.mu.Lock() // never unlocked; waits until a power loss in progress has been completed and reported
 	reply := s.execute(finalReq)
-	if text, err = json.Marshal(reply); err == nil {
+	text, err := json.Marshal(reply)
+	if err == nil {
 		err = os.WriteFile(LastReplyPath, text, 0o644)
 	}
 	return int(reply.Exit), errors.Join(err, s.machine.Close())
+}
+
+// readDisk reads DiskPath. The error is fs.ErrNotExist if the node has no disk.
+func readDisk() (disk Disk, err error) {
+	text, err := os.ReadFile(DiskPath)
+	if err == nil {
+		err = json.Unmarshal(text, &disk)
+	}
+	if err != nil {
+		return disk, fmt.Errorf("read the description of the disk: %w", err)
+	}
+	return disk, nil
+}
+
+// unmountNestedVolumes unmounts an image's volumes below the data directory, because their files
+// belong on the disk. The engine has copied their initial contents to the data volume too.
+func unmountNestedVolumes(data string) error {
+	return filepath.WalkDir(data+"/", func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil || !e.IsDir() || path == data+"/":
+			return err
+		case path == filepath.Join(data, backingDir):
+			return fs.SkipDir
+		}
+		const notAMountPoint = syscall.EINVAL
+		if err := syscall.Unmount(path, syscall.MNT_DETACH); err != nil && !errors.Is(err, notAMountPoint) {
+			return fmt.Errorf("put the image's volume %s on the disk (%w): %s", path, err, MountHelp)
+		}
+		return nil
+	})
 }
 
 // moveIntoTree moves the files that the image or the target has put in dir to the same relative

@@ -41,8 +41,9 @@ type Config struct {
 	// running executable. If that cannot run in a container, as in a test, one is built from
 	// assay's source.
 	Program string
-	// Disk puts each node's data on a fault-injecting disk. The containers then get CAP_SYS_ADMIN
-	// and /dev/fuse, and no AppArmor profile. If it is nil, power and disk faults are unavailable.
+	// Disk puts each node's data on a fault-injecting disk. The containers then get CAP_SYS_ADMIN,
+	// CAP_SYS_PTRACE and /dev/fuse, and no AppArmor profile. If it is nil, power and disk faults are
+	// unavailable.
 	Disk *Disk
 	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
 	// is nil, neither is recorded.
@@ -245,7 +246,10 @@ func (c *Cluster) prepareNode(ctx context.Context, builder *imageBuilder, n *nod
 		return err
 	}
 	n.images = map[string]string{desired.Image: n.spec.image}
-	return c.prepareUpgrade(ctx, builder, n)
+	if err := c.prepareUpgrade(ctx, builder, n); err != nil {
+		return err
+	}
+	return builder.engine.planVolumes(ctx, n)
 }
 
 // prepareUpgrade builds the image to which a rolling upgrade will switch the node, so that a

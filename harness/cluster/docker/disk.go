@@ -104,9 +104,10 @@ func (d *nodeDisk) configure(c target.Container) error {
 	return nil
 }
 
-// allowMounts grants a container the privileges for a FUSE mount.
+// allowMounts grants a container the privileges for a FUSE mount, and for delaying the syncs of a
+// node that has changed its user.
 func allowMounts(h *container.HostConfig) {
-	h.CapAdd = append(h.CapAdd, "SYS_ADMIN")
+	h.CapAdd = append(h.CapAdd, "SYS_ADMIN", "SYS_PTRACE")
 	h.Devices = []container.DeviceMapping{{PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse", CgroupPermissions: "rw"}}
 	h.SecurityOpt = append(h.SecurityOpt, "apparmor=unconfined") // the default profile denies all mounts
 }

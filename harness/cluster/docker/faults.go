@@ -124,7 +124,7 @@ func (c *Cluster) Boot(ctx context.Context, id harness.NodeID) error {
 	})
 }
 
-// Wipe kills a node and deletes its data by replacing its container and volume, even if the node is
+// Wipe kills a node and deletes its data by replacing its container and volumes, even if the node is
 // already down. It implements harness.Wiper.
 func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.Effect, err error) {
 	err = c.withNode(ctx, id, func(e *engine, n *node) error {
@@ -136,13 +136,12 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		if err != nil {
 			return err
 		}
+		c.saveLogs(ctx, e, n)
 		if err := c.removeNodeContainer(ctx, e, n); err != nil {
 			return err
 		}
-		if n.spec.dataDir != "" {
-			if _, err := e.api.VolumeRemove(ctx, n.volume, client.VolumeRemoveOptions{Force: true}); err != nil {
-				return fmt.Errorf("wipe node %s: %w", n.ID, err)
-			}
+		if err := e.removeVolumes(ctx, n); err != nil {
+			return fmt.Errorf("wipe node %s: %w", n.ID, err)
 		}
 		n.appliedRules, n.diskInitialized = nil, false
 		if c.disks != nil {

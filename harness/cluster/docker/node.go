@@ -1,14 +1,12 @@
 package docker
 
 import (
-	"archive/tar"
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -22,20 +20,21 @@ import (
 	"github.com/assay-project/assay/internal/eventlog"
 )
 
-// node is one container with its volume. The embedded field is the node's lock, and guards the
+// node is one container with its volumes. The embedded field is the node's lock, and guards the
 // fields after it. The fields before down never change.
 type node struct {
 	name      string // the container name
-	volume    string
-	hostOctet int // its host number in the subnet
+	hostOctet int    // its host number in the subnet
 
 	down   atomic.Pointer[downState]  // nil if the node is believed to be up; read without the lock
 	output atomic.Pointer[nodeOutput] // of the latest start, or nil
 
 	fleet.Turn
-	spec   containerSpec
-	images map[string]string // derived images by containerSpec.baseImage, one for each version
-	disk   nodeDisk          // unused without Config.Disk
+	spec    containerSpec
+	images  map[string]string // derived images by containerSpec.baseImage, one for each version
+	volumes []mount.Mount
+	starts  int      // of all its containers
+	disk    nodeDisk // unused without Config.Disk
 	// containerID is the Docker ID of the current container. A wipe replaces the container.
 	containerID     string
 	diskInitialized bool           // the node has been started on its current disk
@@ -52,7 +51,7 @@ type downState struct {
 
 func newNode(runID string, id harness.NodeID, host int) *node {
 	name := "assay-" + runID + "-" + string(id)
-	n := &node{Turn: fleet.NewNodeLock(id), name: name, volume: name, hostOctet: host}
+	n := &node{Turn: fleet.NewNodeLock(id), name: name, hostOctet: host}
 	n.markDown("it has not been started")
 	return n
 }
@@ -69,7 +68,7 @@ func (n *node) markUnexpectedExit(s container.State) {
 	})
 }
 
-// createContainer creates the container and volume of n without starting it. Canceling ctx does not
+// createContainer creates the container and volumes of n without starting it. Canceling ctx does not
 // interrupt the engine call, because the container could then appear after Stop has cleaned up.
 func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error {
 	if err := ctx.Err(); err != nil {
@@ -78,10 +77,8 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error
 	callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
 	request := c.containerRequest(n)
-	if n.spec.dataDir != "" { // Podman drops the labels of a volume that it creates for a mount
-		if _, err := e.api.VolumeCreate(callCtx, client.VolumeCreateOptions{Name: n.volume, Labels: request.config.Labels}); err != nil {
-			return fmt.Errorf("create volume %s: %w", n.volume, err)
-		}
+	if err := e.createVolumes(callCtx, n, request.config.Labels); err != nil {
+		return err
 	}
 	id, err := e.createContainer(callCtx, request, c.logger)
 	if err != nil {
@@ -94,6 +91,7 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error
 // environment returns the environment variables for a new container of n.
 func (n *node) environment() map[string]string {
 	env := maps.Clone(n.spec.env)
+	env[agent.StartsEnv] = strconv.Itoa(n.starts)
 	if !n.diskInitialized && n.spec.firstBoot != "" {
 		env[agent.FirstBootEnv] = n.spec.firstBoot
 	}
@@ -111,6 +109,7 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 		host: container.HostConfig{
 			NetworkMode: container.NetworkMode(c.networkName()),
 			CapAdd:      []string{"NET_ADMIN"},
+			Mounts:      n.volumes,
 			LogConfig:   container.LogConfig{Type: "json-file"},
 		},
 		address: c.nodeIP(n.ID),
@@ -121,9 +120,6 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 	}
 	for key, value := range env {
 		request.config.Env = append(request.config.Env, key+"="+value)
-	}
-	if n.spec.dataDir != "" {
-		request.host.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: n.volume, Target: n.spec.dataDir}}
 	}
 	if c.disks != nil {
 		allowMounts(&request.host)
@@ -167,6 +163,7 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 		output.detach()
 		return fmt.Errorf("start container %s: %w", n.name, err)
 	}
+	n.starts++
 	n.down.Store(nil)
 	n.clearFrozen()
 	n.appliedRules, n.diskInitialized = rules, true
@@ -235,47 +232,4 @@ func (e *engine) containerState(ctx context.Context, n *node) (container.State, 
 		return container.State{}, fmt.Errorf("inspect container %s: the engine returned no state", n.name)
 	}
 	return *info.Container.State, nil
-}
-
-// diskSize returns the number of bytes on a node's volume. Without a volume, it returns the size of
-// the container's writable layer, excluding the files written for or by the agent.
-func (e *engine) diskSize(ctx context.Context, n *node) (int64, error) {
-	if n.spec.dataDir == "" {
-		info, err := e.api.ContainerInspect(ctx, n.name, client.ContainerInspectOptions{Size: true})
-		if err != nil {
-			return 0, fmt.Errorf("get the size of container %s: %w", n.name, err)
-		}
-		if info.Container.SizeRw == nil {
-			return 0, fmt.Errorf("get the size of container %s: the engine returned none", n.name)
-		}
-		return max(0, *info.Container.SizeRw-n.spec.fileBytes-int64(len(n.storedRules))), nil
-	}
-	copied, err := e.api.CopyFromContainer(ctx, n.name, client.CopyFromContainerOptions{SourcePath: n.spec.dataDir})
-	if err != nil {
-		return 0, fmt.Errorf("read the data of node %s: %w", n.ID, err)
-	}
-	defer copied.Content.Close()
-	size, err := sizeOfTar(copied.Content)
-	if err != nil {
-		return 0, fmt.Errorf("read the data of node %s: %w", n.ID, err)
-	}
-	_, _ = io.Copy(io.Discard, copied.Content)
-	return size, nil
-}
-
-// sizeOfTar returns the total size of the regular files in a tar archive.
-func sizeOfTar(r io.Reader) (int64, error) {
-	var size int64
-	for archive := tar.NewReader(r); ; {
-		header, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			return size, nil
-		}
-		if err != nil {
-			return size, err
-		}
-		if header.Typeflag == tar.TypeReg {
-			size += header.Size
-		}
-	}
 }

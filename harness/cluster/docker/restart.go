@@ -59,6 +59,9 @@ func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) 
 			return err
 		}
 	}
+	if !n.isOnVolume(n.spec.logDir) { // otherwise the next container has them too
+		c.saveLogs(ctx, e, n)
+	}
 	if err := c.removeNodeContainer(ctx, e, n); err != nil {
 		return err
 	}
@@ -69,9 +72,8 @@ func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) 
 	return c.startNode(ctx, e, n)
 }
 
-// removeNodeContainer removes a node's container, but not its volume.
+// removeNodeContainer removes a node's container, but not its volumes.
 func (c *Cluster) removeNodeContainer(ctx context.Context, e *engine, n *node) error {
-	c.saveLogs(ctx, e, n)
 	copyCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout) // an interrupt must not cost the events
 	defer cancel()
 	c.saveEvents(copyCtx, e, n)
@@ -82,7 +84,7 @@ func (c *Cluster) removeNodeContainer(ctx context.Context, e *engine, n *node) e
 }
 
 // saveLogs appends the files under target.Container.Logs to their copies in the node's log
-// directory on the host. It must be called once for each container.
+// directory on the host. It must be called once, before those files are deleted.
 func (c *Cluster) saveLogs(ctx context.Context, e *engine, n *node) {
 	if n.spec.logDir == "" || c.logDir == "" || n.containerID == "" {
 		return

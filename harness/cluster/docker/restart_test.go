@@ -54,3 +54,24 @@ func TestLogDirMustBeOutsideDataDir(t *testing.T) {
 		require.Equal(t, ok, err == nil, "%s: %v", logs, err)
 	}
 }
+
+// A server may refuse to start if a process or thread has the ID that is in its lock file.
+func TestRestartedNodeGetsNewProcessIDs(t *testing.T) {
+	for name, disk := range map[string]*Disk{"volume": nil, "disk": {}} {
+		t.Run(name, func(t *testing.T) {
+			version := "1"
+			f := diskFixture{startFixtureFor(t, probeTarget{disk: disk, editContainer: func(c *target.Container) {
+				c.Env = []string{"VERSION=" + version}
+			}}, 1)}
+			const threadsAtStartup = 3 // at least, so a reused range would not get this far
+			last := 0
+			for _, version = range []string{"1", "1", "2", "2"} {
+				child := f.call("n1", request{Op: "spawn"}).PID
+				require.Greater(t, child, last+threadsAtStartup)
+				last = child
+				f.requireEffect(f.cluster.Kill(t.Context(), "n1"))
+				f.boot()
+			}
+		})
+	}
+}

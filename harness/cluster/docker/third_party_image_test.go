@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 	"github.com/stretchr/testify/require"
 
@@ -74,13 +73,6 @@ func TestThirdPartyImageRunsAsNode(t *testing.T) {
 	for port, bindings := range info.Container.HostConfig.PortBindings { // Podman lists it without bindings
 		require.Empty(t, bindings, "port %v, which the image exposes, is not published", port)
 	}
-	var anonymous []string
-	for _, m := range info.Container.Mounts {
-		if m.Type == mount.TypeVolume && m.Name != f.cluster.nodes[0].volume {
-			anonymous = append(anonymous, m.Name)
-		}
-	}
-	require.Len(t, anonymous, 1, "the volume that the image declares")
 
 	f.call("n1", request{Op: "write", N: 1000})
 	_, err = f.cluster.Kill(t.Context(), "n1")
@@ -90,8 +82,6 @@ func TestThirdPartyImageRunsAsNode(t *testing.T) {
 	effect, err := f.cluster.Wipe(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Equal(t, harness.Effect{Count: 1, Text: "n1 killed, its disk with 1000 bytes deleted"}, effect)
-	_, err = e.api.VolumeInspect(t.Context(), anonymous[0], client.VolumeInspectOptions{})
-	require.Error(t, err, "a wipe removes the image's volume too")
 	require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
 	require.Zero(t, f.call("n1", request{Op: "size"}).Size)
 }
