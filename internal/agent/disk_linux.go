@@ -41,6 +41,10 @@ func runDisk(command []string) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	workDir, err := os.Getwd() // moveIntoTree may remove it
+	if err != nil {
+		return 0, fmt.Errorf("find the working directory: %w", err)
+	}
 	dir := filepath.Join(disk.Data, backingDir)
 	if err := moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree)); err != nil {
 		return 0, fmt.Errorf("move the node's files onto its disk: %w", err)
@@ -52,7 +56,7 @@ func runDisk(command []string) (code int, err error) {
 	finalReq := machine.Request{Op: machine.OpWait}
 	if disk.Only != nil {
 		finalReq = *disk.Only
-	} else if err := s.superviseNode(disk, command, stop); err != nil {
+	} else if err := s.superviseNode(disk, command, workDir, stop); err != nil {
 		return 0, errors.Join(err, s.machine.Close())
 	}
 	s.mu.Lock() // never unlocked; waits until a power loss in progress has been completed and reported
@@ -79,7 +83,11 @@ func readDisk() (disk Disk, err error) {
 // unmountNestedVolumes unmounts an image's volumes below the data directory, because their files
 // belong on the disk. The engine has copied their initial contents to the data volume too.
 func unmountNestedVolumes(data string) error {
-	return filepath.WalkDir(data+"/", func(path string, e fs.DirEntry, err error) error {
+	workDir, err := os.Getwd()
+	if err != nil {
+		return fmt.Errorf("find the working directory: %w", err)
+	}
+	err = filepath.WalkDir(data+"/", func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil || !e.IsDir() || path == data+"/":
 			return err
@@ -92,6 +100,10 @@ func unmountNestedVolumes(data string) error {
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return os.Chdir(workDir) // it may have been in such a volume
 }
 
 // moveIntoTree moves the files that the image or the target has put in dir to the same relative
@@ -122,18 +134,14 @@ func moveIntoTree(dir, tree string) error {
 }
 
 // superviseNode starts the node, and serves disk requests and stop signals until the node exits.
-func (s *diskServer) superviseNode(disk Disk, command []string, stop <-chan os.Signal) error {
+func (s *diskServer) superviseNode(disk Disk, command []string, workDir string, stop <-chan os.Signal) error {
 	listener, err := net.Listen("unix", diskSocket)
 	if err != nil {
 		return fmt.Errorf("listen for requests to the disk: %w", err)
 	}
 	defer listener.Close()
-	dir, err := os.Getwd()
-	if err != nil {
-		return fmt.Errorf("find the working directory: %w", err)
-	}
 	s.execute(machine.Request{Op: machine.OpFaults, Faults: disk.Faults})
-	spec := machine.Spec{Program: command[0], Args: command[1:], Env: os.Environ(), Mount: disk.Data, Dir: dir}
+	spec := machine.Spec{Program: command[0], Args: command[1:], Env: os.Environ(), Mount: disk.Data, Dir: workDir}
 	started, err := s.machine.Do(machine.Request{Op: machine.OpStart, Spec: spec})
 	if err != nil {
 		return fmt.Errorf("this container cannot run its node on a disk of its own (%w): %s", err, MountHelp)

@@ -11,7 +11,10 @@ import (
 
 // The node stores its files in a VOLUME of its image, wherever that is relative to the data directory.
 func TestImageVolumeLastsUntilWipe(t *testing.T) {
-	files := thirdPartyBuildContext(t, thirdPartyDockerfile+"VOLUME /var/db/files/\n")
+	files := thirdPartyBuildContext(t, thirdPartyDockerfile+`VOLUME /var/db/files/
+WORKDIR /var/db/files
+ENTRYPOINT ["/srv/foreign", "/etc/probe/config.json"]
+`)
 	for name, c := range map[string]struct {
 		data string
 		disk *Disk
