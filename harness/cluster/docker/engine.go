@@ -66,6 +66,7 @@ func (e *engine) attachAgent(ctx context.Context, container, command string) (_ 
 	var attached client.ExecAttachResult
 	created, err := e.api.ExecCreate(ctx, container, client.ExecCreateOptions{
 		AttachStdin: true, AttachStdout: true, AttachStderr: true, Cmd: []string{binaryPath, "agent", command},
+		WorkingDir: "/", // the image's may exist only on the node's disk
 	})
 	if err == nil {
 		attached, err = e.api.ExecAttach(ctx, created.ID, client.ExecAttachOptions{})
@@ -107,7 +108,7 @@ func (e *engine) execAgent(ctx context.Context, container, command string, stdin
 
 // execAgentDetached starts an agent command in the background.
 func (e *engine) execAgentDetached(ctx context.Context, container, command string) error {
-	created, err := e.api.ExecCreate(ctx, container, client.ExecCreateOptions{Cmd: []string{binaryPath, "agent", command}})
+	created, err := e.api.ExecCreate(ctx, container, client.ExecCreateOptions{Cmd: []string{binaryPath, "agent", command}, WorkingDir: "/"})
 	if err == nil {
 		_, err = e.api.ExecStart(ctx, created.ID, client.ExecStartOptions{Detach: true})
 	}
