@@ -27,6 +27,8 @@ const Corrupt = -2
 const (
 	paddingLetters = "ghijklmnopqrstuv"
 	terminators    = "GHIJKLMNOPQRSTUVWXY"
+	// unpaddedTerminator ends a payload without padding, so that removing all padding does not give one.
+	unpaddedTerminator = 'Z'
 )
 
 // Marker returns the text by which assay's disk recognizes a value.
@@ -39,7 +41,10 @@ func Marker(value int64) []byte {
 // do not fit.
 func Encode(value, size int64) []byte {
 	text := Marker(value)
-	length := max(int(size), len(text)+1)
+	length := int(size)
+	if length <= len(text)+1 {
+		return append(text, unpaddedTerminator)
+	}
 	text = slices.Grow(text, length-len(text))
 	random := rand.NewPCG(uint64(value), uint64(length))
 	for len(text) < length-1 {

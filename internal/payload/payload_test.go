@@ -41,6 +41,14 @@ func TestEveryCutIsDetected(t *testing.T) {
 	}
 }
 
+func TestRemovedPaddingIsDetected(t *testing.T) {
+	marker := payload.Marker(1234)
+	for size := len(marker) + 2; size < 200; size++ {
+		text := payload.Encode(1234, int64(size))
+		require.EqualValues(t, payload.Corrupt, payload.Decode(slices.Delete(text, len(marker), size-1)), size)
+	}
+}
+
 // The disk looks for a number, a space and a checksum.
 func TestPayloadHasExactlyOneMarker(t *testing.T) {
 	require.Regexp(t, `^42 3224b088[g-v]+[G-Y]$`, string(payload.Encode(42, 10_000)))
