@@ -30,7 +30,7 @@ type Exit struct {
 	Started   time.Time
 	Listened  bool            // the process had accepted a connection
 	Cause     histories.Cause // the state of its disk; empty: intact, and it returned no errors
-	LastLines string
+	LastLines []string
 	Panic     string // see LastWords
 }
 
@@ -53,8 +53,8 @@ func (r *run) watchExits(onExit func()) error {
 	r.exits.supervisor = s
 	s.OnExit(func(e Exit) {
 		op := histories.NewNote(histories.NoteExit, string(e.Node))
-		op.Err, op.Event = e.LastLines, &histories.Event{Cause: e.Cause, Exit: &histories.Exit{
-			Status: e.Status, Uptime: int64(time.Since(e.Started)), Listened: e.Listened, Panic: e.Panic,
+		op.Event = &histories.Event{Cause: e.Cause, Exit: &histories.Exit{
+			Status: e.Status, Uptime: int64(time.Since(e.Started)), Listened: e.Listened, LastLines: e.LastLines, Panic: e.Panic,
 		}}
 		err := r.recordNote(op)
 		r.exits.mu.Lock()

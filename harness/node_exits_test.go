@@ -37,7 +37,7 @@ func (s *supervised) HasExited(harness.NodeID) bool { return s.exited.Load() }
 
 func (s *supervised) exit() {
 	_, _ = s.Kill(context.Background(), "n1") // it never fails
-	s.report(harness.Exit{Node: "n1", Status: 1, Started: time.Now().Add(-time.Second), LastLines: "bad index", Panic: "panic: first"})
+	s.report(harness.Exit{Node: "n1", Status: 1, Started: time.Now().Add(-time.Second), LastLines: []string{"bad index"}, Panic: "panic: first"})
 	s.exited.Store(true)
 }
 
@@ -73,8 +73,8 @@ func (c rejectingClient) Invoke(ctx context.Context, op histories.Op) (histories
 
 func TestExitedNodeIsRecordedAndStartedOnce(t *testing.T) {
 	for failsStart, want := range map[bool][]string{
-		false: {"exit: bad index", "panic: panic: second"},
-		true:  {"exit: bad index", "exit: bad index", "panic: panic: second"},
+		false: {"exit", "panic"},
+		true:  {"exit", "exit", "panic"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1), exitAfter: 3 * time.Second, failsStart: failsStart}
@@ -83,10 +83,10 @@ func TestExitedNodeIsRecordedAndStartedOnce(t *testing.T) {
 			var got []string
 			for _, n := range histories.EventsOf(r.file).Notes {
 				if n.Note == histories.NoteExit {
-					require.Equal(t, histories.Exit{Status: 1, Uptime: 1e9, Panic: "panic: first"}, *n.Exit)
+					require.Equal(t, histories.Exit{Status: 1, Uptime: 1e9, LastLines: []string{"bad index"}, Panic: "panic: first"}, *n.Exit)
 				}
 				if n.Note == histories.NoteExit || n.Note == histories.NotePanic {
-					got = append(got, n.Note+": "+n.Err)
+					got = append(got, n.Note)
 				}
 			}
 			require.Equal(t, want, got)

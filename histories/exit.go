@@ -1,8 +1,8 @@
 package histories
 
 // NoteExit records that the process of Op.Node has just exited, although the harness did not stop it.
-// Op.Err has its last lines of output, and Event.Exit the details. Event.Cause is set if the process
-// got errors from its disk, or if that disk was corrupt.
+// Event.Exit has the details. Event.Cause is set if the process got errors from its disk, or if that
+// disk was corrupt.
 const NoteExit = "exit"
 
 // Exit describes how a node's process ended.
@@ -13,6 +13,8 @@ type Exit struct {
 	Uptime int64 `json:"uptime_ns"`
 	// Listened means that the process had accepted a connection.
 	Listened bool `json:"listened,omitempty"`
+	// LastLines is the end of its output, without the frames of stack traces.
+	LastLines []string `json:"last_lines,omitempty"`
 	// Panic is the message and location of a Go panic in its output, or empty.
 	Panic string `json:"panic,omitempty"`
 }

@@ -42,16 +42,16 @@ func (s exitStory) during(e histories.Event, node string, steps ...func()) {
 	s.Did(heal)
 }
 
-func (s exitStory) exit(uptime time.Duration, cause histories.Cause, lastLines string) {
-	s.how.Uptime, s.how.Listened = int64(uptime), true
+func (s exitStory) exit(uptime time.Duration, cause histories.Cause, lastLines ...string) {
+	s.how.Uptime, s.how.Listened, s.how.LastLines = int64(uptime), true, lastLines
 	op := histories.NewNote(histories.NoteExit, "n1")
-	op.Err, op.Event = lastLines, &histories.Event{Exit: &s.how, Cause: cause}
+	op.Event = &histories.Event{Exit: &s.how, Cause: cause}
 	s.Did(op)
 }
 
 func (s exitStory) stop()        { s.exit(6*time.Second, "", "giving up") }
 func (s exitStory) stopOnError() { s.exit(6*time.Second, histories.CauseDisk, "giving up") }
-func (s exitStory) failStart()   { s.exit(time.Millisecond, "", "opening\nbad manifest") }
+func (s exitStory) failStart()   { s.exit(time.Millisecond, "", "opening", "bad manifest") }
 
 // serveUntil lets n1 acknowledge a send at a later time.
 func (s exitStory) serveUntil(at time.Duration) { s.At(at); s.send(1) }
@@ -126,6 +126,7 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			c.story(s)
 			j := judgeOnTargetFile(t, s.scenario, c.guarantee)
 			require.Equal(t, c.want, j.Exit, "%s, %+v: %+v %v", c.name, how, j.Anomalies, j.Unknown)
+			require.LessOrEqual(t, len(j.Anomalies), 1, "%s: all exits have one ruling", c.name)
 		}
 	}
 }

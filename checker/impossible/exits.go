@@ -36,10 +36,10 @@ func exitAnomaly(e exits.Exit) checker.Anomaly {
 	if e.Signal() != 0 {
 		status = fmt.Sprintf("signal %d", e.Signal())
 	}
-	lines := strings.Split(e.Err, "\n")
+	lines := e.Exit.LastLines
 	detail := fmt.Sprintf("%s %s (%s)", e.Node(), event, status)
-	if last := lines[len(lines)-1]; last != "" {
-		detail += ", and last logged: " + last
+	if len(lines) > 0 {
+		detail += ", and last logged: " + lines[len(lines)-1]
 	}
 	a := finding.Violation(checker.Anomaly{
 		Part: -1, Node: e.Node(), At: e.Time, Witnesses: []int64{e.Index},

@@ -46,6 +46,9 @@ func Of(run *recorded.Run) (all []Exit) {
 	return all
 }
 
+// Output returns the last lines that the process wrote.
+func (e Exit) Output() string { return strings.Join(e.Exit.LastLines, "\n") }
+
 // Signal returns the number of the signal that ended the process, or 0.
 func (e Exit) Signal() int {
 	const maxSignal = 31
@@ -68,7 +71,7 @@ func (e Exit) IsExplainedByDisk() bool {
 	for fault := range e.ownFaults(failsDisk) {
 		ranIntoFault := e.started < fault.From && e.Time <= fault.To
 		sawErrors := e.Cause == histories.CauseDisk && e.started <= fault.To
-		if ranIntoFault || sawErrors && (quotesDiskError(e.Exit.Panic+e.Err) || !e.recoveredFrom(fault)) {
+		if ranIntoFault || sawErrors && (quotesDiskError(e.Exit.Panic+e.Output()) || !e.recoveredFrom(fault)) {
 			return true
 		}
 	}
@@ -84,8 +87,7 @@ func (e Exit) IsExplainedByDisk() bool {
 // IsDiskPanic reports whether a histories.NotePanic quotes an error that a fault made its node's disk
 // return. Such a note is not dated, so nothing else can tie it to a fault.
 func IsDiskPanic(run *recorded.Run, n *histories.Noted) bool {
-	isFromOutput := strings.HasPrefix(n.Err, "panic: ") // not an assertion of the simulation
-	return isFromOutput && quotesDiskError(n.Err) && run.Timeline.Any(timeline.Ever(), timeline.On(n.Node()), failsDisk)
+	return quotesDiskError(n.Err) && run.Timeline.Any(timeline.Ever(), timeline.On(n.Node()), failsDisk)
 }
 
 // Follows reports whether the node had not yet recovered from a fault with this harm.
@@ -107,21 +109,29 @@ func (e Exit) FollowsDamageElsewhere() bool {
 // someone else, such as the kernel's OOM killer, or it says that it lacked memory or its port.
 func (e Exit) MayBeDueToMachine() bool {
 	return e.Signal() == sigkill || e.Exit.Panic == "" &&
-		containsAny(e.Err, "out of memory", "outofmemoryerror", "cannot allocate memory", "address already in use")
+		containsAny(e.Output(), "out of memory", "outofmemoryerror", "cannot allocate memory", "address already in use")
 }
 
 // MayBeByDesign reports whether a fault gave the node a reason to exit that some servers document: it
 // was removed from its group, its clock was wrong, or it started while other nodes were unreachable.
 func (e Exit) MayBeByDesign() bool {
 	const hidesNodes = histories.Crashes | histories.StopsCleanly | histories.Freezes
-	failedStart := e.IsFailedStart()
+	mayNeedPeers := e.IsFailedStart() && !e.failsToStartForRecovery()
 	return slices.ContainsFunc(e.run.Events.Struck(), func(fault histories.Strike) bool {
 		if fault.From > e.Time || fault.To < e.started {
 			return false
 		}
 		isDisowned := (fault.RemovesReplica() || fault.Has(histories.ShiftsClock)) && slices.Contains(fault.Nodes, e.Node())
 		hidesPeers := fault.Has(histories.CutsNetwork) || fault.Has(hidesNodes) && e.affectsOthers(&fault)
-		return isDisowned && e.Time-reactionTime <= fault.To || failedStart && hidesPeers
+		return isDisowned && e.Time-reactionTime <= fault.To || mayNeedPeers && hidesPeers
+	})
+}
+
+// failsToStartForRecovery reports whether the node also failed to start when no fault was active.
+func (e Exit) failsToStartForRecovery() bool {
+	return slices.ContainsFunc(Of(e.run), func(later Exit) bool {
+		isAfterFaults := !e.run.Timeline.Any(timeline.Since(later.started))
+		return later.Node() == e.Node() && isAfterFaults && later.IsFailedStart()
 	})
 }
 

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,7 +10,13 @@ import (
 )
 
 func TestOnlyUnrequestedExitsAreReported(t *testing.T) {
-	f := startFixture(t, 1)
+	for name, disk := range map[string]*Disk{"volume": nil, "disk": {}} {
+		t.Run(name, func(t *testing.T) { requireExitReports(t, startFixtureFor(t, probeTarget{disk: disk}, 1)) })
+	}
+}
+
+func requireExitReports(t *testing.T, f *fixture) {
+	t.Helper()
 	exits := make(chan harness.Exit, 3)
 	f.cluster.OnExit(func(e harness.Exit) { exits <- e })
 	_, err := f.cluster.Kill(t.Context(), "n1")
@@ -26,5 +33,5 @@ func TestOnlyUnrequestedExitsAreReported(t *testing.T) {
 	require.ErrorIs(t, f.cluster.Boot(t.Context(), "n1"), harness.ErrNodeExited)
 	failedStart := <-exits
 	require.False(t, failedStart.Listened)
-	require.Contains(t, failedStart.LastLines, "the disk is damaged")
+	require.Contains(t, strings.Join(failedStart.LastLines, "\n"), "the disk is damaged")
 }

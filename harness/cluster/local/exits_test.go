@@ -19,6 +19,6 @@ func TestOnlyUnrequestedExitsAreReported(t *testing.T) {
 	require.False(t, tc.cluster.HasExited("n1"))
 	require.ErrorIs(t, tc.cluster.Boot(t.Context(), "n1"), harness.ErrNodeExited)
 	e := <-exits
-	require.Equal(t, harness.Exit{Node: "n1", Status: 1, Started: e.Started, LastLines: "the disk is damaged"}, e)
+	require.Equal(t, harness.Exit{Node: "n1", Status: 1, Started: e.Started, LastLines: []string{"the disk is damaged"}}, e)
 	require.True(t, tc.cluster.HasExited("n1"))
 }

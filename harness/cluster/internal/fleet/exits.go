@@ -46,7 +46,7 @@ func (x *Exits) Report(e harness.Exit, output string) {
 
 // lastLines returns the last lines of output, shortened and without control characters. It prefers
 // lines that are not indented, so that the frames of a stack trace do not displace its message.
-func lastLines(output string) string {
+func lastLines(output string) []string {
 	lines := slices.DeleteFunc(strings.Split(output, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
 	isIndented := func(line string) bool { return line[0] == ' ' || line[0] == '\t' }
 	if messages := slices.DeleteFunc(slices.Clone(lines), isIndented); len(messages) > 0 {
@@ -57,7 +57,7 @@ func lastLines(output string) string {
 		runes := []rune(strings.Join(strings.FieldsFunc(line, unicode.IsControl), " "))
 		lines[i] = strings.TrimSpace(string(runes[:min(len(runes), maxLineRunes)]))
 	}
-	return strings.Join(lines, "\n")
+	return lines
 }
 
 // panicsIn returns the distinct panics in the output of a Go program, in order.

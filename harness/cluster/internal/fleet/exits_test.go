@@ -20,7 +20,7 @@ func TestExitKeepsItsLastMessages(t *testing.T) {
 	} {
 		var exits fleet.Exits
 		var got []string
-		exits.OnExit(func(e harness.Exit) { got = append(got, e.LastLines) })
+		exits.OnExit(func(e harness.Exit) { got = append(got, strings.Join(e.LastLines, "\n")) })
 		exits.Report(harness.Exit{}, output)
 		require.Equal(t, []string{want}, got)
 	}

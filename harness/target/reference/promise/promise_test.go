@@ -226,6 +226,7 @@ func TestReplicaAndReadGuarantees(t *testing.T) {
 		}},
 	} {
 		_, terms := c.cfg.Promise().After(c.facts)
+		c.want.NeverPanics = true
 		require.Equal(t, c.want, terms, c.name)
 	}
 	require.Equal(t, 4, masterSlaveConfig(func(c *promise.Config) { c.Groups = 4 }).Promise().Groups)
