@@ -39,7 +39,7 @@ command -v promtool >/dev/null || untested "the canary's alert rules: promtool i
 command -v kcat >/dev/null || untested "kcat as a client (ci/e2e): it is not installed"
 command -v mvn >/dev/null || untested "Kafka, RocketMQ, and Kafka's Java client and tools (ci/e2e, ci/outside): Java or Maven is not installed"
 compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || untested "assay service with a failing database (ci/e2e): Debian's postgresql is not installed"
-[ -e /usr/include/sqlite3.h ] && [ -e /usr/include/rocksdb/c.h ] || untested "the disk with SQLite and RocksDB (ci/syncs): their headers are not installed"
+[ -e /usr/include/sqlite3.h ] && [ -e /usr/include/rocksdb/c.h ] || untested "the disk with SQLite and RocksDB (ci/internal/syncs): their headers are not installed"
 command -v npm >/dev/null || untested "kafkajs as a client (ci/e2e, ci/outside): Node.js or npm is not installed"
 python3 -m pip --version >/dev/null 2>&1 || untested "clients from PyPI (ci/e2e, ci/outside): Python or pip is not installed"
 /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || untested "Debian's confluent-kafka as a client (ci/e2e): it is not installed"
