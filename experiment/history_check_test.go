@@ -119,8 +119,8 @@ func TestHistoryFileUsesAdjacentManifest(t *testing.T) {
 	require.ErrorContains(t, err, "before it recorded anything")
 }
 
-// Without a manifest, stale reads are accepted, because they may be follower reads, unless the
-// assumed settings rule them out. Assumed settings never create exemptions.
+// Without a manifest, a stale read is unknown, because it may be a follower read, unless the
+// assumed settings allow or forbid it. Assumed settings never create exemptions.
 func TestAssumedSettingsDetermineGuarantee(t *testing.T) {
 	b := histtest.New()
 	b.Leader(0, "n1")
@@ -135,10 +135,11 @@ func TestAssumedSettingsDetermineGuarantee(t *testing.T) {
 		return res.Summary.Exit
 	}
 	for _, weaker := range []map[string]string{
-		nil, {"nodes": "3"}, {"mode": "master-slave"}, {"read-from": "leader"}, {"acks": "all"}, {"read-from": "follower", "acks": "all"},
+		nil, {"nodes": "3"}, {"mode": "master-slave"}, {"read-from": "leader"}, {"acks": "all"},
 	} {
-		require.Equal(t, judge.ExitValid, exit(stale, weaker), weaker)
+		require.Equal(t, judge.ExitUnknown, exit(stale, weaker), weaker)
 	}
+	require.Equal(t, judge.ExitValid, exit(stale, map[string]string{"read-from": "follower", "acks": "all"}))
 	require.Equal(t, judge.ExitInvalid, exit(stale, map[string]string{"read-from": "leader", "acks": "all"}))
 
 	reordered := "../histories/corpus/bad/nonmonotonic-key.jsonl"
