@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -382,13 +383,17 @@ func TestTamperedHistoriesAreDetected(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, warnings.Any())
 
+	m, err := readManifest(run)
+	require.NoError(t, err)
+	m.Evidence = nil // only the history is checked
+	manifest, err := json.Marshal(m)
+	require.NoError(t, err)
+
 	check := func(t *testing.T, f *historyForger) (*Result, error) {
 		for i := range f.h {
 			f.h[i].Index = int64(i)
 		}
 		dir := t.TempDir()
-		manifest, err := os.ReadFile(run.Path(histories.ManifestFile))
-		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, histories.ManifestFile), manifest, 0o644))
 		var b bytes.Buffer
 		require.NoError(t, histories.Write(&b, f.h))

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -94,11 +95,28 @@ func checkWithoutEventLogs(ctx context.Context, h histories.History, from, to st
 	if err := writeFile(filepath.Join(to, histories.HistoryFile), history.Bytes()); err != nil {
 		return nil, err
 	}
+	if err := unlistEventLog(to); err != nil {
+		return nil, err
+	}
 	res, err := experiment.Standard().Judge(ctx, to, experiment.JudgeOptions{})
 	if err != nil {
 		return nil, err
 	}
 	return &res.Summary, nil
+}
+
+// unlistEventLog edits a run's manifest, so that a check does not miss the event log.
+func unlistEventLog(dir string) error {
+	run, err := histories.OpenRun(dir)
+	if err != nil {
+		return err
+	}
+	var m harness.Manifest
+	if err := run.ReadJSON(histories.ManifestFile, &m); err != nil {
+		return err
+	}
+	delete(m.Evidence, histories.EventsFile)
+	return run.WriteJSON(histories.ManifestFile, &m)
 }
 
 // copyRunExcept copies a run directory without the named files, whether or not they are compressed.

@@ -95,6 +95,7 @@ func (s *source) repeat(dir string, copies int64) error {
 		return err
 	}
 	m.Load.Time *= time.Duration(copies)
+	m.Evidence = nil // it lists the files of the source
 	return run.WriteJSON(histories.ManifestFile, &m)
 }
 
