@@ -112,7 +112,9 @@ func unlistEventLog(dir string) error {
 		return err
 	}
 	var m harness.Manifest
-	if err := run.ReadJSON(histories.ManifestFile, &m); err != nil {
+	if err := run.ReadJSON(histories.ManifestFile, &m); errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	delete(m.Evidence, histories.EventsFile)

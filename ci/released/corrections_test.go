@@ -31,9 +31,22 @@ const (
 	linkedByJudge   = "an anomaly follows the loss that the judge matches it with, not one that only shares a message or a time"
 	lostEntries     = "the lost entries in the event logs decide which loss affects a response or a transaction"
 	sameCoordinator = "an assignment is compared with the latest conflicting one of its coordinator, not with the first"
+
+	onlyFaultsAcquit = "measured copies do not show that a message survives a power loss or a crash"
 )
 
 var corrections = []correction{
+	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-docker-disk", "42f284bc-own-register"}, map[string]string{
+		"tested": `["replication","crash"]`,
+	}},
+	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-own-register"}, map[string]string{
+		"untested[#1].promise": `"fsync"`,
+		"untested[#2]":         `{"promise":"fresh-reads","try":""}`,
+	}},
+	{onlyFaultsAcquit, "42f284bc", []string{"4f99b478-local-group"}, map[string]string{
+		"untested[#1].change.env": "null",
+		"untested[#1].try":        `"--nemesis kill:all --time 30s"`,
+	}},
 	{"a read is not blamed for omitting a message that may have got its offset only later", "4f99b478",
 		[]string{"5185948e-txn"}, map[string]string{
 			"incidents[poll-skip].cause.faults":   "[0]",
