@@ -232,7 +232,7 @@ func unmetExpectation(o *options, s *judge.Summary) string {
 	case o.expectsInvalid() && s.Exit != judge.ExitInvalid:
 		return "no guarantee was violated, but the test has assaytest.ExpectInvalid"
 	case o.requireTested && len(s.Untested) > 0:
-		return "a promise was neither measured nor attacked, but the test has assaytest.RequireTested"
+		return "a promise was not tested, but the test has assaytest.RequireTested"
 	}
 	return ""
 }
