@@ -32,7 +32,7 @@ func TestGuaranteedReplicasDependOnAcks(t *testing.T) {
 		p, err := Standard().prepare(s)
 		require.NoError(t, err)
 		_, terms := p.guarantee.After(contract.Facts{})
-		require.Equal(t, contract.Terms{KeepsOffsets: 7 * 24 * time.Hour, Groups: 1, Copies: want, NoAcks: acks == "0", AckersServe: acks == "all", LinearReads: acks == "all"}, terms, "acks=%s", acks)
+		require.Equal(t, contract.Terms{KeepsOffsets: 7 * 24 * time.Hour, Groups: 1, Copies: want, NoAcks: acks == "0", AckersServe: acks == "all", LinearReads: acks == "all", NeverPanics: true}, terms, "acks=%s", acks)
 	}
 }
 

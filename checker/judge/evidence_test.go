@@ -219,7 +219,7 @@ func TestRulesReceiveEffectiveGuarantees(t *testing.T) {
 		got.Silence, got.Unserved = nil, nil // functions cannot be compared
 		return got
 	}
-	require.Equal(t, contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true}, terms(validHistory().h))
+	require.Equal(t, contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true, NeverPanics: true}, terms(validHistory().h))
 	require.Len(t, terms(lostTailHistory().h).TwoLeaders, 1, "after a promotion")
 }
 

@@ -6,6 +6,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -16,7 +17,6 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -95,7 +95,7 @@ func checkWithoutEventLogs(ctx context.Context, h histories.History, from, to st
 	if err := writeFile(filepath.Join(to, histories.HistoryFile), history.Bytes()); err != nil {
 		return nil, err
 	}
-	if err := unlistEventLog(to); err != nil {
+	if err := unlistEvidence(to); err != nil {
 		return nil, err
 	}
 	res, err := experiment.Standard().Judge(ctx, to, experiment.JudgeOptions{})
@@ -105,19 +105,19 @@ func checkWithoutEventLogs(ctx context.Context, h histories.History, from, to st
 	return &res.Summary, nil
 }
 
-// unlistEventLog edits a run's manifest, so that a check does not miss the event log.
-func unlistEventLog(dir string) error {
+// unlistEvidence edits a run's manifest, so that a check does not miss the event log.
+func unlistEvidence(dir string) error {
 	run, err := histories.OpenRun(dir)
 	if err != nil {
 		return err
 	}
-	var m harness.Manifest
+	var m map[string]json.RawMessage
 	if err := run.ReadJSON(histories.ManifestFile, &m); errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	delete(m.Evidence, histories.EventsFile)
+	m["evidence"] = json.RawMessage("{}")
 	return run.WriteJSON(histories.ManifestFile, &m)
 }
 
