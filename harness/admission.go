@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -132,6 +133,40 @@ func (r *run) checkAdmission() error {
 		return nil
 	}
 	return rejectionError(a.lastErr)
+}
+
+// firstWrite follows a run until a write succeeds. A client may be allowed to read, but not to write.
+type firstWrite struct {
+	succeeded  atomic.Bool // also set by the probes, which run concurrently
+	rejections int         // before the first fault, up to minRejections
+	lastErr    string
+}
+
+// noteWrite takes each completion of the load and of the probes.
+func (r *run) noteWrite(done *histories.Op) {
+	if !r.functions[done.F].ReadOnly && (done.Type == histories.OK || done.Type == histories.Weak) {
+		r.firstWrite.succeeded.Store(true)
+	}
+}
+
+// observeFirstWrite takes each completion of the load.
+func (r *run) observeFirstWrite(done *histories.Op) {
+	w := &r.firstWrite
+	r.noteWrite(done)
+	isCounting := r.exits.supervisor != nil && !w.succeeded.Load() && w.rejections < minRejections
+	if isCounting && !r.functions[done.F].ReadOnly && len(histories.EventsOf(r.nemesisOps()).Strikes) == 0 {
+		w.rejections, w.lastErr = w.rejections+1, done.Err
+	}
+}
+
+// checkFirstWrite returns an error if the cluster has rejected all writes, from before the first fault until
+// the end of the probes. No time limit is needed to tell that from a slow start.
+func (r *run) checkFirstWrite() error {
+	w := &r.firstWrite
+	if exits, _ := r.exits.recorded(); w.succeeded.Load() || w.rejections < minRejections || len(exits) > 0 {
+		return nil
+	}
+	return fmt.Errorf("the cluster has started, but accepted no write in the whole run (check its access rules and settings): %s", w.lastErr)
 }
 
 func rejectionError(clientErr string) error {

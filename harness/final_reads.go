@@ -136,6 +136,7 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	actx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	got, harnessErr := invoke(actx, fr.client, f, invoked)
+	fr.noteWrite(&got)
 	fr.failures++
 	if got.Type == histories.OK {
 		fr.failures = 0

@@ -258,6 +258,7 @@ func (l *loadDriver) handleCompletion(c completion) {
 	}
 	l.ops.Count(c.op.Type)
 	l.fail(l.r.observeAdmission(&c.op, time.Since(l.start)))
+	l.r.observeFirstWrite(&c.op)
 	l.lastResponse = max(l.lastResponse, time.Duration(c.op.Time))
 	if !l.r.functions[c.op.F].ReadOnly && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.writes.Add(1)

@@ -4,10 +4,12 @@ package harness
 // checkers decide whether an exit is a failure.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,6 +77,17 @@ func (l *exitLog) recorded() ([]Exit, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.seen), l.err
+}
+
+// firstStartError returns an error if a node has exited. Before the load, that is most likely a wrong setting.
+func (l *exitLog) firstStartError() error {
+	exits, _ := l.recorded() // Run reports the error
+	if len(exits) == 0 {
+		return nil
+	}
+	e := exits[0]
+	return fmt.Errorf("starting the cluster: node %s: %w with status %d: %s", e.Node, ErrNodeExited, e.Status,
+		cmp.Or(e.Panic, strings.Join(e.LastLines, " | "), "it logged nothing"))
 }
 
 // restartExited starts each node that has exited, at most once in a run. All faults are healed by

@@ -119,7 +119,7 @@ func TestClusterThatRejectsEveryClientIsAnError(t *testing.T) {
 		{"always, in a short run", time.Second, func(string, time.Duration) bool { return true }, true},
 		{"until it is ready", 20 * time.Second, func(_ string, d time.Duration) bool { return d < 8*time.Second }, false},
 		{"reads of an empty log", 20 * time.Second, func(f string, d time.Duration) bool { return f != histories.Send && d < 15*time.Second }, false},
-		{"after it has served", 20 * time.Second, func(_ string, d time.Duration) bool { return d > 0 }, false},
+		{"after it has served", 20 * time.Second, func(_ string, d time.Duration) bool { return d > 5*time.Second }, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
@@ -134,4 +134,28 @@ func TestClusterThatRejectsEveryClientIsAnError(t *testing.T) {
 			require.Less(t, r.elapsed, 11*time.Second, c.name)
 		})
 	}
+}
+
+func TestClusterThatNeverAcceptsAWriteIsAnError(t *testing.T) {
+	for readOnlyFor, isError := range map[time.Duration]bool{time.Hour: true, 25 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			cluster := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1)}
+			cluster.reject = func(op *histories.Op) bool { return op.F == histories.Send && time.Since(start) < readOnlyFor }
+			err := run(t.Context(), t, cluster, "none", func(test *harness.Test) { test.Time = 20 * time.Second }).err
+			if isError {
+				require.ErrorContains(t, err, "no such user")
+			} else {
+				require.NoError(t, err, "only the probe after the load succeeded")
+			}
+		})
+	}
+}
+
+func TestExitBeforeTheLoadIsAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1), exitAfter: time.Second}
+		cluster.reject = func(*histories.Op) bool { return true }
+		require.ErrorContains(t, run(t.Context(), t, cluster, "none", nil).err, "panic: first")
+	})
 }

@@ -49,9 +49,12 @@ func (r *run) runProbes(ctx context.Context) error {
 	}
 	ctx, end := waits.Begin(ctx, "every partition to accept and return a write")
 	defer end()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return r.readAll(ctx, all, s.newProbe)
+	if err := r.readAll(limited, all, s.newProbe); err != nil || r.interrupted(ctx) {
+		return err
+	}
+	return r.checkFirstWrite()
 }
 
 // newProbe returns a probe for a partition, under a new process number.

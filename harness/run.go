@@ -33,10 +33,10 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 	defer func() {
 		stopErr := r.stop(ctx)
 		panicked, noteErr := r.recordPanics()
-		exits, exitErr := r.exits.recorded()
+		_, exitErr := r.exits.recorded()
 		_, isReal := Can[Supervisor](t.Cluster) // a real server may also panic because it is misconfigured
-		if crashed := len(exits) > 0 || panicked && !isReal; crashed && r.startupFailed {
-			err = nil // a node, not the harness, caused the startup failure
+		if panicked && !isReal && r.startupFailed {
+			err = nil // a node panic, not the harness, caused the startup failure
 		}
 		err = errors.Join(err, stopErr, noteErr, exitErr, r.recordCaveats())
 		ex.Took = time.Since(start)
@@ -62,6 +62,7 @@ type run struct {
 	addedReads  addedReads
 	exits       exitLog
 	admission   admission
+	firstWrite  firstWrite
 	waits       *waits.Tracker
 	load        *loadDriver
 	nextProcess int // the first unused process number
@@ -120,7 +121,10 @@ func (r *run) start(ctx context.Context) error {
 
 // setUp prepares the cluster for the load. It stops waiting if a node exits.
 func (r *run) setUp(ctx context.Context) (err error) {
-	defer func() { r.startupFailed = err != nil }()
+	defer func() {
+		err = cmp.Or(r.exits.firstStartError(), err)
+		r.startupFailed = err != nil
+	}()
 	ctx, end := waits.Begin(ctx, "the workload to be set up")
 	defer end()
 	sctx, cancel := context.WithTimeout(ctx, r.withStartupTime(setupTimeout))

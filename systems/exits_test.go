@@ -95,10 +95,15 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			s.serveUntil(12 * time.Second)
 			s.exit(12*time.Second, histories.CauseDisk, "nil map")
 		}},
-		{"long after a disk error that it quotes", flushed, valid, func(s exitStory) {
+		{"long after a disk error that it logged and survived", flushed, invalid, func(s exitStory) {
 			s.during(failingDisk, "n1")
 			s.serveUntil(12 * time.Second)
-			s.exit(12*time.Second, histories.CauseDisk, "checkpoint: Input/output error")
+			s.exit(12*time.Second, histories.CauseDisk, "append: Input/output error", "assertion failed")
+		}},
+		{"no memory for a damaged length", flushed, invalid, func(s exitStory) {
+			s.during(crash, "n1")
+			s.At(7 * time.Second)
+			s.exit(time.Millisecond, "", "a record of 99999999999 bytes: out of memory")
 		}},
 		{"no start on the healed disk", flushed, invalid, func(s exitStory) { s.during(failingDisk, "n1", s.stopOnError, s.failStart) }},
 		{"no start after a kill", cached, invalid, func(s exitStory) { s.during(crash, "n1", s.failStart) }},
@@ -138,11 +143,37 @@ func TestFailedStartQuotesTheNode(t *testing.T) {
 	require.Contains(t, j.Anomalies[0].Explanation, "n1 failed to start (exit code 1), and last logged: bad manifest (after: opening)")
 }
 
+func TestLateExitMustNameItsDiskError(t *testing.T) {
+	const diskError = "checkpoint: Input/output error"
+	for _, c := range []struct {
+		how  histories.Exit
+		want int
+	}{
+		{histories.Exit{Status: 1}, judge.ExitValid},
+		{histories.Exit{Status: 134}, judge.ExitValid},
+		{histories.Exit{Status: 2, Panic: "panic: " + diskError}, judge.ExitValid},
+		{histories.Exit{Status: 2, Panic: "panic: index out of range"}, judge.ExitInvalid},
+		{histories.Exit{Status: 139}, judge.ExitInvalid},
+	} {
+		s := exitStory{newScenario(), c.how}
+		s.during(failingDisk, "n1")
+		s.serveUntil(12 * time.Second)
+		s.exit(12*time.Second, histories.CauseDisk, diskError)
+		require.Equal(t, c.want, judgeOnTargetFile(t, s.scenario, "majority-flushed").Exit, "%+v", c.how)
+	}
+}
+
 func TestMachineIsNotTheServersFault(t *testing.T) {
-	for lastLines, status := range map[string]int{"serving": 137, "bind: Address already in use": 1} {
-		s := exitStory{newScenario(), histories.Exit{Status: status}}
-		s.exit(time.Second, "", lastLines)
-		require.Equal(t, judge.ExitUnknown, judgeOnTargetFile(t, s.scenario, "leader-flushed").Exit, lastLines)
+	for lastLine, how := range map[string]histories.Exit{
+		"serving":                      {Status: 137},
+		"bind: Address already in use": {Status: 1},
+		"java.lang.OutOfMemoryError":   {Status: 3},
+		"goroutine 1 [running]:":       {Status: 2, Panic: "panic: bind: address already in use"},
+	} {
+		s := exitStory{newScenario(), how}
+		s.At(6 * time.Second)
+		s.exit(6*time.Second, "", lastLine)
+		require.Equal(t, judge.ExitUnknown, judgeOnTargetFile(t, s.scenario, "leader-flushed").Exit, lastLine)
 	}
 }
 

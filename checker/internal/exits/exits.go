@@ -26,6 +26,7 @@ const (
 // Exit statuses above signalBase stand for signals.
 const (
 	signalBase = 128
+	sigabrt    = 6
 	sigkill    = 9
 )
 
@@ -71,7 +72,7 @@ func (e Exit) IsExplainedByDisk() bool {
 	for fault := range e.ownFaults(failsDisk) {
 		ranIntoFault := e.started < fault.From && e.Time <= fault.To
 		sawErrors := e.Cause == histories.CauseDisk && e.started <= fault.To
-		if ranIntoFault || sawErrors && (quotesDiskError(e.Exit.Panic+e.Output()) || !e.recoveredFrom(fault)) {
+		if ranIntoFault || sawErrors && (e.blamesDisk() || !e.recoveredFrom(fault)) {
 			return true
 		}
 	}
@@ -82,6 +83,14 @@ func (e Exit) IsExplainedByDisk() bool {
 		}
 	}
 	return false
+}
+
+// blamesDisk reports whether the process chose to stop, and named a disk error as its reason. An earlier line
+// of its output may be about an error that it survived.
+func (e Exit) blamesDisk() bool {
+	lines := e.Exit.LastLines
+	choseToStop := e.Signal() == 0 || e.Signal() == sigabrt
+	return choseToStop && (quotesDiskError(e.Exit.Panic) || e.Exit.Panic == "" && len(lines) > 0 && quotesDiskError(lines[len(lines)-1]))
 }
 
 // IsDiskPanic reports whether a histories.NotePanic quotes an error that a fault made its node's disk
@@ -107,9 +116,11 @@ func (e Exit) FollowsDamageElsewhere() bool {
 
 // MayBeDueToMachine reports whether the test machine may have ended the process: it was killed by
 // someone else, such as the kernel's OOM killer, or it says that it lacked memory or its port.
+// A node that cannot start even for the recovery is more likely to trust a damaged length than to lack memory.
 func (e Exit) MayBeDueToMachine() bool {
-	return e.Signal() == sigkill || e.Exit.Panic == "" &&
-		containsAny(e.Output(), "out of memory", "outofmemoryerror", "cannot allocate memory", "address already in use")
+	output := e.Exit.Panic + e.Output()
+	lacksMemory := containsAny(output, "out of memory", "outofmemoryerror", "cannot allocate memory") && !e.failsToStartForRecovery()
+	return e.Signal() == sigkill || lacksMemory || containsAny(output, "address already in use")
 }
 
 // MayBeByDesign reports whether a fault gave the node a reason to exit that some servers document: it
