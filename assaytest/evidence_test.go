@@ -73,11 +73,12 @@ func TestRunWithMissingEvidenceCannotPass(t *testing.T) {
 	spec := experiment.Spec{Mode: "dledger", Time: time.Second, Rate: 30, Seed: 1, Keep: experiment.KeepAlways}
 	original := assaytest.Run(t, spec).Summary.Run
 	for name, damage := range map[string]func(storedRun){
-		"no trace":              func(r storedRun) { r.remove(trace) },
-		"no event log":          func(r storedRun) { r.remove(events) },
-		"no manifest":           func(r storedRun) { r.remove(histories.ManifestFile) },
-		"a truncated trace":     func(r storedRun) { r.rewrite(trace, "", withoutLastLine) },
-		"a truncated event log": func(r storedRun) { r.rewrite(events, "", withoutLastLine) },
+		"no trace":                         func(r storedRun) { r.remove(trace) },
+		"no event log":                     func(r storedRun) { r.remove(events) },
+		"no manifest":                      func(r storedRun) { r.remove(histories.ManifestFile) },
+		"only the history and the verdict": func(r storedRun) { r.remove(histories.ManifestFile); r.remove(trace); r.remove(events) },
+		"a truncated trace":                func(r storedRun) { r.rewrite(trace, "", withoutLastLine) },
+		"a truncated event log":            func(r storedRun) { r.rewrite(events, "", withoutLastLine) },
 		"a truncated archive": func(r storedRun) {
 			r.rewrite(trace, histories.PackedSuffix, func(b []byte) []byte { return gzipped(b)[:100] })
 		},

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/checker"
@@ -58,6 +59,13 @@ func checksum(path string) (string, error) {
 // requireEvidence keeps a stored run from passing if evidence that it recorded is missing or damaged. m is nil
 // if the run has no manifest.
 func requireEvidence(res *Result, run *histories.Run, m *harness.Manifest) {
+	if m == nil {
+		exists := func(name string) bool { return fileExists(run.Recorded(name)) }
+		if wasRun := exists(histories.VerdictFile) || slices.ContainsFunc(evidenceFiles[:], exists); wasRun {
+			markInconclusive(res, judge.ReasonMissingEvidence, "the run's "+histories.ManifestFile+" is missing")
+		}
+		return
+	}
 	for _, name := range evidenceFiles {
 		if problem := evidenceProblem(res, run, m, name); problem != "" {
 			markInconclusive(res, judge.ReasonMissingEvidence, "the run recorded "+name+", but "+problem)
@@ -68,14 +76,8 @@ func requireEvidence(res *Result, run *histories.Run, m *harness.Manifest) {
 func evidenceProblem(res *Result, run *histories.Run, m *harness.Manifest, name string) string {
 	const missing, damaged = "that file is missing", "that file is damaged"
 	path := run.Recorded(name)
-	_, err := os.Stat(path)
-	exists := err == nil
 	switch {
-	case m == nil && exists:
-		return "it cannot be checked without " + histories.ManifestFile
-	case m == nil:
-		return ""
-	case !exists && wasRecorded(run, m, name):
+	case !fileExists(path) && wasRecorded(run, m, name):
 		return missing
 	case name == disktrace.FileName && disktrace.Of(res.run).Damaged:
 		return damaged
@@ -86,6 +88,11 @@ func evidenceProblem(res *Result, run *histories.Run, m *harness.Manifest, name 
 		}
 	}
 	return ""
+}
+
+func fileExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // wasRecorded reports whether a run had an evidence file. For a run without a list, the stored verdict shows
