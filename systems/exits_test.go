@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/etcd"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/systems"
@@ -133,6 +134,21 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			require.Equal(t, c.want, j.Exit, "%s, %+v: %+v %v", c.name, how, j.Anomalies, j.Unknown)
 			require.LessOrEqual(t, len(j.Anomalies), 1, "%s: all exits have one ruling", c.name)
 		}
+	}
+}
+
+// etcd leaves its panics unspecified from a disk fault until the end of the run.
+func TestExemptionForPanicsCoversNoFailedStart(t *testing.T) {
+	guarantee, err := etcd.Target().Promise(target.Config{Nodes: 3})
+	require.NoError(t, err)
+	for message, want := range map[string]int{"": judge.ExitInvalid, "panic: bad page": judge.ExitUnknown} {
+		s := exitStory{newScenario(), histories.Exit{Status: 2, Panic: message}}
+		s.during(failingDisk, "n2")
+		s.At(20 * time.Second)
+		s.failStart()
+		noBug(s.scenario)
+		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
+		require.Equal(t, want, j.Exit, "%+v %v", j.Anomalies, j.Unknown)
 	}
 }
 

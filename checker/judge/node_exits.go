@@ -32,7 +32,12 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		return ruling{}
 	}
 	policy, now := &f.losses.Messages, contract.Case{Group: contract.AnyGroup, Began: e.Time, Seen: e.Time}
-	rulings := []ruling{policy.Decide(checker.Invariant, now, nil), doubtAbout(e)}
+	rulings := []ruling{doubtAbout(e)}
+	// An exemption that leaves a server's panics unspecified can last until the end of the run. It says nothing about
+	// other exits, such as a failed start.
+	if r := policy.Decide(checker.Invariant, now, nil); r.Status == losses.Allowed || e.Exit.Panic != "" {
+		rulings = append(rulings, r)
+	}
 	lostPower := e.Follows(histories.HarmUnsynced)
 	if lostPower || e.Follows(histories.HarmWrites) { // a node that may stay down may also exit
 		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Cause: cmp.Or(e.Cause, histories.CauseOther), Reason: e.Output()}
