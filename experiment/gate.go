@@ -191,7 +191,11 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 	case kind.writes != nil && !slices.ContainsFunc(r.Stats.Functions, checked):
 		c.Status, c.Detail = judge.GateUnknown, "this workload does not check that"
 	default:
-		c.Status, c.Detail = r.passIfConclusive("none found")
+		detail := "none found"
+		if weakLoss := report.WeakLoss(&s.Messages); weakLoss != "" && (Gate{FailOn: []string{name}}).FailsOn(checker.LostWrite) {
+			detail = "none found among acknowledged messages; " + weakLoss
+		}
+		c.Status, c.Detail = r.passIfConclusive(detail)
 	}
 	return c
 }

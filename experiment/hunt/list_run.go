@@ -159,7 +159,8 @@ func (h *hunter) applyControl(ctx context.Context, run *completedRun) {
 	c, why := run.config, ""
 	isConfirmed := func(a *assignment) bool {
 		p := a.group.Reproducer
-		return !a.group.Accepted && (p.Recurred > 0 || p.Reruns == 0)
+		isViolation := a.group.FailOn == "" // a stricter --fail-on must not end the search
+		return isViolation && !a.group.Accepted && (p.Recurred > 0 || p.Reruns == 0)
 	}
 	switch {
 	case slices.ContainsFunc(run.assignments, isConfirmed):

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
 )
 
 func allowEverything(contract.Facts) (all []contract.Permit) {
@@ -79,4 +80,14 @@ func TestUnknownRunWithALossHasAReport(t *testing.T) {
 	require.Contains(t, index, `href="`+g.ID+`/report.html"`)
 	require.NotContains(t, index, "None were found")
 	require.Regexp(t, `name="`+g.ID+`"[^>]*>\s*<skipped`, junit)
+}
+
+func TestFailOnInAControlRunDoesNotEndTheSearch(t *testing.T) {
+	for failOn, stops := range map[string]bool{"": true, "nonlinearizable": false} {
+		c := &Configuration{}
+		run := &completedRun{config: c, assignments: []*assignment{{group: &Group{FailOn: failOn, Reproducer: &Reproducer{}}}}}
+		run.Result = &experiment.Result{}
+		(&hunter{result: &Result{}}).applyControl(t.Context(), run)
+		require.Equal(t, stops, c.FailsWithoutFaults, failOn)
+	}
 }

@@ -88,7 +88,7 @@ func (g *Group) sizeNote() string {
 func (g *Group) rulingNote() string {
 	switch {
 	case g.FailOn != "":
-		return "no violation is proven, but it fails --fail-on " + g.FailOn
+		return "the guarantee is not known to forbid this, but it fails --fail-on " + g.FailOn
 	case g.NoVerdict != "":
 		return "no violation is proven, but its run had no verdict: " + shorten(g.NoVerdict, 300)
 	}
