@@ -99,7 +99,10 @@ func (f *logFlags) isSelected(args []string, foreign *foreignFlags) bool {
 		return true
 	}
 	info, err := os.Stat(args[0])
-	return err != nil || !info.Mode().IsRegular() && !info.IsDir()
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist) || args[0] == "-"
+	}
+	return !info.Mode().IsRegular() && !info.IsDir()
 }
 
 // writeHTML writes the file that --html names, if any.

@@ -100,7 +100,7 @@ func (c Catalog) withholdAssumedPass(s *judge.Summary, assume map[string]string)
 		return
 	}
 	worsenVerdict(s, judge.ExitUnknown, []judge.Reason{judge.ReasonMissingEvidence},
-		"not linearizable, and no manifest or --assume says whether stale reads are allowed")
+		"not linearizable, and no manifest or --assume says whether stale reads are allowed (name the target, and its settings for reads)")
 }
 
 // statesReadGuarantee reports whether reads have the same guarantee with the defaults of the unstated

@@ -22,12 +22,13 @@ type Excerpt struct {
 // IsCorrupt reports whether a value that was read stands for bytes that no client wrote.
 func IsCorrupt(value int64) bool { return value < Unset }
 
-// Quote returns the start of b as a Go string literal, followed by the size of b. The result is
-// valid UTF-8 without control characters.
+// Quote returns b as a Go string literal, followed by its size. Of a long b, it has the start and the end, which
+// shows a truncation. The result is valid UTF-8 without control characters.
 func Quote(b []byte) string {
 	switch {
 	case len(b) > maxQuotedBytes:
-		return fmt.Sprintf("%q... (%d bytes)", b[:maxQuotedBytes], len(b))
+		const tail = maxQuotedBytes / 4
+		return fmt.Sprintf("%q...%q (%d bytes)", b[:maxQuotedBytes-tail], b[len(b)-tail:], len(b))
 	case len(b) == 1:
 		return fmt.Sprintf("%q (1 byte)", b)
 	}

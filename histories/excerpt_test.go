@@ -70,5 +70,5 @@ func TestQuoteIsShortAndPrintable(t *testing.T) {
 	require.Equal(t, `"\x1b[2J\xff\n\u202e" (9 bytes)`, Quote([]byte("\x1b[2J\xff\n\u202e")))
 	quoted := Quote([]byte("x" + strings.Repeat("é", 1000)))
 	require.True(t, utf8.ValidString(quoted))
-	require.Regexp(t, `^"xé{39}\\xc3"\.\.\. \(2001 bytes\)$`, quoted)
+	require.Regexp(t, `^"xé{29}\\xc3"\.\.\."é{10}" \(2001 bytes\)$`, quoted)
 }

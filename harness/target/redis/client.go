@@ -77,7 +77,9 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 		return c.read(ctx, op, list, maxFinalReadMessages)
 	case histories.Get:
 		r, err = c.conn.do(ctx, "GET", register)
-		setValue(op, r)
+		if err == nil {
+			setValue(op, r)
+		}
 		return err
 	case histories.Send, histories.Enqueue:
 		args := []any{"RPUSH", list}
@@ -95,7 +97,12 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 	case histories.Put:
 		_, err = c.conn.do(ctx, "SET", register, payload.Encode(op.Value, 0))
 	case histories.CAS:
-		if r, err = c.conn.do(ctx, "EVAL", casScript, 1, register, payload.Encode(op.From, 0), payload.Encode(op.Value, 0)); err == nil && r.number == 0 {
+		r, err = c.conn.do(ctx, "EVAL", casScript, 1, register, payload.Encode(op.From, 0), payload.Encode(op.Value, 0))
+		switch {
+		case err != nil:
+		case !r.isNumber:
+			return fmt.Errorf("unexpected response to a compare-and-set: %s", histories.Quote(r.raw()))
+		case r.number == 0:
 			return wire.NotApplied(errCASMismatch)
 		}
 	default:
@@ -138,8 +145,8 @@ func (c *client) dequeue(ctx context.Context, op *histories.Op, list string) err
 // setValue records the result of a get or a dequeue.
 func setValue(op *histories.Op, r reply) {
 	op.Value = histories.Unset
-	if r.text != nil {
-		op.SetValue(payload.Decode(r.text), r.text)
+	if !r.null {
+		op.SetValue(payload.Decode(r.text), r.raw())
 	}
 }
 

@@ -40,6 +40,21 @@ type reply struct {
 	number int64
 	list   []reply
 	null   bool
+
+	isNumber bool
+}
+
+// raw returns a reply for an excerpt. Of a list, it has only the header.
+func (r reply) raw() []byte {
+	switch {
+	case r.text != nil:
+		return r.text
+	case r.isNumber:
+		return fmt.Appendf(nil, ":%d", r.number)
+	case r.null:
+		return []byte("$-1")
+	}
+	return fmt.Appendf(nil, "*%d", len(r.list))
 }
 
 // serverError is an error reply from the server.
@@ -94,7 +109,7 @@ func (c *conn) readReply(depth int) (r reply, err error) {
 		return r, serverError(rest)
 	case err != nil:
 	case kind == ':':
-		return reply{number: n}, nil
+		return reply{number: n, isNumber: true}, nil
 	case n == -1 && (kind == '$' || kind == '*'):
 		return reply{null: true}, nil
 	case kind == '$' && n >= 0 && n <= maxBulkLength:

@@ -74,3 +74,17 @@ func TestDamagedPayloadsAreDetected(t *testing.T) {
 		})
 	}
 }
+
+func TestResponseOfTheWrongTypeIsQuoted(t *testing.T) {
+	invoke := func(f, response string) (histories.Op, error) {
+		_, client := newFakeClusterFor(t, redis.Target(), nil, func(harness.NodeID, string) string { return response })
+		return client.Invoke(t.Context(), targettest.NewOp(f))
+	}
+	got, err := invoke(histories.Get, ":7")
+	require.NoError(t, err)
+	require.Contains(t, got.DescribeCorrupt(histories.Unset), `":7"`)
+
+	_, err = invoke(histories.CAS, "+busy")
+	require.ErrorContains(t, err, `"busy"`)
+	require.NotErrorIs(t, err, harness.ErrNotApplied, "it is no mismatch")
+}
