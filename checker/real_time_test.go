@@ -5,6 +5,7 @@ package checker_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"cmp"
 	"fmt"
 	"math/rand/v2"
@@ -45,7 +46,12 @@ func simulate(t *testing.T, mode string, seed uint64) simulated {
 	spec.Store, spec.Keep = t.TempDir(), experiment.KeepAlways
 	res, err := experiment.Standard().Run(t.Context(), spec, experiment.Hooks{})
 	require.NoError(t, err)
-	manifest, err := os.ReadFile(filepath.Join(res.Summary.Run, histories.ManifestFile))
+	run, err := histories.OpenRun(res.Summary.Run)
+	require.NoError(t, err)
+	var m map[string]json.RawMessage
+	require.NoError(t, run.ReadJSON(histories.ManifestFile, &m))
+	delete(m, "evidence") // the test chooses the events
+	manifest, err := json.Marshal(m)
 	require.NoError(t, err)
 	return simulated{res, manifest, replay.Outside(res.Recorded())}
 }

@@ -113,6 +113,7 @@ func copyToCorpus(t *testing.T, store, name string, command []string) {
 	require.NoError(t, stored[0].ReadJSON(histories.ManifestFile, &m))
 	m.Start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	m.Command, m.Reproduce = command, strings.Join(command, " ")
+	m.Evidence = nil // only the history is kept
 	h, _, err := histories.ReadFile(stored[0].HistoryPath())
 	require.NoError(t, err)
 	require.NoError(t, os.RemoveAll(runDir(name)))
