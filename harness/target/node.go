@@ -112,6 +112,16 @@ type Process struct {
 	// completion after the files are written, and must exit with status 0. If Format is nil, the
 	// step is skipped.
 	Format []string
+	// Prepare is like Format, but runs before this start on a disk that is not empty. It may be nil.
+	Prepare []string
+	// Config are files that are written before each start into Place.ConfigDir, which is not on the
+	// node's disk.
+	Config map[string][]byte
+	// User is the account that runs the program, by name or as UID[:GID]. It owns the node's
+	// directories. If it is empty, or assay does not run as root, assay's own account runs the program.
+	User string
+	// StopSignal requests a clean shutdown, such as "SIGINT". The default is SIGTERM.
+	StopSignal string
 	// Logs names the subdirectory of the node's directory to which the program writes its server
 	// logs. It is saved with the run, and faults do not affect it. It is empty if the program logs
 	// only to stdout and stderr.
@@ -140,6 +150,10 @@ type Container struct {
 	// Format is a complete command line that formats an empty disk, like Process.Format. It may be
 	// nil.
 	Format []string
+	// Prepare is a complete command line, like Process.Prepare. It may be nil.
+	Prepare []string
+	// User and StopSignal are like those of Process. They default to the image's USER and STOPSIGNAL.
+	User, StopSignal string
 	// Logs is the absolute path of a directory outside Data to which the program writes its server
 	// logs. It is saved with the run. It is empty if the program logs only to stdout and stderr.
 	Logs string

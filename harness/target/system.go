@@ -102,6 +102,15 @@ type Place struct {
 	// System.Process or System.Container. An admin client uses it to change a node's role. It is
 	// nil if the environment does not support that.
 	Restart func(ctx context.Context, n harness.NodeID) error
+	// Stop shuts a node down as Restart does, and reports whether it was running. It is nil if the
+	// environment does not support that.
+	Stop func(ctx context.Context, n harness.NodeID) (wasRunning bool, err error)
+	// IsEmpty reports whether a node's disk is empty: the node has not started since the cluster's
+	// creation or the last wipe. It never blocks. It is nil in a simulation.
+	IsEmpty func(n harness.NodeID) bool
+	// DataDir and ConfigDir are the absolute paths at which each Process finds its own disk and its
+	// Config. They are empty if the environment has no such paths.
+	DataDir, ConfigDir string
 	// LogDir holds the output of each node as <node>.log. It is empty if the output is not saved.
 	LogDir string
 	// Files returns a node's data directory. It is nil if the environment cannot read it.
@@ -140,6 +149,12 @@ type System struct {
 	// Wiped is called after a fault has erased a node's disk, before the node restarts. It must not
 	// block. It is nil if a wiped node can rejoin on its own.
 	Wiped func(n harness.NodeID)
+	// AwaitTurn delays a node's first start, for systems whose nodes must start in order. It is called
+	// for all nodes concurrently, before Process or Container describes that start. It may be nil.
+	AwaitTurn func(ctx context.Context, n harness.NodeID) error
+	// Started is called after each attempt to start a node as a process or container. err is nil if the
+	// node listens, or is still starting after StartTime. It must not block. It may be nil.
+	Started func(n harness.NodeID, err error)
 	// FileParts maps a file, by its path relative to a node's disk, to the partitions whose
 	// messages it holds; see histories.DroppedFile. If FileParts is nil, any file may affect any
 	// partition.
@@ -190,6 +205,16 @@ func (s *System) PortsOf(n harness.NodeID) []Port {
 	}
 	return s.Ports
 }
+
+// ErrNotPrepared is returned (wrapped) by a node's start if its Format or Prepare command fails, or
+// takes longer than StartTime. The node stays down, and after Format its disk is empty again. It wraps
+// harness.ErrNodeExited, so a fault's heal continues. System.Process and Container may return it too.
+var ErrNotPrepared error = notPreparedError{}
+
+type notPreparedError struct{}
+
+func (notPreparedError) Error() string { return "the node could not be prepared" }
+func (notPreparedError) Unwrap() error { return harness.ErrNodeExited }
 
 // ErrNeverReady is returned (wrapped) by System.Ready to end the wait for the cluster.
 var ErrNeverReady = errors.New("the cluster did not become ready")

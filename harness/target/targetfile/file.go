@@ -27,18 +27,6 @@ type file struct {
 	Auxiliary map[string]node
 }
 
-// node describes how the brokers, or one auxiliary node, start.
-type node struct {
-	Command command
-	Format  command
-	Image   scalar
-	Data    scalar
-	Ports   map[string]scalar
-	Env     map[string]scalar
-	Files   map[string]scalar
-	Ready   struct{ Port, HTTP, Timeout scalar }
-}
-
 // scalar is a value with its position. The line is 0 if the value is absent.
 type scalar struct {
 	text string
@@ -84,34 +72,4 @@ func (s *scalar) parseDuration() (time.Duration, error) {
 		return 0, s.errorf("invalid duration %q (want one such as 30s, up to 1h)", s.text)
 	}
 	return d, nil
-}
-
-// command is a command line, written as one string or as a list.
-type command struct {
-	program scalar
-	args    []scalar
-	split   bool // the arguments are split at white space after rendering
-}
-
-// UnmarshalYAML implements yaml.Unmarshaler.
-func (c *command) UnmarshalYAML(n *yaml.Node) error {
-	if n.Kind == yaml.SequenceNode {
-		if err := n.Decode(&c.args); err != nil {
-			return err
-		}
-	} else {
-		var s scalar
-		if err := n.Decode(&s); err != nil {
-			return err
-		}
-		if words := strings.Fields(s.text); len(words) > 0 {
-			_, rest, _ := strings.Cut(s.text, words[0])
-			c.args, c.split = []scalar{{words[0], s.line}, {rest, s.line}}, true
-		}
-	}
-	if len(c.args) == 0 || c.args[0].text == "" || strings.ContainsAny(c.args[0].text, `{"'`) {
-		return fmt.Errorf("line %d: a command must start with a program, without a template or quotes", n.Line)
-	}
-	c.program, c.args = c.args[0], c.args[1:]
-	return nil
 }

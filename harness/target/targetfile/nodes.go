@@ -11,6 +11,20 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
+// node describes how the brokers, or one auxiliary node, start.
+type node struct {
+	Command    command
+	Format     command
+	Image      scalar
+	Data       scalar
+	User       scalar
+	StopSignal scalar `yaml:"stop-signal"`
+	Ports      map[string]scalar
+	Env        map[string]scalar
+	Files      map[string]scalar
+	Ready      struct{ Port, HTTP, Timeout scalar }
+}
+
 var (
 	plainName  = regexp.MustCompile(`^[a-z][a-z0-9-]{0,39}$`)
 	brokerName = regexp.MustCompile(`^n[0-9]+$`)

@@ -165,6 +165,7 @@ func (c *cluster) findProgram(id harness.NodeID, cmd command) (string, error) {
 func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 	n, r := c.node(id), c.newRenderer(id, ".", ".")
 	p = target.Process{Args: r.args(n.Command), Env: r.env(n.Env), Files: r.files(n.Files, ".")}
+	p.User, p.StopSignal = n.User.text, n.StopSignal.text
 	p.Program, err = c.findProgram(id, n.Command)
 	if err == nil && n.Format.program.text != "" {
 		// target.Process uses one program for both formatting and running, so both commands go
@@ -188,6 +189,7 @@ func (c *cluster) container(id harness.NodeID) (target.Container, error) {
 	container := target.Container{
 		Image: r.render(n.Image), Command: r.command(n.Command), Format: r.command(n.Format),
 		Env: r.env(n.Env), Files: r.files(n.Files, configDir), Data: data,
+		User: n.User.text, StopSignal: n.StopSignal.text,
 	}
 	return container, r.err
 }
