@@ -89,14 +89,13 @@ func (a admin) findLeader(ctx context.Context, follower harness.NodeID, term int
 }
 
 // status asks a node over a new connection, because calls are concurrent.
-func (a admin) status(ctx context.Context, n harness.NodeID) (_ Status, err error) {
-	defer harness.Guard("Status", &err)
+func (a admin) status(ctx context.Context, n harness.NodeID) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	s := session[StatusFunc]{connect: a.Status, addr: a.place.Addr(n, portClient), dial: a.place.Dial}
 	defer s.close()
 	var status Status
-	err = s.call(ctx, func(ask StatusFunc) (err error) {
+	err := s.call(ctx, "Status", func(ask StatusFunc) (err error) {
 		status, err = ask(ctx)
 		return err
 	})
@@ -139,7 +138,7 @@ func (a admin) checkHealthy(ctx context.Context) error {
 	var leaders []harness.NodeID
 	for _, s := range states {
 		if !s.Up {
-			return fmt.Errorf("the Status of %s: %s", s.Node, s.Detail)
+			return fmt.Errorf("%s: %s", s.Node, s.Detail)
 		}
 		if s.Serving {
 			leaders = append(leaders, s.Node)

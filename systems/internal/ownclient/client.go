@@ -57,11 +57,11 @@ type client struct {
 
 // Close implements harness.Client.
 func (c *client) Close() error {
+	var err error
 	for i := range c.nodes {
-		c.logs[i].close()
-		c.registers[i].close()
+		err = errors.Join(err, c.logs[i].close(), c.registers[i].close())
 	}
-	return nil
+	return err
 }
 
 // Invoke implements harness.Client. It asks the node that op names, or else each node that refuses op once.
@@ -100,18 +100,40 @@ func isRead(op *histories.Op) bool {
 // invokeOn sends op to one node.
 func (c *client) invokeOn(ctx context.Context, node int, op histories.Op) (_ histories.Op, err error) {
 	op.Node = string(c.nodes[node])
+	done := op // an abandoned call may still write it
 	switch op.F {
 	case histories.Send, histories.Poll, histories.Final:
-		err = c.logs[node].call(ctx, func(log Log) error { return invokeLog(ctx, log, &op) })
+		err = c.logs[node].call(ctx, methodName(op.F), func(log Log) error { return invokeLog(ctx, log, &done) })
 	case histories.Get, histories.Put, histories.CAS:
-		err = c.registers[node].call(ctx, func(register Register) error { return invokeRegister(ctx, register, &op) })
+		err = c.registers[node].call(ctx, methodName(op.F), func(register Register) error { return invokeRegister(ctx, register, &done) })
 	default:
 		err = notApplied(fmt.Errorf("unknown operation %q", op.F))
+	}
+	switch {
+	case errors.Is(err, errPanicked):
+		panic(err) // the harness ends the run, and heals its faults
+	case errors.Is(err, errAbandoned):
+		return op, err
 	}
 	if err == nil && !isRead(&op) {
 		c.lastWriter.Store(int64(node))
 	}
-	return op, err
+	return done, err
+}
+
+// methodName returns the user's method that executes an op.
+func methodName(f string) string {
+	switch f {
+	case histories.Send:
+		return "Append"
+	case histories.Get:
+		return "Get"
+	case histories.Put:
+		return "Put"
+	case histories.CAS:
+		return "CompareAndSet"
+	}
+	return "Read"
 }
 
 func invokeLog(ctx context.Context, log Log, op *histories.Op) error {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
@@ -113,6 +114,53 @@ func TestWriteFailsOnlyIfItCanHaveNoEffect(t *testing.T) {
 	}
 }
 
+type closerFunc func()
+
+func (f closerFunc) Close() error {
+	f()
+	return nil
+}
+
+func TestCallsThatBlockOrPanic(t *testing.T) {
+	for _, name := range []string{"connect", "Append", "Close"} {
+		synctest.Test(t, func(t *testing.T) {
+			release, closes := make(chan struct{}), make(chan bool, 1)
+			misbehave := func(dial target.DialFunc, addr string) {
+				<-release
+				assert.ErrorIs(t, respond(nil)(t.Context(), dial, addr), net.ErrClosed, "an abandoned call sends nothing")
+			}
+			client, _ := newCluster(Protocol{Log: func(_ context.Context, addr string, dial target.DialFunc) (Log, any, error) {
+				enter := func(call string) {
+					if call == name {
+						misbehave(dial, addr)
+					}
+				}
+				enter("connect")
+				log := Log{Append: func(context.Context, int, string) (int64, error) {
+					enter("Append")
+					return 7, errBroken
+				}}
+				return log, closerFunc(func() {
+					enter("Close")
+					closes <- true
+				}), nil
+			}}).open(t.Context(), 0, discard)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := client.Invoke(ctx, newOp(histories.Send))
+			require.Regexp(t, map[string]string{"connect": "^connect: ", "Append": "^Append: no response", "Close": "^Append: broken"}[name], err)
+			require.Equal(t, name == "connect", errors.Is(err, harness.ErrNotApplied))
+			require.Empty(t, closes, "Close must not overlap another call")
+			close(release)
+			<-closes
+
+			misbehave = func(target.DialFunc, string) { panic("boom") }
+			defer func() { require.Regexp(t, name+": .*panicked: boom", recover()) }()
+			_, _ = client.Invoke(t.Context(), newOp(histories.Send))
+		})
+	}
+}
+
 func TestNodeSelection(t *testing.T) {
 	nodes := map[string]fakeNode{"n1": respond(nil), "n2": respond(harness.ErrNotApplied), "n3": respond(harness.ErrNotApplied)}
 	client, asked := openRegister(t, nodes)
@@ -161,9 +209,9 @@ func TestHealthFollowsFromStatus(t *testing.T) {
 		"": {"n1": leader, "n2": follower, "n3": follower},
 		"n3 has not caught up: its Status has Applied 9, and its leader's 10": {"n1": leader, "n2": follower, "n3": {Term: 2, Applied: 9}},
 		"n3 has not caught up: no node leads in its term 1":                   {"n1": leader, "n2": follower, "n3": {Term: 1, Applied: 10}},
-		"the Status of n3: broken":                                            {"n1": leader, "n2": follower},
-		"the Status of no node has Leader set":                                {"n1": follower, "n2": follower, "n3": follower},
-		"the Status of several nodes has Leader set: [n1 n2]":                 {"n1": leader, "n2": leader, "n3": follower},
+		"n3: Status: broken":                                  {"n1": leader, "n2": follower},
+		"the Status of no node has Leader set":                {"n1": follower, "n2": follower, "n3": follower},
+		"the Status of several nodes has Leader set: [n1 n2]": {"n1": leader, "n2": leader, "n3": follower},
 	} {
 		if err := clusterWithStatus(t, statuses).checkHealthy(t.Context()); want == "" {
 			require.NoError(t, err)

@@ -25,63 +25,99 @@ type session[M any] struct {
 	connect Connector[M]
 	addr    string
 	dial    target.DialFunc
+	anyHost bool // the connection may also dial other nodes
 
-	sockets *sockets // nil while it is not connected
-	methods M
-	conn    any
+	current *connection[M] // nil while it is not connected
 }
 
-// call runs one request. Its error wraps harness.ErrNotApplied only if the request can have no effect.
-func (s *session[M]) call(ctx context.Context, request func(M) error) error {
-	if s.sockets == nil {
-		s.sockets = &sockets{addr: s.addr, dialNode: s.dial, open: make(map[*socket]bool)}
-		err := s.interruptible(ctx, func() (err error) {
-			s.methods, s.conn, err = s.connect(ctx, s.addr, s.sockets.dial)
+// connection is what one call of connect has opened. An abandoned call keeps it, and so shares nothing
+// with later calls.
+type connection[M any] struct {
+	sockets  *sockets
+	methods  M
+	conn     any
+	lastCall *userCall
+}
+
+// call runs one request, and returns soon after ctx ends. Its error begins with name, which is the user's
+// method, and wraps harness.ErrNotApplied only if the request can have no effect.
+func (s *session[M]) call(ctx context.Context, name string, request func(M) error) error {
+	if s.current == nil {
+		c := &connection[M]{sockets: &sockets{addr: s.addr, anyHost: s.anyHost, dialNode: s.dial, open: make(map[*socket]bool)}}
+		s.current = c
+		connect, addr := s.connect, s.addr
+		err := c.run(ctx, "connect", func() (err error) {
+			c.methods, c.conn, err = connect(ctx, addr, c.sockets.dial)
 			return err
 		})
 		if err != nil {
-			s.close()
-			return notApplied(err)
+			return fmt.Errorf("connect: %w", errors.Join(notApplied(err), s.close()))
 		}
 	}
-	sockets := s.sockets
-	sockets.beginRequest()
-	err := s.interruptible(ctx, func() error { return request(s.methods) })
+	if err := s.send(ctx, name, request); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (s *session[M]) send(ctx context.Context, name string, request func(M) error) error {
+	c := s.current
+	c.sockets.beginRequest()
+	err := c.run(ctx, name, func() error { return request(c.methods) })
 	isRefusal := errors.Is(err, harness.ErrNotApplied)
 	if err != nil && !isRefusal || ctx.Err() != nil {
-		s.close() // a late response would be mistaken for the next one
+		// A late response would be mistaken for the next one.
+		if closeErr := s.close(); closeErr != nil {
+			return errors.Join(err, closeErr)
+		}
 	}
-	switch wrote, dialFailed := sockets.activity(); {
+	switch wrote, dialFailed := c.sockets.activity(); {
 	case err == nil && !wrote:
 		return errBypassedDial
-	case errors.Is(err, errCASMismatch) && (!wrote || dialFailed || sockets.lostRequest() || ctx.Err() != nil):
-		s.close()
-		return notApplied(errUnansweredCAS)
-	case err != nil && !isRefusal && dialFailed && !wrote:
+	case errors.Is(err, errCASMismatch) && (!wrote || dialFailed || c.sockets.lostRequest() || ctx.Err() != nil):
+		return errors.Join(notApplied(errUnansweredCAS), s.close())
+	case err != nil && !isRefusal && dialFailed && !wrote && !errors.Is(err, errAbandoned):
 		return notApplied(err)
 	}
 	return err
 }
 
-// interruptible calls do, and closes the sockets if ctx ends first, so that users need set no deadlines.
-func (s *session[M]) interruptible(ctx context.Context, do func() error) error {
-	stop := context.AfterFunc(ctx, s.sockets.close)
-	err := do()
-	if !stop() && err != nil && !errors.Is(err, harness.ErrNotApplied) {
-		return fmt.Errorf("no response: %w", ctx.Err())
+// run calls do, and closes the sockets if ctx ends first, so that users need set no deadlines.
+func (c *connection[M]) run(ctx context.Context, name string, do func() error) error {
+	c.lastCall = startCall(do)
+	select {
+	case <-c.lastCall.done:
+	case <-ctx.Done():
+		c.sockets.close()
 	}
-	return err
+	switch err := c.lastCall.awaitOrAbandon(name); {
+	case errors.Is(err, errAbandoned):
+		return fmt.Errorf("no response: %w, and %w", ctx.Err(), err)
+	case err == nil, ctx.Err() == nil, errors.Is(err, harness.ErrNotApplied), errors.Is(err, errPanicked):
+		return err
+	}
+	return fmt.Errorf("no response: %w", ctx.Err())
 }
 
-func (s *session[M]) close() {
-	if s.sockets == nil {
-		return
+// close returns an error only if the user's Close panics. One that blocks is left behind.
+func (s *session[M]) close() error {
+	c := s.current
+	if c == nil {
+		return nil
 	}
-	s.sockets.close() // first, so that the user's Close can flush nothing
-	if closer, ok := s.conn.(io.Closer); ok {
-		_ = closer.Close() // it fails on the closed sockets
+	s.current = nil
+	c.sockets.close() // first, so that the user's Close can flush nothing
+	err := startCall(func() error {
+		<-c.lastCall.done // a connection need not be safe for concurrent use
+		if closer, ok := c.conn.(io.Closer); ok {
+			_ = closer.Close() // it fails on the closed sockets
+		}
+		return nil
+	}).awaitOrAbandon("Close")
+	if errors.Is(err, errPanicked) {
+		return fmt.Errorf("%s: %w", "Close", err)
 	}
-	s.sockets, s.conn = nil, nil
+	return nil
 }
 
 func notApplied(err error) error { return fmt.Errorf("%w: %w", harness.ErrNotApplied, err) }
@@ -90,6 +126,7 @@ func notApplied(err error) error { return fmt.Errorf("%w: %w", harness.ErrNotApp
 // libraries dial and write in the background.
 type sockets struct {
 	addr     string
+	anyHost  bool
 	dialNode target.DialFunc
 
 	mu         sync.Mutex       // guards the fields below; not held during I/O
@@ -116,8 +153,14 @@ func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, 
 }
 
 func (s *sockets) dialOwnNode(ctx context.Context, network, address string) (net.Conn, error) {
+	s.mu.Lock()
+	isClosed := s.open == nil
+	s.mu.Unlock()
+	if isClosed { // an abandoned call may retry for ever
+		return nil, net.ErrClosed
+	}
 	own, _, _ := net.SplitHostPort(s.addr)
-	if host, _, _ := net.SplitHostPort(address); host != own {
+	if host, _, _ := net.SplitHostPort(address); host != own && !s.anyHost {
 		return nil, fmt.Errorf("a connection to %s may not dial %s: return ErrNotApplied instead of following a redirect", s.addr, address)
 	}
 	return s.dialNode(ctx, network, address)
