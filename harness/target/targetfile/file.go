@@ -20,6 +20,7 @@ type file struct {
 	Mode      scalar
 	Nodes     scalar
 	Guarantee scalar
+	Observers yaml.Node // unlike a scalar, it has a line even if the value is empty
 	Version   scalar
 	Fetch     scalar
 	Election  scalar `yaml:"election-timeout"`
@@ -43,6 +44,20 @@ func (s *scalar) UnmarshalYAML(n *yaml.Node) error {
 		return s.errorf("want a single value (quote it if it starts with {{)")
 	}
 	return nil
+}
+
+// joinList returns a single value, or the values of a list separated by commas.
+func joinList(n *yaml.Node) (joined scalar, err error) {
+	if n.Kind != yaml.SequenceNode {
+		err = n.Decode(&joined)
+		return scalar{joined.text, n.Line}, err
+	}
+	var items []scalar
+	err = n.Decode(&items)
+	for _, item := range items {
+		joined.text += "," + item.text
+	}
+	return scalar{strings.TrimPrefix(joined.text, ","), n.Line}, err
 }
 
 func (s *scalar) errorf(format string, args ...any) error {

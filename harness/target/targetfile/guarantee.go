@@ -1,11 +1,15 @@
 package targetfile
 
 import (
+	"cmp"
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/exempt"
 	"github.com/assay-project/assay/histories"
@@ -24,21 +28,88 @@ const (
 	ackAuxiliary = "auxiliary"
 )
 
+const optReplicationFactor = "replication.factor"
+
 const (
 	storageFlushed = "flushed"
 	storageWritten = "written"
 	storageCached  = "cached"
 )
 
-// guaranteeNames returns the valid guarantee names. auxiliary is true if the file has auxiliary
-// nodes.
-func guaranteeNames(auxiliary bool) (names []string) {
-	for _, ackLevel := range []string{ackLeader, ackAsync, ackMajority, ackAll, ackAuxiliary} {
-		if ackLevel != ackAuxiliary || auxiliary {
+// guaranteeNames returns the valid guarantee names. Those with the count 2 stand for any count.
+func (d *definition) guaranteeNames() (names []string) {
+	for _, ackLevel := range []string{ackLeader, ackAsync, ackMajority, ackAll, "2", ackAuxiliary} {
+		if ackLevel != ackAuxiliary || len(d.Auxiliary) > 0 {
 			names = append(names, ackLevel+"-"+storageFlushed, ackLevel+"-"+storageCached, ackLevel+"-"+storageWritten)
 		}
 	}
 	return names
+}
+
+var countPrefix = regexp.MustCompile(`^[1-9][0-9]?-`)
+
+func (d *definition) isGuarantee(name string) bool {
+	return slices.Contains(d.guaranteeNames(), countPrefix.ReplaceAllString(name, "2-"))
+}
+
+// parseObservers returns the brokers in a list that is separated by commas or spaces.
+func parseObservers(list string, nodes int) (observers []harness.NodeID, err error) {
+	for _, name := range strings.Fields(strings.ReplaceAll(list, ",", " ")) {
+		number, _ := strconv.Atoi(name[1:]) // 0 is rejected too
+		id := target.NodeName(number)
+		if number < 1 || number > nodes || string(id) != name {
+			return nil, fmt.Errorf("observer %q is not a node (want n1 to n%d)", name, nodes)
+		}
+		observers = append(observers, id)
+	}
+	slices.Sort(observers)
+	return slices.Compact(observers), nil
+}
+
+// observerList returns the value of the observers option. Without the key, an option of that name is the
+// file's own.
+func (d *definition) observerList(c target.Config) string {
+	if d.Observers.IsZero() {
+		return ""
+	}
+	return c.Options[optObservers]
+}
+
+// observers returns the brokers whose copies do not count. c has the effective options.
+func (d *definition) observers(c target.Config) []harness.NodeID {
+	observers, _ := parseObservers(d.observerList(c), maxNodes) // guarantee reports the error
+	return observers
+}
+
+// replicas returns the number of brokers whose copies of a message count.
+func (d *definition) replicas(c target.Config) int {
+	voters := c.Nodes - len(d.observers(c))
+	if factor, err := strconv.Atoi(c.Options[optReplicationFactor]); err == nil && factor > 0 &&
+		slices.Contains(d.protocol.Options, optReplicationFactor) {
+		return min(voters, factor)
+	}
+	return voters
+}
+
+// requiredCopies returns how many brokers, including the leader, have an acknowledged message, and whether
+// they have flushed it. c has the effective options.
+func (d *definition) requiredCopies(c target.Config) (copies int, flushed bool) {
+	ackLevel, durability, _ := strings.Cut(c.Options[optGuarantee], "-")
+	copies, _ = strconv.Atoi(ackLevel) // 0 for a name
+	replicas := d.replicas(c)
+	return max(1, copies, map[string]int{ackMajority: replicas/2 + 1, ackAll: replicas}[ackLevel]), durability == storageFlushed
+}
+
+// checkCounts returns an error if the cluster is too small for its observers or its guarantee.
+func (d *definition) checkCounts(c target.Config) error {
+	if _, err := parseObservers(d.observerList(c), c.Nodes); err != nil {
+		return fmt.Errorf("--nodes %d: %w", c.Nodes, err)
+	}
+	if copies, _ := d.requiredCopies(c); copies > d.replicas(c) {
+		return fmt.Errorf("--nodes %d: only %d nodes have a copy that counts, but the guarantee %s needs %d",
+			c.Nodes, d.replicas(c), c.Options[optGuarantee], copies)
+	}
+	return nil
 }
 
 // guarantee returns the guarantee that the file names, for target.Target.Promise. The built-in
@@ -46,11 +117,11 @@ func guaranteeNames(auxiliary bool) (names []string) {
 // messages may be lost.
 func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) {
 	name := c.Options[optGuarantee]
-	if valid := guaranteeNames(len(d.Auxiliary) > 0); !slices.Contains(valid, name) {
-		return p, usage.Unknown(optGuarantee, name, valid)
+	if !d.isGuarantee(name) {
+		return p, usage.Unknown(optGuarantee, name, d.guaranteeNames())
 	}
 	clients, err := d.clientConfig(c)
-	if err != nil {
+	if err = cmp.Or(err, d.checkCounts(c)); err != nil {
 		return p, err
 	}
 	if p, err = d.protocol.Target.Promise(clients); err != nil {
@@ -61,11 +132,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	if durability != storageFlushed {
 		storage = contract.Cached
 	}
-	replicas := c.Nodes
-	if factor, err := strconv.Atoi(clients.Options["replication.factor"]); err == nil && factor > 0 {
-		replicas = min(replicas, factor)
-	}
-	p.Copies = max(1, map[string]int{ackMajority: replicas/2 + 1, ackAll: replicas}[ackLevel])
+	p.Copies, _ = d.requiredCopies(c)
 	p.Acked, p.Visible = &contract.Durability{}, contract.Durability{}
 	if durability != storageCached {
 		*p.Acked = storage.On(p.Copies)

@@ -22,6 +22,7 @@ import (
 
 const (
 	optGuarantee = "guarantee"
+	optObservers = "observers"
 	portClient   = "client"
 	maxNodes     = 50
 )
@@ -136,16 +137,25 @@ func (d *definition) checkVersion() error {
 
 // readOptions declares the options of the protocol and of the file.
 func (d *definition) readOptions() error {
-	valid := guaranteeNames(len(d.Auxiliary) > 0)
-	if !slices.Contains(valid, d.Guarantee.text) {
-		return d.Guarantee.unknownValueError(optGuarantee, valid)
+	if !d.isGuarantee(d.Guarantee.text) {
+		return d.Guarantee.unknownValueError(optGuarantee, d.guaranteeNames())
 	}
 	d.options = []harness.Option{{
 		Name:    optGuarantee,
 		Default: d.Guarantee.text,
-		Values:  valid,
+		Allowed: harness.OneOf(d.guaranteeNames()),
 		Doc:     "the guarantee that is checked",
 	}}
+	if !d.Observers.IsZero() {
+		names, err := joinList(&d.Observers)
+		if err != nil {
+			return err
+		}
+		if _, err = parseObservers(names.text, cmp.Or(d.size, maxNodes)); err != nil {
+			return names.errorf("%w", err)
+		}
+		d.options = append(d.options, harness.Option{Name: optObservers, Default: names.text, Doc: "the nodes whose copies do not count"})
+	}
 	if d.Version.text != "" {
 		d.options = append(d.options, server.VersionOption(d.Version.text))
 	}
@@ -163,7 +173,7 @@ func (d *definition) readOptions() error {
 	}
 	for _, name := range sortedKeys(d.Options) {
 		switch value := d.Options[name]; {
-		case name == optGuarantee || name == target.OptVersion:
+		case name == optGuarantee || name == target.OptVersion || name == optObservers && !d.Observers.IsZero():
 			return value.errorf("%s is a top-level key, not an option", name)
 		case secretName.MatchString(name):
 			return value.errorf(literalSecretFormat, name)
@@ -189,6 +199,9 @@ func (d *definition) configure(c target.Config) (_ map[string]string, err error)
 	plain := target.Target{Name: d.path, Modes: []target.Mode{d.mode}, Options: d.options}
 	if c.Options, err = plain.Effective(c); err != nil {
 		return nil, err
+	}
+	if name := c.Options[optGuarantee]; !d.isGuarantee(name) {
+		return nil, harness.Option{Name: optGuarantee, Values: d.guaranteeNames()}.Check(name)
 	}
 	_, err = d.clientConfig(c)
 	return c.Options, err
