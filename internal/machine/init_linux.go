@@ -76,7 +76,7 @@ func Init() (ExitStatus, error) {
 	}
 	go func() {
 		for op := Op(""); requests.Decode(&op) == nil; {
-			_ = responses.Encode(initResponse{Hit: handleOp(op, pid, s.Mount)}) // on error, the next read fails too
+			_ = responses.Encode(initResponse{Hit: handleOp(op, pid, s)}) // on error, the next read fails too
 		}
 		_ = unix.Kill(-1, unix.SIGKILL) // the control socket has closed
 	}()
@@ -161,6 +161,9 @@ func spawn(s Spec) (pid int, syncInterceptErr string, err error) {
 	cmd := exec.Command(s.Program, s.Args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.Env, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if s.User != nil {
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: s.User.UID, Gid: s.User.GID, Groups: s.User.Groups}
+	}
 	if s.UID != 0 {
 		cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWUSER
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: s.UID, HostID: os.Getuid(), Size: 1}}
@@ -177,7 +180,9 @@ func spawn(s Spec) (pid int, syncInterceptErr string, err error) {
 		started <- cmd.Start()
 		select {} // keep the thread alive: the program may set PR_SET_PDEATHSIG
 	}()
-	if err := <-started; err != nil {
+	if err := <-started; s.User != nil && errors.Is(err, unix.EACCES) {
+		return 0, "", fmt.Errorf("user %s cannot execute %s (check its mode, and that of each directory above it)", s.User.Name, cmd.Path)
+	} else if err != nil {
 		return 0, "", err
 	}
 	return cmd.Process.Pid, syncInterceptErr, nil
@@ -199,10 +204,10 @@ func reap(pid int) (ExitStatus, error) {
 // handleOp applies an operation to the program with the given PID, and reports whether it took
 // effect. A signal to PID -1 reaches all processes of the namespace at once, even one that is being
 // forked.
-func handleOp(op Op, pid int, mountPoint string) bool {
+func handleOp(op Op, pid int, s Spec) bool {
 	switch op {
 	case OpTerm:
-		return unix.Kill(pid, unix.SIGTERM) == nil
+		return unix.Kill(pid, StopSignal(s.StopSignal)) == nil
 	case OpKill:
 		return unix.Kill(-1, unix.SIGKILL) == nil
 	case OpFreeze:
@@ -217,7 +222,7 @@ func handleOp(op Op, pid int, mountPoint string) bool {
 		wasStopped := allStopped()
 		return unix.Kill(-1, unix.SIGCONT) == nil && wasStopped
 	case OpCorrupt:
-		dropPageCache(mountPoint)
+		dropPageCache(s.Mount)
 	}
 	return false
 }

@@ -27,7 +27,7 @@ type Op string
 const (
 	OpStart   Op = "start"   // writes Spec's files, and starts its program
 	OpWait    Op = "wait"    // waits for the most recently started program to exit
-	OpTerm    Op = "term"    // SIGTERM to the program; does not wait
+	OpTerm    Op = "term"    // Spec.StopSignal to the program; does not wait
 	OpKill    Op = "kill"    // SIGKILL to all processes; unsynced data survives
 	OpFreeze  Op = "freeze"  // SIGSTOP to all processes
 	OpThaw    Op = "thaw"    // SIGCONT; sets Reply.Hit if the program was still stopped
@@ -62,6 +62,13 @@ type Spec struct {
 	// UID and GID are the program's IDs in a new user namespace. If UID is 0, the program keeps the
 	// caller's IDs.
 	UID, GID int
+	// User, if not nil, runs the program and owns the disk's root directory. The caller must be root, and
+	// UID must be 0. Without CAP_SYS_PTRACE, no write overlaps a slow sync.
+	User *Account `json:",omitempty"`
+	// StopSignal is the name that the function StopSignal resolves for OpTerm.
+	StopSignal string `json:",omitempty"`
+	// Config has files by their path in ConfigDir. Only package sandbox writes them.
+	Config map[string][]byte `json:",omitempty"`
 	// Settle syncs the disk after the program exits, so that all of its writes are durable.
 	Settle bool
 }

@@ -196,6 +196,11 @@ func OpenDevice() (int, error) {
 }
 
 func (m *Machine) installFiles(s Spec) error {
+	if s.User != nil {
+		m.disk.SetOwner(s.User.UID, s.User.GID)
+	} else if s.UID != 0 { // the program sees the caller's files as its own
+		m.disk.SetOwner(uint32(os.Getuid()), uint32(os.Getgid()))
+	}
 	for path, data := range s.Files {
 		if err := m.disk.Put(path, data); err != nil {
 			return fmt.Errorf("write %s: %w", path, err)

@@ -188,6 +188,15 @@ func (d *Disk) filesByPath() map[string]*inode {
 	return files
 }
 
+// SetOwner makes the root directory private to a user, as PostgreSQL requires. Files from later calls of
+// Put belong to that user too. The disk must not be mounted.
+func (d *Disk) SetOwner(uid, gid uint32) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.root.attributes = attributes{mode: syscall.S_IFDIR | 0o700, uid: uid, gid: gid}
+	d.mirrorAttributes(d.root)
+}
+
 // Put writes a file and makes it durable immediately, regardless of faults. It creates missing
 // directories and replaces any existing file. The disk must not be mounted.
 func (d *Disk) Put(path string, data []byte) error {

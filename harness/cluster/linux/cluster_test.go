@@ -50,7 +50,7 @@ func TestNodeEnvironmentIsIsolated(t *testing.T) {
 func TestStartReportsCauseOfFailure(t *testing.T) {
 	for want, configure := range map[string]func(*target.Process){
 		"exit code 3: my last words": func(p *target.Process) { p.Args = []string{"fail"} },
-		"prepare an empty disk":      func(p *target.Process) { p.Format = []string{"fail"} },
+		"its format command ended":   func(p *target.Process) { p.Format = []string{"fail"} },
 		"not found":                  func(p *target.Process) { p.Program = "no-such-program" },
 		"bad file name":              func(p *target.Process) { p.Initial = map[string][]byte{"../out": nil} },
 	} {

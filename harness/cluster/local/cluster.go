@@ -99,7 +99,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.LogDir = cmp.Or(cfg.LogDir, rd.defaultLogDir()) // needed to report an unexpected exit
 	c.Events = cfg.Events
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.handleRequest, dialUnchecked, c.addr
-	place := target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew, LogDir: cfg.LogDir}
+	place := target.Place{Addr: c.addr, Dial: c.dial, Restart: c.Renew, Stop: c.Halt, IsEmpty: c.IsEmpty, LogDir: cfg.LogDir}
 	place.Files = func(n harness.NodeID) fs.FS { return os.DirFS(filepath.Join(rd.root, string(n))) }
 	if c.sys, err = cfg.Target.System(cfg.Config, place); err != nil {
 		return nil, err

@@ -29,6 +29,9 @@ type node struct {
 // spawn starts a program in the directory of a node.
 func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec, base *fleet.Process) (err error) {
 	n := c.nodes[m.Number]
+	if spec.User != nil || len(spec.Config) > 0 {
+		return fmt.Errorf("a user or a configuration directory needs --env linux or docker: %w", harness.ErrUnsupported)
+	}
 	if spec.Program == "" {
 		if spec.Program, err = c.assayExecutable(ctx); err != nil {
 			return err
@@ -51,7 +54,7 @@ func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec,
 	if err := c.starter.start(cmd); err != nil {
 		return err
 	}
-	p := &process{Process: base, cmd: cmd}
+	p := &process{Process: base, cmd: cmd, stopSignal: spec.StopSignal}
 	p.PID, p.Moved, p.Explain = cmd.Process.Pid, p.freezeViolation, func(err error) error {
 		return c.annotatePortConflict(n, p, err)
 	}

@@ -32,6 +32,7 @@ const (
 type process struct {
 	*fleet.Process // its PID is also the process group ID
 	cmd            *exec.Cmd
+	stopSignal     string
 	freeze         *freezeState // nil unless frozen; guarded by the node's lock
 }
 
@@ -63,12 +64,12 @@ func killGroupAndWait(pgid int) bool {
 	return false
 }
 
-// signal sends a running process the signal for op: SIGTERM, SIGSTOP, SIGCONT, or SIGKILL for any
-// other operation. hit reports whether it took effect.
+// signal sends a running process the signal for op: its stop signal, SIGSTOP, SIGCONT, or SIGKILL
+// for any other operation. hit reports whether it took effect.
 func (p *process) signal(ctx context.Context, op machine.Op) (hit bool, err error) {
 	switch op {
 	case machine.OpTerm:
-		return true, p.ignoreIfExited(terminate(p.cmd.Process))
+		return true, p.ignoreIfExited(terminate(p.cmd.Process, p.stopSignal))
 	case machine.OpFreeze:
 		return p.suspend(ctx)
 	case machine.OpThaw:

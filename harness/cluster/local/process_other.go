@@ -18,6 +18,6 @@ const supported = false
 func killGroup(int) error                 { return errors.ErrUnsupported }
 func freezeGroup(int) error               { return errors.ErrUnsupported }
 func thawGroup(int) error                 { return errors.ErrUnsupported }
-func terminate(*os.Process) error         { return errors.ErrUnsupported }
+func terminate(*os.Process, string) error { return errors.ErrUnsupported }
 func ownedByCurrentUser(fs.FileInfo) bool { return false }
 func sysProcAttr() *syscall.SysProcAttr   { return nil }

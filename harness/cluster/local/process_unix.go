@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"github.com/assay-project/assay/internal/machine"
 )
 
 // supported reports whether this system has Unix signals and process groups.
@@ -18,7 +20,7 @@ func freezeGroup(pgid int) error { return syscall.Kill(-pgid, syscall.SIGSTOP) }
 func thawGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGCONT) }
 
 // terminate asks a process to exit gracefully.
-func terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+func terminate(p *os.Process, signal string) error { return p.Signal(machine.StopSignal(signal)) }
 
 // ownedByCurrentUser reports whether a file belongs to this process's user. Cleanup needs this
 // check because all users share the temporary directory.

@@ -45,7 +45,7 @@ func TestFailedFormatReportsItsOutput(t *testing.T) {
 		proc.Format = []string{"format", "missing", "formatted"}
 	}
 	err := newTestCluster(t, probes).cluster.Start(t.Context())
-	require.ErrorContains(t, err, "prepare an empty disk")
+	require.ErrorContains(t, err, "its format command ended")
 	require.ErrorContains(t, err, "exit code 3: rename missing")
 }
 

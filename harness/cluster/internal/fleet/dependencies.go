@@ -12,8 +12,16 @@ import (
 
 // AwaitAuxiliaryNodes delays the first start of broker n until all auxiliary nodes (sys.Helpers)
 // are ready. These run the services that brokers depend on, such as ZooKeeper. If n is one of them,
-// it returns immediately.
-func AwaitAuxiliaryNodes(ctx context.Context, sys *target.System, n harness.NodeID) error {
+// it does not wait for them. Any node then waits for sys.AwaitTurn.
+func AwaitAuxiliaryNodes(ctx context.Context, sys *target.System, n harness.NodeID) (err error) {
+	defer harness.Guard("node "+string(n), &err)
+	if err := awaitHelpers(ctx, sys, n); err != nil || sys.AwaitTurn == nil {
+		return err
+	}
+	return sys.AwaitTurn(ctx, n)
+}
+
+func awaitHelpers(ctx context.Context, sys *target.System, n harness.NodeID) error {
 	if slices.ContainsFunc(sys.Helpers, func(h target.Helper) bool { return h.Node == n }) {
 		return nil
 	}

@@ -5,6 +5,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,13 +76,13 @@ func (f *Processes) Wipe(ctx context.Context, id harness.NodeID) (harness.Effect
 		if p := n.lastProcess.Load(); p != nil {
 			p.Asked.Store(true) // the wipe supersedes any earlier unexpected exit
 		}
-		n.diskInitialized = false
+		n.hasData.Store(false)
 		return WipeEffect(id, r.Hit, size), nil
 	})
 }
 
-// Shutdown implements harness.Killer. It sends SIGTERM. If the node does not exit in time, for
-// example because it is frozen, Shutdown kills it and reports that in the effect.
+// Shutdown implements harness.Killer. It sends the stop signal. If the node does not exit in time,
+// for example because it is frozen, Shutdown kills it and reports that in the effect.
 func (f *Processes) Shutdown(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
 	return WithNode(ctx, f.Life, f.Members, id, f.shutdown)
 }
@@ -99,10 +100,11 @@ func (f *Processes) shutdown(ctx context.Context, n *Member) (harness.Effect, er
 	waitCtx, cancel := context.WithTimeout(ctx, f.Patience)
 	defer cancel()
 	err := p.Await(waitCtx)
-	outcome := "exited on SIGTERM after " + time.Since(begin).Round(time.Millisecond).String()
+	signal := cmp.Or(n.spec.StopSignal, "SIGTERM")
+	outcome := fmt.Sprintf("exited on %s after %v", signal, time.Since(begin).Round(time.Millisecond))
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		_, err = f.Strike(ctx, n, machine.Request{Op: machine.OpKill})
-		outcome = fmt.Sprintf("did not exit within %v of SIGTERM and was killed", f.Patience)
+		outcome = fmt.Sprintf("did not exit within %v of %s and was killed", f.Patience, signal)
 	}
 	if err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
@@ -125,17 +127,26 @@ func (f *Processes) Boot(ctx context.Context, id harness.NodeID) error {
 // Renew restarts a node, gracefully if possible. It implements target.Place.Restart.
 func (f *Processes) Renew(ctx context.Context, id harness.NodeID) error {
 	_, err := WithNode(ctx, f.Life, f.Members, id, func(ctx context.Context, n *Member) (harness.Effect, error) {
-		if p := n.Running(); p != nil && p.activePauses > 0 { // a frozen process cannot handle SIGTERM
-			if _, err := f.Strike(ctx, n, machine.Request{Op: machine.OpKill}); err != nil {
-				return harness.Effect{}, err
-			}
-		}
-		if _, err := f.shutdown(ctx, n); err != nil {
+		if _, err := f.halt(ctx, n); err != nil {
 			return harness.Effect{}, err
 		}
 		return harness.Effect{}, f.boot(ctx, n)
 	})
 	return err
+}
+
+// Halt stops a node, gracefully if possible. It implements target.Place.Stop.
+func (f *Processes) Halt(ctx context.Context, id harness.NodeID) (wasRunning bool, err error) {
+	effect, err := WithNode(ctx, f.Life, f.Members, id, f.halt)
+	return effect.Count > 0, err
+}
+
+func (f *Processes) halt(ctx context.Context, n *Member) (harness.Effect, error) {
+	if p := n.Running(); p != nil && p.activePauses > 0 { // a frozen process cannot handle the stop signal
+		_, err := f.Strike(ctx, n, machine.Request{Op: machine.OpKill})
+		return KillEffect(n.ID, p.PID), err
+	}
+	return f.shutdown(ctx, n)
 }
 
 // Pause stops a node with SIGSTOP until the returned function is called. It implements

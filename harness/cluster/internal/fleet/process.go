@@ -37,11 +37,12 @@ type Process struct {
 	Cause histories.Cause
 	Lost  error // non-nil if the exit status could not be obtained
 
-	onExit       func()        // called by End; may be nil
-	done         chan struct{} // closed by End
-	listened     atomic.Bool   // it has accepted a connection
-	exitTime     time.Time
-	activePauses int // guarded by the node's lock
+	isPreparation bool          // it is a Format or Prepare command
+	onExit        func()        // called by End; may be nil
+	done          chan struct{} // closed by End
+	listened      atomic.Bool   // it has accepted a connection
+	exitTime      time.Time
+	activePauses  int // guarded by the node's lock
 }
 
 // NewProcess returns a Process in the running state.

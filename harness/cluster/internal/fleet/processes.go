@@ -46,7 +46,7 @@ type Processes struct {
 	sys      *target.System
 	exits    Exits
 	Members  []*Member     // in the order of target.System.Nodes
-	Patience time.Duration // shutdown timeout, from SIGTERM to SIGKILL
+	Patience time.Duration // shutdown timeout, from the stop signal to SIGKILL
 }
 
 // Member is one node, running or not. The embedded Turn is the node's lock, and guards the fields
@@ -54,10 +54,10 @@ type Processes struct {
 type Member struct {
 	Number      int                     // index in Processes.Members
 	lastProcess atomic.Pointer[Process] // nil before the first start; written under the node's lock
+	hasData     atomic.Bool             // its disk is not empty; written under the node's lock
 
 	Turn
-	spec            target.Process // configuration of the latest start
-	diskInitialized bool
+	spec target.Process // configuration of the latest start
 }
 
 // Running returns the node's running process, or nil if the node is down.
@@ -110,6 +110,8 @@ func (f *Processes) Down(id harness.NodeID) (harness.NodeState, bool) {
 		return harness.NodeState{Detail: "down, not started"}, true
 	case !p.Over():
 		return harness.NodeState{}, false
+	case p.isPreparation:
+		return harness.NodeState{Detail: "down, not started after its preparation: " + p.Exit.String()}, true
 	case p.Asked.Load() || p.Lost != nil:
 		return harness.NodeState{Detail: "down, stopped on request: " + p.Exit.String()}, true
 	default:
@@ -204,6 +206,9 @@ func awaitUnlessNodeExits(ctx context.Context, nodes []*Member, wait func(contex
 // boot starts a node that is down, and waits until it listens on its first port. It returns
 // harness.ErrNodeExited if the node exits instead.
 func (f *Processes) boot(ctx context.Context, n *Member) (err error) {
+	if f.sys.Started != nil {
+		defer func() { f.sys.Started(n.ID, err) }()
+	}
 	defer harness.Guard("node "+string(n.ID), &err)
 	if n.spec, err = f.sys.Process(n.ID); err != nil {
 		return fmt.Errorf("configure node %s: %w", n.ID, err)
@@ -212,17 +217,17 @@ func (f *Processes) boot(ctx context.Context, n *Member) (err error) {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", n.ID, err)
 	}
-	if !n.diskInitialized && n.spec.Format != nil {
-		if err := f.formatDisk(ctx, n, spec); err != nil {
-			return err
-		}
-		n.diskInitialized, spec.Files = true, n.spec.Files // formatting may have changed the initial files
+	if err := f.prepare(ctx, n, spec); err != nil {
+		return err
+	}
+	if n.hasData.Load() {
+		spec.Files = n.spec.Files // formatting may have changed the initial files
 	}
 	p, err := f.spawn(ctx, n, spec)
 	if err != nil {
 		return err
 	}
-	n.diskInitialized = true
+	n.hasData.Store(true)
 	firstAddr := f.Addr(n.ID, f.sys.PortsOf(n.ID)[0].Name)
 	err = awaitUnlessNodeExits(ctx, []*Member{n}, func(ctx context.Context) error {
 		return AwaitListening(ctx, f.sys, func(ctx context.Context) (net.Conn, error) {
@@ -244,11 +249,21 @@ func (f *Processes) buildSpec(n *Member) (machine.Spec, error) {
 		return machine.Spec{}, err
 	}
 	s := machine.Spec{
-		Program: n.spec.Program,
-		Args:    n.spec.Args,
-		Env:     n.spec.Env,
-		Output:  LogPath(logDir, n.ID),
-		Files:   make(map[string][]byte),
+		Program:    n.spec.Program,
+		Args:       n.spec.Args,
+		Env:        n.spec.Env,
+		Output:     LogPath(logDir, n.ID),
+		Files:      make(map[string][]byte),
+		Config:     n.spec.Config,
+		StopSignal: n.spec.StopSignal,
+	}
+	if err := target.CheckStopSignal(s.StopSignal); err != nil {
+		return s, err
+	}
+	if n.spec.User != "" && os.Geteuid() == 0 {
+		if s.User, err = machine.LookupAccount(n.spec.User); err != nil {
+			return s, err
+		}
 	}
 	if strings.ContainsRune(s.Program, filepath.Separator) { // relative to this process's working directory
 		if s.Program, err = filepath.Abs(s.Program); err != nil {
@@ -258,7 +273,7 @@ func (f *Processes) buildSpec(n *Member) (machine.Spec, error) {
 	if f.Events != nil {
 		s.Env = append(slices.Clone(s.Env), eventlog.DirVariable+"="+f.Events.Dir(string(n.ID)))
 	}
-	if !n.diskInitialized {
+	if !n.hasData.Load() {
 		maps.Copy(s.Files, n.spec.Initial)
 	}
 	maps.Copy(s.Files, n.spec.Files)
@@ -276,24 +291,6 @@ func (f *Processes) buildSpec(n *Member) (machine.Spec, error) {
 	return s, nil
 }
 
-// formatDisk runs the target's format command on an empty disk. If the command fails, it wipes the
-// disk.
-func (f *Processes) formatDisk(ctx context.Context, n *Member, spec machine.Spec) error {
-	spec.Args, spec.Settle = n.spec.Format, true
-	p, err := f.spawn(ctx, n, spec)
-	if err != nil {
-		return err
-	}
-	if err = p.Await(ctx); err == nil && p.Exit != 0 {
-		err = p.unexpectedExitError(n.ID)
-	}
-	if err != nil {
-		_, _ = f.Strike(context.WithoutCancel(ctx), n, machine.Request{Op: machine.OpWipe}) // err is more informative
-		return fmt.Errorf("prepare an empty disk: %w", err)
-	}
-	return nil
-}
-
 // spawn starts a program as the node's process.
 func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*Process, error) {
 	if err := context.Cause(ctx); err != nil {
@@ -301,11 +298,10 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 	}
 	p, started := NewProcess(), time.Now()
 	p.Log = OutputFromNow(spec.Output)
+	p.isPreparation = spec.Settle
+	p.Asked.Store(p.isPreparation) // it is expected to exit
 	p.onExit = func() {
-		switch {
-		case spec.Settle && p.Exit == 0:
-			p.Asked.Store(true) // the format command is expected to exit; set before waiters wake
-		case p.Lost == nil && !p.Asked.Load() && !spec.Settle && !f.Life.Over():
+		if p.Lost == nil && !p.Asked.Load() && !f.Life.Over() {
 			f.Logger.Warn("a node exited unexpectedly", "node", n.ID, "how", p.Exit, "words", p.Log.LastWords())
 			output, _ := p.Log.readTail(maxCrashBytes) // the warning has the error
 			f.exits.Report(harness.Exit{
