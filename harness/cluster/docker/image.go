@@ -3,6 +3,7 @@ package docker
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	_ "embed" // the Dockerfile
@@ -177,8 +178,8 @@ func awaitBuild(body io.ReadCloser) error {
 	var tail []string
 	for lines := json.NewDecoder(body); ; {
 		var line struct {
-			Stream string `json:"stream"`
-			Error  string `json:"error"`
+			Stream, Error string
+			ErrorDetail   struct{ Message string } // replaces Error in newer versions of the API
 		}
 		err := lines.Decode(&line)
 		switch {
@@ -186,8 +187,8 @@ func awaitBuild(body io.ReadCloser) error {
 			return nil
 		case err != nil:
 			return fmt.Errorf("follow the build: %w", err)
-		case line.Error != "":
-			return fmt.Errorf("%s; the last lines: %q", line.Error, tail)
+		case line.Error != "" || line.ErrorDetail.Message != "":
+			return fmt.Errorf("%s; the last lines: %q", cmp.Or(line.ErrorDetail.Message, line.Error), tail)
 		}
 		if text := strings.TrimSpace(line.Stream); text != "" {
 			tail = append(tail[max(0, len(tail)-errorTailLines+1):], text)

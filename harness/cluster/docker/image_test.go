@@ -66,6 +66,12 @@ func TestBuildIsRepeatedOnlyAfterACacheRace(t *testing.T) {
 	}
 }
 
+func TestFailedBuildKeepsItsReason(t *testing.T) {
+	for _, line := range []string{`{"error":"no space"}`, `{"errorDetail":{"message":"no space"}}`} {
+		require.ErrorContains(t, awaitBuild(io.NopCloser(strings.NewReader(line))), "no space")
+	}
+}
+
 func TestComposeUpIsRepeatedOnlyAfterACacheRace(t *testing.T) {
 	// The script stands in for Compose: its first call fails with the message.
 	const script = `if [ ! -e "$0" ]; then touch "$0"; echo "$1" >&2; exit 1; fi`
