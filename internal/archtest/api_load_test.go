@@ -30,13 +30,25 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 type sourcePackage struct {
 	ImportPath, Dir  string
 	GoFiles, Imports []string
+	ImportMap        map[string]string // for the standard library's vendored packages
 }
 
-// linuxPackages returns the module's packages by import path, with the files that Linux builds.
-func linuxPackages(t *testing.T) map[string]sourcePackage {
+func (p sourcePackage) parse(t *testing.T, fset *token.FileSet) (files []*ast.File) {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", "list", "-json=ImportPath,Dir,GoFiles,Imports", module+"/...")
-	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0"), os.Stderr
+	for _, name := range p.GoFiles {
+		file, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		require.NoError(t, err)
+		files = append(files, file)
+	}
+	return files
+}
+
+// listPackages returns the packages that go list selects, by import path, with the files that goos builds.
+func listPackages(t *testing.T, goos string, args ...string) map[string]sourcePackage {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", "list", "-json=ImportPath,Dir,GoFiles,Imports,ImportMap")
+	list.Args = append(list.Args, args...)
+	list.Env, list.Stderr = append(os.Environ(), "GOOS="+goos, "GOARCH=amd64", "CGO_ENABLED=0"), os.Stderr
 	out, err := list.Output()
 	require.NoError(t, err)
 	all := make(map[string]sourcePackage)
@@ -72,7 +84,7 @@ func dependencyImporter(t *testing.T, fset *token.FileSet, sources map[string]so
 // function bodies and compiles nothing of this module, which keeps it fast.
 func loadImportable(t *testing.T) (importable []*types.Package) {
 	t.Helper()
-	fset, sources := token.NewFileSet(), linuxPackages(t)
+	fset, sources := token.NewFileSet(), listPackages(t, "linux", module+"/...")
 	dependencies := dependencyImporter(t, fset, sources)
 	checked := make(map[string]*types.Package)
 	var load importerFunc
@@ -82,16 +94,10 @@ func loadImportable(t *testing.T) (importable []*types.Package) {
 			return dependencies.Import(path)
 		}
 		if checked[path] == nil {
-			var files []*ast.File
-			for _, name := range source.GoFiles {
-				file, err := parser.ParseFile(fset, filepath.Join(source.Dir, name), nil, parser.SkipObjectResolution)
-				require.NoError(t, err)
-				files = append(files, file)
-			}
 			// On other systems, the dependencies lack Linux's names. An error that reaches the
 			// API shows in its listing as an invalid type.
 			config := types.Config{Importer: load, IgnoreFuncBodies: true, Error: func(error) {}}
-			checked[path], _ = config.Check(path, fset, files, nil)
+			checked[path], _ = config.Check(path, fset, source.parse(t, fset), nil)
 		}
 		return checked[path], nil
 	}

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // maxCopyBytes limits the bytes that are copied from one host path.
@@ -116,16 +115,15 @@ type treeInfo struct {
 }
 
 func scanTree(root string) (tree treeInfo, err error) {
-	var top *syscall.Stat_t
+	var top fs.FileInfo
 	err = walkTree(root, func(_ string, info fs.FileInfo) error {
-		stat := info.Sys().(*syscall.Stat_t)
 		if top == nil {
-			top, tree.isFile = stat, !info.IsDir()
+			top, tree.isFile = info, !info.IsDir()
 		}
 		if info.Mode().IsRegular() {
 			tree.size += info.Size()
 		}
-		tree.hasHostAccess = tree.hasHostAccess || isSpecial(info) || info.IsDir() && stat.Dev != top.Dev
+		tree.hasHostAccess = tree.hasHostAccess || isSpecial(info) || info.IsDir() && !onSameDevice(info, top)
 		return nil
 	})
 	return tree, err
