@@ -111,7 +111,11 @@ func setUpMounts(s Spec) error {
 	if err := MountProc(); err != nil {
 		return err
 	}
-	needsHostShm := isUnderShmDir(s.Mount) || isUnderShmDir(s.Program) // check first: the new mount has no server yet
+	if len(s.Binds) > 0 {
+		if err := mountNodeDir(s); err != nil {
+			return fmt.Errorf("create %s: %w", NodeDir, err)
+		}
+	}
 	if err := MountDisk(s.Mount, deviceFD); err != nil {
 		return err
 	}
@@ -121,7 +125,7 @@ func setUpMounts(s Spec) error {
 	if err := unix.Mount(s.Hosts, "/etc/hosts", "", unix.MS_BIND, ""); err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("mount /etc/hosts: %w", err)
 	}
-	if !needsHostShm {
+	if !isUnderShmDir(s.Hosts) && !isUnderShmDir(s.Program) { // Hosts is in the directory of the run
 		_ = unix.Mount("shm", shmDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "") // the host may have no /dev/shm
 	}
 	return nil
@@ -162,6 +166,7 @@ func spawn(s Spec) (pid int, syncInterceptErr string, err error) {
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.Env, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if s.User != nil {
+		_ = os.Stdout.Chown(int(s.User.UID), -1) // only matters if the program opens /dev/stdout
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: s.User.UID, Gid: s.User.GID, Groups: s.User.Groups}
 	}
 	if s.UID != 0 {

@@ -19,6 +19,10 @@ const CmdInit = "init"
 // LastPIDFile is the file in a machine's directory that has the latest process ID which it assigned.
 const LastPIDFile = "last-pid"
 
+// NodeDir has the mount points of Spec.Binds. It exists only in the program's mount namespace. Its path
+// is short, because that of a Unix socket has at most 108 bytes.
+const NodeDir = "/run/assay-node"
+
 // Op is an operation on a machine.
 type Op string
 
@@ -67,7 +71,10 @@ type Spec struct {
 	User *Account `json:",omitempty"`
 	// StopSignal is the name that the function StopSignal resolves for OpTerm.
 	StopSignal string `json:",omitempty"`
-	// Config has files by their path in ConfigDir. Only package sandbox writes them.
+	// Binds has the caller's files and directories, by their mount points in NodeDir. User becomes their
+	// owner. If there are any, Mount must be in NodeDir too.
+	Binds map[string]string `json:",omitempty"`
+	// Config has files by their path in sandbox.ConfigDir. Only a sandbox writes them.
 	Config map[string][]byte `json:",omitempty"`
 	// Settle syncs the disk after the program exits, so that all of its writes are durable.
 	Settle bool

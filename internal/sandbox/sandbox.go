@@ -29,6 +29,13 @@ import (
 // CmdSupervisor is the agent subcommand that runs Supervise.
 const CmdSupervisor = "room"
 
+// The paths at which a node finds its disk, its machine.Spec.Config and its $TMPDIR.
+const (
+	DataDir   = machine.NodeDir + "/data"
+	ConfigDir = machine.NodeDir + "/config"
+	tempDir   = machine.NodeDir + "/tmp"
+)
+
 // MaxNodes is the number of node addresses in a sandbox.
 const MaxNodes = 250
 

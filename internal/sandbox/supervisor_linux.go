@@ -3,9 +3,11 @@
 package sandbox
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -128,7 +130,9 @@ func (s *supervisor) handleRequest(req request) (r reply, err error) {
 	}
 	n := s.nodes[req.Node]
 	if req.Machine != nil && req.Machine.Op != machine.OpStart && req.Machine.Op != machine.OpPower {
-		r.Machine, err = n.machine.Do(*req.Machine)
+		if r.Machine, err = n.machine.Do(*req.Machine); err == nil && req.Machine.Op == machine.OpWipe {
+			err = os.RemoveAll(n.hostPath(ConfigDir)) // servers keep state there too
+		}
 		return r, err
 	}
 	n.mu.Lock()
@@ -159,7 +163,7 @@ func (s *supervisor) open(cfg Config) error {
 		if n.network, err = b.newNodeNetwork(i); err != nil {
 			return err
 		}
-		if err := os.MkdirAll(n.tempDir(), 0o700); err != nil {
+		if err := os.MkdirAll(n.hostPath(tempDir), 0o700); err != nil {
 			return fmt.Errorf("create the disk of node %s: %w", name, err)
 		}
 		cfg.Disk.TraceDir = cfg.TraceDirs[name]
@@ -177,16 +181,49 @@ func (s *supervisor) open(cfg Config) error {
 // directory, because node names contain no dots.
 func (s *supervisor) hostsPath() string { return filepath.Join(s.dir, ".hosts") }
 
-// tempDir returns the node's $TMPDIR, which is removed with the sandbox.
-func (n *node) tempDir() string { return filepath.Join(n.dir, "tmp") }
+// hostPath returns the directory behind ConfigDir or tempDir, which is removed with the sandbox.
+func (n *node) hostPath(dir string) string { return filepath.Join(n.dir, filepath.Base(dir)) }
+
+// writeConfig writes files to the node's ConfigDir. It follows no link that leads out of it.
+func (n *node) writeConfig(files map[string][]byte) error {
+	if err := os.MkdirAll(n.hostPath(ConfigDir), 0o755); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(n.hostPath(ConfigDir))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for name, data := range files {
+		_ = root.Remove(name) // the server may have made it read-only
+		err = cmp.Or(err, root.MkdirAll(filepath.Dir(name), 0o755), root.WriteFile(name, data, 0o644))
+	}
+	return err
+}
 
 func (s *supervisor) startNode(n *node, req machine.Request) (machine.Reply, error) {
 	if err := n.network.setAttached(true); err != nil {
 		return machine.Reply{}, err
 	}
+	if err := n.writeConfig(req.Spec.Config); err != nil {
+		return machine.Reply{}, fmt.Errorf("write its configuration: %w", err)
+	}
+	binds := map[string]string{ConfigDir: n.hostPath(ConfigDir), tempDir: n.hostPath(tempDir)}
+	maps.Copy(binds, req.Spec.Binds)
+	req.Spec.Mount, req.Spec.Binds, req.Spec.Config = DataDir, binds, nil
 	req.Spec.Host, req.Spec.Hosts = n.name, s.hostsPath()
-	req.Spec.Env = append([]string{"TMPDIR=" + n.tempDir()}, req.Spec.Env...)
+	req.Spec.Env = append([]string{"TMPDIR=" + tempDir}, req.Spec.Env...)
+	if user := req.Spec.User; user != nil && !canChangeUser() { // the program then only appears to be that user
+		req.Spec.User, req.Spec.UID, req.Spec.GID = nil, int(user.UID), int(user.GID)
+	}
 	return n.machine.Do(req)
+}
+
+// canChangeUser reports whether the sandbox has more than one account. In a container without
+// CAP_SYS_ADMIN, even root needs a user namespace, which has only the caller's.
+func canChangeUser() bool {
+	setgroups, _ := os.ReadFile("/proc/self/setgroups") // missing if the kernel has no user namespaces
+	return string(setgroups) != "deny\n"
 }
 
 // cutPower simulates a power loss. It detaches the node from the bridge first, so that peers

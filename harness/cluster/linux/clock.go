@@ -30,8 +30,8 @@ type clocks struct {
 
 func (c *clocks) create(ctx context.Context, dir string, nodes []harness.NodeID) (err error) {
 	c.dir, c.byNode = dir, make(map[harness.NodeID]*wallclock.Clock)
-	c.compileShim = sync.OnceValue(func() error { return shim.Compile(context.WithoutCancel(ctx), dir) })
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	c.compileShim = sync.OnceValue(func() error { return shim.Compile(context.WithoutCancel(ctx), c.libraryDir()) })
+	if err := os.MkdirAll(c.libraryDir(), 0o755); err != nil {
 		return err
 	}
 	for _, n := range nodes {
@@ -42,16 +42,20 @@ func (c *clocks) create(ctx context.Context, dir string, nodes []harness.NodeID)
 	return nil
 }
 
+// libraryDir cannot collide with a clock file, because node names contain no dots.
+func (c *clocks) libraryDir() string { return filepath.Join(c.dir, ".lib") }
+
 // attach makes a node's program use its clock file.
 func (c *clocks) attach(n harness.NodeID, spec *machine.Spec) error {
 	if c.byNode[n] == nil {
 		return nil
 	}
-	spec.Env = append(spec.Env, wallclock.FileVariable+"="+filepath.Join(c.dir, string(n)))
+	spec.Env = append(spec.Env, wallclock.FileVariable+"="+clockFile)
+	spec.Binds[clockFile] = filepath.Join(c.dir, string(n))
 	if isGoBinary(spec.Program) { // with the shim, clock reads by its C code would be mistaken for the server's
 		return nil
 	}
-	spec.Env = shim.Preload(spec.Env, c.dir)
+	spec.Env, spec.Binds[shimDir] = shim.Preload(spec.Env, shimDir), c.libraryDir()
 	return c.compileShim()
 }
 

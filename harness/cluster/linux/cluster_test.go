@@ -29,7 +29,8 @@ func TestNodeEnvironmentIsIsolated(t *testing.T) {
 	require.Equal(t, fmt.Sprint("n1 ", os.Getuid(), " 10.66.128.8"), identity, "each client has its own address")
 	require.Equal(t, "given", tc.call("n1", "read etc/given"))
 	require.Empty(t, tc.call("n1", "env ASSAY_SUPERVISED")+tc.call("n1", "env ASSAY_ROOM")+tc.call("n1", "env ASSAY_INIT"))
-	require.Contains(t, tc.call("n1", "env TMPDIR"), tc.cfg.Dir)
+	hostRun, _ := filepath.Glob("/run/*")
+	require.Subset(t, strings.Fields(tc.call("n1", "glob /run/*")), hostRun, "its own /run hides nothing")
 	require.Empty(t, tc.call("n1", "dial n2:7001"), "nodes resolve each other's host names")
 	require.NotContains(t, tc.call("n1", "routes"), "eth0\t00000000", "there is no default route")
 

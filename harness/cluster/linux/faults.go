@@ -15,6 +15,14 @@ import (
 	"github.com/assay-project/assay/internal/machine"
 )
 
+// The paths at which a node finds its server logs, its clock file and the clock shim. Its user may have
+// no access to the run's directory.
+const (
+	logsDir   = machine.NodeDir + "/logs"
+	clockFile = machine.NodeDir + "/clock"
+	shimDir   = machine.NodeDir + "/lib"
+)
+
 // sendRequest sends a request to a node's machine. It ignores cancellation, because the request
 // must complete before the next one, and the run must record its effect.
 func (c *Cluster) sendRequest(ctx context.Context, id harness.NodeID, req machine.Request) (machine.Reply, error) {
@@ -36,7 +44,16 @@ func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec,
 	isExcluded := func(envVar string) bool {
 		return strings.HasPrefix(envVar, "ASSAY_") || strings.HasPrefix(envVar, "TMPDIR=") || strings.HasPrefix(envVar, "PWD=")
 	}
-	spec.Env = append(slices.DeleteFunc(os.Environ(), isExcluded), spec.Env...)
+	inherited := slices.DeleteFunc(os.Environ(), isExcluded)
+	if spec.User != nil {
+		inherited = append(inherited, spec.User.Env()...)
+	}
+	spec.Env, spec.Binds = append(inherited, spec.Env...), map[string]string{}
+	links := map[string]string{}
+	for name, dir := range spec.Links { // at most one: target.Process.Logs
+		links[name], spec.Binds[logsDir] = logsDir, dir
+	}
+	spec.Links = links
 	spec.Program, spec.UID, spec.GID = cmp.Or(spec.Program, c.assayPath), os.Geteuid(), os.Getegid()
 	if err := c.clocks.attach(n.ID, &spec); err != nil {
 		return err

@@ -47,6 +47,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
+	os.Chmod(dir, 0o755) // a node may run as another user
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "node"), "./testdata/node")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {

@@ -283,7 +283,8 @@ func (f *Processes) buildSpec(n *Member) (machine.Spec, error) {
 			return s, err
 		}
 	}
-	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(s.Files)), maps.Keys(s.Links)) {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(s.Files)), maps.Keys(s.Links))
+	for _, name := range slices.AppendSeq(names, maps.Keys(s.Config)) {
 		if !filepath.IsLocal(name) {
 			return s, fmt.Errorf("bad file name %q (want a path inside of its directory)", name)
 		}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -72,6 +73,9 @@ func do(conn net.Conn, words []string) (string, error) {
 		return fmt.Sprint(os.Getpid(), " ", strings.Fields(string(load))[4]), err
 	case "env":
 		return os.Getenv(words[1]), nil
+	case "glob":
+		paths, err := filepath.Glob(words[1])
+		return strings.Join(paths, " "), err
 	case "routes":
 		table, err := os.ReadFile("/proc/net/route")
 		return string(table), err
