@@ -133,7 +133,7 @@ type Process struct {
 }
 
 // Container describes how a node runs in a container. The environment adds its agent to the image,
-// and runs the command as root.
+// which runs the command as User.
 type Container struct {
 	// Image names an image that is available to the container engine. If it is empty, the image
 	// contains only the running executable, as /assay.

@@ -31,9 +31,12 @@ const (
 	// FilesEnv is the environment variable with the node's files (see EncodeFiles). run-node writes
 	// them, which is faster than copying them into a stopped container.
 	FilesEnv = "ASSAY_NODE_FILES"
-	// FirstBootEnv is the environment variable with an encoded FirstBoot. run-node executes it when
-	// the container starts for the first time.
-	FirstBootEnv = "ASSAY_NODE_FIRST"
+	// StepPath is the file with a JSON-encoded Step. run-node removes it, so it applies to one start.
+	StepPath = "/etc/assay/step.json"
+	// UserEnv is the environment variable with the USER[:GROUP] that runs the node. The default is root.
+	UserEnv = "ASSAY_NODE_USER"
+	// DataEnv and LogsEnv are the environment variables with the directories that this user owns.
+	DataEnv, LogsEnv = "ASSAY_NODE_DATA", "ASSAY_NODE_LOGS"
 	// StartsEnv is the environment variable with the number of the node's starts in earlier containers.
 	StartsEnv = "ASSAY_NODE_STARTS"
 )
@@ -45,15 +48,16 @@ const (
 	CmdDelay    = "delay"    // runs the delay daemon while any rule has a delay; start it detached
 	CmdRunNode  = "run-node" // writes FilesEnv's files, applies RulesPath, execs the command after "--"
 	CmdRunDisk  = "run-disk" // runs the command after "--" on the Disk in DiskPath; exits with its code
+	CmdRunStep  = "run-step" // is like run-disk, for the command of a Step and with or without a Disk
 	CmdDisk     = "disk"     // forwards a machine.Request from stdin to run-disk; prints a DiskReply
 	CmdGateway  = "gateway"  // runs gateway.Serve on stdin and stdout
 	CmdClock    = "clock"    // prints the monotonic clock on request, until stdin is closed; see ReadClock
 )
 
 // errUsage is returned for invalid arguments.
-var errUsage = errors.New("usage: assay agent apply|clock|counters|delay|disk|gateway, or assay agent run-node|run-disk [--rules FILE] -- COMMAND ARGUMENTS")
+var errUsage = errors.New("usage: assay agent apply|clock|counters|delay|disk|gateway, or assay agent run-node|run-disk|run-step [--rules FILE] -- COMMAND ARGUMENTS")
 
-// exitCodeError carries the node's exit code from run-disk to Main.
+// exitCodeError carries the node's exit code from run-disk or run-step to Main.
 type exitCodeError int
 
 func (e exitCodeError) Error() string { return fmt.Sprintf("the node exited with code %d", int(e)) }
@@ -85,7 +89,8 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("assay agent "+args[0], flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	rules := flags.String("rules", RulesPath, "file with the rules that are active from the start")
-	if err := flags.Parse(args[1:]); err != nil || (flags.NArg() > 0) != (args[0] == CmdRunNode || args[0] == CmdRunDisk) {
+	takesCommand := args[0] == CmdRunNode || args[0] == CmdRunDisk || args[0] == CmdRunStep
+	if err := flags.Parse(args[1:]); err != nil || (flags.NArg() > 0) != takesCommand {
 		return errUsage
 	}
 	if os.Getenv(ContainerEnv) == "" {
@@ -105,7 +110,10 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	case CmdRunNode:
 		return runNode(flags.Args(), *rules, stderr)
 	case CmdRunDisk:
-		code, err := runDisk(flags.Args())
+		code, err := runDisk(flags.Args(), false)
+		return cmp.Or[error](err, exitCodeError(code))
+	case CmdRunStep:
+		code, err := runStep(flags.Args())
 		return cmp.Or[error](err, exitCodeError(code))
 	case CmdGateway:
 		return gateway.Serve(stdin, stdout)

@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/assay-project/assay/internal/machine"
 )
 
 // nodeStartTimeout bounds how long applyRules waits for a container that is just starting.
@@ -56,70 +59,111 @@ func isRunNode(cmdline []byte) bool {
 	return len(args) == 4 && string(args[1]) == "agent" && string(args[2]) == CmdRunNode
 }
 
-// runNode applies the rules in rulesPath, writes the node's files, and execs the node's command,
-// which it looks up in PATH. The rules come first, so that no packet crosses a network partition
-// while a node restarts. It returns only on failure.
+// runNode applies the rules in rulesPath, writes the node's files, and execs the node's command or that
+// of a Step, which it looks up in PATH. The rules come first, so that no packet crosses a network
+// partition while a node restarts. It returns only on failure.
 func runNode(command []string, rulesPath string, stderr io.Writer) error {
+	disk, err := readDisk()
+	hasDisk := !errors.Is(err, os.ErrNotExist)
+	if hasDisk && err != nil {
+		return err
+	}
+	if _, err := exec.LookPath(command[0]); err != nil && !hasDisk { // a disk may hold the program
+		return fmt.Errorf("start the node %q: %w", command, err)
+	}
+	step, err := takeStep()
+	if err != nil {
+		return err
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("find this executable: %w", err)
 	}
-	path, err := exec.LookPath(command[0])
+	user, err := nodeUser()
 	if err != nil {
-		return fmt.Errorf("start the node %q: %w", command, err)
+		return err
 	}
 	if err := applyRulesFile(self, rulesPath, stderr); err != nil {
 		return err
 	}
-	switch disk, diskErr := readDisk(); {
-	case errors.Is(diskErr, os.ErrNotExist):
-		err = cmp.Or(prepareFiles(stderr), skipEarlierPIDs())
-	case diskErr != nil:
-		return diskErr
-	default:
-		if err = unmountNestedVolumes(disk.Data); err == nil {
-			err = prepareFiles(stderr)
-		}
-		path, command = self, append([]string{self, "agent", CmdRunDisk, "--"}, command...)
+	if hasDisk {
+		err = unmountNestedVolumes(disk.Data)
+	} else {
+		err = skipEarlierPIDs()
+	}
+	if err == nil {
+		err = prepareFiles(step, user)
 	}
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("start the node %q: %w", command, syscall.Exec(path, command, os.Environ()))
-}
-
-// firstBootMarkerPath exists once the container has initialized its empty disk.
-const firstBootMarkerPath = "/etc/assay/prepared"
-
-// prepareFiles writes the files in FilesEnv. At the container's first start, it also initializes
-// the empty disk as FirstBootEnv describes.
-func prepareFiles(output io.Writer) (err error) {
-	var firstBoot FirstBoot
-	if _, err := os.Stat(firstBootMarkerPath); err != nil && os.Getenv(FirstBootEnv) != "" {
-		if err := json.Unmarshal([]byte(os.Getenv(FirstBootEnv)), &firstBoot); err != nil {
-			return fmt.Errorf("decode the node's first files: %w", err)
-		}
+	if len(step.Command) > 0 {
+		return execute(append([]string{self, "agent", CmdRunStep, "--"}, step.Command...))
 	}
-	var files map[string][]byte
-	if encoded, ok := os.LookupEnv(FilesEnv); ok {
-		if files, err = DecodeFiles(encoded); err != nil {
-			return err
-		}
+	if hasDisk {
+		return execute(append([]string{self, "agent", CmdRunDisk, "--"}, command...))
 	}
-	if err := cmp.Or(writeFiles(firstBoot.Files), writeFiles(files), os.Unsetenv(FilesEnv), os.Unsetenv(FirstBootEnv)); err != nil {
+	if err := becomeUser(user); err != nil {
 		return err
 	}
-	if len(firstBoot.Command) > 0 {
-		cmd := exec.Command(firstBoot.Command[0], firstBoot.Command[1:]...)
-		cmd.Stdout, cmd.Stderr = output, output
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("prepare an empty disk: %w", err)
-		}
+	return execute(command)
+}
+
+// execute replaces this process with a command. It returns only on failure.
+func execute(command []string) error {
+	path, err := exec.LookPath(command[0])
+	if err == nil {
+		err = syscall.Exec(path, command, os.Environ())
 	}
-	if len(firstBoot.Command)+len(firstBoot.Files) == 0 {
-		return nil
+	return fmt.Errorf("start the node %q: %w", command, err)
+}
+
+// takeStep reads and removes StepPath. The step is empty if the file is missing.
+func takeStep() (step Step, err error) {
+	text, err := os.ReadFile(StepPath)
+	if errors.Is(err, os.ErrNotExist) {
+		return step, nil
 	}
-	return writeFiles(map[string][]byte{firstBootMarkerPath: nil})
+	if err := cmp.Or(err, os.Remove(StepPath), json.Unmarshal(text, &step)); err != nil {
+		return step, fmt.Errorf("read how to prepare the node: %w", err)
+	}
+	return step, nil
+}
+
+// runStep runs the command of a Step, and returns its exit code. The command does not become PID 1,
+// because the node's lock file may name that process, and must look stale.
+func runStep(command []string) (int, error) {
+	if _, err := os.Stat(DiskPath); err == nil {
+		return runDisk(command, true)
+	}
+	user, err := nodeUser()
+	if err != nil {
+		return 0, err
+	}
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if user != nil {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user.UID, Gid: user.GID, Groups: user.Groups}}
+	}
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return 0, err
+	}
+	return int(machine.ExitStatusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))), nil
+}
+
+// prepareFiles writes the step's files and those in FilesEnv. user is nil for root.
+func prepareFiles(step Step, user *machine.Account) error {
+	configured, err := DecodeFiles(cmp.Or(os.Getenv(FilesEnv), "{}"))
+	if err != nil {
+		return err
+	}
+	files := make(map[string][]byte)
+	maps.Copy(files, step.Files)
+	maps.Copy(files, configured)
+	if err := cmp.Or(writeFiles(files), os.Unsetenv(FilesEnv)); err != nil || user == nil {
+		return err
+	}
+	return prepareForUser(user, files)
 }
 
 func writeFiles(files map[string][]byte) error {

@@ -34,16 +34,16 @@ func TestWriteFiles(t *testing.T) {
 		encoded, err := EncodeFiles(map[string][]byte{path: []byte(content)})
 		require.NoError(t, err)
 		t.Setenv(FilesEnv, encoded)
-		require.NoError(t, prepareFiles(t.Output()))
+		require.NoError(t, prepareFiles(Step{}, nil))
 		got, err := os.ReadFile(path)
 		require.NoError(t, err)
 		require.Equal(t, content, string(got))
 		_, stillSet := os.LookupEnv(FilesEnv)
 		require.False(t, stillSet, "the node does not inherit the variable")
 	}
-	require.NoError(t, prepareFiles(t.Output()), "a node without files")
+	require.NoError(t, prepareFiles(Step{}, nil), "a node without files")
 	t.Setenv(FilesEnv, `{"relative":""}`)
-	require.ErrorContains(t, prepareFiles(t.Output()), "want a clean absolute path")
+	require.ErrorContains(t, prepareFiles(Step{}, nil), "want a clean absolute path")
 }
 
 func TestRunNodeReportsMissingCommand(t *testing.T) {

@@ -29,7 +29,9 @@ type Disk struct {
 	Data    string // the data directory, where the disk is mounted
 	Options powerfs.Options
 	Faults  powerfs.Faults // the faults that are active at startup
-	// Grace is how long the node may take to exit after SIGTERM. The agent then kills it.
+	// StopSignal is the signal that the node gets when the agent gets SIGTERM.
+	StopSignal string
+	// Grace is how long the node may then take to exit, before the agent kills it.
 	Grace time.Duration
 	// Only, if set, is a request that the agent executes instead of starting the node. This gives
 	// access to the disk of a node that is down.

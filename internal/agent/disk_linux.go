@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"sync"
@@ -32,8 +33,9 @@ type diskServer struct {
 	unobservedSyncReason string
 }
 
-// runDisk runs a command on the disk that DiskPath describes, and returns its exit code.
-func runDisk(command []string) (code int, err error) {
+// runDisk runs a command on the disk that DiskPath describes, and returns its exit code. settle is
+// machine.Spec.Settle.
+func runDisk(command []string, settle bool) (code int, err error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 	_ = os.Remove(LastReplyPath) // left by the previous start, if any
@@ -44,6 +46,13 @@ func runDisk(command []string) (code int, err error) {
 	workDir, err := os.Getwd() // moveIntoTree may remove it
 	if err != nil {
 		return 0, fmt.Errorf("find the working directory: %w", err)
+	}
+	spec := machine.Spec{
+		Program: command[0], Args: command[1:], Env: os.Environ(), Mount: disk.Data, Dir: workDir,
+		StopSignal: disk.StopSignal, Settle: settle,
+	}
+	if spec.User, err = nodeUser(); err != nil {
+		return 0, err
 	}
 	dir := filepath.Join(disk.Data, backingDir)
 	if err := moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree)); err != nil {
@@ -56,7 +65,7 @@ func runDisk(command []string) (code int, err error) {
 	finalReq := machine.Request{Op: machine.OpWait}
 	if disk.Only != nil {
 		finalReq = *disk.Only
-	} else if err := s.superviseNode(disk, command, workDir, stop); err != nil {
+	} else if err := s.superviseNode(disk, spec, stop); err != nil {
 		return 0, errors.Join(err, s.machine.Close())
 	}
 	s.mu.Lock() // never unlocked; waits until a power loss in progress has been completed and reported
@@ -134,16 +143,18 @@ func moveIntoTree(dir, tree string) error {
 }
 
 // superviseNode starts the node, and serves disk requests and stop signals until the node exits.
-func (s *diskServer) superviseNode(disk Disk, command []string, workDir string, stop <-chan os.Signal) error {
+func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.Signal) error {
 	listener, err := net.Listen("unix", diskSocket)
 	if err != nil {
 		return fmt.Errorf("listen for requests to the disk: %w", err)
 	}
 	defer listener.Close()
 	s.execute(machine.Request{Op: machine.OpFaults, Faults: disk.Faults})
-	spec := machine.Spec{Program: command[0], Args: command[1:], Env: os.Environ(), Mount: disk.Data, Dir: workDir}
 	started, err := s.machine.Do(machine.Request{Op: machine.OpStart, Spec: spec})
 	if err != nil {
+		if _, lookErr := exec.LookPath(spec.Program); lookErr != nil {
+			return fmt.Errorf("start the node: %w", lookErr)
+		}
 		return fmt.Errorf("this container cannot run its node on a disk of its own (%w): %s", err, MountHelp)
 	}
 	s.unobservedSyncReason = started.Blind

@@ -40,19 +40,10 @@ func DecodeFiles(encoded string) (map[string][]byte, error) {
 	return files, nil
 }
 
-// FirstBoot holds the files and the command that initialize an empty disk.
-type FirstBoot struct {
+// Step prepares a node's disk at one start of its container.
+type Step struct {
 	Files   map[string][]byte // by absolute path
-	Command []string          // optional; runs after all files are written
-}
-
-// Encode returns the value of FirstBootEnv.
-func (f FirstBoot) Encode() (string, error) {
-	if _, err := EncodeFiles(f.Files); err != nil {
-		return "", err
-	}
-	data, err := json.Marshal(f)
-	return string(data), err
+	Command []string          // if set, it runs instead of the node, and its writes are synced
 }
 
 func validateFilePaths(files map[string][]byte) error {

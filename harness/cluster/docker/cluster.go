@@ -73,7 +73,8 @@ type Cluster struct {
 	diskTraces   *eventlog.Collector // nil if disks are not traced
 	initialClock *engineClock        // set by Start if either is recorded; nil if that failed
 
-	plannedFaults histories.Traits // see probeKernel
+	plannedFaults histories.Traits        // see probeKernel
+	failStart     context.CancelCauseFunc // set by Start; has no effect once that has returned
 
 	tunnel atomic.Pointer[gateway.Client] // set by Start, unless container addresses are routable
 
@@ -109,7 +110,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.disks = newDiskManager(c, cfg.Disk)
 	sys, err := cfg.Target.System(cfg.Config, target.Place{
-		Addr: c.nodeAddr, Dial: c.dial, Restart: c.restart, LogDir: cfg.LogDir,
+		Addr: c.nodeAddr, Dial: c.dial, Restart: c.restart, Stop: c.stop, IsEmpty: c.isEmpty, LogDir: cfg.LogDir,
 	})
 	if err != nil {
 		return nil, err
@@ -141,6 +142,8 @@ func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.sys.Nodes) }
 func (c *Cluster) Start(ctx context.Context) error { return c.lifecycle.Start(ctx, c.start) }
 
 func (c *Cluster) start(ctx context.Context) error {
+	ctx, c.failStart = context.WithCancelCause(ctx)
+	defer c.failStart(nil)
 	if c.logDir != "" {
 		if err := os.MkdirAll(c.logDir, 0o755); err != nil {
 			return fmt.Errorf("create the node log directory: %w", err)
@@ -168,22 +171,16 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 	}
 	begin := time.Now()
-	err = c.forEachNode(ctx, func(n *node) error {
-		if err := c.createContainer(ctx, e, n); err != nil {
-			return err
-		}
-		if err := fleet.AwaitAuxiliaryNodes(ctx, c.sys, n.ID); err != nil {
-			return err
-		}
-		return c.startNode(ctx, e, n)
-	})
-	if err != nil {
+	if err := c.startAll(ctx, e); err != nil {
 		return err
 	}
 	c.logger.Debug("all containers are running", "took", time.Since(begin))
 	c.measureInitialClock(ctx, e)
 	ready := func(ctx context.Context) error { return c.sys.Await(ctx, fleet.ReadyPollInterval) }
 	if err := fleet.AwaitFormation(ctx, c.sys, c, c.logger, ready); err != nil {
+		if cause := context.Cause(ctx); errors.Is(cause, harness.ErrNodeExited) {
+			return cause
+		}
 		return fmt.Errorf("the containers are running, but the cluster is unavailable: %w", err)
 	}
 	if err := c.probeKernel(ctx, e); err != nil {
@@ -191,6 +188,25 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	c.logger.Info("the cluster is ready", "env", "docker", "run", c.runID, "nodes", len(c.nodes), "took", time.Since(begin))
 	return nil
+}
+
+// startAll creates the containers, and starts each node at its turn. It returns at the first failure.
+func (c *Cluster) startAll(ctx context.Context, e *engine) error {
+	if err := c.forEachNode(ctx, func(n *node) error { return c.createContainer(ctx, e, n) }); err != nil {
+		return err
+	}
+	var wg sync.WaitGroup
+	for _, n := range c.nodes {
+		wg.Go(func() {
+			if err := fleet.AwaitAuxiliaryNodes(ctx, c.sys, n.ID); err != nil {
+				c.failStart(err)
+			} else if err := c.Boot(ctx, n.ID); err != nil {
+				c.failStart(err)
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
 }
 
 func (c *Cluster) createNetwork(ctx context.Context, e *engine) (bridgeNetwork, error) {
@@ -228,11 +244,11 @@ func (c *Cluster) prepareNodes(ctx context.Context, e *engine) error {
 }
 
 func (c *Cluster) prepareNode(ctx context.Context, builder *imageBuilder, n *node) error {
-	if err := n.Lock(ctx); err != nil {
+	if err := n.state.Lock(ctx); err != nil {
 		return err
 	}
-	defer n.Unlock()
-	desired, err := c.sys.Container(n.ID)
+	defer n.state.Unlock()
+	desired, err := c.describeEarly(n)
 	if err != nil {
 		return err
 	}
@@ -252,6 +268,16 @@ func (c *Cluster) prepareNode(ctx context.Context, builder *imageBuilder, n *nod
 	return builder.engine.planVolumes(ctx, n)
 }
 
+// describeEarly returns a node's description before its turn, for its image and directories. A target may
+// be unable to prepare the node yet.
+func (c *Cluster) describeEarly(n *node) (target.Container, error) {
+	desired, err := c.sys.Container(n.ID)
+	if errors.Is(err, target.ErrNotPrepared) && desired.Image != "" {
+		return desired, nil
+	}
+	return desired, err
+}
+
 // prepareUpgrade builds the image to which a rolling upgrade will switch the node, so that a
 // missing image is reported before the run. It does nothing if no upgrade is configured.
 func (c *Cluster) prepareUpgrade(ctx context.Context, builder *imageBuilder, n *node) error {
@@ -261,7 +287,7 @@ func (c *Cluster) prepareUpgrade(ctx context.Context, builder *imageBuilder, n *
 	}
 	u.SwitchVersion(n.ID)
 	defer u.SwitchVersion(n.ID)
-	desired, err := c.sys.Container(n.ID)
+	desired, err := c.describeEarly(n)
 	if err == nil && desired.Image != n.spec.baseImage {
 		n.images[desired.Image], err = builder.nodeImage(ctx, desired)
 	}
@@ -324,16 +350,16 @@ func (c *Cluster) Open(ctx context.Context, process int) (harness.Client, error)
 
 func (c *Cluster) findNode(id harness.NodeID) (*node, error) { return fleet.Find(c.nodes, id) }
 
-// forEachNode calls fn for all nodes concurrently. Each call holds the lock of its node.
+// forEachNode calls fn for all nodes concurrently. Each call holds the state lock of its node.
 func (c *Cluster) forEachNode(ctx context.Context, fn func(*node) error) error {
 	errs := make([]error, len(c.nodes))
 	var wg sync.WaitGroup
 	for i, n := range c.nodes {
 		wg.Go(func() {
 			defer harness.Guard("node "+string(n.ID), &errs[i])
-			err := n.Lock(ctx)
+			err := n.state.Lock(ctx)
 			if err == nil {
-				defer n.Unlock()
+				defer n.state.Unlock()
 				err = fn(n)
 			}
 			if err != nil {

@@ -32,14 +32,14 @@ func checkSystem(sys *target.System) error {
 // disk wipe. The container's entry point is the agent (`assay agent`), which writes the node's
 // files and then executes the node.
 type containerSpec struct {
-	baseImage string // the image that the target names
-	image     string
-	firstBoot string   // the value of agent.FirstBootEnv for an empty disk; may be empty
-	logDir    string   // the directory of the server's own log files in the container
-	args      []string // arguments for the assay entry point; nil uses the image's default
-	env       map[string]string
-	dataDir   string // the volume's mount point; empty if there is no volume
-	fileBytes int64  // the total size of the files that the agent writes at each start
+	baseImage  string // the image that the target names
+	image      string
+	stopSignal string   // empty for the image's
+	logDir     string   // the directory of the server's own log files in the container
+	args       []string // arguments for the assay entry point; nil uses the image's default
+	env        map[string]string
+	dataDir    string // the volume's mount point; empty if there is no volume
+	fileBytes  int64  // the total size of the files that the agent writes at each start
 }
 
 // newContainerSpec validates and converts the target's container description. It leaves image
@@ -59,16 +59,21 @@ func newContainerSpec(c target.Container) (containerSpec, error) {
 	if err != nil {
 		return containerSpec{}, err
 	}
-	s := containerSpec{
-		baseImage: c.Image,
-		dataDir:   c.Data,
-		logDir:    c.Logs,
-		env:       map[string]string{agent.ContainerEnv: "1", agent.FilesEnv: files},
+	if _, err := agent.EncodeFiles(c.Initial); err != nil {
+		return containerSpec{}, err
 	}
-	if len(c.Initial) > 0 || len(c.Format) > 0 {
-		if s.firstBoot, err = (agent.FirstBoot{Files: c.Initial, Command: c.Format}).Encode(); err != nil {
-			return containerSpec{}, err
-		}
+	if err := target.CheckStopSignal(c.StopSignal); err != nil {
+		return containerSpec{}, err
+	}
+	s := containerSpec{
+		stopSignal: c.StopSignal,
+		baseImage:  c.Image,
+		dataDir:    c.Data,
+		logDir:     c.Logs,
+		env:        map[string]string{agent.ContainerEnv: "1", agent.FilesEnv: files, agent.DataEnv: c.Data, agent.LogsEnv: c.Logs},
+	}
+	if c.User != "" {
+		s.env[agent.UserEnv] = c.User
 	}
 	for _, f := range c.Files {
 		s.fileBytes += int64(len(f))

@@ -2,16 +2,19 @@ package docker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/agent"
 )
 
 // baseImageRepo is the repository of images built from targets' build contexts; the tag is the hash
@@ -19,11 +22,12 @@ import (
 const baseImageRepo = "assay-base"
 
 // derivedDockerfile adds assay to a third-party image. assay starts first, as root because it
-// configures the firewall, and then execs the image's original command. The working directory and
-// the environment are preserved. The health check is disabled, because it would run extra processes
-// alongside the node.
+// configures the firewall, and then execs the image's original command as the image's user. The working
+// directory and the environment are preserved. The health check is disabled, because it would run extra
+// processes alongside the node.
 const derivedDockerfile = `FROM %s
 COPY assay /assay
+ENV ` + agent.UserEnv + `=%q
 USER 0
 HEALTHCHECK NONE
 ENTRYPOINT ["/assay"]
@@ -72,15 +76,16 @@ func (b *imageBuilder) fromImage(ctx context.Context, c target.Container) (strin
 
 // derivedBuildContext returns the build context of the node image derived from base.
 func (b *imageBuilder) derivedBuildContext(base client.ImageInspectResult) (io.Reader, error) {
-	command := runNodeArgs()
+	command, user := runNodeArgs(), ""
 	if base.Config != nil {
 		command = append(append(command, base.Config.Entrypoint...), base.Config.Cmd...)
+		user = base.Config.User
 	}
 	encoded, err := json.Marshal(command)
 	if err != nil {
 		return nil, fmt.Errorf("encode the command of image %s: %w", base.ID, err)
 	}
-	text := fmt.Appendf(nil, derivedDockerfile, base.ID, encoded)
+	text := fmt.Appendf(nil, derivedDockerfile, base.ID, user, encoded)
 	return buildTar(tarFile{"Dockerfile", 0o644, text}, tarFile{"assay", 0o755, b.program})
 }
 
@@ -90,6 +95,25 @@ func checkCommand(c target.Container, info client.ImageInspectResult, image stri
 		return fmt.Errorf("%s has neither an entry point nor a command, and the target has none either", image)
 	}
 	return nil
+}
+
+// stopSignal returns the name of the signal that shuts down a container: the target's, or else the image's
+// STOPSIGNAL. That may be a number or lack its prefix. If a target could not name it, the result is SIGTERM.
+func (e *engine) stopSignal(ctx context.Context, s containerSpec) (string, error) {
+	info, err := e.api.ImageInspect(ctx, s.image)
+	if err != nil {
+		return "", fmt.Errorf("find image %s: %w", s.image, err)
+	}
+	name := s.stopSignal
+	if name == "" && info.Config != nil {
+		name = strings.ToUpper(info.Config.StopSignal)
+	}
+	byNumber := map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "10": "USR1", "12": "USR2", "28": "WINCH"}
+	name = "SIG" + cmp.Or(byNumber[name], strings.TrimPrefix(name, "SIG"))
+	if isKnown := target.CheckStopSignal(name) == nil; !isKnown {
+		return "SIGTERM", nil
+	}
+	return name, nil
 }
 
 // readAll opens, reads and closes an input of at most maxInputBytes. Errors refer to it by

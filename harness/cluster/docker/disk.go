@@ -124,7 +124,7 @@ func (d *diskManager) startContainer(ctx context.Context, e *engine, n *node, of
 		options.TraceDir = containerTraceDir
 	}
 	text, err := json.Marshal(agent.Disk{
-		Data: n.spec.dataDir, Options: options,
+		Data: n.spec.dataDir, Options: options, StopSignal: n.stopSignal,
 		Faults: d.ActiveFaults(n.ID), Grace: fleet.ShutdownTimeoutFor(d.cluster.sys), Only: offlineReq,
 	})
 	if err != nil {

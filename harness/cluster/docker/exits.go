@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -42,6 +43,9 @@ func (c *Cluster) superviseNode(e *engine, n *node, output *nodeOutput, started 
 		down, _ := c.stateIfDown(n.ID)
 		exit := harness.Exit{Node: n.ID, Status: state.ExitCode, Started: started, Listened: listened, Cause: down.Cause}
 		c.exits.Report(exit, output.lastBytes(ctx))
+		if listened { // otherwise Boot has returned the error
+			c.failStart(fmt.Errorf("node %s: %w with exit code %d: %s", n.ID, harness.ErrNodeExited, state.ExitCode, output.lastLines(ctx)))
+		}
 		return nil
 	})
 	if err != nil && !c.lifecycle.Over() {

@@ -23,7 +23,13 @@ const sigkillExitCode = 128 + 9
 // description of what it actually did. Stop waits for fn instead of canceling it.
 func (c *Cluster) injectFault(ctx context.Context, id harness.NodeID, fn func(context.Context, *engine, *node) (harness.Effect, error)) (harness.Effect, error) {
 	return fleet.WithNode(ctx, c.lifecycle, c.nodes, id,
-		func(_ context.Context, n *node) (harness.Effect, error) { return fn(ctx, c.engine, n) })
+		func(lockCtx context.Context, n *node) (harness.Effect, error) {
+			if err := n.state.Lock(lockCtx); err != nil {
+				return harness.Effect{}, err
+			}
+			defer n.state.Unlock()
+			return fn(ctx, c.engine, n)
+		})
 }
 
 // withNode is like injectFault, for operations that do not report a harness.Effect.
@@ -80,7 +86,7 @@ func (c *Cluster) inspectBeforeStop(ctx context.Context, e *engine, n *node) (co
 	return state, err
 }
 
-// Shutdown sends SIGTERM. It kills a node that does not exit within 10 s or a third of the target's
+// Shutdown sends the stop signal. It kills a node that does not exit within 10 s or a third of the target's
 // StartTime, whichever is longer. The effect reports such a kill. It implements harness.Killer.
 func (c *Cluster) Shutdown(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
 	return c.injectFault(ctx, id, c.shutdown)
@@ -96,7 +102,7 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	if c.disks != nil { // let the agent kill the node before the engine does
 		seconds += int(containerExitTimeout.Seconds())
 	}
-	if _, err := e.api.ContainerStop(ctx, n.name, client.ContainerStopOptions{Signal: "SIGTERM", Timeout: &seconds}); err != nil {
+	if _, err := e.api.ContainerStop(ctx, n.name, client.ContainerStopOptions{Timeout: &seconds}); err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
 	}
 	after, err := e.containerState(ctx, n)
@@ -105,10 +111,10 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	}
 	n.markDown("it was shut down")
 	n.clearFrozen()
-	description := fmt.Sprintf("%s exited on SIGTERM after %v, exit code %d",
-		n.ID, time.Since(begin).Round(time.Millisecond), after.ExitCode)
+	description := fmt.Sprintf("%s exited on %s after %v, exit code %d",
+		n.ID, n.stopSignal, time.Since(begin).Round(time.Millisecond), after.ExitCode)
 	if after.ExitCode == sigkillExitCode {
-		description = fmt.Sprintf("%s did not exit within %v of SIGTERM and was killed", n.ID, fleet.ShutdownTimeoutFor(c.sys))
+		description = fmt.Sprintf("%s did not exit within %v of %s and was killed", n.ID, fleet.ShutdownTimeoutFor(c.sys), n.stopSignal)
 	}
 	return harness.Effect{Count: 1, Text: description}, nil
 }
@@ -136,18 +142,7 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		if err != nil {
 			return err
 		}
-		c.saveLogs(ctx, e, n)
-		if err := c.removeNodeContainer(ctx, e, n); err != nil {
-			return err
-		}
-		if err := e.removeVolumes(ctx, n); err != nil {
-			return fmt.Errorf("wipe node %s: %w", n.ID, err)
-		}
-		n.appliedRules, n.diskInitialized = nil, false
-		if c.disks != nil {
-			c.disks.SetCorrupted(id, false)
-		}
-		if err := c.createContainer(ctx, e, n); err != nil {
+		if err := c.eraseDisk(ctx, e, n); err != nil {
 			return err
 		}
 		remaining, err := e.diskSize(ctx, n)
@@ -158,6 +153,23 @@ func (c *Cluster) Wipe(ctx context.Context, id harness.NodeID) (effect harness.E
 		return nil
 	})
 	return effect, err
+}
+
+// eraseDisk replaces the container and the volumes of a stopped node.
+func (c *Cluster) eraseDisk(ctx context.Context, e *engine, n *node) error {
+	c.saveLogs(ctx, e, n)
+	if err := c.removeNodeContainer(ctx, e, n); err != nil {
+		return err
+	}
+	if err := e.removeVolumes(ctx, n); err != nil {
+		return fmt.Errorf("wipe node %s: %w", n.ID, err)
+	}
+	n.appliedRules = nil
+	n.hasData.Store(false)
+	if c.disks != nil {
+		c.disks.SetCorrupted(n.ID, false)
+	}
+	return c.createContainer(ctx, e, n)
 }
 
 // Pause implements harness.Pauser with the cgroup freezer, or with SIGSTOP if there is a

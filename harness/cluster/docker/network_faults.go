@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/moby/moby/api/types/container"
+
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
 	"github.com/assay-project/assay/internal/agent"
@@ -58,11 +60,11 @@ func (c *Cluster) healNetwork(ctx context.Context, e *engine, fault *fleet.Netwo
 func (c *Cluster) frozenNodes(ctx context.Context) (map[harness.NodeID]bool, error) {
 	frozen := make(map[harness.NodeID]bool)
 	for _, n := range c.nodes {
-		if err := n.Lock(ctx); err != nil {
+		if err := n.state.Lock(ctx); err != nil {
 			return nil, err
 		}
 		frozen[n.ID] = n.frozen != nil
-		n.Unlock()
+		n.state.Unlock()
 	}
 	return frozen, nil
 }
@@ -78,11 +80,11 @@ func (c *Cluster) syncAllRules(ctx context.Context, e *engine) error {
 	})
 }
 
-// syncRules installs the active network rules in n's container. The caller holds n's lock. No
+// syncRules installs the active network rules in n's container. The caller holds n.state. No
 // command can run in a stopped or paused container, so such a node gets its rules when it starts or
 // resumes.
 func (c *Cluster) syncRules(ctx context.Context, e *engine, n *node) error {
-	if n.down.Load() != nil || n.frozen != nil {
+	if isRunning := n.down.Load() == nil || n.isPreparing; !isRunning || n.frozen != nil {
 		return nil
 	}
 	set := c.rules.RulesFor(n.ID, c.nodeIP, nil)
@@ -95,8 +97,10 @@ func (c *Cluster) syncRules(ctx context.Context, e *engine, n *node) error {
 	}
 	report, err := e.installRules(ctx, n.name, set)
 	if err != nil {
-		if state, inspectErr := e.containerState(ctx, n); inspectErr == nil && !state.Running {
-			n.markUnexpectedExit(state) // its rules disappeared with it
+		exitCtx, cancel := context.WithTimeout(ctx, containerExitTimeout) // the engine reports an exit late
+		defer cancel()
+		if code, waitErr := e.awaitExit(exitCtx, n.name); waitErr == nil {
+			n.markUnexpectedExit(container.State{ExitCode: int(code)}) // its rules disappeared with it
 			return nil
 		}
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -16,31 +17,37 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/cluster/internal/fleet"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/agent"
 	"github.com/assay-project/assay/internal/eventlog"
 )
 
-// node is one container with its volumes. The embedded field is the node's lock, and guards the
-// fields after it. The fields before down never change.
+// node is one container with its volumes. The embedded field is the node's lock, which serializes the
+// operations on the node. The fields before down never change.
 type node struct {
 	name      string // the container name
 	hostOctet int    // its host number in the subnet
 
-	down   atomic.Pointer[downState]  // nil if the node is believed to be up; read without the lock
-	output atomic.Pointer[nodeOutput] // of the latest start, or nil
+	down    atomic.Pointer[downState]  // nil if the node is believed to be up; read without the lock
+	output  atomic.Pointer[nodeOutput] // of the latest start, or nil
+	hasData atomic.Bool                // its disk is not empty
 
 	fleet.Turn
+	// state guards the fields after it. An operation takes it after the node's lock, and releases it only
+	// in awaitPreparation. Network faults take it alone.
+	state   fleet.Turn
 	spec    containerSpec
 	images  map[string]string // derived images by containerSpec.baseImage, one for each version
 	volumes []mount.Mount
 	starts  int      // of all its containers
 	disk    nodeDisk // unused without Config.Disk
 	// containerID is the Docker ID of the current container. A wipe replaces the container.
-	containerID     string
-	diskInitialized bool           // the node has been started on its current disk
-	frozen          *fleet.Process // nil unless the engine has paused the container
-	appliedRules    []byte         // the encoded network rules that are active in the container, or nil
-	storedRules     []byte         // the container's rules file, which applies at its next start, or nil
+	containerID  string
+	stopSignal   string         // what the node gets from a shutdown
+	isPreparing  bool           // the container runs a Format or Prepare command
+	frozen       *fleet.Process // nil unless the engine has paused the container
+	appliedRules []byte         // the encoded network rules that are active in the container, or nil
+	storedRules  []byte         // the container's rules file, which applies at its next start, or nil
 }
 
 // downState records why a node is down.
@@ -51,7 +58,7 @@ type downState struct {
 
 func newNode(runID string, id harness.NodeID, host int) *node {
 	name := "assay-" + runID + "-" + string(id)
-	n := &node{Turn: fleet.NewNodeLock(id), name: name, hostOctet: host}
+	n := &node{Turn: fleet.NewNodeLock(id), state: fleet.NewNodeLock(id), name: name, hostOctet: host}
 	n.markDown("it has not been started")
 	return n
 }
@@ -70,12 +77,15 @@ func (n *node) markUnexpectedExit(s container.State) {
 
 // createContainer creates the container and volumes of n without starting it. Canceling ctx does not
 // interrupt the engine call, because the container could then appear after Stop has cleaned up.
-func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error {
+func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
+	if n.stopSignal, err = e.stopSignal(callCtx, n.spec); err != nil {
+		return err
+	}
 	request := c.containerRequest(n)
 	if err := e.createVolumes(callCtx, n, request.config.Labels); err != nil {
 		return err
@@ -88,22 +98,12 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) error
 	return nil
 }
 
-// environment returns the environment variables for a new container of n.
-func (n *node) environment() map[string]string {
-	env := maps.Clone(n.spec.env)
-	env[agent.StartsEnv] = strconv.Itoa(n.starts)
-	if !n.diskInitialized && n.spec.firstBoot != "" {
-		env[agent.FirstBootEnv] = n.spec.firstBoot
-	}
-	return env
-}
-
 // containerRequest describes n's container.
 func (c *Cluster) containerRequest(n *node) containerRequest {
 	request := containerRequest{
 		name: n.name,
 		config: container.Config{
-			Image: n.spec.image, Hostname: string(n.ID), Cmd: n.spec.args,
+			Image: n.spec.image, Hostname: string(n.ID), Cmd: n.spec.args, StopSignal: n.stopSignal,
 			Labels: labels(c.runID, map[string]string{LabelNode: string(n.ID)}),
 		},
 		host: container.HostConfig{
@@ -114,7 +114,8 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 		},
 		address: c.nodeIP(n.ID),
 	}
-	env := n.environment()
+	env := maps.Clone(n.spec.env)
+	env[agent.StartsEnv] = strconv.Itoa(n.starts)
 	if c.events != nil {
 		env[eventlog.DirVariable] = containerEventDir
 	}
@@ -123,37 +124,40 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 	}
 	if c.disks != nil {
 		allowMounts(&request.host)
+		request.config.StopSignal = "SIGTERM" // for the agent, which sends the node's
+	}
+	const firstUnprivilegedPort = 1024
+	if slices.ContainsFunc(c.sys.PortsOf(n.ID), func(p target.Port) bool { return p.Number < firstUnprivilegedPort }) {
+		request.host.Sysctls = map[string]string{"net.ipv4.ip_unprivileged_port_start": "0"} // Podman does not set it
 	}
 	return request
 }
 
-// startNode starts n's container with the active network rules, tails its log, and waits until it
-// listens.
-func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
+// startContainer starts n's container with the active network rules, and tails its log.
+func (c *Cluster) startContainer(ctx context.Context, e *engine, n *node) (*nodeOutput, error) {
 	if err := ctx.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	set := c.rules.RulesFor(n.ID, c.nodeIP, nil)
 	rules, err := set.Encode()
 	if err != nil {
-		return fmt.Errorf("encode the active rules: %w", err)
+		return nil, fmt.Errorf("encode the active rules: %w", err)
 	}
 	callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
 	// Rules applied at run time were lost when the container stopped. Only the rules file persists.
 	if !bytes.Equal(rules, n.storedRules) && (n.storedRules != nil || len(set.Rules) > 0) {
 		if err := e.writeFile(callCtx, n.name, agent.RulesPath, rules); err != nil {
-			return fmt.Errorf("copy the active rules to node %s: %w", n.ID, err)
+			return nil, fmt.Errorf("copy the active rules to node %s: %w", n.ID, err)
 		}
 		n.storedRules = rules
 	}
 	n.output.Load().waitBriefly(callCtx) // keep the log in order
 	output, err := e.followOutput(callCtx, n, c.logDir, c.logger)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n.output.Store(output)
-	started := time.Now()
 	if c.disks != nil {
 		err = c.disks.startContainer(callCtx, e, n, nil)
 	} else {
@@ -161,12 +165,23 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 	}
 	if err != nil {
 		output.detach()
-		return fmt.Errorf("start container %s: %w", n.name, err)
+		return nil, fmt.Errorf("start container %s: %w", n.name, err)
 	}
 	n.starts++
-	n.down.Store(nil)
 	n.clearFrozen()
-	n.appliedRules, n.diskInitialized = rules, true
+	n.appliedRules = rules
+	return output, nil
+}
+
+// startNode starts n's container, and waits until it listens.
+func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
+	started := time.Now()
+	output, err := c.startContainer(ctx, e, n)
+	if err != nil {
+		return err
+	}
+	n.down.Store(nil)
+	n.hasData.Store(true)
 	err = c.awaitListening(ctx, e, n)
 	go c.superviseNode(e, n, output, started, err == nil)
 	if err != nil {

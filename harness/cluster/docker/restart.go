@@ -18,40 +18,64 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 )
 
-// restart stops a node, gracefully unless it is paused, and starts it with its current
-// configuration. It implements target.Place.Restart.
+// stop implements target.Place.Stop.
+func (c *Cluster) stop(ctx context.Context, id harness.NodeID) (wasRunning bool, err error) {
+	effect, err := c.injectFault(ctx, id, c.stopNode)
+	return effect.Count > 0, err
+}
+
+// stopNode stops a node, gracefully unless it is paused.
+func (c *Cluster) stopNode(ctx context.Context, e *engine, n *node) (harness.Effect, error) {
+	if n.frozen != nil { // the engine would thaw it for the stop signal
+		return c.kill(ctx, e, n)
+	}
+	return c.shutdown(ctx, e, n)
+}
+
+// restart stops a node, and starts it with its current configuration. It implements target.Place.Restart.
 func (c *Cluster) restart(ctx context.Context, id harness.NodeID) error {
 	return c.withNode(ctx, id, func(e *engine, n *node) error {
-		stop := c.shutdown
-		if n.frozen != nil { // the engine would thaw it for the SIGTERM
-			stop = c.kill
-		}
-		if _, err := stop(ctx, e, n); err != nil {
+		if _, err := c.stopNode(ctx, e, n); err != nil {
 			return err
 		}
 		return c.startWithCurrentSpec(ctx, e, n)
 	})
 }
 
-// startWithCurrentSpec starts a stopped node with the target's current container description. If
-// the image, command or environment has changed, it replaces the container, in which they are
-// immutable.
-func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) error {
+// startWithCurrentSpec prepares and starts a stopped node with the target's current container description.
+func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) (err error) {
+	if c.sys.Started != nil {
+		defer func() { c.sys.Started(n.ID, err) }()
+	}
+	defer harness.Guard("node "+string(n.ID), &err)
 	desired, err := c.sys.Container(n.ID)
 	if err != nil {
 		return fmt.Errorf("configure node %s: %w", n.ID, err)
 	}
+	if err := c.updateContainer(ctx, e, n, desired); err != nil {
+		return err
+	}
+	if err := c.prepareDisk(ctx, e, n, desired); err != nil {
+		return err
+	}
+	return c.startNode(ctx, e, n)
+}
+
+// updateContainer replaces the container of a stopped node if a setting has changed that is immutable in it.
+func (c *Cluster) updateContainer(ctx context.Context, e *engine, n *node, desired target.Container) error {
 	s, err := newContainerSpec(desired)
 	if err != nil {
 		return fmt.Errorf("configure node %s: %w", n.ID, err)
 	}
 	if slices.Equal(s.args, n.spec.args) && maps.Equal(s.env, n.spec.env) && s.baseImage == n.spec.baseImage &&
-		s.dataDir == n.spec.dataDir {
-		return c.startNode(ctx, e, n)
+		s.stopSignal == n.spec.stopSignal {
+		return nil
 	}
-	if s.image = n.images[s.baseImage]; s.image == "" || s.dataDir != n.spec.dataDir || s.dataDir == "" {
+	wouldLoseData := s.dataDir != n.spec.dataDir || s.dataDir == "" && n.hasData.Load()
+	if s.image = n.images[s.baseImage]; s.image == "" || wouldLoseData {
 		return fmt.Errorf("node %s cannot be reconfigured: it must keep its image and have a data directory", n.ID)
 	}
 	if c.disks != nil {
@@ -66,10 +90,7 @@ func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) 
 		return err
 	}
 	n.spec, n.appliedRules = s, nil
-	if err := c.createContainer(ctx, e, n); err != nil {
-		return err
-	}
-	return c.startNode(ctx, e, n)
+	return c.createContainer(ctx, e, n)
 }
 
 // removeNodeContainer removes a node's container, but not its volumes.

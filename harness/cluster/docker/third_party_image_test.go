@@ -59,7 +59,7 @@ func TestThirdPartyImageRunsAsNode(t *testing.T) {
 	self := f.call("n1", request{Op: "self"}).Self
 	require.Equal(t, []string{"./foreign", `from the "image"`, "/etc/probe/config.json"}, self.Args, "the image's entry point and command")
 	require.Equal(t, "/srv", self.Dir)
-	require.Zero(t, self.UID)
+	require.Equal(t, 1000, self.UID)
 	require.Contains(t, self.Env, "KIND=foreign")
 	require.Contains(t, self.Env, "EXTRA=a=b")
 	require.NotContains(t, fmt.Sprint(self.Env), agent.FilesEnv)
@@ -116,6 +116,41 @@ func TestExistingImageRunsTargetCommand(t *testing.T) {
 		c.Image, c.Command = image, []string{"/srv/foreign", "of the target", probeConfig}
 	}), 1)
 	require.Equal(t, []string{"/srv/foreign", "of the target", probeConfig}, f.call("n1", request{Op: "self"}).Self.Args)
+}
+
+func TestImageUserAndStopSignal(t *testing.T) {
+	const passwd = "root:x:0:0::/root:/bin/sh\ndb:x:70:71::/home/db:/bin/sh\n"
+	program, err := os.ReadFile(buildBinary(t, "../testdata/foreign"))
+	require.NoError(t, err)
+	build := func() (io.Reader, error) {
+		dockerfile := thirdPartyDockerfile + "COPY passwd /etc/\nUSER db\nSTOPSIGNAL 2\n"
+		return buildTar(tarFile{"Dockerfile", 0o644, []byte(dockerfile)}, tarFile{"foreign", 0o755, program}, tarFile{"passwd", 0o644, []byte(passwd)})
+	}
+	for name, disk := range map[string]*Disk{"volume": nil, "disk": {}} {
+		t.Run(name, func(t *testing.T) {
+			user, signal := "", ""
+			p := thirdPartyProbes(func(c *target.Container) {
+				c.Build, c.User, c.StopSignal = build, user, signal
+				c.Files["/etc/probe/seed"] = []byte("id")
+				c.Format = []string{"/srv/foreign", "format", "/etc/probe/seed", "/etc/probe/moved"}
+			})
+			p.disk = disk
+			f := diskFixture{startFixtureFor(t, p, 1)}
+			check := func(uid int, home, exit string) {
+				self := f.call("n1", request{Op: "self"}).Self
+				require.Equal(t, uid, self.UID)
+				require.Contains(t, self.Env, "HOME="+home)
+				require.Empty(t, f.fileOp("append", 1))
+				require.Regexp(t, exit, f.requireEffect(f.cluster.Shutdown(t.Context(), "n1")).Text)
+			}
+			check(70, "/home/db", "exited on SIGINT .* code [1-9]") // the probe handles only SIGTERM
+			user, signal = "2000:2000", "SIGTERM"
+			f.boot()
+			check(2000, "/", "exited on SIGTERM .* code 0")
+			user = "nobody"
+			require.ErrorContains(t, f.cluster.Boot(t.Context(), "n1"), `unknown user "nobody"`)
+		})
+	}
 }
 
 // buildTestImage builds an image that contains testdata/foreign, and removes it when the test ends.
