@@ -174,7 +174,8 @@ func (s *supervisor) open(cfg Config) error {
 		s.nodes = append(s.nodes, n)
 		hosts += fmt.Sprintf("%s %s\n", NodeAddr(i), name)
 	}
-	return os.WriteFile(s.hostsPath(), []byte(hosts), 0o644)
+	// The umask must not hide the file from a node's user.
+	return cmp.Or(os.WriteFile(s.hostsPath(), []byte(hosts), 0o644), os.Chmod(s.hostsPath(), 0o644))
 }
 
 // hostsPath returns the file that nodes see as /etc/hosts. It cannot collide with a node's

@@ -3,6 +3,7 @@
 package linux
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
@@ -74,7 +75,10 @@ func TestFailedPreparationLeavesNodeDown(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, wasRunning)
 	}
-	command = "format"
+	tc.sys.AwaitTurn = func(context.Context, harness.NodeID) error {
+		command = "format" // in time for the description of the first start
+		return nil
+	}
 	require.NoError(t, tc.Start(t.Context()))
 	require.Empty(t, tc.call("n1", "write initial prepared never"))
 	requireNotPrepared(restart("fail"), "prepares its restart ended with exit code 3: my last words")

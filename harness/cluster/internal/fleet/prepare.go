@@ -13,7 +13,8 @@ import (
 	"github.com/assay-project/assay/internal/machine"
 )
 
-// firstFormatTimeout is generous, because no fault can block the format of a new cluster.
+// firstFormatTimeout is generous, because no fault can block the format of a new cluster. The run's own
+// start timeout usually ends first.
 const firstFormatTimeout = 10 * time.Minute
 
 // Preparation is a node's Format command if its disk is empty, and otherwise its Prepare command.
@@ -39,7 +40,7 @@ func (p Preparation) Await(ctx context.Context, sys *target.System, wait func(co
 	case err != nil && waitCtx.Err() != nil && ctx.Err() == nil:
 		return fmt.Errorf("node %s: %w: %s did not finish within %v: %s", p.Node, target.ErrNotPrepared, name, limit, lastLines())
 	case err != nil:
-		return fmt.Errorf("node %s: wait for %s: %w", p.Node, name, err)
+		return fmt.Errorf("node %s: wait for %s: %w: %s", p.Node, name, err, lastLines())
 	case exit != 0:
 		return fmt.Errorf("node %s: %w: %s ended with %s: %s", p.Node, target.ErrNotPrepared, name, exit, lastLines())
 	}
