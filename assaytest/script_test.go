@@ -125,13 +125,20 @@ func TestScriptInjectsEachKindOfFault(t *testing.T) {
 				}
 				s.Inject("restart:follower")
 				s.Await("recovered")
+				// Each acknowledgement needs one slave, so it proves a link to the only slave in reach.
+				s.InjectLinks("partition", []string{master}, slaves[1])
+				sent = append(sent, mustSend(t, s, master))
 				s.Inject("kill:leader")
 				s.Inject("promote")
+				require.Equal(t, slaves[0], s.Leader(), "only it has the whole log")
+				s.Await("caught-up", slaves[1])
+				sent = append(sent, mustSend(t, s, slaves[0]))
 				for _, m := range sent {
 					require.True(t, s.Has(s.Leader(), m))
 				}
 			}))
-			require.Len(t, res.Summary.Faults, len(faults)+3)
+			require.Len(t, res.Summary.Faults, len(faults)+4)
+			require.Equal(t, "n1 from n3", res.Summary.Faults[len(faults)+1].Links.String())
 			for _, f := range res.Summary.Faults {
 				require.NotEmpty(t, f.Effect, "%+v", f)
 			}

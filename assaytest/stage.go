@@ -79,9 +79,15 @@ func (s *Stage) replicas() (leader string, followers []string) {
 // named node or else the most up-to-date one, and fails the test if the system rejects it.
 // "promote:follower" forces the promotion if necessary.
 func (s *Stage) Inject(fault string, nodes ...string) (heal func()) {
+	return s.InjectLinks(fault, nodes)
+}
+
+// InjectLinks is like [Stage.Inject], but affects only the links from nodes to the given nodes or roles, like
+// the key "to" of a plan. InjectLinks("partition", []string{"n1"}, "n3") leaves n2 connected to both.
+func (s *Stage) InjectLinks(fault string, nodes []string, to ...string) (heal func()) {
 	var undo func()
 	s.step(func() (err error) {
-		undo, err = s.director.Inject(s.ctx, fault, toIDs(nodes)...)
+		undo, err = s.director.InjectLinks(s.ctx, fault, toIDs(nodes), toIDs(to)...)
 		return err
 	})
 	return func() {

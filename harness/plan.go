@@ -29,7 +29,8 @@ type Strike struct {
 
 	// Nodes are the affected nodes, regardless of their role. Empty: the fault selects them.
 	Nodes []NodeID `json:"nodes,omitempty"`
-	// To are the receivers, for a fault that drops or delays messages. Empty: all.
+	// To are the nodes or roles at the other end of the affected links: the other side of a network partition,
+	// or the receivers of dropped or delayed messages. Empty: all other nodes.
 	To []NodeID `json:"to,omitempty"`
 	// After is the ID of an earlier injection: At is relative to the time when that one was
 	// injected, skipped or failed. 0: At is relative to the start of the load.

@@ -101,13 +101,15 @@ func (d *decoder) decodeEventValue(dst any) error {
 			{"setting", &e.Setting}, {"traits", &e.Traits}, {"scenario", &e.Scenario}, {"outcome", (*string)(&e.Outcome)},
 			{"dropped", &e.Dropped}, {"observations", &e.Observations}, {"settings", &e.Settings}, {"version", &e.Version},
 			{"age_ns", &e.Age}, {"episode", boundedInt{"episode", 0, &e.Episode}},
-			{"clock_offset", &e.ClockOffset}, {"late", &e.Late}, {"exit", &e.Exit},
+			{"clock_offset", &e.ClockOffset}, {"late", &e.Late}, {"exit", &e.Exit}, {"links", &e.Links},
 		})
 	case **VersionChange:
 		return decodeStdJSON(d, to)
 	case **Deliveries:
 		return decodeStdJSON(d, to)
 	case **Exit:
+		return decodeStdJSON(d, to)
+	case **Links:
 		return decodeStdJSON(d, to)
 	case **Dropped:
 		return decodeStdJSON(d, to)

@@ -142,6 +142,8 @@ type Event struct {
 	Load *Load `json:"load,omitempty"`
 	// Apart, on a heal, describes the network partition. It is nil if unknown.
 	Apart *Apart `json:"apart,omitempty"`
+	// Links, on an injection, are the only links that a partial network partition cuts.
+	Links *Links `json:"links,omitempty"`
 	// Cause is why the node of a NoteAway or NoteLags is unhealthy, or why a promotion was rejected.
 	Cause Cause `json:"cause,omitempty"`
 	// Setting holds the name=value of a NoteSetting.
@@ -171,6 +173,19 @@ type Apart struct {
 	To   int64 `json:"to"`   // ns, when its heal began
 	// Sides means that the affected nodes could still reach each other. Otherwise each was isolated.
 	Sides bool `json:"sides,omitempty"`
+}
+
+// Links describes a partial network partition: it cuts the link from each node of From to each node of To, and
+// the reverse unless the fault has CutsOneWay. The injection lists the nodes of both sides. It records no Apart,
+// because the remaining nodes reach both sides and may relay between them.
+type Links struct {
+	From []string `json:"from"`
+	To   []string `json:"to"`
+}
+
+// String returns a label such as "n1,n2 from n4".
+func (l *Links) String() string {
+	return strings.Join(l.From, ",") + " from " + strings.Join(l.To, ",")
 }
 
 // Load holds the statistics of a finished load phase that cannot be derived from its ops.

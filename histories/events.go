@@ -53,6 +53,7 @@ type Strike struct {
 	Unclear  bool     // the fault may or may not have removed nodes from their group
 	Held     []Held   // replica states just before the injection; nil if not recorded
 	Apart    *Apart   // the network partition that it caused; nil if not recorded
+	Links    *Links   // the links that it cut; nil unless it was a partial network partition
 	Dropped  *Dropped // data destroyed by a power loss; nil if not measured
 
 	ClockOffset int64 // ns by which it shifted wall clocks; 0 if not recorded
@@ -179,7 +180,7 @@ func (r *EventReader) Add(op *Op) {
 func (r *EventReader) addInjection(op *Op, e Event) {
 	s := Strike{
 		Fault: op.Fault, Nodes: nodesOf(op), Harm: e.Harm, Instant: e.Instant, Traits: e.Traits,
-		Scenario: e.Scenario, Episode: e.Episode,
+		Scenario: e.Scenario, Episode: e.Episode, Links: e.Links,
 		Number: e.Strike, Inject: op.Index, Heal: Unset, From: op.Time, To: Never,
 		Outcome: e.Outcome, Effect: op.Effect, Err: op.Err, Missed: op.Err != "" || e.Outcome == OutcomeSkipped, Held: e.Held,
 	}

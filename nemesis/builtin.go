@@ -136,13 +136,14 @@ func networkKinds() []Kind {
 		{
 			Info: Info{
 				Name: "partition", Kind: Lasting, Roles: Roles(),
-				Shapes: []string{variantHalves, variantAlone, variantOneWay, variantRing}, Clients: true,
+				Shapes: []string{variantHalves, variantAlone, variantOneWay, variantRing, variantBridge}, Clients: true,
 				Doc: "partition the network between nodes; " + withClients + " also partitions the clients",
 			},
 			Harm:        histories.HarmNone,
 			Traits:      histories.CutsNetwork,
 			ShapeTraits: map[string]histories.Traits{variantOneWay: histories.CutsOneWay, variantRing: histories.CutsOtherLinks},
 			Build:       newPartition,
+			cutsLinks:   true,
 		},
 		{
 			Info: Info{

@@ -73,6 +73,9 @@ func (n *Nemesis) Supports(c harness.Cluster) error {
 			return fmt.Errorf("strike %d has a trigger, but this environment does not report node events: %w",
 				planned.ID, harness.ErrUnsupported)
 		}
+		if err := checkOtherEnds(c, planned.To); err != nil {
+			return fmt.Errorf("%w: strike %d: %w", ErrPlan, planned.ID, err)
+		}
 		for _, node := range referencedNodes(&planned) {
 			if !slices.Contains(c.Nodes(), node) {
 				return fmt.Errorf("%w: strike %d: unknown node %q (want %s)", ErrPlan, planned.ID, node, joinNodes(c.Nodes()))

@@ -28,6 +28,7 @@ type injection struct {
 	onInjected    func()         // called once the fault is injected; may be nil
 	triggerNode   harness.NodeID // the node whose event triggered the fault, if any
 	nodes         []harness.NodeID
+	links         *histories.Links // nil unless the fault is a partial network partition
 	replicaStates []histories.Held // the replicas' offsets just before the injection
 	isolation     *histories.Apart // when the nodes were certainly unreachable, or nil
 }
@@ -62,6 +63,9 @@ func (inj *injection) run(ctx context.Context) (err error) {
 	}
 	began := time.Now()
 	label := strings.TrimSpace(inj.planned.Fault + " " + joinNodes(inj.nodes))
+	if inj.links != nil {
+		label = inj.planned.Fault + " " + inj.links.String()
+	}
 	inj.nemesis.addActiveLabel(label)
 	var undo harness.Undo
 	// From here on, the fault must be healed on every return path.
@@ -122,7 +126,7 @@ type isolatingFault interface {
 // isolatesNodes reports in ok whether the affected nodes are unreachable from the others until the
 // heal starts. sameSide is true if they form one side of a network partition.
 func (inj *injection) isolatesNodes() (sameSide, ok bool) {
-	if f, ok := inj.Fault.(isolatingFault); ok {
+	if f, ok := inj.Fault.(isolatingFault); ok && inj.links == nil {
 		return f.isolates(inj.nodes)
 	}
 	return false, inj.kind.Freezes || inj.kind.Downs && !inj.kind.Restarts
@@ -173,10 +177,48 @@ func (inj *injection) trySelectNodes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		inj.nodes = nodes
+		to, err := inj.selectOtherEnds(ctx, nodes)
+		if err != nil {
+			return err
+		}
+		inj.nodes, inj.planned.To = nodes, to
+		if inj.kind.cutsLinks {
+			inj.links = partialLinks(inj.stage.Cluster, nodes, to)
+		}
 		inj.nemesis.nodes.markInjected(inj.kind, inj.number, nodes)
 		return nil
 	})
+}
+
+// selectOtherEnds returns the nodes at the other end of the affected links, or nil for all other nodes. A role
+// in Strike.To selects among the running nodes that the fault has not selected already.
+func (inj *injection) selectOtherEnds(ctx context.Context, nodes []harness.NodeID) (ends []harness.NodeID, err error) {
+	c, ns := inj.stage.Cluster, inj.nemesis.nodes
+	ctx = ns.skipUnresponsive(ctx, c)
+	if f, ok := inj.Fault.(*partitionFault); ok && f.Spec.Shape == variantBridge {
+		return f.beyondBridge(ctx, c, inj.planned, nodes)
+	}
+	usable := func(n harness.NodeID) bool { return !ns.Down(n) && !slices.Contains(nodes, n) }
+	for _, end := range inj.planned.To {
+		selected := []harness.NodeID{end}
+		if isRole(c, end) {
+			if selected, err = ns.selectNodes(ctx, c, inj.planned, string(end), usable); err != nil {
+				return nil, fmt.Errorf("%w (for \"to: %s\", which excludes %s)", err, end, joinNodes(nodes))
+			}
+		} else if inj.kind.cutsLinks && slices.Contains(nodes, end) { // only with nodes_of
+			return nil, fmt.Errorf("%w: %s is on both sides", harness.ErrNotNow, end)
+		}
+		ends = append(ends, selected...)
+	}
+	return distinct(ends), nil
+}
+
+// recordedNodes returns the nodes that the history lists. A partial network partition may disturb either end of a link.
+func (inj *injection) recordedNodes() []string {
+	if inj.links != nil {
+		return slices.Concat(inj.links.From, inj.links.To)
+	}
+	return toStrings(inj.nodes)
 }
 
 // explicitNodes returns the nodes that the plan names, if any. Like randomly selected nodes, they
@@ -194,9 +236,9 @@ func (inj *injection) explicitNodes() ([]harness.NodeID, error) {
 func (inj *injection) injectOp() histories.Op {
 	event := histories.Event{
 		Strike: inj.number, Harm: inj.kind.Harm, Traits: inj.kind.traits(inj.spec), Instant: inj.kind.endsImmediately(),
-		Scenario: inj.planned.Scenario, Episode: inj.planned.Episode, Held: inj.replicaStates,
+		Scenario: inj.planned.Scenario, Episode: inj.planned.Episode, Held: inj.replicaStates, Links: inj.links,
 	}
-	return histories.NewInject(inj.planned.Fault, event, toStrings(inj.nodes)...)
+	return histories.NewInject(inj.planned.Fault, event, inj.recordedNodes()...)
 }
 
 // recordSkipped records an injection that did not take place.
@@ -228,7 +270,7 @@ func (inj *injection) heal(ctx context.Context, undo harness.Undo) error {
 	defer end()
 	hctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healTimeout+harness.StartTimeOf(inj.stage.Cluster))
 	defer cancel()
-	op := histories.NewHeal(inj.planned.Fault, inj.number, toStrings(inj.nodes)...)
+	op := histories.NewHeal(inj.planned.Fault, inj.number, inj.recordedNodes()...)
 	op.Event.Apart = inj.isolation
 	var effect harness.Effect
 	var herr error

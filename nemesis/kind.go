@@ -78,6 +78,8 @@ type Kind struct {
 	// replaceable marks a built-in fault whose name a custom fault may already have had in an earlier
 	// release. NewSet then keeps the custom one.
 	replaceable bool
+	// cutsLinks marks the built-in partition fault, whose other side a plan can name.
+	cutsLinks bool
 }
 
 // traits returns the traits that an injection of spec records. They are never zero, so that a

@@ -23,6 +23,7 @@ const (
 	streamDisk
 	streamTrigger
 	streamClock
+	streamBridge
 )
 
 // Random returns a deterministic random source for one injection. Streams are independent. Built-in

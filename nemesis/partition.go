@@ -7,10 +7,12 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
-// partitionFault partitions the network between nodes. By default every client still reaches every
-// node. With the suffix with-clients, each client is placed on one side.
+// partitionFault cuts the links between two sides: the selected nodes, and those of Strike.To or else all
+// others. Nodes on neither side reach both. By default every client still reaches every node. With the
+// suffix with-clients, each client is placed on one side.
 type partitionFault struct {
 	Victims
 }
@@ -37,6 +39,9 @@ func (f *partitionFault) Supports(c harness.Cluster) error {
 	if n < 2 {
 		return noLinksError(f.Spec)
 	}
+	if n < f.minNodes() && f.Spec.Shape == variantBridge {
+		return fmt.Errorf("fault %s: it needs two sides and a node between them (want at least 3 nodes in a group)", f.Spec)
+	}
 	if n < f.minNodes() {
 		return fmt.Errorf("fault %s: in a ring of %d nodes, all are neighbours (want at least %d nodes in a group)",
 			f.Spec, n, f.minNodes())
@@ -49,13 +54,15 @@ func (f *partitionFault) Supports(c harness.Cluster) error {
 func (f *partitionFault) Draw(ctx context.Context, c harness.Cluster, planned harness.Strike) ([]harness.NodeID, error) {
 	sets := f.nodeSets(c)
 	nodes, err := f.Nodes.selectNodes(ctx, c, planned, f.Spec.Role, func(n harness.NodeID) bool {
-		return !f.Nodes.Down(n) && len(setContaining(sets, n)) >= f.minNodes()
+		return !f.Nodes.Down(n) && len(setContaining(sets, n)) >= f.minNodes() && !slices.Contains(planned.To, n)
 	})
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case f.Spec.Shape == variantHalves, f.Spec.Shape == variantOneWay && isAllNodesRole(f.Spec.Role): // the other side must not be empty
+	case len(planned.To) > 0: // the role selects the whole side
+	case f.Spec.Shape == variantHalves, f.Spec.Shape == variantBridge,
+		f.Spec.Shape == variantOneWay && isAllNodesRole(f.Spec.Role): // the other side must not be empty
 		nodes = chooseHalf(sets, nodes, Random(planned, streamSides))
 	case f.Spec.Shape == variantRing:
 		nodes = slices.Clone(setContaining(sets, nodes[0]))
@@ -75,10 +82,41 @@ func (f *partitionFault) nodeSets(c harness.Cluster) [][]harness.NodeID {
 
 // minNodes returns how many connected nodes the variant needs.
 func (f *partitionFault) minNodes() int {
-	if f.Spec.Shape == variantRing {
+	switch f.Spec.Shape {
+	case variantRing:
 		return 4
+	case variantBridge:
+		return 3
 	}
 	return 2
+}
+
+// beyondBridge returns the other side of a bridge, as in jepsen.nemesis/bridge: the peers of the selected
+// nodes, except a random one in each set. That one is not a known leader, because the cut links between its
+// followers would carry no traffic.
+func (f *partitionFault) beyondBridge(ctx context.Context, c harness.Cluster, planned harness.Strike, nodes []harness.NodeID) (side []harness.NodeID, err error) {
+	rng := Random(planned, streamSides)
+	for _, members := range f.nodeSets(c) {
+		others := without(members, nodes...)
+		if len(others) < 2 || len(others) == len(members) {
+			continue
+		}
+		isOther := func(n harness.NodeID) bool { return slices.Contains(others, n) }
+		leader, _ := f.Nodes.selectNodes(ctx, c, planned, RoleLeader, isOther) // without one, any node will do
+		side = append(side, without(others, randomChoice(rng, without(others, leader...)...))...)
+	}
+	if len(side) == 0 {
+		return nil, fmt.Errorf("%w: %s has too few peers for a bridge and another side", harness.ErrNotNow, joinNodes(nodes))
+	}
+	return side, nil
+}
+
+// partialLinks returns the links from nodes to the other side, or nil if no node is left to reach both.
+func partialLinks(c harness.Cluster, nodes, to []harness.NodeID) *histories.Links {
+	if len(to) == 0 || len(without(c.Nodes(), slices.Concat(nodes, to)...)) == 0 {
+		return nil
+	}
+	return &histories.Links{From: toStrings(nodes), To: toStrings(to)}
 }
 
 // chooseHalf returns half of each set that contains a selected node, preferring the selected nodes.
@@ -112,13 +150,16 @@ func (f *partitionFault) Inject(ctx context.Context, s harness.Stage, planned ha
 		cutToRing(links, nodes, f.assignClients(s, rng, len(nodes)))
 		return net.Shape(ctx, links.rules)
 	}
-	others := without(s.Cluster.Nodes(), nodes...)
+	others := planned.To
+	if len(others) == 0 {
+		others = without(s.Cluster.Nodes(), nodes...)
+	}
 	sides := f.assignClients(s, rng, 2)
 	a, b := endpoints(nodes, sides[0]), endpoints(others, sides[1])
 	cut := links.addBothWays
 	if f.Spec.Shape == variantOneWay {
 		cut = links.addOneWay
-		if rng.IntN(2) == 1 {
+		if len(planned.To) == 0 && rng.IntN(2) == 1 {
 			a, b = b, a
 		}
 	}
@@ -135,7 +176,7 @@ func (f *partitionFault) Inject(ctx context.Context, s harness.Stage, planned ha
 		}
 	}
 	undo, err := net.Shape(ctx, links.rules)
-	if err != nil {
+	if err != nil || partialLinks(s.Cluster, nodes, others) != nil {
 		return undo, err
 	}
 	unmark := f.Nodes.markPartitioned(nodes)

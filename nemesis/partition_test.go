@@ -2,6 +2,7 @@ package nemesis_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,7 +105,7 @@ func TestOneWayPartition(t *testing.T) {
 // Every combination of role and variant cuts at least one link between nodes.
 func TestEveryPartitionVariantCutsALink(t *testing.T) {
 	for _, role := range []string{"", ":leader", ":follower", ":minority", ":majority", ":all"} {
-		for _, variant := range []string{"", "/halves", "/alone", "/oneway", "/ring"} {
+		for _, variant := range []string{"", "/halves", "/alone", "/oneway", "/ring", "/bridge"} {
 			for _, clients := range []string{"", "/with-clients"} {
 				got, _ := injectNetworkFault(t, "partition"+role+variant+clients, 5, 7)
 				nodeLinks := 0
@@ -126,6 +127,56 @@ func TestRingPartitionKeepsOnlyNeighbors(t *testing.T) {
 	require.True(t, got.hasBothWays("n1", "n3"))
 	require.False(t, got.hasBothWays("n1", "n2"))
 	require.False(t, got.hasBothWays("n5", "n1"))
+}
+
+func TestBridgeReachesBothSides(t *testing.T) {
+	for size, links := range map[int]int{3: 1 * 1, 4: 2 * 1, 5: 2 * 2} {
+		for seed := range uint64(10) {
+			got, affected := injectNetworkFault(t, "partition/bridge", size, seed)
+			require.Len(t, got, 2*links)
+			require.Len(t, affected, size-1)
+			require.Contains(t, affected, "n1", "the leader is never the bridge")
+			for link := range got {
+				require.Subset(t, affected, link[:])
+			}
+		}
+	}
+	faults, err := builtinSet(t).Faults("partition/bridge")
+	require.NoError(t, err)
+	require.ErrorContains(t, faults[0].Supports(startCluster(t, fakecluster.Options{}, 2, 2)), "want at least 3 nodes")
+}
+
+// The cluster has the leader n1, two followers and the controller n4.
+func TestPartitionCutsOnlyNamedLinks(t *testing.T) {
+	for step, want := range map[string]string{
+		"fault: partition, nodes: n1, to: [n3]":             "[n1>n3 n3>n1] n1 from n3",
+		"fault: partition/oneway, nodes: n3, to: n1":        "[n3>n1] n3 from n1",
+		"fault: 'partition:leader', to: controller":         "[n1>n4 n4>n1] n1 from n4",
+		"fault: partition/oneway, nodes: n1, to: all":       "[n1>n2 n1>n3] n1 from n2,n3",
+		"fault: 'partition:all/oneway', to: n2":             "[n1>n2 n3>n2] n1,n3 from n2",
+		"fault: partition/oneway, nodes: n1, to: [all, n4]": "[n1>n2 n1>n3 n1>n4] <nil>", // a complete partition
+		"fault: partition, nodes: n1, to: leader":           "[] <nil>",                  // skipped
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			plan, err := builtinSet(t).ReadPlan(strings.NewReader("strikes: [{for: 1s, "+step+"}]"), time.Minute)
+			require.NoError(t, err)
+			c := auxNodeCluster{startCluster(t, fakecluster.Options{}, 3, 1)}
+			h, err := runFaults(t.Context(), t, c, plan.Strikes...)
+			require.NoError(t, err)
+			var cut []string
+			for _, r := range c.Rules() {
+				cut = append(cut, endpointName(r.From)+">"+endpointName(r.To))
+			}
+			s := injectionsOf(h)[0]
+			require.Equal(t, want, fmt.Sprint(cut, " ", s.Links), step)
+			require.Equal(t, s.Links == nil && !s.Missed, s.Apart != nil, step)
+		})
+	}
+	for to, want := range map[harness.NodeID]string{"n9": `unknown node "n9"`, "controller": "has no controller"} {
+		n, err := builtinSet(t).New(harness.Plan{Strikes: []harness.Strike{{Fault: "partition", To: []harness.NodeID{to}}}})
+		require.NoError(t, err)
+		require.ErrorContains(t, n.Supports(startCluster(t, fakecluster.Options{}, 3)), want)
+	}
 }
 
 // With the suffix with-clients, each client reaches some nodes but not all.
@@ -204,6 +255,7 @@ func TestHealRecordsIsolationPeriod(t *testing.T) {
 		"partition:leader/halves": {From: 1e9, To: 3e9, Sides: true},
 		"partition/oneway":        {From: 1e9, To: 3e9, Sides: true},
 		"partition:all/ring":      nil,
+		"partition/bridge":        nil, // the bridge may relay
 		"pause":                   {From: 1e9, To: 3e9},
 		"kill":                    {From: 1e9, To: 3e9},
 		"restart":                 nil,

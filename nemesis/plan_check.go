@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -48,9 +49,9 @@ func Connected(all []harness.Strike) []harness.Strike {
 	}
 }
 
-// referencedNodes returns all nodes that an injection names explicitly.
+// referencedNodes returns the nodes that an injection names explicitly, except in To.
 func referencedNodes(planned *harness.Strike) []harness.NodeID {
-	all := slices.Concat(planned.Nodes, planned.To)
+	all := slices.Clone(planned.Nodes)
 	for _, w := range conditions(planned) {
 		if w.Node != "" {
 			all = append(all, w.Node)
@@ -119,19 +120,52 @@ func (s *Set) checkInjection(all []harness.Strike, i int) error {
 		return fmt.Errorf("both the fault %s and the nodes key select nodes (want only one)", planned.Fault)
 	case planned.Rush < 0 || planned.Rush > time.Second: // the request burst delays the injection, which the load's duration ignores
 		return fmt.Errorf("rush is %v (want 0 to 1s)", planned.Rush)
-	case len(planned.To) > 0 && k.selectsRequests(spec.Shape):
-		return fmt.Errorf("%s affects clients, so select its brokers with nodes instead of \"to: %s\"",
-			planned.Fault, joinNodes(planned.To))
-	case len(planned.To) > 0 && (!k.ByName || k.Traits.Has(histories.ShiftsClock)):
-		return fmt.Errorf("%s does not intercept messages, so remove \"to: %s\"", planned.Fault, joinNodes(planned.To))
 	}
-	if err := s.checkStep(all, i); err != nil || planned.Episode != 0 {
+	if err := cmp.Or(checkTo(k, spec, planned), s.checkStep(all, i)); err != nil || planned.Episode != 0 {
 		return err
 	}
 	for _, w := range []*harness.When{planned.When, planned.Until} {
 		if w != nil && (!slices.Contains(harness.PlanMoments(), w.Moment) || w.Node == "" || w.Behind < 0 || w.Later < 0) {
 			return fmt.Errorf("unknown trigger %q (want a trigger and a node, as in \"led n1\"); "+
 				"valid triggers: %s", w.Moment, harness.OneOf(toStrings(harness.PlanMoments())))
+		}
+	}
+	return nil
+}
+
+// checkTo returns an error if a fault cannot be limited to the links that an injection names.
+func checkTo(k *Kind, spec Spec, planned *harness.Strike) error {
+	to := joinNodes(planned.To)
+	switch {
+	case len(planned.To) == 0:
+	case k.cutsLinks && spec.Shape != variantHalves && spec.Shape != variantOneWay:
+		return fmt.Errorf("%s chooses its own links, so remove the variant or \"to: %s\"", planned.Fault, to)
+	case k.cutsLinks:
+		if i := slices.IndexFunc(planned.To, func(n harness.NodeID) bool { return slices.Contains(planned.Nodes, n) }); i >= 0 {
+			return fmt.Errorf("%s is in both nodes and to, but a node has no link to itself", planned.To[i])
+		}
+	case k.selectsRequests(spec.Shape):
+		return fmt.Errorf("%s affects clients, so select its brokers with nodes instead of \"to: %s\"", planned.Fault, to)
+	case !k.ByName || k.Traits.Has(histories.ShiftsClock):
+		return fmt.Errorf("%s does not intercept messages, so remove \"to: %s\"", planned.Fault, to)
+	}
+	return nil
+}
+
+// isRole reports whether an element of Strike.To is a role instead of a node.
+func isRole(c harness.Cluster, end harness.NodeID) bool {
+	return slices.Contains(Roles(), string(end)) && !slices.Contains(c.Nodes(), end)
+}
+
+// checkOtherEnds returns an error if the cluster lacks a node or role of Strike.To.
+func checkOtherEnds(c harness.Cluster, to []harness.NodeID) error {
+	for _, end := range to {
+		if isRole(c, end) {
+			if err := checkRoleSupported(c, Spec{Role: string(end), Text: fmt.Sprintf("with \"to: %s\"", end)}); err != nil {
+				return err
+			}
+		} else if !slices.Contains(c.Nodes(), end) {
+			return fmt.Errorf("unknown node %q (want %s, or a role such as %s)", end, joinNodes(c.Nodes()), RoleLeader)
 		}
 	}
 	return nil

@@ -62,6 +62,8 @@ func TestReadPlanRejectsInvalidPlans(t *testing.T) {
 		"strikes: [{fault: kill, to: n1, at: 2s, for: 1s}]":               "does not intercept messages, so remove \"to: n1\"",
 		"strikes: [{fault: kill, at: 2s, for: 1s, rush_ns: -1}]":          "rush is -1ns",
 		"strikes: [{fault: kill, at: 2s, for: 1s, rush_ns: 90000000000}]": "rush is 1m30s (want 0 to 1s)",
+		"strikes: [{fault: partition, nodes: n1, to: n1, for: 1s}]":       "line 1: strike 1: n1 is in both nodes and to",
+		"strikes: [{fault: partition/ring, to: n1, for: 1s}]":             "partition/ring chooses its own links",
 		"strikes: [kill]": "bad value (want keys and values)",
 		"strikes: [{fault: kill, at: 1s, for: 1s}, {fault: kill, after: 1, at: 59s, for: 1s}]": "want at least --time 1m1s",
 		"kill: [": "neither JSON nor YAML",

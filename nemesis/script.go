@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,8 +71,13 @@ func (d *Director) Faults() []string { return d.episode.faults() }
 // A restart or a leader change leaves nothing to heal, and is over when Inject returns. A
 // promotion or leadership transfer that the system rejects is an error.
 func (d *Director) Inject(ctx context.Context, fault string, nodes ...harness.NodeID) (heal func(), err error) {
+	return d.InjectLinks(ctx, fault, nodes)
+}
+
+// InjectLinks is like Inject, but affects only the links from the fault's nodes to the given nodes or roles.
+func (d *Director) InjectLinks(ctx context.Context, fault string, nodes []harness.NodeID, to ...harness.NodeID) (heal func(), err error) {
 	e := d.episode
-	s, err := d.newStep(fault, nodes)
+	s, err := d.newStep(fault, nodes, to)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +112,7 @@ func (d *Director) Inject(ctx context.Context, fault string, nodes ...harness.No
 }
 
 // newStep builds and validates the injection of a fault.
-func (d *Director) newStep(fault string, nodes []harness.NodeID) (*episodeStep, error) {
+func (d *Director) newStep(fault string, nodes, to []harness.NodeID) (*episodeStep, error) {
 	e, n := d.episode, d.episode.nemesis
 	built, known := n.faults[fault]
 	if !known {
@@ -115,7 +121,8 @@ func (d *Director) newStep(fault string, nodes []harness.NodeID) (*episodeStep, 
 			return nil, err
 		}
 	}
-	if err := errors.Join(d.CheckNodes(nodes...), checkScripted(e.stage.Cluster, built, nodes)); err != nil {
+	toErr := cmp.Or(checkTo(built.kind, built.spec, &harness.Strike{Fault: fault, Nodes: nodes, To: to}), checkOtherEnds(e.stage.Cluster, to))
+	if err := errors.Join(d.CheckNodes(nodes...), checkScripted(e.stage.Cluster, built, nodes), toErr); err != nil {
 		return nil, fmt.Errorf("fault %s: %w", fault, err)
 	}
 	if err := built.Supports(e.stage.Cluster); err != nil {
@@ -123,7 +130,7 @@ func (d *Director) newStep(fault string, nodes []harness.NodeID) (*episodeStep, 
 	}
 	n.faults[fault] = built
 	return e.newStep(harness.Strike{
-		ID: len(e.steps) + 1, Fault: fault, Nodes: distinct(nodes), Pick: d.picks.Uint64(),
+		ID: len(e.steps) + 1, Fault: fault, Nodes: distinct(nodes), To: to, Pick: d.picks.Uint64(),
 		At:  time.Since(e.stage.Start),
 		For: n.servers.stateTimeout(), // limits the retries of an operator's request
 	}), nil
@@ -163,6 +170,9 @@ func (d *Director) selectNodes(ctx context.Context, s *episodeStep) error {
 	}
 	if d.namesLeader(ctx, s) {
 		s.spec.Role = RoleLeader // for the traits in the history
+	}
+	if slices.ContainsFunc(s.planned.To, func(end harness.NodeID) bool { return isRole(s.stage.Cluster, end) }) {
+		return d.Retry(ctx, "the roles "+joinNodes(s.planned.To), s.trySelectNodes)
 	}
 	if err := s.trySelectNodes(ctx); err != nil {
 		return errors.New(reasonOf(err))

@@ -38,6 +38,7 @@ const (
 	variantAlone  = "alone"  // each affected node is isolated from all others
 	variantOneWay = "oneway" // packets pass in one direction only
 	variantRing   = "ring"   // each node reaches its two neighbours only
+	variantBridge = "bridge" // two halves, and one node that reaches both
 
 	withClients = "with-clients" // each client is on one side
 )

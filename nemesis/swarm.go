@@ -87,6 +87,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 		at = b.addEpisode(at, n) + time.Duration(b.rng.Int64N(int64(interval)+1))
 	}
 	b.addClockJumps()
+	b.addBridges()
 	slices.SortStableFunc(plan.Strikes, func(x, y harness.Strike) int { return cmp.Compare(x.At, y.At) })
 	plan.Strikes = b.dropUnrepairable(plan.Strikes)
 	for i := range plan.Strikes {

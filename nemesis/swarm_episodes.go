@@ -85,6 +85,7 @@ func (s *Set) EpisodePlan(cfg EpisodeConfig) (plan harness.Plan, reachable []str
 		plan.Strikes = append(plan.Strikes, c.injections()...)
 		planned += c.now
 	}
+	p.addBridges()
 	return plan, reachable, nil
 }
 

@@ -17,6 +17,7 @@ const (
 	substituteShare = 0.2 // fraction of scenarios in which one outage is replaced by another kind
 	restartShare    = 0.2 // fraction of node starts that another restart follows
 	triggeredShare  = 0.5 // fraction of general scenarios, pairs and single faults that get a triggered fault
+	bridgeShare     = 0.5 // fraction of partitions into halves that get a bridge
 )
 
 // outages returns the faults that make a node with the given role, such as leader, unavailable.
@@ -45,6 +46,33 @@ func (b *swarmBuilder) substituteOutage(steps []step) []step {
 		}
 	}
 	return steps
+}
+
+// addBridges gives some partitions into halves a bridge, unless a scenario or a wait relies on the isolation.
+// It runs last and has its own random stream, so that the rest of a seed's plan is the same without it.
+func (b *swarmBuilder) addBridges() {
+	var awaited []int
+	for i := range b.plan.Strikes {
+		for _, w := range conditions(&b.plan.Strikes[i]) {
+			awaited = append(awaited, w.Of)
+		}
+	}
+	for i := range b.plan.Strikes {
+		s := &b.plan.Strikes[i]
+		spec, k, err := b.set.parse(s.Fault)
+		isFixed := s.Scenario != "" || s.NodesOf != 0 || slices.Contains(awaited, s.ID)
+		if err != nil || !k.cutsLinks || spec.Shape != variantHalves || isFixed {
+			continue
+		}
+		bridge, _, _ := strings.Cut(s.Fault, "/")
+		bridge += "/" + variantBridge
+		if spec.WithClients {
+			bridge += "/" + withClients
+		}
+		if Random(*s, streamBridge).Float64() < bridgeShare && b.allows(bridge) {
+			s.Fault = bridge
+		}
+	}
 }
 
 // isPairable reports whether a fault kind is used in fault pairs: it exercises much code of its

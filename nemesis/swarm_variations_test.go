@@ -35,6 +35,22 @@ func TestOutageIsSubstituted(t *testing.T) {
 	require.NotContains(t, seen, "power:leader")
 }
 
+func TestOnlyUnscriptedHalvesGetBridges(t *testing.T) {
+	b, seen := newVariationBuilder(t), make(map[string]int)
+	for pick := range uint64(100) {
+		b.plan.Strikes = []harness.Strike{
+			{ID: 1, Fault: "partition:leader/halves", Pick: pick},
+			{ID: 2, Fault: "partition", Pick: pick, Scenario: "split"},
+			{ID: 3, Fault: "partition", Pick: pick, HealWhen: &harness.When{Moment: harness.StateNewLeader, Of: 3}},
+			{ID: 4, Fault: "partition/alone", Pick: pick},
+		}
+		b.addBridges()
+		require.Equal(t, []string{"partition", "partition/alone"}, FaultsOf(*b.plan)[1:])
+		seen[b.plan.Strikes[0].Fault]++
+	}
+	require.InDelta(t, 50, seen["partition:leader/bridge"], 15)
+}
+
 func TestRestartedNodeIsSometimesRestartedAgain(t *testing.T) {
 	b, repeats := newVariationBuilder(t), 0
 	for range 200 {

@@ -215,7 +215,7 @@ func (p *page) addFaults(d *causeDiagram) {
 			at:      f.from,
 			fault:   f,
 			logEnds: f.logEnds,
-			title:   strings.TrimSpace(f.Name + " " + nodeList(f.Nodes)),
+			title:   strings.TrimSpace(f.Name + " " + faultNodes(f.FaultRecord)),
 			text:    text,
 		})
 	}

@@ -173,7 +173,11 @@ func describeReturnedValue(op *histories.Op) string {
 // describeNemesis describes an injection, a heal or a note. An injection begins with injectionLabel.
 func describeNemesis(op *histories.Op, injectionLabel string) string {
 	text := cmp.Or(map[string]string{histories.Inject: injectionLabel, histories.Heal: "healed"}[op.F], op.F)
-	for _, part := range []string{op.Fault, op.Node} {
+	nodes := op.Node
+	if op.Event != nil && op.Event.Links != nil {
+		nodes = op.Event.Links.String()
+	}
+	for _, part := range []string{op.Fault, nodes} {
 		if part != "" {
 			text += " " + part
 		}

@@ -231,7 +231,7 @@ func (p *page) incidentFacts(in *judge.Incident) g.Node {
 	for _, i := range in.Faults[:min(len(in.Faults), maxItems)] {
 		if 0 <= i && i < len(p.Summary.Faults) {
 			f := &p.Summary.Faults[i]
-			faults = append(faults, h.A(h.Href(withNumber("#fault", i+1)), g.Text(f.Name+" "+nodeList(f.Nodes))))
+			faults = append(faults, h.A(h.Href(withNumber("#fault", i+1)), g.Text(f.Name+" "+faultNodes(f))))
 		}
 	}
 	anomalies := g.Map(in.Anomalies, func(a judge.IncidentAnomalies) g.Node {

@@ -79,7 +79,7 @@ func faultText(f *judge.FaultRecord) string {
 	if f.Target != "" && f.Target != "one" {
 		text += ":" + f.Target
 	}
-	text = strings.TrimSpace(text + " " + nodeList(f.Nodes))
+	text = strings.TrimSpace(text + " " + faultNodes(f))
 	switch {
 	case f.HealedMS < 0:
 		text += " " + faultDurationText(f)
@@ -96,7 +96,7 @@ func faultText(f *judge.FaultRecord) string {
 // attempted operations, and effect.
 func faultRow(f *judge.FaultRecord, start time.Time) []string {
 	return []string{
-		f.Name, cmp.Or(f.Target, "-"), cmp.Or(nodeList(f.Nodes), "-"), formatRunTime(start, ms(f.AtMS)), faultDurationText(f),
+		f.Name, cmp.Or(f.Target, "-"), cmp.Or(faultNodes(f), "-"), formatRunTime(start, ms(f.AtMS)), faultDurationText(f),
 		text.Thousands(f.OK) + "/" + text.Thousands(f.Tried), sanitize(effectText(f)),
 	}
 }
@@ -127,6 +127,14 @@ func effectText(f *judge.FaultRecord) string {
 }
 
 func nodeList(nodes []string) string { return strings.Join(nodes, ",") }
+
+// faultNodes returns the nodes that a fault affected, or the two sides of its links.
+func faultNodes(f *judge.FaultRecord) string {
+	if f.Links != nil {
+		return f.Links.String()
+	}
+	return nodeList(f.Nodes)
+}
 
 // tcpSegments matches the simulated network's counts in a recorded effect.
 var tcpSegments = regexp.MustCompile(`(\d) segment(s? (?:delayed|dropped|and [\d,]+ disk))`)

@@ -65,7 +65,7 @@ func faultLanes(faults []judge.FaultRecord, end time.Duration) [][]faultBand {
 			Number:  i + 1,
 			From:    percent(ms(f.AtMS), end),
 			Name:    f.Name,
-			Nodes:   nodeList(f.Nodes),
+			Nodes:   faultNodes(f),
 			Hue:     hueByName[f.Name],
 			Instant: healed == f.AtMS,
 		}

@@ -216,13 +216,14 @@ func (a *attack) lacksQuorum(node string) bool {
 }
 
 // replacedLeader reports whether the fault hit the leader, and another node acknowledged the write meanwhile.
+// A partial network partition does not count, because the old leader may hear of its successor.
 func (a *attack) replacedLeader() bool {
 	from, to := a.fault.From, a.fault.To
 	if apart := a.fault.Apart; apart != nil {
 		from, to = apart.From, apart.To
 	}
 	during := from < a.write.call && a.write.ackedAt < to
-	return during && !slices.Contains(a.fault.Nodes, a.write.node) && a.hitsLeader()
+	return during && a.fault.Links == nil && !slices.Contains(a.fault.Nodes, a.write.node) && a.hitsLeader()
 }
 
 func (a *attack) hitsLeader() bool { return slices.ContainsFunc(a.fault.Nodes, a.wasLeader) }

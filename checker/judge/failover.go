@@ -12,10 +12,11 @@ import (
 // failoverLag is how long after a heal a new leader is still attributed to the fault, in ns.
 const failoverLag = int64(10 * time.Second)
 
-// removesLeader reports whether a fault was meant to make a leader unavailable.
+// removesLeader reports whether a fault was meant to make a leader unavailable. A partial network
+// partition need not.
 func removesLeader(s *histories.Strike) bool {
 	const unavailable = histories.Crashes | histories.Restarts | histories.Freezes | histories.CutsNetwork
-	return !s.Missed && s.Traits.Has(histories.TargetsLeader) && s.Traits.Has(unavailable)
+	return !s.Missed && s.Links == nil && s.Traits.Has(histories.TargetsLeader) && s.Traits.Has(unavailable)
 }
 
 // failoverOf reports whether another node took over from the leader that the i-th fault injection

@@ -31,6 +31,8 @@ type FaultRecord struct {
 	// Failover reports whether another node took over from a leader that the fault stopped, paused
 	// or isolated. It is nil for other faults, and if leaders were not sampled.
 	Failover *bool `json:"failover,omitempty"`
+	// Links are the links that a partial network partition cut. Nodes then has both sides.
+	Links *histories.Links `json:"links,omitempty"`
 }
 
 // faultRecords describes a history's fault injections for reports, each with the operations
@@ -41,7 +43,7 @@ func faultRecords(events *histories.Events, workload *workloadOps) []FaultRecord
 		s := &events.Strikes[i]
 		rec := FaultRecord{
 			Name: s.Name, Target: s.Role, Nodes: append([]string{}, s.Nodes...), AtMS: toMillis(s.From), HealedMS: -1,
-			Effect: s.Effect, Err: s.Err, Scenario: s.Scenario, Episode: s.Episode, Failover: failoverOf(events, i),
+			Effect: s.Effect, Err: s.Err, Scenario: s.Scenario, Episode: s.Episode, Failover: failoverOf(events, i), Links: s.Links,
 		}
 		if !s.Missed {
 			rec.Tried, rec.OK = workload.countDuring(s)

@@ -39,6 +39,9 @@ func faultClause(fault *histories.Strike, nodes []string) clause {
 		return clausef("", "packets of %s were delayed", subject)
 	case fault.Has(histories.DelaysNetwork):
 		return passive("slowed")
+	case fault.Links != nil:
+		from, to := fault.Links.From, fault.Links.To
+		return clausef(text.And(from), "lost the %s to %s", text.Plural(len(from)*len(to), "link", "links"), text.And(to))
 	case fault.Has(histories.CutsNetwork):
 		return passive("partitioned")
 	case fault.Has(histories.RemovesMember):
