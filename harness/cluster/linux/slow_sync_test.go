@@ -13,7 +13,7 @@ import (
 
 // A group commit that credited this write to the sync would lose it.
 func TestSlowSyncDoesNotCoverAnOverlappingWrite(t *testing.T) {
-	const delay = 4 * time.Second // leaves a busy machine time for the write
+	const delay = 4 * time.Second                                            // leaves a busy machine time for the write
 	tc := newTestCluster(t, 1, func(p *target.Process) { p.User = "65534" }) // ptrace must reach another user too
 	require.NoError(t, tc.Start(t.Context()))
 	require.Empty(t, tc.call("n1", "write f before never"))
