@@ -87,6 +87,10 @@ func (j *journal) apply(c *change) error {
 	switch {
 	case c.Delete != 0:
 		return j.InmemStore.DeleteRange(c.DeleteFrom, c.Delete)
+	case string(c.Key) == "LastVoteTerm":
+		// Raft stores a vote's term, and then its candidate. After a crash in between, it would vote for the
+		// previous candidate without comparing logs (https://github.com/hashicorp/raft/issues/661).
+		return errors.Join(j.InmemStore.Set([]byte("LastVoteCand"), nil), j.InmemStore.SetUint64(c.Key, c.Number))
 	case c.Number != 0:
 		return j.InmemStore.SetUint64(c.Key, c.Number)
 	case c.Key != nil:
