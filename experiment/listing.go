@@ -3,6 +3,7 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,6 +81,10 @@ func (c Catalog) Options() []harness.Option {
 		for _, o := range options {
 			if slices.ContainsFunc(all, func(known harness.Option) bool { return known.Name == o.Name }) {
 				continue
+			}
+			if len(c.Targets) == 1 {
+				value, _ := c.Targets[0].WorkloadDefault(o.Name)
+				o.Default = cmp.Or(value, o.Default)
 			}
 			if len(c.Targets) == 1 && c.Targets[0].Only[o.Name] != "" {
 				o.Default, o.Allowed = c.Targets[0].Only[o.Name], ""

@@ -52,6 +52,15 @@ func (p *resolvedSpec) setOptions() error {
 		}
 	}
 	maps.Copy(p.config.Options, p.target.Defaults[p.workloadDef.Name])
+	for i := range p.target.WorkloadDefaults {
+		s := &p.target.WorkloadDefaults[i]
+		if _, given := p.Options[s.Name]; given || !hasOption(p.workloadDef.Options, p.config.Mode, s.Name) {
+			continue
+		}
+		if err := p.setOption(s.Name, s.Value); err != nil {
+			return fmt.Errorf("%s: line %d: %w", p.target.Name, s.Line, err)
+		}
+	}
 	for _, k := range slices.Sorted(maps.Keys(p.Options)) {
 		if err := p.setOption(k, p.Options[k]); err != nil {
 			return err

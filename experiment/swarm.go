@@ -233,8 +233,9 @@ func (r *randomizer) pickValues(options []harness.Option) map[string]string {
 		_, given := r.options[o.Name]
 		_, limited := r.target.Only[o.Name]
 		_, setForWorkload := r.target.Defaults[r.workload.Name][o.Name]
+		_, setByFile := r.target.WorkloadDefault(o.Name)
 		_, chosen := wanted[o.Name]
-		isOpen := !given && !limited && !setForWorkload && !chosen
+		isOpen := !given && !limited && !setForWorkload && !setByFile && !chosen
 		if values := slices.Concat(o.Swarm, o.RealTimeSwarm); isOpen && o.In(r.mode) && len(values) > 0 {
 			wanted[o.Name] = pick(r, "option "+o.Name, values...)
 		}

@@ -84,7 +84,8 @@ type forecast struct {
 func (p *resolvedSpec) newForecast(idle harness.Cluster) *forecast {
 	f := &forecast{resolvedSpec: p, idle: idle, members: make(map[int][]string)}
 	for g, nodes := range harness.GroupsOf(idle) {
-		f.members[g] = mapSlice(nodes, func(n harness.NodeID) string { return string(n) })
+		members := mapSlice(nodes, func(n harness.NodeID) string { return string(n) })
+		f.members[g] = slices.DeleteFunc(members, func(n string) bool { return slices.Contains(p.guarantee.Observers, n) })
 	}
 	return f
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/usage"
 )
 
 const maxTargetFileBytes = 256 << 10
@@ -34,12 +35,30 @@ func (c Catalog) withTargetFile(s *Spec) (_ Catalog, err error) {
 		}
 	}
 	t, err := c.ParseTarget(*s.TargetFile, unread)
+	if err == nil && unread {
+		err = c.checkWorkloadDefaults(t)
+	}
 	if err != nil {
 		return c, fmt.Errorf("%s: %w", name, err)
 	}
 	t.Name = name
 	c.Targets = append(slices.Clip(c.Targets), t)
 	return c, nil
+}
+
+// checkWorkloadDefaults rejects an option of a target file that neither the target nor any workload has.
+func (c Catalog) checkWorkloadDefaults(t *target.Target) error {
+	known := mapSlice(t.Options, func(o harness.Option) string { return o.Name })
+	for i := range c.Workloads {
+		known = append(known, mapSlice(c.Workloads[i].Options, func(o harness.Option) string { return o.Name })...)
+	}
+	for i := range t.WorkloadDefaults {
+		if s := &t.WorkloadDefaults[i]; !slices.Contains(known, s.Name) {
+			return fmt.Errorf("line %d: option %s would have no effect, because no template uses it and no workload has it%s",
+				s.Line, s.Name, usage.Suggestion(s.Name, known))
+		}
+	}
+	return nil
 }
 
 // targetFilePath returns the path in the value of --target, or "" if the value is not a path.

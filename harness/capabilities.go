@@ -47,6 +47,12 @@ type Helped interface {
 	Helpers() []NodeID
 }
 
+// NonVoting is a cluster with members whose copies count toward no quorum, such as ZooKeeper's observers.
+// The fault roles that refer to a replication group, such as majority, select only the other members.
+type NonVoting interface {
+	NonVoters() []NodeID
+}
+
 // HelpersOf returns the auxiliary nodes of a cluster, if any.
 func HelpersOf(c Cluster) []NodeID {
 	if h, ok := Can[Helped](c); ok {

@@ -122,7 +122,7 @@ type episodeDraft struct {
 	rng      *rand.Rand
 	crash    string         // power or kill
 	template harness.Strike // has the fields that all steps share, and the ID before the first
-	size     int            // of the largest replication group
+	size     int            // the voters of the largest replication group
 	steps    []*harness.Strike
 
 	now      time.Duration // on the episode's clock
@@ -137,7 +137,7 @@ const decisiveLeadTime, decisiveRecoveryTime = 1500 * time.Millisecond, 3 * time
 
 func (s *Set) newDraft(plan *harness.Plan, cfg *DecisiveConfig, name, crash string) *episodeDraft {
 	d := &episodeDraft{
-		DecisiveConfig: cfg, set: s, crash: crash, size: largestGroupSize(harness.GroupsOf(cfg.Cluster)),
+		DecisiveConfig: cfg, set: s, crash: crash, size: largestGroupSize(votersOf(cfg.Cluster)),
 		rng: rand.New(rand.NewPCG(cfg.Seed, uint64(Even(cfg.Seed, name)*(1<<53)))),
 		now: decisiveLeadTime, waits: decisiveRecoveryTime,
 	}

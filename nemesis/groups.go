@@ -30,9 +30,22 @@ func groupsWith(c harness.Cluster, n harness.NodeID) []group {
 	return slices.DeleteFunc(allGroups(c), func(g group) bool { return !slices.Contains(g.members, n) })
 }
 
-// shuffledGroups returns the groups in random order.
-func shuffledGroups(c harness.Cluster, rng *rand.Rand) []group {
-	all := allGroups(c)
+// votersOf returns the members of each group whose copies count.
+func votersOf(c harness.Cluster) [][]harness.NodeID {
+	groups := slices.Clone(harness.GroupsOf(c))
+	if v, ok := harness.Can[harness.NonVoting](c); ok {
+		for i, members := range groups {
+			groups[i] = slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool { return slices.Contains(v.NonVoters(), n) })
+		}
+	}
+	return groups
+}
+
+// shuffledGroups returns the groups in random order, with only their voters.
+func shuffledGroups(c harness.Cluster, rng *rand.Rand) (all []group) {
+	for i, voters := range votersOf(c) {
+		all = append(all, group{i, voters})
+	}
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }

@@ -75,7 +75,8 @@ func (f *promoteFault) Draw(ctx context.Context, c harness.Cluster, planned harn
 	if hasCapability[harness.Transferrer](c) && f.Nodes.wipesWait { // the leader must be able to reach the candidate
 		usable = func(n harness.NodeID) bool { return !f.Nodes.isUnavailable(n) }
 	}
-	return f.Nodes.selectNodes(ctx, c, planned, f.Spec.Role, usable)
+	voters := slices.Concat(votersOf(c)...)
+	return f.Nodes.selectNodes(ctx, c, planned, f.Spec.Role, func(n harness.NodeID) bool { return usable(n) && slices.Contains(voters, n) })
 }
 
 // Inject implements harness.Fault. It retries a rejected promotion for the fault's duration, after

@@ -168,5 +168,6 @@ var commonDecisions = []decision{
 	{fields: "Offsets.Beside Offsets.Moves", status: notApplicable, basis: "They only allow more anomalies of consumer groups."},
 	{fields: "Assumed Retention.Verify Retention.Doubt", status: notApplicable,
 		basis: "They are set from the evidence of a run on an existing cluster."},
+	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
 	{fields: "Permits", status: notApplicable, basis: "It is the deprecated form of `Permitted`."},
 }

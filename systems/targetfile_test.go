@@ -3,6 +3,7 @@ package systems_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +54,9 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"ready: {port: admin}":                `line 4: unknown port "admin"`,
 		"ready: {timeout: 30}":                "line 4: invalid duration",
 		"options: {acks: 1}":                  "line 4: option acks would have no effect",
+		"options: {partition: 1}":             `line 4: option partition would have no effect`,
+		"options: {loop: shut}":               "line 4: bad option loop",
+		"observers: [n2, 3]":                  `line 4: observer "3" is not a node`,
 		"mode: raft":                          `line 4: unknown mode "raft"`,
 		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
 		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,
@@ -153,6 +157,69 @@ func TestTargetFileGuarantees(t *testing.T) {
 		permitted, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
 		require.Equal(t, c.mayLose, permitted, "%+v", c)
 	}
+}
+
+// countedGuarantee returns the guarantee of five nodes, of which n5 is an observer.
+func countedGuarantee(t *testing.T, name, extra string) (contract.Promise, error) {
+	t.Helper()
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget + "observers:\n" + extra)}, true)
+	require.NoError(t, err)
+	return parsed.Promise(target.Config{Mode: "replication", Nodes: 5, Options: map[string]string{"guarantee": name, "observers": "n5"}})
+}
+
+func TestTargetFileCountsCopies(t *testing.T) {
+	const elections = "election-timeout: 1s"
+	for _, c := range []struct {
+		guarantee, extra, wiped string // n1 is the leader
+		promotion               contract.Promotion
+		mayLose, mayStall       bool
+	}{
+		{guarantee: "2-flushed", wiped: "n2 n5"},
+		{guarantee: "2-flushed", wiped: "n2 n3", mayLose: true},
+		{guarantee: "2-flushed", wiped: "n2 n3 n4", mayLose: true, mayStall: true},
+		{guarantee: "2-flushed", wiped: "n1", mayStall: true},
+		{guarantee: "2-flushed", extra: elections, wiped: "n1 n5"},
+		{guarantee: "2-flushed", extra: elections, wiped: "n2 n3", mayLose: true, mayStall: true},
+		{guarantee: "2-flushed", promotion: contract.Promotion{Leader: "n2", Safe: true}},
+		{guarantee: "2-flushed", promotion: contract.Promotion{Leader: "n2"}, mayLose: true},
+		{guarantee: "1-flushed", wiped: "n2", mayStall: true},
+		{guarantee: "majority-flushed", wiped: "n2 n5"},
+		{guarantee: "all-flushed", wiped: "n5"},
+		{guarantee: "all-flushed", wiped: "n1 n2 n3 n4", mayLose: true, mayStall: true},
+		{guarantee: "all-flushed", promotion: contract.Promotion{Leader: "n2"}},
+		{guarantee: "all-flushed", promotion: contract.Promotion{Leader: "n5"}, mayLose: true},
+		{guarantee: "all-flushed", wiped: "n2", promotion: contract.Promotion{Leader: "n2"}, mayLose: true, mayStall: true},
+	} {
+		guarantee, err := countedGuarantee(t, c.guarantee, c.extra)
+		require.NoError(t, err)
+		facts := contract.Facts{Members: map[int][]string{0: {"n1", "n2", "n3", "n4", "n5"}}}
+		for n := range strings.FieldsSeq(c.wiped) {
+			facts.Damages = append(facts.Damages, contract.Damage{Harm: histories.HarmDisk, Node: n, Led: n == "n1", From: 1e9, Over: 2e9, Until: 3e9})
+		}
+		if c.promotion.From, c.promotion.Done = 1e9, 2e9; c.promotion.Leader != "" {
+			facts.Promotions = append(facts.Promotions, c.promotion)
+		}
+		exemptions, _ := guarantee.After(facts)
+		mayLose, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
+		require.Equal(t, c.mayLose, mayLose, "%+v", c)
+		mayStall := slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.Excuse.Needed })
+		require.Equal(t, c.mayStall, mayStall, "%+v", c)
+	}
+	_, err := countedGuarantee(t, "5-flushed", "")
+	require.ErrorContains(t, err, "only 4 nodes have a copy that counts")
+}
+
+func TestTargetFileSetsWorkloadOptions(t *testing.T) {
+	spec := experiment.Default()
+	spec.Env, spec.Nemesis = experiment.EnvLinux, []string{"swarm"}
+	spec.Target = writeTarget(t, minimalTarget+"options: {partitions: 0}")
+	for spec.Seed = 1; spec.Seed <= 3; spec.Seed++ { // a random choice would replace the invalid value
+		require.ErrorContains(t, systems.Catalog().Validate(spec), `partitions="0"`)
+	}
+	spec.Options = map[string]string{"partitions": "2"}
+	require.NoError(t, systems.Catalog().Validate(spec))
+	spec.Options, spec.Workload = nil, "register"
+	require.NoError(t, systems.Catalog().Validate(spec))
 }
 
 func TestTargetFileHasNoStepDownLimit(t *testing.T) {

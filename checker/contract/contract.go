@@ -28,6 +28,9 @@ type Promise struct {
 	Acked *Durability
 	// Visible says on how many disks a message is when a consumer can read it.
 	Visible Durability
+	// Observers are the members whose copies count toward neither Acked nor Visible, unless they are
+	// promoted. Permitted must omit them itself: see Facts.Without.
+	Observers []string
 	// NoAcks means that producers use acks=0.
 	NoAcks bool
 	// AckersServe requires a node that acknowledges sends to also serve polls of that partition.

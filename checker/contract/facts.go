@@ -139,6 +139,29 @@ func FactsOf(e *histories.Events) Facts {
 	return b.facts
 }
 
+// Unpromoted returns those of the nodes that no manual failover made a leader.
+func (f *Facts) Unpromoted(nodes []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
+		return slices.ContainsFunc(f.Promotions, func(p Promotion) bool { return p.Leader == node })
+	})
+}
+
+// Without returns the facts as if some nodes were no members, and omits the faults that affected only them.
+func (f *Facts) Without(nodes []string) Facts {
+	isOmitted := func(node string) bool { return slices.Contains(nodes, node) }
+	counts := func(node string) bool { return !isOmitted(node) }
+	rest := *f
+	rest.Damages = slices.DeleteFunc(slices.Clone(f.Damages), func(d Damage) bool { return isOmitted(d.Node) })
+	rest.Strikes = slices.DeleteFunc(slices.Clone(f.Strikes), func(s Strike) bool {
+		return len(s.Nodes) > 0 && !slices.ContainsFunc(s.Nodes, counts)
+	})
+	rest.Members = maps.Clone(f.Members)
+	for group, members := range f.Members {
+		rest.Members[group] = slices.DeleteFunc(slices.Clone(members), isOmitted)
+	}
+	return rest
+}
+
 // sparesProcess reports whether a fault is certain to terminate no process.
 func sparesProcess(s *histories.Strike) bool {
 	if s.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly) {

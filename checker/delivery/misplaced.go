@@ -99,6 +99,9 @@ func (cs *checkState) checkDuplicates() {
 		if n := len(all) - maxListed; n > 0 {
 			a.Explanation += fmt.Sprintf(" and %d more", n)
 		}
+		if isSharedLog := all[0].part != all[1].part && all[0].offset == all[1].offset; isSharedLog {
+			a.Explanation += " (if the server has only one log, set the option partitions to 1)"
+		}
 		cs.findings.Add(a)
 	}
 }

@@ -28,6 +28,7 @@ func (in *Input) copiesChecker(run *recorded.Run, facts *contract.Facts) checker
 		Visible:      copies.Requirement{Copies: visible.Written, Written: visible.Written, Synced: visible.Synced},
 		Auxiliary:    acked.Auxiliary,
 		NoAcks:       in.Promise.NoAcks,
+		Observers:    facts.Unpromoted(in.Promise.Observers),
 		OnLeader:     acked.OnLeader,
 		MayRedirect:  in.Promise.Acked == nil,
 		Removals:     removalsFromQuorum(run.Events, facts, acked),

@@ -89,6 +89,9 @@ func (h *hunter) maySet(c *Configuration, name, value string) bool {
 	if err != nil || name == target.OptVersion {
 		return false
 	}
+	if fixed, ok := own.Targets[0].WorkloadDefault(name); ok {
+		return value == fixed
+	}
 	isIn := func(options map[string]string) bool { return value != "" && options[name] == value }
 	isPreset := slices.ContainsFunc(own.Targets[0].Modes, func(m target.Mode) bool {
 		return isIn(m.Recommended) || slices.ContainsFunc(m.Setups, func(s target.Setup) bool { return isIn(s.Options) })

@@ -26,6 +26,9 @@ func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeSt
 	if len(s.Helpers) > 0 {
 		parts = append(parts, s.auxiliaryNodes())
 	}
+	if len(s.Observers) > 0 {
+		parts = append(parts, nonVoters(s.Observers))
+	}
 	if s.rollout != nil && s.Upgrades != nil {
 		parts = append(parts, upgrader{s.rollout, s.Upgrades})
 	}
@@ -68,6 +71,11 @@ func (s *System) auxiliaryNodes() (all auxiliaryNodes) {
 	}
 	return all
 }
+
+// nonVoters implements harness.NonVoting.
+type nonVoters []harness.NodeID
+
+func (v nonVoters) NonVoters() []harness.NodeID { return slices.Clone(v) }
 
 // slowStarter is the time that a node may take to become ready. It implements harness.SlowStarter.
 type slowStarter time.Duration

@@ -70,6 +70,9 @@ type Target struct {
 	// Defaults overrides the defaults of some target options, keyed by workload name. For example,
 	// short timeouts let a short run of the `group` workload see many rebalances.
 	Defaults map[string]map[string]string
+	// WorkloadDefaults overrides the defaults of workload options, in every workload that has them.
+	// Swarm runs do not vary them. Each has a Name, a Value and the Line of the target's file.
+	WorkloadDefaults []Setting
 	// Draws lists the values from which swarm runs choose (see Option.Swarm) for options that apply
 	// to only one workload. It is keyed by workload name, and then by option name.
 	Draws map[string]map[string][]string
@@ -146,6 +149,14 @@ func (t *Target) FunctionsIn(mode string) []string {
 		}
 	}
 	return t.Functions
+}
+
+// WorkloadDefault returns the value of an option in WorkloadDefaults.
+func (t *Target) WorkloadDefault(name string) (value string, ok bool) {
+	if i := slices.IndexFunc(t.WorkloadDefaults, func(s Setting) bool { return s.Name == name }); i >= 0 {
+		return t.WorkloadDefaults[i].Value, true
+	}
+	return "", false
 }
 
 // Setup is a preset: a combination of cluster size and options that independent random choices

@@ -8,6 +8,7 @@ package copies
 
 import (
 	"context"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/finding"
@@ -36,6 +37,7 @@ type Checker struct {
 	Visible   Requirement         // when a consumer gets it
 	Auxiliary bool                // only nodes outside the replication group store messages
 	NoAcks    bool                // producers use acks=0
+	Observers []string            // members whose copies do not count
 	Removals  []Removal
 	// OfVoters means that the requirements are a majority of the members, and shrink with them.
 	OfVoters bool
@@ -65,7 +67,12 @@ func (Checker) Name() string { return "copies" }
 func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run := recorded.Of(h).Whole()
 	writes := collectWrites(run)
-	s := &check{Checker: c, run: run, groups: run.Events.Groups(), disks: newDisks(run, c.Auxiliary)}
+	s := &check{Checker: c, run: run, groups: make(map[int][]string), disks: newDisks(run, c.Auxiliary)}
+	isObserver := func(node string) bool { return slices.Contains(c.Observers, node) }
+	for group, members := range run.Events.Groups() {
+		s.groups[group] = slices.DeleteFunc(slices.Clone(members), isObserver)
+	}
+	s.disks.all = slices.DeleteFunc(s.disks.all, func(d disk) bool { return isObserver(d.Node) })
 	for w := range finding.UntilCanceled(ctx, &s.findings, writes) {
 		if !s.checkAck(&w) {
 			s.checkFirstRead(&w)

@@ -111,6 +111,17 @@ func TestRequirementFitsTheGroup(t *testing.T) {
 	require.Empty(t, smaller.check(t).Anomalies)
 }
 
+func TestObserverCopiesDoNotCount(t *testing.T) {
+	for n2, early := range map[string]int64{inTime: 0, lateSync: 1} {
+		s := scene{Checker: Checker{Acked: Requirement{2, 2, 2}, Observers: []string{"db"}}, n1: inTime, n2: n2, db: inTime}
+		s.ops = func(b *histtest.Builder) {
+			b.Did(histories.NewGroupNote(0, "n1", "n2", "db"))
+			ack(b, b.At(10*sec).Send(0, 0, 7))
+		}
+		require.Equal(t, early, s.check(t).Acknowledgements.Early)
+	}
+}
+
 func TestOnlyAMajorityShrinksBelowTheRemainingMembers(t *testing.T) {
 	for ofVoters, early := range map[bool]int64{true: 0, false: 1} {
 		s := scene{Checker: Checker{Acked: Requirement{3, 3, 3}, OfVoters: ofVoters}, n1: inTime, n2: inTime, db: late}

@@ -22,16 +22,16 @@ var (
 	replicasDamaged = contract.Definition{
 		Name:    "target-file/required-replicas-damaged",
 		Classes: []checker.Class{checker.LostWrite},
-		Condition: "`async`, `majority` and `all`: one, a majority or all of the replicas, respectively, are destroyed " +
+		Condition: "`async`, `majority`, `all` and counts: as many replicas as an acknowledgement requires are destroyed " +
 			"before any has caught up",
 		Reason: "faults damaged as many replicas as an acknowledgement requires",
 		Source: guaranteeSource,
 	}
-	laggingVoter           = exempt.LaggingVoterDefinition("target-file/lagging-voter", "`majority`", guaranteeSource)
+	laggingVoter           = exempt.LaggingVoterDefinition("target-file/lagging-voter", "`majority`, and counts with elections", guaranteeSource)
 	laggingReplicaPromoted = contract.Definition{
 		Name:      "target-file/forced-promotion",
 		Classes:   []checker.Class{checker.LostWrite},
-		Condition: "`leader`, `async` and `majority`: a promotion is forced",
+		Condition: "a promotion is forced. If all replicas must acknowledge, only that of a damaged node or an observer",
 		Reason:    "a lagging replica was promoted",
 		Source:    guaranteeSource,
 		Mechanism: contract.UncleanElection,
@@ -71,8 +71,8 @@ var (
 	needsReplacement = contract.Definition{
 		Name:    "target-file/node-needs-replacement",
 		Classes: []checker.Class{checker.Stall},
-		Condition: "a node is wiped or corrupted. With `majority`, the brokers must stay available while a majority is " +
-			"intact",
+		Condition: "a node is wiped or corrupted. With `majority` or a count, the brokers must stay available while enough " +
+			"are intact to write and to elect a leader. Without elections, the leader must be among them",
 		Reason: "an operator may have to replace a node whose disk is empty or corrupt",
 		Source: guaranteeSource,
 	}
@@ -80,7 +80,7 @@ var (
 		Name:    "target-file/incomplete-write",
 		Classes: []checker.Class{checker.Stall},
 		Condition: "a power loss drops data, or a disk is full or failing. With `flushed`, only the latter, and the node " +
-			"must start again. With `majority`, the brokers must stay available while a majority is intact",
+			"must start again. The other brokers must stay available as for `node-needs-replacement`",
 		Reason:      "the guarantee does not say whether a node recovers from an incomplete write",
 		Source:      guaranteeSource,
 		Unspecified: true,

@@ -19,7 +19,8 @@ import (
 // A guarantee has a name such as "majority-flushed". The first half says which nodes have an
 // acknowledged message, and the second whether it is on disk, in a file, or perhaps only in memory. With
 // "leader" and "async", only the leader has it, but "async" also allows its loss in any failover.
-// An auxiliary node is one that is not a broker, such as a database.
+// A count, as in "2-flushed", includes the leader. An auxiliary node is one that is not a broker, such as
+// a database.
 const (
 	ackLeader    = "leader"
 	ackAsync     = "async"
@@ -132,6 +133,17 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	if durability != storageFlushed {
 		storage = contract.Cached
 	}
+	replicas := d.replicas(c)
+	electsLeaders := d.electionTimeout > 0 || !d.protocol.Custom && !p.Promoted
+	switch {
+	case ackLevel == "1" && electsLeaders:
+		ackLevel = ackAsync
+	case ackLevel == "1":
+		ackLevel = ackLeader
+	}
+	for _, n := range d.observers(c) {
+		p.Observers = append(p.Observers, string(n))
+	}
 	p.Copies, _ = d.requiredCopies(c)
 	p.Acked, p.Visible = &contract.Durability{}, contract.Durability{}
 	if durability != storageCached {
@@ -142,25 +154,33 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	brokerRule := exempt.WithMechanism(contract.Copies(p.Copies, storage).Named(replicasDamaged))
 	auxiliaryRule := contract.Doubtful(exempt.WithMechanism(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
 	switch {
-	case ackLevel == ackLeader:
-		brokerRule = contract.All(exempt.WithMechanism(damagedLeaderRule(storage)), forcedPromotionRule)
-	case ackLevel == ackAsync && c.Nodes > 1:
-		brokerRule = contract.All(brokerRule,
-			contract.OnFailover(contract.AckFull).Named(asyncFailover).Named(failoverWithoutFault), forcedPromotionRule)
-	case ackLevel == ackMajority:
-		brokerRule = contract.All(brokerRule, exempt.LaggingVoterRule(storage, laggingVoter), forcedPromotionRule)
 	case ackLevel == ackAuxiliary:
 		brokerRule, auxiliaryRule = contract.All(), exempt.WithMechanism(contract.OneCopy(storage).Named(storeDamaged))
+	case ackLevel == ackLeader:
+		brokerRule = contract.All(exempt.WithMechanism(damagedLeaderRule(storage)), forcedPromotionRule)
+	case ackLevel == ackAsync && c.Nodes-len(p.Observers) > 1:
+		brokerRule = contract.All(brokerRule,
+			contract.OnFailover(contract.AckFull).Named(asyncFailover).Named(failoverWithoutFault), forcedPromotionRule)
+	case ackLevel != ackMajority && p.Copies == replicas:
+		brokerRule = contract.All(brokerRule, incompletePromotionRule(storage, p.Observers))
+	case ackLevel == ackMajority || electsLeaders:
+		brokerRule = contract.All(brokerRule, exempt.LaggingVoterRule(storage, laggingVoter), forcedPromotionRule)
+	default:
+		brokerRule = contract.All(brokerRule, forcedPromotionRule)
 	}
-	p.Permitted = contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true), d.outageRule(ackLevel, storage))
+	lossRule := contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true))
+	observers := p.Observers
+	p.Permitted = contract.All(
+		func(f contract.Facts) []contract.Permit { return lossRule(f.Without(f.Unpromoted(observers))) },
+		d.outageRule(ackLevel, storage, quorum{p.Copies, replicas, observers, electsLeaders}),
+	)
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
 	p.AckersServe = false // another server may separate its read and write paths
 	p.StepsDown = 0       // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.SnapshotsOnly, p.FencesWiped = false, false
 	if d.protocol.Custom {
-		electsLeaders := ackLevel == ackMajority || ackLevel == ackAsync || d.electionTimeout > 0
-		p.Promoted = !electsLeaders
+		p.Promoted = !electsLeaders && ackLevel != ackMajority && ackLevel != ackAsync
 	}
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)
 	return p, nil
@@ -190,15 +210,55 @@ func forcedPromotionRule(f contract.Facts) []contract.Permit {
 	return laggingReplicaPromoted.Permits(f.PromoteSpans(func(p *contract.Promotion) bool { return !p.Safe }))
 }
 
+// incompletePromotionRule is forcedPromotionRule if every replica has every acknowledged message. Only a
+// damaged replica or an observer can then lack one.
+func incompletePromotionRule(s contract.Storage, observers []string) contract.Rule {
+	return func(f contract.Facts) []contract.Permit {
+		return laggingReplicaPromoted.Permits(f.PromoteSpans(func(p *contract.Promotion) bool {
+			wasDamaged := slices.ContainsFunc(f.Damages, func(d contract.Damage) bool {
+				return d.Node == p.Leader && s.Destroys(&d) && d.From <= p.Done && d.Until >= p.From
+			})
+			return !p.Safe && (wasDamaged || slices.Contains(observers, p.Leader))
+		}))
+	}
+}
+
+// quorum describes the brokers that a write needs.
+type quorum struct {
+	copies, replicas int
+	observers        []string
+	electsLeaders    bool
+}
+
+// needs reports whether writes may stall without a damaged broker, given the others that match.
+func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, matches func(*contract.Damage) bool) bool {
+	observers := f.Unpromoted(q.observers)
+	if slices.Contains(observers, d.Node) {
+		return false
+	}
+	f = f.Without(observers)
+	members, damaged := len(f.Members[d.Group]), len(f.Beside(d, matches))
+	intact := min(members, q.replicas) - damaged
+	switch {
+	case ackLevel == ackMajority:
+		return 2*damaged >= members
+	case q.copies == 1:
+		return true
+	case q.electsLeaders: // an election must reach one of the copies of every message
+		return intact < max(q.copies, q.replicas-q.copies+1)
+	}
+	return intact < q.copies || d.Led || f.LedLater(d)
+}
+
 // outageRule allows a node with a destroyed disk to stay down. A node that flushes acknowledged
 // messages must also restart after an incomplete write, or else they would not survive a power loss.
 // For any other node that is unspecified, as is whether a node resumes after its disk returned errors.
-func (d *definition) outageRule(ackLevel string, storage contract.Storage) contract.Rule {
+func (d *definition) outageRule(ackLevel string, storage contract.Storage, q quorum) contract.Rule {
 	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool, cause histories.Cause) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
 			needed := func(damage *contract.Damage) bool {
 				_, auxiliary := d.Auxiliary[damage.Node]
-				return auxiliary || ackLevel != ackMajority || 2*len(f.Beside(damage, matches)) >= len(f.Members[damage.Group])
+				return auxiliary || q.needs(f, ackLevel, damage, matches)
 			}
 			return exemption.Permits(f.Stalls(matches, contract.Excuse{Cause: cause, Lasts: true}, needed))
 		}

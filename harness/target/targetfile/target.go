@@ -57,6 +57,7 @@ type definition struct {
 	electionTimeout time.Duration
 	startTimeout    time.Duration
 	options         []harness.Option
+	workloadOptions []target.Setting // the caller knows which of them a workload has
 }
 
 // Parse returns the target that a file describes. With verify, it also renders every template
@@ -76,8 +77,8 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 	t := &target.Target{
 		Name: f.Path, Doc: "a server that speaks the " + d.Protocol.text + " protocol",
 		Modes: []target.Mode{d.mode}, Options: d.options, Configure: d.configure,
-		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans,
-		New: d.newSystem, Promise: d.guarantee, Exemptions: Exemptions(),
+		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans, WorkloadDefaults: d.workloadOptions,
+		New: d.newSystemWithObservers, Promise: d.guarantee, Exemptions: Exemptions(),
 		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.electionTimeout} },
 	}
 	if d.Fetch.text != "" {
@@ -88,6 +89,14 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		err = d.verify()
 	}
 	return t, err
+}
+
+func (d *definition) newSystemWithObservers(c target.Config, place target.Place) (*target.System, error) {
+	s, err := d.newSystem(c, place)
+	if err == nil {
+		s.Observers = d.observers(c)
+	}
+	return s, err
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
@@ -172,17 +181,18 @@ func (d *definition) readOptions() error {
 		d.options = append(d.options, o)
 	}
 	for _, name := range sortedKeys(d.Options) {
-		switch value := d.Options[name]; {
+		value := d.Options[name]
+		switch {
 		case name == optGuarantee || name == target.OptVersion || name == optObservers && !d.Observers.IsZero():
 			return value.errorf("%s is a top-level key, not an option", name)
 		case secretName.MatchString(name):
 			return value.errorf(literalSecretFormat, name)
 		case slices.Contains(d.protocol.Options, name):
-		case !strings.Contains(d.source, "options."+name) && !strings.Contains(d.source, `"`+name):
-			return value.errorf("option %s would have no effect, because no template uses it", name)
-		default:
+			continue
+		case strings.Contains(d.source, "options."+name) || strings.Contains(d.source, `"`+name):
 			d.options = append(d.options, harness.Option{Name: name, Default: value.text, Doc: "defined by the target file"})
 		}
+		d.workloadOptions = append(d.workloadOptions, target.Setting{Name: name, Value: value.text, Line: value.line})
 	}
 	return nil
 }
