@@ -134,6 +134,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)
 	res.Warnings = append(res.Warnings, exitWarnings(run.Events.Notes)...)
+	res.reportSnapshots(run.Events.Notes)
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
 	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -50,7 +51,9 @@ type loadDriver struct {
 
 // runLoad generates load and runs the nemesis for Test.Time. It then waits until the ops in flight
 // have completed and all faults are healed.
-func (r *run) runLoad(ctx context.Context) error {
+func (r *run) runLoad(ctx context.Context) (err error) {
+	stopSnapshots := r.startSnapshots(ctx)
+	defer func() { err = errors.Join(err, stopSnapshots()) }()
 	l := r.newLoadDriver(ctx)
 	r.load = l
 	defer l.close()
