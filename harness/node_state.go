@@ -40,12 +40,13 @@ func States(ctx context.Context, g Groups, group int, nodes []NodeID) ([]NodeSta
 }
 
 // LeaderOf returns the leader among the states of one group. If several nodes claim to lead, it is
-// the one with the greatest epoch.
+// the one with the greatest epoch, and among those the one that last acknowledged a write.
 func LeaderOf(states []NodeState) (NodeState, bool) {
 	var leader NodeState
 	found := false
 	for _, s := range states {
-		if s.Up && s.Role == RoleLeader && (!found || s.Epoch > leader.Epoch) {
+		supersedes := s.Epoch > leader.Epoch || s.Epoch == leader.Epoch && s.LastWrite.After(leader.LastWrite)
+		if s.Up && s.Role == RoleLeader && (!found || supersedes) {
 			leader, found = s, true
 		}
 	}
@@ -104,6 +105,9 @@ type NodeState struct {
 	// DiskUnknown means that the node responds, but cannot currently report whether its disk has
 	// failed.
 	DiskUnknown bool
+	// LastWrite is when a client sent the latest write that the node has acknowledged; zero: unknown.
+	// It decides only between nodes that claim to lead, because a follower may forward writes.
+	LastWrite time.Time
 }
 
 // NoGroup is the group number for nodes without a group, such as dedicated controllers.

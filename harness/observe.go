@@ -52,15 +52,16 @@ func (o leaderObserver) ObservePartitions(ctx context.Context) (all []histories.
 	return all
 }
 
-// observationOf lists deposed leaders in Logs, with an unknown log end. Without epochs, it cannot tell
-// which of several leaders is the current one.
+// observationOf lists deposed leaders in Logs, with an unknown log end. It names no leader if two share an
+// epoch, unless the system has no epochs and one of them acknowledged a later write.
 func observationOf(states []NodeState) (o histories.Observation) {
 	leader, _ := LeaderOf(states)
 	isAmbiguous := false
 	for _, s := range states {
 		if s.Up && s.Role == RoleLeader && s.Node != leader.Node {
 			o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(s.Node), AtLeast: true, Leads: true})
-			isAmbiguous = isAmbiguous || s.Epoch == leader.Epoch
+			isDeposed := s.Epoch < leader.Epoch || s.Epoch == 0 && s.LastWrite.Before(leader.LastWrite)
+			isAmbiguous = isAmbiguous || !isDeposed
 		}
 	}
 	if isAmbiguous {

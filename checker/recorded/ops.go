@@ -56,6 +56,7 @@ func (v *Run) buildIndex(scan prescan) *Run {
 	v.Txns = slices.Grow(v.Txns, scan.txns)
 	v.pairs = make([]opPair, 0, v.Len()/2)
 	v.Events = v.indexOps()
+	v.completeSampledLeaders()
 	v.Strikes, v.Timeline = v.Events.DisturbingNodes().Struck(), timeline.Of(v.Events)
 	v.LoadOver = v.Events.LoadOver()
 	v.findWorkloadBounds()
