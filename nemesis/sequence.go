@@ -78,9 +78,21 @@ func (q *sequencer) awaitTurn(ctx context.Context, next *harness.Strike, k *Kind
 	}
 	next.At += q.delay
 	if k.Downs && len(q.stopped) > 0 {
-		return entry, fmt.Errorf("%w: %s has not come back from an earlier fault", harness.ErrNotNow, joinNodes(q.stopped))
+		return entry, q.notBackError(ctx)
 	}
 	return entry, err
+}
+
+// notBackError quotes why a stopped node's state is unknown: it may be running, and have rejected the query.
+func (q *sequencer) notBackError(ctx context.Context) error {
+	nodes := joinNodes(q.stopped)
+	if !hasCapability[harness.Simulator](q.stage.Cluster) { // a query would change a simulated run
+		states, _ := statesOf(ctx, q.stage.Cluster, q.stopped[0])
+		if len(states) > 0 && !states[0].Up && states[0].Detail != "" {
+			return fmt.Errorf("%w: %s has not reported its state since an earlier fault: %s", harness.ErrNotNow, nodes, states[0].Detail)
+		}
+	}
+	return fmt.Errorf("%w: %s has not come back from an earlier fault", harness.ErrNotNow, nodes)
 }
 
 // awaitStoppedNodes waits a limited time for the stopped nodes to respond.

@@ -30,7 +30,7 @@ func (c *slowRestartCluster) Boot(ctx context.Context, n harness.NodeID) error {
 
 func (c *slowRestartCluster) State(ctx context.Context, group int, n harness.NodeID) (harness.NodeState, error) {
 	if at, ok := c.readyAt.Load(n); ok && time.Now().Before(at.(time.Time)) {
-		return harness.NodeState{}, nil
+		return harness.NodeState{Detail: "too many clients"}, nil
 	}
 	return c.Cluster.State(ctx, group, n)
 }
@@ -86,7 +86,7 @@ func TestNoSecondNodeIsStoppedWhileTheFirstStaysDown(t *testing.T) {
 	require.Len(t, injections, 3)
 	for _, s := range injections[1:] {
 		require.True(t, s.Missed)
-		require.Contains(t, s.Err, injections[0].Nodes[0]+" has not come back")
+		require.Contains(t, s.Err, injections[0].Nodes[0]+" has not reported its state since an earlier fault: too many clients")
 	}
 }
 

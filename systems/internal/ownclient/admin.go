@@ -15,6 +15,9 @@ const (
 	statusTimeout = time.Second
 	readyTimeout  = 5 * time.Second // of one read
 
+	// statusSessions limits the concurrent calls of Status on one node.
+	statusSessions = 4
+
 	normalLag       = 300 * time.Millisecond
 	lagPollInterval = 30 * time.Millisecond
 )
@@ -35,7 +38,7 @@ func (a admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Node
 	}
 	state := harness.NodeState{Up: true, Role: harness.RoleFollower, Epoch: own.Term, End: own.Applied, Committed: own.Applied}
 	if own.Leader {
-		state.Role, state.Serving = harness.RoleLeader, true
+		state.Role, state.Serving, state.LastWrite = harness.RoleLeader, true, a.node(n).lastWrite()
 		return state, nil
 	}
 	leader, found := a.findLeader(ctx, n, own.Term)
@@ -66,43 +69,75 @@ func (a admin) awaitPosition(ctx context.Context, n harness.NodeID, last Status,
 	return last
 }
 
-// findLeader asks the other nodes in parallel, and returns the first that leads in a term.
+// findLeader asks the other nodes in parallel. Of those that lead in a term, it returns the one that last
+// acknowledged a write, like harness.LeaderOf.
 func (a admin) findLeader(ctx context.Context, follower harness.NodeID, term int64) (leader Status, found bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(a.nodes), func(n harness.NodeID) bool {
 		return n == follower || slices.Contains(harness.Silent(ctx), n)
 	})
-	responses := make(chan Status, len(others))
-	for _, n := range others {
+	slices.SortStableFunc(others, func(x, y harness.NodeID) int { return a.node(y).lastWrite().Compare(a.node(x).lastWrite()) })
+	responses := make([]chan Status, len(others))
+	for i, n := range others {
+		responses[i] = make(chan Status, 1)
 		go func() {
-			s, _ := a.status(ctx, n) // a node that does not respond is no leader
-			responses <- s
+			// Canceling would close the connection. A node that does not respond is no leader.
+			s, _ := a.status(context.WithoutCancel(ctx), n)
+			responses[i] <- s
 		}()
 	}
-	for range others {
-		if s := <-responses; s.Leader && s.Term == term {
-			return s, true
+	for _, response := range responses {
+		select {
+		case s := <-response:
+			if s.Leader && s.Term == term {
+				return s, true
+			}
+		case <-ctx.Done():
 		}
 	}
 	return Status{}, false
 }
 
-// status asks a node over a new connection, because calls are concurrent.
+// status asks a node. It reuses connections, because a server may start a process for each.
 func (a admin) status(ctx context.Context, n harness.NodeID) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	s := session[StatusFunc]{connect: a.Status, addr: a.place.Addr(n, portClient), dial: a.place.Dial}
-	defer s.close()
-	var status Status
-	err := s.call(ctx, "Status", func(ask StatusFunc) (err error) {
-		status, err = ask(ctx)
-		return err
-	})
-	if err != nil {
-		return Status{}, err
+	idle := a.node(n).statusSessions
+	var s *session[StatusFunc]
+	select {
+	case s = <-idle:
+		defer func() { idle <- s }()
+	case <-ctx.Done():
+		return Status{}, fmt.Errorf("%s: no response: %w", "Status", ctx.Err())
 	}
-	return status, nil
+	s.addr = a.place.Addr(n, portClient)
+	for {
+		var status Status
+		isReused := s.current != nil
+		err := s.call(ctx, "Status", func(ask StatusFunc) (err error) {
+			status, err = ask(ctx)
+			return err
+		})
+		if err == nil {
+			return status, nil
+		}
+		// The node may have restarted since the connection's last call.
+		if closeErr := s.close(); !isReused || ctx.Err() != nil || errors.Is(err, errPanicked) {
+			return Status{}, errors.Join(err, closeErr)
+		}
+	}
+}
+
+// close implements target.System.Close.
+func (c *cluster) close() (err error) {
+	for _, n := range c.nodes {
+		idle := c.node(n).statusSessions
+		for range statusSessions {
+			s := <-idle
+			defer func() { idle <- s }()
+			err = errors.Join(err, s.close())
+		}
+	}
+	return err
 }
 
 // ready implements target.System.Ready. It requires all that the recovery will, so that a mistake in the

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -27,6 +29,25 @@ type cluster struct {
 
 	opened     atomic.Int64 // counts the clients, to spread them over the nodes
 	lastWriter atomic.Int64 // the index of the node that last acknowledged a write
+	shared     sync.Map     // a *sharedNode for each harness.NodeID
+}
+
+// sharedNode is what the clients and the admin share about one node.
+type sharedNode struct {
+	writeTracker
+	statusSessions chan *session[StatusFunc] // the idle ones
+}
+
+func (c *cluster) node(n harness.NodeID) *sharedNode {
+	node, ok := c.shared.Load(n)
+	if !ok {
+		sessions := make(chan *session[StatusFunc], statusSessions)
+		for range statusSessions {
+			sessions <- &session[StatusFunc]{connect: c.Status, dial: c.place.Dial}
+		}
+		node, _ = c.shared.LoadOrStore(n, &sharedNode{statusSessions: sessions})
+	}
+	return node.(*sharedNode)
 }
 
 func newSessions[M any](c *cluster, connect Connector[M], dial target.DialFunc) []session[M] {
@@ -100,6 +121,13 @@ func isRead(op *histories.Op) bool {
 // invokeOn sends op to one node.
 func (c *client) invokeOn(ctx context.Context, node int, op histories.Op) (_ histories.Op, err error) {
 	op.Node = string(c.nodes[node])
+	if !isRead(&op) {
+		writes, sent := c.node(c.nodes[node]), time.Now()
+		if err := writes.admit(sent); err != nil {
+			return op, err
+		}
+		defer func() { writes.complete(sent, err, ctx.Err() != nil) }()
+	}
 	done := op // an abandoned call may still write it
 	switch op.F {
 	case histories.Send, histories.Poll, histories.Final:

@@ -231,6 +231,7 @@ func TestFollowerThatKeepsUpUnderLoadHasCaughtUp(t *testing.T) {
 				return s, respond(nil)(ctx, dial, addr)
 			}, nil, nil
 		}})}
+		defer a.close()
 		states, err := harness.States(t.Context(), a, 0, a.nodes)
 		require.NoError(t, err)
 		require.True(t, states[1].CaughtUp)
