@@ -57,6 +57,7 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"options: {partition: 1}":             `line 4: option partition would have no effect`,
 		"options: {loop: shut}":               "line 4: bad option loop",
 		"observers: [n2, 3]":                  `line 4: observer "3" is not a node`,
+		"nodes: 1\nobservers: n1":             "line 2: the guarantee leader-flushed needs more copies",
 		"mode: raft":                          `line 4: unknown mode "raft"`,
 		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
 		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,
@@ -206,7 +207,7 @@ func TestTargetFileCountsCopies(t *testing.T) {
 		require.Equal(t, c.mayStall, mayStall, "%+v", c)
 	}
 	_, err := countedGuarantee(t, "5-flushed", "")
-	require.ErrorContains(t, err, "only 4 nodes have a copy that counts")
+	require.ErrorContains(t, err, "of 5 nodes, only 4 have one that counts")
 }
 
 func TestTargetFileSetsWorkloadOptions(t *testing.T) {

@@ -107,8 +107,8 @@ func (d *definition) checkCounts(c target.Config) error {
 		return fmt.Errorf("--nodes %d: %w", c.Nodes, err)
 	}
 	if copies, _ := d.requiredCopies(c); copies > d.replicas(c) {
-		return fmt.Errorf("--nodes %d: only %d nodes have a copy that counts, but the guarantee %s needs %d",
-			c.Nodes, d.replicas(c), c.Options[optGuarantee], copies)
+		return fmt.Errorf("the guarantee %s needs more copies: of %d nodes, only %d have one that counts",
+			c.Options[optGuarantee], c.Nodes, d.replicas(c))
 	}
 	return nil
 }

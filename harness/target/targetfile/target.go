@@ -155,15 +155,20 @@ func (d *definition) readOptions() error {
 		Allowed: harness.OneOf(d.guaranteeNames()),
 		Doc:     "the guarantee that is checked",
 	}}
+	stated := target.Config{Nodes: cmp.Or(d.size, maxNodes), Options: map[string]string{optGuarantee: d.Guarantee.text}}
 	if !d.Observers.IsZero() {
 		names, err := joinList(&d.Observers)
 		if err != nil {
 			return err
 		}
-		if _, err = parseObservers(names.text, cmp.Or(d.size, maxNodes)); err != nil {
+		if _, err = parseObservers(names.text, stated.Nodes); err != nil {
 			return names.errorf("%w", err)
 		}
 		d.options = append(d.options, harness.Option{Name: optObservers, Default: names.text, Doc: "the nodes whose copies do not count"})
+		stated.Options[optObservers] = names.text
+	}
+	if err := d.checkCounts(stated); err != nil {
+		return d.Guarantee.errorf("%w", err)
 	}
 	if d.Version.text != "" {
 		d.options = append(d.options, server.VersionOption(d.Version.text))
