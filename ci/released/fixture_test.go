@@ -83,7 +83,7 @@ func assignFreePorts(t *testing.T, dir string) {
 	path := filepath.Join(dir, "n1.yaml")
 	config, err := os.ReadFile(path)
 	require.NoError(t, err)
-	free, err := launch.FreeAddresses(2) // separate calls could return the same address
+	free, err := launch.FreeAddresses(2)
 	require.NoError(t, err)
 	newAddrs := make(map[string]string)
 	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(string(config), func(old string) string {

@@ -4,10 +4,19 @@ package launch
 
 import (
 	"errors"
+	"runtime"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+func TestFreeAddressStaysReserved(t *testing.T) {
+	addrs, err := FreeAddresses(1)
+	require.NoError(t, err)
+	runtime.GC()
+	require.ErrorIs(t, reserve(addrs[0]), syscall.EADDRINUSE)
+}
 
 func TestCrashIsReportedAndKillIsNot(t *testing.T) {
 	nodes, err := Configure(t.TempDir(), 2, "cluster: test")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -104,19 +105,33 @@ func Await(ctx context.Context, watched Nodes, try func() error) error {
 	}
 }
 
-// FreeAddresses returns loopback addresses that were free a moment ago. Their ports are below the
-// ephemeral range, so that no outgoing connection takes one while its node is down.
+// FreeAddresses returns free loopback addresses, which no other call returns until this process exits.
+// Their ports are below the ephemeral range, so that no outgoing connection takes one either.
 func FreeAddresses(n int) ([]string, error) {
 	const minPort, portCount, maxAttempts = 15000, 15000, 100
 	var addrs []string
 	for attempt := 0; len(addrs) < n; attempt++ {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", minPort+rand.IntN(portCount)))
-		if err == nil {
-			defer l.Close()
-			addrs = append(addrs, l.Addr().String())
+		addr := fmt.Sprintf("127.0.0.1:%d", minPort+rand.IntN(portCount))
+		if err := reserve(addr); err == nil {
+			addrs = append(addrs, addr)
 		} else if attempt >= maxAttempts {
 			return nil, fmt.Errorf("find a free port: %w", err)
 		}
 	}
 	return addrs, nil
+}
+
+// reserve claims a free TCP address. The UDP port of the same number is the lock: it excludes other
+// processes, also while a node is down, and leaves the TCP port to the node.
+func reserve(addr string) error {
+	lock, err := net.ListenPacket("udp", addr)
+	if err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	time.AfterFunc(math.MaxInt64, func() { _ = lock.Close() }) // the garbage collector would close it earlier
+	return l.Close()
 }
