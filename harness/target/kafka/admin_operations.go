@@ -46,7 +46,7 @@ func (ac *adminClient) CreateTopic(ctx context.Context, topic harness.Topic) err
 	return retryUntilSuccess(ctx, func() error {
 		for n, m := range ac.fetchView(ctx).brokers {
 			if !slices.ContainsFunc(m.Topics, func(t kmsg.MetadataResponseTopic) bool {
-				first, ok := topics.Number(t.TopicID, 0)
+				first, ok := topics.NumberIn(t, 0)
 				return ok && first == topic.First && len(t.Partitions) >= topic.Partitions
 			}) {
 				return fmt.Errorf("%s does not know the topic %s", n, topics.Name(topic))

@@ -94,7 +94,7 @@ func (ac *adminClient) mergeMetadata(responses map[harness.NodeID]*kmsg.Metadata
 		ac.updateAddrs(v.brokers[n])
 		for _, t := range v.brokers[n].Topics {
 			for _, reported := range t.Partitions {
-				number, ok := topics.Number(t.TopicID, reported.Partition)
+				number, ok := topics.NumberIn(t, reported.Partition)
 				if t.IsInternal {
 					number, ok = offsetsPartitionNumber, true
 				}

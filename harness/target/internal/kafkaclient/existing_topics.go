@@ -14,7 +14,7 @@ import (
 // This file supports existing topics, which assay did not create or configure.
 
 // Use registers an existing topic with the run. It sends no request. If the brokers do not support
-// topic ids, id is uuid.Nil and the run can have only this topic.
+// topic ids, id is uuid.Nil.
 func (t *Topics) Use(topic harness.Topic, id uuid.UUID) error {
 	err := t.register(topic)
 	t.bindID(topic, id)

@@ -53,7 +53,7 @@ func (p *producer) writeOrLinger(ctx context.Context, c *Client, b *pendingBatch
 // tryAddBatch adds the single batch in t to a request. It returns false if the request already has
 // a batch for that partition.
 func tryAddBatch(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic) bool {
-	i := slices.IndexFunc(req.Topics, func(o kmsg.ProduceRequestTopic) bool { return o.TopicID == t.TopicID })
+	i := slices.IndexFunc(req.Topics, func(o kmsg.ProduceRequestTopic) bool { return o.TopicID == t.TopicID && o.Topic == t.Topic })
 	if i < 0 {
 		req.Topics = append(req.Topics, *t)
 		return true
@@ -71,7 +71,8 @@ func tryAddBatch(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic) bool {
 // findPartitionResponse returns a partition's entry in a Produce response, or nil if it is missing.
 func findPartitionResponse(resp *kmsg.ProduceResponse, r route) *kmsg.ProduceResponseTopicPartition {
 	for _, t := range resp.Topics {
-		sameTopic := t.TopicID == r.topicID || resp.Version < produceVersion && t.Topic == r.topicName
+		sameTopic := resp.Version >= produceVersion && t.TopicID == r.topicID ||
+			resp.Version < produceVersion && t.Topic == r.topicName
 		for i := range t.Partitions {
 			if sameTopic && t.Partitions[i].Partition == r.index {
 				return &t.Partitions[i]

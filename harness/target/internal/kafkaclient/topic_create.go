@@ -54,7 +54,7 @@ func (t *Topics) createWithRetry(ctx context.Context, cl *kgo.Client, topic harn
 		}
 		if stale := (*staleIncarnationError)(nil); errors.As(err, &stale) {
 			dctx, cancel := context.WithTimeout(ctx, topicRequestTimeout)
-			_ = deleteTopic(dctx, cl, stale.id, topicRequestTimeout) // the next create attempt detects a failure
+			_ = deleteTopic(dctx, cl, stale.id, "", topicRequestTimeout) // the next create attempt detects a failure
 			cancel()
 		}
 		if !harness.Sleep(ctx, topicRetryBackoff) {
@@ -151,9 +151,6 @@ func topicMetadata(ctx context.Context, cl kmsg.Requestor, name string) (t *kmsg
 	t = &resp.Topics[0]
 	if t.ErrorCode != 0 {
 		return nil, nil, codeError(t.ErrorCode, nil)
-	}
-	if uuid.UUID(t.TopicID) == uuid.Nil && resp.Version >= firstMetadataWithTopicIDs {
-		return nil, nil, errors.New("the response has no topic id")
 	}
 	return t, BrokerAddrs(resp), nil
 }

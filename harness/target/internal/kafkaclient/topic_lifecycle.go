@@ -42,13 +42,23 @@ func (c *Client) invokeDeleteTopic(ctx context.Context, op histories.Op) (histor
 			topic.Name, topic.First)
 	}
 	c.cfg.Topics.markDeleteRequested(topic)
-	return op, deleteTopic(ctx, c.kgoClient, t.TopicID, c.cfg.Timeout)
+	var uniqueName string
+	if c.cfg.Topics.Rename != nil {
+		uniqueName = c.cfg.Topics.Name(topic)
+	}
+	return op, deleteTopic(ctx, c.kgoClient, t.TopicID, uniqueName, c.cfg.Timeout)
 }
 
-// deleteTopic deletes a topic by its id.
-func deleteTopic(ctx context.Context, cl *kgo.Client, id uuid.UUID, timeout time.Duration) error {
+// deleteTopic deletes a topic by its id. A broker without ids needs a name that no other incarnation has.
+func deleteTopic(ctx context.Context, cl *kgo.Client, id uuid.UUID, uniqueName string, timeout time.Duration) error {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}
+	if uniqueName != "" {
+		req.TopicNames = []string{uniqueName} // before version 6
+		if id == uuid.Nil {
+			req.Topics[0].Topic = &uniqueName
+		}
+	}
 	req.TimeoutMillis = int32(timeout / time.Millisecond)
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {

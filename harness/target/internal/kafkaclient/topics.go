@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/harness"
 )
@@ -138,7 +139,7 @@ func (t *Topics) bindID(topic harness.Topic, id uuid.UUID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, inc := range t.incarnations {
-		if slices.Contains(inc.ids, id) {
+		if slices.Contains(inc.ids, id) && t.Name(inc.Topic) == t.Name(topic) { // topics without an id share uuid.Nil
 			return inc.Topic == topic
 		}
 	}
@@ -152,10 +153,16 @@ func (t *Topics) bindID(topic harness.Topic, id uuid.UUID) bool {
 
 // Number converts a topic id and partition index to a run-wide partition number.
 func (t *Topics) Number(id uuid.UUID, partition int32) (int32, bool) {
+	return t.NumberIn(kmsg.MetadataResponseTopic{TopicID: id}, partition)
+}
+
+// NumberIn is like Number, for a topic in a Metadata response. Its name identifies it if it has no id.
+func (t *Topics) NumberIn(topic kmsg.MetadataResponseTopic, partition int32) (int32, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, inc := range t.incarnations {
-		if slices.Contains(inc.ids, id) && int(partition) < inc.Partitions {
+		hasOtherName := topic.Topic != nil && *topic.Topic != t.Name(inc.Topic)
+		if slices.Contains(inc.ids, topic.TopicID) && !hasOtherName && int(partition) < inc.Partitions {
 			return inc.First + partition, true
 		}
 	}

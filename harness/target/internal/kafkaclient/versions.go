@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,10 +15,8 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
-const (
-	firstMetadataWithTopicIDs = 10 // the first Metadata version with topic ids
-	lastVersionWithTopicNames = 12 // the last Produce and Fetch version with topic names
-)
+// lastVersionWithTopicNames is the last Produce and Fetch version with topic names.
+const lastVersionWithTopicNames = 12
 
 // Versions maps each API to the newest version that a broker supports.
 type Versions map[kmsg.Key]int16
@@ -97,7 +96,7 @@ func minVersion(key kmsg.Key) int16 {
 		return 5
 	case kmsg.ListOffsets, kmsg.CreateTopics:
 		return 1
-	case kmsg.ApiVersions, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn:
+	case kmsg.ApiVersions, kmsg.DeleteTopics, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn:
 		return 0
 	default:
 		req := key.Request()
@@ -124,9 +123,20 @@ func (v Versions) downgrade(req kmsg.Request) error {
 	}
 	key := kmsg.Key(req.Key())
 	version := min(req.GetVersion(), v[key])
-	if (key == kmsg.Produce || key == kmsg.Fetch) && !v.Has(kmsg.Metadata, firstMetadataWithTopicIDs) {
+	if lacksTopicID(req) {
 		version = min(version, lastVersionWithTopicNames)
 	}
 	req.SetVersion(version)
 	return v.Require(key)
+}
+
+// lacksTopicID reports whether req is a Produce or Fetch request for a topic without an id.
+func lacksTopicID(req kmsg.Request) bool {
+	switch req := req.(type) {
+	case *kmsg.ProduceRequest:
+		return req.Topics[0].TopicID == uuid.Nil
+	case *kmsg.FetchRequest:
+		return req.Topics[0].TopicID == uuid.Nil
+	}
+	return false
 }
