@@ -36,11 +36,12 @@ type historyTailer struct {
 // last complete line are read again next time: they are either a partial line or zeros that the
 // writer preallocated.
 func (t *historyTailer) read(path string) bool {
-	if t.file == nil {
+	if t.file == nil || t.file.Name() != path { // a run that starts again has a new directory
 		f, err := os.Open(path)
 		if err != nil {
 			return false
 		}
+		_ = t.file.Close()
 		t.file, t.buf = f, make([]byte, 1<<16)
 	}
 	for {

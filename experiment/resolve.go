@@ -39,6 +39,9 @@ func (c Catalog) prepare(s Spec) (p *resolvedSpec, err error) {
 	if err = p.configure(); err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(p.Limits, p.exceeds); i >= 0 {
+		return p.fallBack(p.Limits[i])
+	}
 	if p.plan, err = p.makePlan(); err != nil {
 		return nil, err
 	}

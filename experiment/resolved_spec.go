@@ -65,6 +65,7 @@ type resolvedSpec struct {
 
 	// Set by callers, to choose how the experiment runs.
 	inProcess    bool   // simulate in this process instead of a child process
+	isProbe      bool   // end the run once the cluster has reported its limits
 	killOnCancel bool   // stop the simulation as soon as its context ends
 	replayOf     string // directory of the run that is replayed
 	runtimeSeed  uint64 // seed of the Go runtime's random choices; 0: the run's seed

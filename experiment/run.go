@@ -27,7 +27,8 @@ const HarnessLog = "harness.log"
 
 // Hooks let the caller observe and customize a run. All are optional.
 type Hooks struct {
-	// Started is called when the run directory exists, before anything else happens.
+	// Started is called when the run directory exists, before anything else happens. A run that starts
+	// again (see Spec.Limits) calls it again.
 	Started func(run *histories.Run)
 	// Finished is called by RunSeeds and Compare after each run, never concurrently.
 	Finished func(s judge.Summary)
@@ -109,7 +110,15 @@ func (c Catalog) Run(ctx context.Context, spec Spec, hooks Hooks) (*Result, erro
 	if p.Remote.isResumable() {
 		return p.runResumable(ctx, run, m, hooks)
 	}
-	return p.finishRun(ctx, run, m, p.record(ctx, run, noDebug, hooks), hooks)
+	out := p.record(ctx, run, noDebug, hooks)
+	if found, ok := errors.AsType[*limitsError](out.err); ok && out.Leftover == "" {
+		if err := os.RemoveAll(run.Dir()); err != nil {
+			return nil, errors.Join(found, err)
+		}
+		spec.Limits = found.limits
+		return c.Run(ctx, spec, hooks)
+	}
+	return p.finishRun(ctx, run, m, out, hooks)
 }
 
 // createRun creates the run directory and writes the manifest. On error, it leaves no files behind.

@@ -166,6 +166,7 @@ func (p *resolvedSpec) runHarness(ctx context.Context, c harness.Cluster, rec *h
 		Seed: p.Seed, Cluster: c, Workload: p.workload, Time: p.Time, Rate: float64(p.Rate),
 		Clients: p.Clients, Windows: p.plan.Load, Quiet: p.plan.Quiet, Scans: p.plan.Scans, Recorder: rec, Logger: log,
 		Divergence: p.allowsDivergence, Unsafe: p.mayForcePromotion, Standby: p.standbyClientCount(),
+		OnStart: p.checkLimits,
 	}
 	if p.plan.Patient {
 		t.Owed = func(ops histories.Reader, part int32, from, until time.Duration) time.Duration {

@@ -38,6 +38,11 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 	if err := p.ensureReady(ctx, hooks); err != nil {
 		return judge.Summary{}, err
 	}
+	if p.requested.Limits = c.Probe(ctx, spec, hooks); p.requested.Limits != nil {
+		if err := c.Validate(p.requested); err != nil {
+			return judge.Summary{}, err
+		}
+	}
 	start := time.Now()
 	warnings := warningLog{out: hooks.Stderr}
 	pool := series.Pool[int, judge.Summary]{

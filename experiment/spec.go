@@ -94,6 +94,9 @@ type Spec struct {
 	// randomize them (see Drawable) and Catalog.Fit does not adapt them. It is needed only for
 	// the default values of a Complete spec, because all other stated values are kept.
 	Pinned []string `json:"pinned,omitempty"`
+	// Limits are what the servers do not support (see Catalog.Probe). If it is nil, a run learns them
+	// when its cluster has started, and starts again if they rule out a default or a random choice.
+	Limits []harness.Limit `json:"-"`
 	// Reached counts how often earlier runs reached each combination of state and fault (see
 	// judge.Covered). In real time, --nemesis swarm prefers the rare ones.
 	Reached map[string]int `json:"-"`

@@ -89,6 +89,7 @@ func TestEveryFieldIsUsedOrRejected(t *testing.T) {
 		"Seed":                {Spec{Nemesis: swarm, Seed: 1}, Spec{Nemesis: swarm}},
 		"Pinned":              {Spec{Nemesis: swarm, Pinned: []string{settingInterval}}, Spec{Nemesis: swarm}},
 		"Reached":             {guided, realTimeSwarm},
+		"Limits":              {with: Spec{Limits: []harness.Limit{{Option: "flush", Fallback: "leader"}}}},
 	}
 	// These need another field or another catalog.
 	rejected := map[string]Spec{

@@ -79,6 +79,11 @@ func (r *run) execute(ctx context.Context) error {
 	if err := r.runPhases(ctx, r.start); err != nil || r.result.Interrupted {
 		return err
 	}
+	if r.test.OnStart != nil {
+		if err := r.test.OnStart(r.test.Cluster); err != nil {
+			return err
+		}
+	}
 	r.sampler = newSampler(r.test)
 	ctx, extra := extraops.New(ctx, r.test.Recorder, firstExtraProcess)
 	err := r.withEnvironmentWatch(ctx, func(ctx context.Context) error {

@@ -62,6 +62,8 @@ type Test struct {
 	// OnProgress is called about once a second, from one goroutine at a time. It must not wait for
 	// anything in a synctest bubble.
 	OnProgress func(Progress)
+	// OnStart is called once the cluster has started. An error ends the run. It may be nil.
+	OnStart func(Cluster) error
 	// OnWait gets a line about each long wait, such as for a start or the recovery. It is called
 	// from one goroutine. nil: waits are not reported.
 	OnWait func(line string)

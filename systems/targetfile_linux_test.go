@@ -91,6 +91,7 @@ func TestKfakeExample(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "{{.data}}", t.TempDir())), 0o600))
 		require.Contains(t, requireExitCode(t, judge.ExitUnknown, programtest.Assay(t), powerLossArgs(t, file)...), "{{.data}}")
 	})
+	t.Run("old release", func(t *testing.T) { testOldKafkaRelease(t, dir) })
 	t.Run("compacted", func(t *testing.T) {
 		requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
 			"--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
@@ -120,6 +121,22 @@ func TestKfakeExample(t *testing.T) {
 }
 
 const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0}\n"
+
+// Kafka 2.4 has no topic IDs, no consumer protocol, and no group members in transactions.
+func testOldKafkaRelease(t *testing.T, dir string) {
+	assay := programtest.Assay(t)
+	file := writeTarget(t, kfakeTarget+"command: "+dir+"/kfake -listen {{.host}}:9092 -release 2.4\n")
+	run := func(code int, flags string) string {
+		args := []string{"run", "--target", file, "--time=3s", "--rate=50", "--seed=1", "--store", t.TempDir()}
+		return requireExitCode(t, code, assay, append(args, strings.Fields(flags)...)...)
+	}
+	run(judge.ExitValid, "--set remake=1s --set linger.ms=20")
+	require.Contains(t, run(judge.ExitValid, "--workload txn --set aborts=0 --keep always"), "--set members=0")
+	require.Contains(t, run(judge.ExitError, "--workload group --set protocol=consumer"), "ConsumerGroupHeartbeat")
+	hunt := exec.Command(assay, "hunt", "--target", file, "--seeds=1", "--seed=1", "--time=3s", "--budget=10s", "--out", t.TempDir())
+	out, _ := hunt.CombinedOutput() // the verdict depends on kfake's own bugs
+	require.Contains(t, string(out), "skipping workload group with protocol consumer")
+}
 
 func testViewingRunsNoCommands(t *testing.T, dir string) {
 	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")

@@ -11,12 +11,14 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 func main() {
 	listen := flag.String("listen", "127.0.0.1:9092", "address to listen on")
 	data := flag.String("data", "data", "data directory")
 	sync := flag.Bool("sync", true, "fsync each batch before acknowledging it")
+	release := flag.String("release", "", "support only the API versions of this Kafka release, such as 2.7")
 	flag.Parse()
 
 	options := []kfake.Opt{
@@ -28,6 +30,9 @@ func main() {
 	}
 	if *sync {
 		options = append(options, kfake.SyncWrites())
+	}
+	if *release != "" {
+		options = append(options, kfake.MaxVersions(kversion.FromString(*release)))
 	}
 	cluster, err := kfake.NewCluster(options...)
 	if err != nil {

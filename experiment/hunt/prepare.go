@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/usage"
 	"github.com/assay-project/assay/nemesis"
@@ -47,6 +48,8 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 	if r.Version != "" { // an installed program's version may have other safe settings
 		h.Spec.Options = maps.Collect(maps.All(h.Spec.Options))
 		h.Spec.Options[target.OptVersion] = r.Version
+	}
+	if h.Spec.Limits = h.catalog.Probe(ctx, r.Configurations[0].spec, h.Hooks); h.Spec.Limits != nil || r.Version != "" {
 		if err = h.configure(); err != nil {
 			return err
 		}
@@ -94,9 +97,12 @@ func (h *hunter) configure() error {
 			c, err := h.newConfiguration(mode, workload)
 			if err == nil {
 				r.Configurations = append(r.Configurations, c)
+				r.skipped = append(r.skipped, h.limitedOptions(mode, workload)...)
 			} else if len(h.Workloads) > 0 || h.supports(mode, workload) {
 				r.skipped = append(r.skipped, Gap{Kind: gapWorkload, Mode: mode, Name: workload, Why: err.Error()})
-				problems[""] = cmp.Or(problems[""], err)
+				if problems[""] == nil || errors.Is(err, harness.ErrUnsupported) && h.Spec.Limits != nil {
+					problems[""] = err
+				}
 			}
 			for _, flag := range []string{"--mode " + mode, "--workload " + workload} {
 				problems[flag], usable[flag] = cmp.Or(problems[flag], err), usable[flag] || err == nil
@@ -114,6 +120,19 @@ func (h *hunter) configure() error {
 	r.Env = r.Configurations[0].spec.Env
 	h.virtual = h.catalog.IsVirtual(r.Env)
 	return nil
+}
+
+// limitedOptions lists the options of a configuration that the servers' limits restrict.
+func (h *hunter) limitedOptions(mode, workload string) (gaps []Gap) {
+	for _, l := range h.Spec.Limits {
+		if l.Workloads != nil && !slices.Contains(l.Workloads, workload) {
+			continue
+		}
+		values := cmp.Or(strings.Join(l.Values, " or "), "other than "+l.Fallback)
+		name := fmt.Sprintf("%s with %s %s", workload, l.Option, values)
+		gaps = append(gaps, Gap{Kind: gapWorkload, Mode: mode, Name: name, Why: l.Reason})
+	}
+	return gaps
 }
 
 func withPrefix(prefix string, names []string) (all []string) {
@@ -157,10 +176,10 @@ func (h *hunter) specFor(mode, workload string) experiment.Spec {
 	return s
 }
 
-// supports reports whether a mode can run a workload without the user's options.
+// supports reports whether a mode can run a workload without the user's options and the servers' limits.
 func (h *hunter) supports(mode, workload string) bool {
 	s := h.specFor(mode, workload)
-	s.Options = nil
+	s.Options, s.Limits = nil, nil
 	return h.catalog.Validate(s) == nil
 }
 

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,7 +42,9 @@ func Compatible() *target.Target {
 type compatibleAdmin struct {
 	harness.Partitioned
 	harness.TopicMaker
-	admin *adminClient
+	admin    *adminClient
+	versions kafkaclient.Versions
+	limits   []harness.Limit
 }
 
 func newCompatibleSystem(c target.Config, place target.Place) (*target.System, error) {
@@ -59,7 +62,7 @@ func newCompatibleSystem(c target.Config, place target.Place) (*target.System, e
 	if c.Options[optFirstBrokerID] == "0" {
 		s.brokers = slices.Insert(s.brokers, 0, target.NodeName(0))[:c.Nodes]
 	}
-	admin := compatibleAdmin{s.adminClient, s.adminClient, s.adminClient}
+	admin := &compatibleAdmin{Partitioned: s.adminClient, TopicMaker: s.adminClient, admin: s.adminClient}
 	return requestfaults.Install(c, place, &target.System{
 		Nodes: s.brokers, Ports: []target.Port{{Name: portKafka, Number: 9092}},
 		Open: s.adminClient.open, Ready: admin.ready, Operator: admin, Close: s.adminClient.close,
@@ -68,11 +71,11 @@ func newCompatibleSystem(c target.Config, place target.Place) (*target.System, e
 
 // negotiateVersions adapts the clients to the brokers' API versions, once, before any client is
 // opened.
-func (c compatibleAdmin) negotiateVersions(ctx context.Context) error {
-	config := &c.admin.config
-	if config.Kgo != nil {
+func (c *compatibleAdmin) negotiateVersions(ctx context.Context) error {
+	if c.versions != nil {
 		return nil
 	}
+	config := &c.admin.config
 	info, err := securityConfig{}.fetchBrokerInfo(ctx, config.Dial, c.admin.seeds()[0])
 	if err != nil {
 		return err
@@ -81,15 +84,17 @@ func (c compatibleAdmin) negotiateVersions(ctx context.Context) error {
 	if err := v.Require(kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.CreateTopics); err != nil {
 		return err
 	}
-	if config.Options.Idempotence && !v.Has(kmsg.InitProducerID, 0) {
-		return fmt.Errorf("the broker does not support InitProducerID requests: set %s=false", optIdempotence)
-	}
-	config.Kgo, config.Dialect.NoZstd = append(config.Kgo, v.Option()), !v.Has(kmsg.Fetch, zstdFetchVersion)
+	c.versions, config.Kgo, config.Dialect.NoZstd = v, append(config.Kgo, v.Option()), !v.Has(kmsg.Fetch, zstdFetchVersion)
 	return nil
 }
 
-func (c compatibleAdmin) ready(ctx context.Context) error {
-	if err := c.negotiateVersions(ctx); err != nil {
+// Limits implements harness.Limited.
+func (c *compatibleAdmin) Limits() []harness.Limit { return c.limits }
+
+func (c *compatibleAdmin) ready(ctx context.Context) error {
+	if err := c.negotiateVersions(ctx); errors.Is(err, harness.ErrUnsupported) {
+		return fmt.Errorf("%w: %w", target.ErrNeverReady, err)
+	} else if err != nil {
 		return err
 	}
 	found, err := c.admin.discoverBrokers(ctx)
@@ -100,22 +105,31 @@ func (c compatibleAdmin) ready(ctx context.Context) error {
 		return fmt.Errorf("the metadata lists the brokers %v (want %v; see the option %s)",
 			found, c.admin.brokers, optFirstBrokerID)
 	}
-	return c.admin.ready(ctx)
+	if err := c.admin.ready(ctx); err != nil {
+		return err
+	}
+	// A broker may not know its cluster's features before it is ready.
+	req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "assay", ClientSoftwareVersion: "1"}
+	features, err := req.RequestWith(ctx, c.admin.brokerByID(found[0]))
+	if err == nil {
+		c.limits = limitsOf(c.versions, features)
+	}
+	return err
 }
 
 // CreateTopic creates a topic, which is compacted if the workload needs that. It implements
 // harness.TopicMaker.
-func (c compatibleAdmin) CreateTopic(ctx context.Context, topic harness.Topic) error {
+func (c *compatibleAdmin) CreateTopic(ctx context.Context, topic harness.Topic) error {
 	c.admin.configureCompaction(topic, portableCompactedTopicConfig())
 	return c.admin.CreateTopic(ctx, topic)
 }
 
 // Groups returns a single replication group with all brokers, for harness.Groups.
-func (c compatibleAdmin) Groups() [][]harness.NodeID { return c.admin.Groups() }
+func (c *compatibleAdmin) Groups() [][]harness.NodeID { return c.admin.Groups() }
 
 // State reports whether a broker is up and has caught up, for harness.Groups. A broker has caught
 // up when it is in the ISR of its partitions.
-func (c compatibleAdmin) State(ctx context.Context, _ int, n harness.NodeID) (harness.NodeState, error) {
+func (c *compatibleAdmin) State(ctx context.Context, _ int, n harness.NodeID) (harness.NodeState, error) {
 	v := c.admin.fetchView(ctx)
 	state := harness.NodeState{Up: v.brokers[n] != nil, Role: harness.RoleFollower, Detail: v.fencedReason(n)}
 	for _, p := range v.parts {
@@ -132,11 +146,11 @@ func (c compatibleAdmin) State(ctx context.Context, _ int, n harness.NodeID) (ha
 }
 
 // Coordinator returns the coordinator of the run's consumer group, or "", for harness.Coordinated.
-func (c compatibleAdmin) Coordinator(ctx context.Context) (harness.NodeID, error) {
+func (c *compatibleAdmin) Coordinator(ctx context.Context) (harness.NodeID, error) {
 	return c.admin.findCoordinator(ctx, c.admin.config.Topics.Coordinator), nil
 }
 
 // TransactionCoordinator returns the coordinator of one of the run's transactional IDs.
-func (c compatibleAdmin) TransactionCoordinator(ctx context.Context) (harness.NodeID, error) {
+func (c *compatibleAdmin) TransactionCoordinator(ctx context.Context) (harness.NodeID, error) {
 	return c.admin.findCoordinator(ctx, c.admin.config.Topics.TransactionCoordinator), nil
 }

@@ -1,0 +1,107 @@
+// Adapts an experiment to the limits that its servers report once they have started.
+
+package experiment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/harness"
+)
+
+// limitsError ends a run before its workload is set up, and carries the limits of its cluster.
+type limitsError struct {
+	reason string
+	limits []harness.Limit
+}
+
+func (e *limitsError) Error() string { return e.reason }
+
+// Probe starts and stops a spec's cluster to learn Spec.Limits, if its target reports any. It
+// returns nil if that fails, because a run reports the failure with its logs.
+func (c Catalog) Probe(ctx context.Context, s Spec, hooks Hooks) []harness.Limit {
+	p, err := c.prepare(s)
+	if err != nil {
+		return nil
+	}
+	idle, _ := p.idleCluster() // prepare has checked the error
+	if _, ok := harness.Can[harness.Limited](idle); !ok {
+		return nil
+	}
+	if p.Store, err = os.MkdirTemp("", "assay-probe-"); err != nil {
+		return nil
+	}
+	defer os.RemoveAll(p.Store)
+	run, _, err := p.createRun(hooks)
+	if err != nil {
+		return nil
+	}
+	p.isProbe = true
+	if found, ok := errors.AsType[*limitsError](p.record(ctx, run, noDebug, hooks).err); ok {
+		return found.limits
+	}
+	return nil
+}
+
+// checkLimits returns a limitsError if the run must be resolved again for a cluster that has started.
+func (p *resolvedSpec) checkLimits(c harness.Cluster) error {
+	limited, ok := harness.Can[harness.Limited](c)
+	if !ok || p.Limits != nil {
+		return nil
+	}
+	limits := limited.Limits()
+	if i := slices.IndexFunc(limits, p.exceeds); i >= 0 {
+		return &limitsError{limits[i].Reason, limits}
+	}
+	if p.isProbe {
+		return &limitsError{limits: limits}
+	}
+	return nil
+}
+
+// exceeds reports whether a limit rules out the experiment.
+func (p *resolvedSpec) exceeds(l harness.Limit) bool {
+	value := p.options[l.Option]
+	switch {
+	case l.Workloads != nil && !slices.Contains(l.Workloads, p.Workload), l.Uncertain && p.isStated(l.Option):
+		return false
+	case l.Values != nil:
+		return slices.Contains(l.Values, value)
+	}
+	return l.Option == "" || value != l.Fallback
+}
+
+// isStated reports whether the user chose an option's value, with --set or in the target file.
+func (p *resolvedSpec) isStated(option string) bool {
+	var file struct{ Options map[string]any }
+	if p.TargetFile != nil {
+		_ = yaml.Unmarshal(p.TargetFile.Text, &file) // the target's parser has reported any error
+	}
+	_, isSet := p.requested.Options[option]
+	return isSet || file.Options[option] != nil
+}
+
+// fallBack resolves the experiment again with a limit's fallback, as if the user had set it, so
+// that the manifest and the command record it. It rejects the user's own choice.
+func (p *resolvedSpec) fallBack(l harness.Limit) (*resolvedSpec, error) {
+	switch {
+	case l.Option == "":
+		return nil, fmt.Errorf("the %s workload is %w: %s", p.Workload, harness.ErrUnsupported, l.Reason)
+	case p.isStated(l.Option):
+		return nil, fmt.Errorf("option %s=%s is %w: %s (use %s=%s)",
+			l.Option, p.options[l.Option], harness.ErrUnsupported, l.Reason, l.Option, l.Fallback)
+	}
+	s := p.requested
+	s.Options = withOption(s.Options, l.Option, l.Fallback)
+	adapted, err := p.catalog.prepare(s)
+	if err != nil {
+		return nil, err
+	}
+	adapted.warnings = append(adapted.warnings, fmt.Sprintf("the run used %s=%s, because %s", l.Option, l.Fallback, l.Reason))
+	return adapted, nil
+}
