@@ -322,8 +322,11 @@ func (h *hunter) writeFaultSteps(m *markdown, res *experiment.Result, f *failure
 		if fault.HealedMS > fault.AtMS {
 			when = "From " + formatSeconds(fault.AtMS) + " to " + formatSeconds(fault.HealedMS)
 		}
-		m.linef("%d. %s: **%s %s** (%s). Effect: %s.", number+i, when, fault.Name,
-			cmp.Or(text.And(fault.Nodes), "the cluster"), fault.Name+":"+fault.Target, describeEffect(fault))
+		nodes := cmp.Or(text.And(fault.Nodes), "the cluster")
+		if fault.Links != nil {
+			nodes = fault.Links.String()
+		}
+		m.linef("%d. %s: **%s %s** (%s). Effect: %s.", number+i, when, fault.Name, nodes, fault.Name+":"+fault.Target, describeEffect(fault))
 	}
 	m.linef("%d. %s", number+len(steps), describeLastStep(res.Recorded().Events.Recovery(), res.Summary.Interrupted))
 	if later > 0 {
