@@ -2,15 +2,15 @@ package experiment
 
 import "github.com/assay-project/assay/harness/target/reference"
 
-// These are the numbers of standby clients for most clusters, and for those whose connections may be
-// scarce: an existing cluster, and any server with a user's own client.
+// These are the numbers of standby clients for a cluster that assay starts and for an existing one.
 // Standby clients are extra clients that ensure that every node still gets requests during a fault,
 // when the regular clients may be blocked. With the default timeout, they start up to 20 and 4
 // operations per second.
-const standbyClients, fewStandbyClients = 100, 20
+const standbyClients, externalStandbyClients = 100, 20
 
-// ownClientMode is the only mode of a target whose client a user has written.
-const ownClientMode = "custom"
+// A target whose client a user has written has one mode. It gets few standby clients, because each
+// connects to every node, and a server may allow only 100 connections, as PostgreSQL does.
+const ownClientMode, ownStandbyClients = "custom", 10
 
 // standbyClientCount returns the number of standby clients for the run. Simulations and the
 // reference broker get none, because extra operations would change the results of recorded seeds. A
@@ -19,8 +19,10 @@ func (p *resolvedSpec) standbyClientCount() int {
 	switch {
 	case p.env.Virtual, p.target.Name == reference.Name, p.Clients == 1, !p.hasFaults():
 		return 0
-	case p.Env == EnvExternal, p.config.Mode == ownClientMode:
-		return fewStandbyClients
+	case p.Env == EnvExternal:
+		return externalStandbyClients
+	case p.config.Mode == ownClientMode:
+		return ownStandbyClients
 	}
 	return standbyClients
 }

@@ -108,6 +108,9 @@ type NodeState struct {
 	// LastWrite is when a client sent the latest write that the node has acknowledged; zero: unknown.
 	// It decides only between nodes that claim to lead, because a follower may forward writes.
 	LastWrite time.Time
+	// Superseded means that a leader without an epoch may be deposed: another node has acknowledged a
+	// later write, and claimed to lead when it last responded.
+	Superseded bool
 }
 
 // NoGroup is the group number for nodes without a group, such as dedicated controllers.

@@ -56,7 +56,7 @@ func (o leaderObserver) ObservePartitions(ctx context.Context) (all []histories.
 // epoch, unless the system has no epochs and one of them acknowledged a later write.
 func observationOf(states []NodeState) (o histories.Observation) {
 	leader, _ := LeaderOf(states)
-	isAmbiguous := false
+	isAmbiguous := leader.Superseded // its successor does not respond
 	for _, s := range states {
 		if s.Up && s.Role == RoleLeader && s.Node != leader.Node {
 			o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(s.Node), AtLeast: true, Leads: true})

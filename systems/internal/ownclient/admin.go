@@ -39,6 +39,9 @@ func (a admin) State(ctx context.Context, _ int, n harness.NodeID) (harness.Node
 	state := harness.NodeState{Up: true, Role: harness.RoleFollower, Epoch: own.Term, End: own.Applied, Committed: own.Applied}
 	if own.Leader {
 		state.Role, state.Serving, state.LastWrite = harness.RoleLeader, true, a.node(n).lastWrite()
+		state.Superseded = own.Term == 0 && slices.ContainsFunc(a.nodes, func(other harness.NodeID) bool {
+			return other != n && a.node(other).leads.Load() && a.node(other).lastWrite().After(state.LastWrite)
+		})
 		return state, nil
 	}
 	leader, found := a.findLeader(ctx, n, own.Term)
@@ -118,6 +121,7 @@ func (a admin) status(ctx context.Context, n harness.NodeID) (Status, error) {
 			return err
 		})
 		if err == nil {
+			a.node(n).leads.Store(status.Leader)
 			return status, nil
 		}
 		// The node may have restarted since the connection's last call.

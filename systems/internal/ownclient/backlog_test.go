@@ -49,6 +49,7 @@ func TestWithoutTermsTheLastWriterLeads(t *testing.T) {
 		leader, _ := harness.LeaderOf(states)
 		require.Equal(t, c.leader, leader.Node)
 		require.Equal(t, c.leader == "n2", states[2].CaughtUp)
+		require.Equal(t, c.leader == "n2", states[0].Superseded)
 	}
 }
 

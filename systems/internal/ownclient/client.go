@@ -35,6 +35,7 @@ type cluster struct {
 // sharedNode is what the clients and the admin share about one node.
 type sharedNode struct {
 	writeTracker
+	leads          atomic.Bool               // according to its last Status
 	statusSessions chan *session[StatusFunc] // the idle ones
 }
 
