@@ -14,6 +14,7 @@ import (
 // needs the simulated human operator (operator.go) to promote a leader or add a node.
 type healthMonitor struct {
 	cluster     Groups
+	steps       StepReporter // may be nil
 	groups      []groupHealth
 	safeTimeout time.Duration   // how long the operator retries a safe promotion
 	problems    []healthProblem // found by the last poll; empty if all groups are healthy
@@ -68,6 +69,7 @@ type groupHealth struct {
 
 func (r *run) newHealthMonitor(g Groups) *healthMonitor {
 	m := &healthMonitor{cluster: g, groups: make([]groupHealth, len(g.Groups())), safeTimeout: safePromotionTimeout}
+	m.steps, _ = Can[StepReporter](r.test.Cluster)
 	for i := range m.groups {
 		m.groups[i].mayDiverge = r.test.Divergence != nil && r.test.Divergence(r.nemesisOps(), i)
 		_, m.groups[i].canRejoin = Can[Recoverer](r.test.Cluster)
@@ -84,12 +86,26 @@ func (m *healthMonitor) poll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		m.addFailedSteps(states)
 		for _, problem := range m.groups[i].update(states) {
 			problem.group = i
 			m.problems = append(m.problems, problem)
 		}
 	}
 	return nil
+}
+
+// addFailedSteps attributes a node's condition to the operator's step that fails on it, because that step may
+// be wrong. A node that has exited by itself keeps its cause.
+func (m *healthMonitor) addFailedSteps(states []NodeState) {
+	if m.steps == nil {
+		return
+	}
+	for i := range states {
+		if err := m.steps.FailedStep(states[i].Node); err != nil && states[i].Role != RoleFailed {
+			states[i].Cause, states[i].Detail = histories.CauseOperator, err.Error()
+		}
+	}
 }
 
 // update stores the latest node states, and returns the group's problems.

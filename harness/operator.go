@@ -15,6 +15,13 @@ import (
 // operatorRetryDelay is the delay between attempts to promote or add a node.
 const operatorRetryDelay = 300 * time.Millisecond
 
+// StepReporter is a cluster that runs a user's own commands and methods as an operator's steps, such as
+// letting a wiped node join.
+type StepReporter interface {
+	// FailedStep returns the error of a node's latest step, or nil.
+	FailedStep(n NodeID) error
+}
+
 // Order is an operator's request for a promotion (a manual failover).
 type Order struct {
 	Group int

@@ -7,11 +7,12 @@ type Cause string
 
 // The zero Cause means "not recorded". Older runs have only the node's error message.
 const (
-	CauseCorrupt Cause = "corrupt" // data that was durable is damaged or missing
-	CauseDisk    Cause = "disk"    // its disk writes or syncs fail
-	CauseLagging Cause = "lagging" // it is running, but has not caught up
-	CauseOther   Cause = "other"   // another or an unknown reason
-	CauseUnsafe  Cause = "unsafe"  // the promotion might have lost acknowledged messages
+	CauseCorrupt  Cause = "corrupt"  // data that was durable is damaged or missing
+	CauseDisk     Cause = "disk"     // its disk writes or syncs fail
+	CauseLagging  Cause = "lagging"  // it is running, but has not caught up
+	CauseOperator Cause = "operator" // a user's command or method that lets it join keeps failing
+	CauseOther    Cause = "other"    // another or an unknown reason
+	CauseUnsafe   Cause = "unsafe"   // the promotion might have lost acknowledged messages
 )
 
 // Unwell returns the recorded reasons why the cluster did not recover after the faults:

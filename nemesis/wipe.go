@@ -86,7 +86,10 @@ func (f *wipeFault) restartWiped(ctx context.Context, fo *failover, nodes []harn
 	}
 	if startFailures != "" {
 		f.Nodes.setNeedsRejoin(nodes, true)
-		return fo.summary, nil
+		if hasCapability[harness.StepReporter](fo.stage.Cluster) { // an empty node may be waiting for a leader to copy
+			_, err = fo.replaceWipedLeaders(ctx, promoteAfter)
+		}
+		return fo.summary, err
 	}
 	err = fo.promoteIfLeaderless(ctx, append(promoteAfter, fullyWiped...))
 	if err == nil {

@@ -50,7 +50,7 @@ var properties = map[string]property{
 	"a fault without an exemption allows nothing": {
 		check:          checkFaultsWithoutExemption,
 		needsFollowers: true,
-		exceptions:     []string{"isr/last-replica-standing", "isr/required-replicas-lost", "rocketmq/diverged-slave-promoted"},
+		exceptions:     []string{"isr/last-replica-standing", "isr/required-replicas-lost", "rocketmq/diverged-slave-promoted", "target-file/forced-promotion"},
 		tooWide: func(f contract.Facts) []contract.Permit {
 			failsWrites := func(d *contract.Damage) bool { return d.Harm == histories.HarmWrites }
 			return contract.Definition{Name: "test/too-wide", Classes: lostWrite, Mechanism: contract.LostDisk}.

@@ -188,6 +188,7 @@ func sampleFacts(rng *rand.Rand) contract.Facts {
 		}
 	}
 	if len(f.Strikes) == 3 {
+		f.FailedSteps = []string{"n2"}
 		f.Observations = map[int32][]histories.Observation{0: {
 			{Asked: 9e9, Answered: 9e9, Epoch: new(int64(0)), Leader: "n1", ISR: []string{"n1"}},
 			{Asked: 15e9, Answered: 15e9, Epoch: new(int64(1)), Leaderless: true},

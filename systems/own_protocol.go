@@ -60,7 +60,8 @@ type Status struct {
 	Leader bool  // the node believes that it leads
 	Term   int64 // the Raft term or leader epoch that the node is in; 0 if the system has none
 	// Applied is the node's position in the replicated log, such as Raft's applied index. A follower has
-	// caught up when it has reached the term and the position of its leader.
+	// caught up when it has reached the term and the position of its leader. For WithPromote, it must include
+	// all that the node would keep if it were promoted.
 	Applied int64
 }
 
@@ -70,7 +71,7 @@ type ProtocolPart struct{ addTo func(*ownclient.Protocol) }
 // WithLog enables the workloads log and keyed.
 //
 // connect returns a connection to the node at addr, which is the host and the port named "client". It
-// must reach the node only through dial, at once or later. Its ctx limits only the call itself. One
+// must reach the node only through dial, at once or later. Its ctx limits only the call itself, and NodeOf reads it. One
 // goroutine uses a connection at a time. assay drops it after an error other than ErrNotApplied, and
 // when a request times out: it closes everything that dial has opened, and then calls the connection's
 // Close method, if it has one. Methods must not retry a write. Payloads, keys and values are printable ASCII.

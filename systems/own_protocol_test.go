@@ -2,8 +2,13 @@ package systems_test
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"maps"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,4 +119,115 @@ func TestOwnClientThatIsNeverServedFailsSoon(t *testing.T) {
 		require.ErrorContains(t, err, "no node serves a read")
 		require.Equal(t, 31*time.Second, time.Since(start))
 	})
+}
+
+// adminConn records what its methods can learn.
+type adminConn struct {
+	leaderlessConn
+	node systems.Node
+	seen chan<- systems.Node
+}
+
+func (c adminConn) Status(context.Context) (systems.Status, error) { return systems.Status{}, io.EOF }
+func (c adminConn) Promote(context.Context) error                  { return nil }
+func (c adminConn) Setup(_ context.Context, joining []systems.Node) error {
+	c.seen <- c.node
+	c.seen <- joining[1]
+	return io.ErrUnexpectedEOF
+}
+
+func adminCatalog(seen chan<- systems.Node) experiment.Catalog {
+	connect := func(ctx context.Context, _ string, _ systems.DialFunc) (adminConn, error) {
+		return adminConn{node: systems.NodeOf(ctx), seen: seen}, nil
+	}
+	return systems.CatalogWith("mine", systems.WithRegister(connect), systems.WithStatus(connect), systems.WithSetup(connect), systems.WithPromote(connect))
+}
+
+const failoverFile = "protocol: mine\nguarantee: 2-flushed\nports: {client: 7000}\n"
+
+// newOwnSystem returns a system whose nodes accept connections, and have data if hasData says so.
+func newOwnSystem(t *testing.T, c experiment.Catalog, text string, hasData map[harness.NodeID]bool) *target.System {
+	t.Helper()
+	own, err := parseOwn(c, failoverFile+text, true)
+	require.NoError(t, err)
+	config := target.Config{Mode: "custom", Nodes: 3}
+	config.Options, err = own.Effective(config)
+	require.NoError(t, err)
+	s, err := own.System(config, target.Place{
+		Addr:    func(n harness.NodeID, _ string) string { return "host-" + string(n) + ":7000" },
+		IsEmpty: func(n harness.NodeID) bool { return !hasData[n] },
+		DataDir: "/d", ConfigDir: "/c",
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			client, _ := net.Pipe()
+			return client, nil
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	return s
+}
+
+func TestTemplatesTellTheKindOfStart(t *testing.T) {
+	hasData := map[harness.NodeID]bool{}
+	s := newOwnSystem(t, adminCatalog(nil), `image: mine
+command: serve {{.empty}} {{.bootstrap}} {{with .join}}{{.name}}{{end}}
+format: {bootstrap: create, join: "copy {{.join.host}}"}
+`, hasData)
+	start := func(n harness.NodeID) string {
+		c, err := s.Container(n)
+		require.NoError(t, err)
+		hasData[n] = true
+		return fmt.Sprint(c.Format, c.Command)
+	}
+	require.Equal(t, "[create] [serve true true]", start("n1"))
+	require.Equal(t, "[copy host-n1] [serve true false n1]", start("n2"))
+	require.Equal(t, "[] [serve false false]", start("n1"))
+}
+
+// Released files reach their files by relative paths too, because both directories used to be the working one.
+func TestOnlyFilesThatMayBeReadThereAreInTheDataDirectory(t *testing.T) {
+	for args, want := range map[string][]string{
+		"{{.config}}/a.conf {{ .config }}/sub/b.conf": nil,
+		"-dir {{.config}}":                            nil,
+		"{{.config}}/sub":                             {"a.conf"},
+		"{{.config}} -include {{.data}}/a.conf":       {"a.conf"},
+		"a.conf":                                      {"a.conf", "sub/b.conf"},
+	} {
+		s := newOwnSystem(t, adminCatalog(nil), "files: {a.conf: '# see sub/b.conf', sub/b.conf: b}\ncommand: env "+args, nil)
+		p, err := s.Process("n1")
+		require.NoError(t, err)
+		require.Len(t, p.Config, 2)
+		require.ElementsMatch(t, want, slices.Collect(maps.Keys(p.Files)), args)
+	}
+}
+
+func TestSetupLearnsItsNodeAndPeers(t *testing.T) {
+	seen := make(chan systems.Node, 2)
+	s := newOwnSystem(t, adminCatalog(seen), "image: mine\noptions: {color: red}\nfiles: {id: '{{.id}} {{.options.color}}'}\n", nil)
+	require.ErrorContains(t, s.Ready(t.Context()), "n1: Setup: unexpected EOF")
+	self, joining := <-seen, <-seen
+	require.Equal(t, []string{"n1", "host-n2:7000", "red", "host-n3"}, []string{self.Name, self.Peers[0].Addr, self.Options["color"], joining.Host})
+	dir, err := joining.ConfigDir()
+	require.NoError(t, err)
+	content, err := os.ReadFile(filepath.Join(dir, "id"))
+	require.NoError(t, err)
+	require.Equal(t, "3 red", string(content))
+	require.NoError(t, s.Close())
+	require.NoDirExists(t, dir)
+}
+
+func TestMistakesInANodesLifeAreNamed(t *testing.T) {
+	for text, want := range map[string]string{
+		"format: {leader: a}":           `line 5: unknown format key "leader"`,
+		"command: serve {{.join.host}}": "use {{if .join}}",
+		"rejoin: rewind {{.lead}}":      `line 5: invalid template: at <.lead>`,
+		"stop-signal: INT":              `line 5: unknown stop signal "INT"`,
+	} {
+		_, err := parseOwn(adminCatalog(nil), failoverFile+"image: mine\n"+text, true)
+		require.ErrorContains(t, err, want)
+	}
+	_, err := parseOwn(adminCatalog(nil), ownTargetFile+"ports: {client: 7000}", true)
+	require.ErrorContains(t, err, "line 2: majority implies elections")
+	_, err = parseOwn(systems.CatalogWith("mine", systems.WithRegister(connectLeaderless)), failoverFile+"image: mine\nrejoin: rewind", true)
+	require.ErrorContains(t, err, "line 5: rejoin would never run")
 }

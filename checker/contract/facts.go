@@ -22,6 +22,8 @@ type Facts struct {
 	// Doubts lists reasons why the environment may have destroyed more data than Damages accounts
 	// for.
 	Doubts []string
+	// FailedSteps lists the nodes that did not recover because a user's command or method kept failing.
+	FailedSteps []string
 	// Observations are snapshots of each partition's leader, ISR and replica logs, oldest first.
 	Observations map[int32][]histories.Observation
 	// Assumed names the settings whose values were neither read from the system nor stated by the
@@ -209,6 +211,8 @@ func (b *factsBuilder) addNote(e *histories.Events, n *histories.Noted) {
 		b.addPromotion(e, n)
 	case n.Note == histories.NoteDoubt:
 		b.facts.Doubts = append(b.facts.Doubts, n.Err)
+	case n.Cause == histories.CauseOperator:
+		b.facts.FailedSteps = append(b.facts.FailedSteps, n.Node())
 	case n.Note == histories.NoteCaughtUp:
 		for i := range b.facts.Damages {
 			if d := &b.facts.Damages[i]; d.Node == n.Node() && d.Until == math.MaxInt64 {

@@ -2,6 +2,7 @@ package targetfile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -34,5 +35,39 @@ func (c *command) UnmarshalYAML(n *yaml.Node) error {
 		return fmt.Errorf("line %d: a command must start with a program, without a template or quotes", n.Line)
 	}
 	c.program, c.args = c.args[0], c.args[1:]
+	return nil
+}
+
+func (c *command) isGiven() bool { return c.program.text != "" }
+
+// format has the commands that prepare an empty disk: one for the broker that creates the cluster, and one
+// for the others. A single command serves both.
+type format struct {
+	bootstrap, join command
+	isByRole        bool
+}
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (f *format) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind != yaml.MappingNode {
+		err := n.Decode(&f.join)
+		f.bootstrap = f.join
+		return err
+	}
+	f.isByRole = true
+	roles := map[string]*command{"bootstrap": &f.bootstrap, "join": &f.join}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key := scalar{pair[0].Value, pair[0].Line}
+		c, isKnown := roles[key.text]
+		if !isKnown {
+			return key.unknownValueError("format key", sortedKeys(roles))
+		}
+		if c.isGiven() {
+			return key.errorf("format has two %s commands", key.text)
+		}
+		if err := pair[1].Decode(c); err != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -76,6 +76,14 @@ var (
 		Reason: "an operator may have to replace a node whose disk is empty or corrupt",
 		Source: guaranteeSource,
 	}
+	stepFailed = contract.Definition{
+		Name:        "target-file/step-failed",
+		Classes:     []checker.Class{checker.Stall},
+		Condition:   "`format`, `rejoin`, `Setup` or `Promote` keeps failing on a node that has not recovered",
+		Reason:      "a step of the target file or its client keeps failing, and may be wrong",
+		Source:      guaranteeSource,
+		Unspecified: true,
+	}
 	incompleteWrite = contract.Definition{
 		Name:    "target-file/incomplete-write",
 		Classes: []checker.Class{checker.Stall},
@@ -91,6 +99,6 @@ var (
 func Exemptions() []contract.Definition {
 	return []contract.Definition{
 		leaderLostData, replicasDamaged, laggingVoter, laggingReplicaPromoted, asyncFailover, failoverWithoutFault,
-		storeDamaged, auxiliaryDamaged, needsReplacement, incompleteWrite,
+		storeDamaged, auxiliaryDamaged, needsReplacement, incompleteWrite, stepFailed,
 	}
 }

@@ -3,6 +3,7 @@ package targetfile
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -173,6 +174,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	p.Permitted = contract.All(
 		func(f contract.Facts) []contract.Permit { return lossRule(f.Without(f.Unpromoted(observers))) },
 		d.outageRule(ackLevel, storage, quorum{p.Copies, replicas, observers, electsLeaders}),
+		failedStepRule,
 	)
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
 	p.AckersServe = false // another server may separate its read and write paths
@@ -208,6 +210,16 @@ func damagedLeaderRule(s contract.Storage) contract.Rule {
 
 func forcedPromotionRule(f contract.Facts) []contract.Permit {
 	return laggingReplicaPromoted.Permits(f.PromoteSpans(func(p *contract.Promotion) bool { return !p.Safe }))
+}
+
+// failedStepRule leaves it unspecified whether a node stays down while the user's own step for it fails.
+func failedStepRule(f contract.Facts) []contract.Permit {
+	var spans []contract.Span
+	for _, node := range f.FailedSteps {
+		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: true}
+		spans = append(spans, contract.Span{Group: contract.AnyGroup, Until: math.MaxInt64, Excuse: excuse})
+	}
+	return stepFailed.Permits(spans)
 }
 
 // incompletePromotionRule is forcedPromotionRule if every replica has every acknowledged message. Only a

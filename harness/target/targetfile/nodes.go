@@ -2,6 +2,7 @@ package targetfile
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -14,7 +15,8 @@ import (
 // node describes how the brokers, or one auxiliary node, start.
 type node struct {
 	Command    command
-	Format     command
+	Format     format
+	Rejoin     command
 	Image      scalar
 	Data       scalar
 	User       scalar
@@ -24,6 +26,25 @@ type node struct {
 	Files      map[string]scalar
 	Ready      struct{ Port, HTTP, Timeout scalar }
 }
+
+// templateText returns all of the node's templates.
+func (n *node) templateText() string {
+	all := slices.Concat(n.Command.args, n.Format.bootstrap.args, n.Format.join.args, n.Rejoin.args,
+		slices.Collect(maps.Values(n.Env)), slices.Collect(maps.Values(n.Files)))
+	var text strings.Builder
+	for _, template := range all {
+		text.WriteString(template.text + "\n")
+	}
+	return text.String()
+}
+
+// uses reports whether an action in the node's templates refers to a top-level value.
+func (n *node) uses(value string) bool {
+	return regexp.MustCompile(`\{\{(?:[^}]*[\s(|$=])?\.` + value + `\b`).MatchString(n.templateText())
+}
+
+// dataDir returns the data directory in the node's image.
+func (n *node) dataDir() string { return path.Clean(cmp.Or(n.Data.text, "/data")) }
 
 var (
 	plainName  = regexp.MustCompile(`^[a-z][a-z0-9-]{0,39}$`)
@@ -54,6 +75,8 @@ func (d *definition) readCluster() (err error) {
 			return n.position().errorf("invalid auxiliary node name %q (want a-z, 0-9 and -, and no broker name such as n1)", name)
 		case len(n.Ports) == 0:
 			return n.position().errorf("auxiliary node %s needs a port, to detect when it is up", name)
+		case n.Format.isByRole || n.Rejoin.isGiven():
+			return n.position().errorf("auxiliary node %s has no peers, so it takes one format command and no rejoin", name)
 		}
 		if err := d.readNode("auxiliary node "+name, n); err != nil {
 			return err
@@ -79,6 +102,9 @@ func (d *definition) readNode(label string, n node) error {
 		return n.Data.errorf("data is %q (want a directory in the image, such as /var/lib/broker)", n.Data.text)
 	case n.Ready.HTTP.text != "" && !strings.HasPrefix(n.Ready.HTTP.text, "/"):
 		return n.Ready.HTTP.errorf("http is %q (want a path, such as /health)", n.Ready.HTTP.text)
+	}
+	if err := target.CheckStopSignal(n.StopSignal.text); err != nil {
+		return n.StopSignal.errorf("%w", err)
 	}
 	for _, name := range sortedKeys(n.Files) {
 		content := n.Files[name]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/operator"
 	"github.com/assay-project/assay/internal/usertemplate"
 )
 
@@ -23,10 +24,7 @@ type renderer struct {
 	err      error
 }
 
-// leaderAppointer is an admin client that chooses the leader itself.
-type leaderAppointer interface{ Appointed() harness.NodeID }
-
-func (c *cluster) newRenderer(id harness.NodeID, data, config string) *renderer {
+func (c *cluster) newRenderer(id harness.NodeID, start operator.Start, data, config string) *renderer {
 	var brokers []any
 	for _, n := range c.brokers {
 		brokers = append(brokers, c.nodeValues(n))
@@ -35,13 +33,13 @@ func (c *cluster) newRenderer(id harness.NodeID, data, config string) *renderer 
 	for name := range c.Auxiliary {
 		auxiliary[name] = c.nodeValues(harness.NodeID(name))
 	}
-	leader := c.brokers[0]
-	if a, ok := c.system.Operator.(leaderAppointer); ok {
-		leader = a.Appointed()
-	}
 	v := c.nodeValues(id)
 	v["nodes"], v["auxiliary"] = brokers, auxiliary
-	v["leader"], v["follower"] = c.nodeValues(leader), id != leader
+	v["leader"], v["follower"] = c.nodeValues(start.Leader), id != start.Leader
+	v["empty"], v["bootstrap"], v["join"] = start.Empty, start.Bootstrap, false
+	if start.Join != "" {
+		v["join"] = c.nodeValues(start.Join)
+	}
 	v["data"], v["config"], v["dir"] = data, config, filepath.Dir(c.path)
 	v["options"], v["secret"] = c.config.Options, c.secret
 	if c.Version.text != "" {
@@ -52,16 +50,20 @@ func (c *cluster) newRenderer(id harness.NodeID, data, config string) *renderer 
 
 // nodeValues returns the template values that identify a node.
 func (c *cluster) nodeValues(id harness.NodeID) map[string]any {
-	all, ports := c.system.PortsOf(id), make(map[string]int)
-	for _, p := range all {
-		ports[p.Name] = p.Number
-	}
-	host, _, _ := net.SplitHostPort(c.place.Addr(id, all[0].Name)) // empty until the environment has started
-	v := map[string]any{"name": string(id), "host": host, "ports": ports}
+	host, _, _ := net.SplitHostPort(c.place.Addr(id, c.system.PortsOf(id)[0].Name)) // empty until the environment has started
+	v := map[string]any{"name": string(id), "host": host, "ports": c.portNumbers(id), "observer": slices.Contains(c.operator.Observers, id)}
 	if i := slices.Index(c.brokers, id); i >= 0 {
 		v["index"], v["id"] = i, strings.TrimPrefix(string(id), "n")
 	}
 	return v
+}
+
+func (c *cluster) portNumbers(id harness.NodeID) map[string]int {
+	numbers := make(map[string]int)
+	for _, p := range c.system.PortsOf(id) {
+		numbers[p.Name] = p.Number
+	}
+	return numbers
 }
 
 // templateError extracts the line, the expression and the problem from an error of text/template.
@@ -77,6 +79,9 @@ func (r *renderer) render(s scalar) string {
 		if m := templateError.FindStringSubmatch(message); m != nil {
 			line, _ := strconv.Atoi(m[1]) // the pattern matches only digits
 			s.line, message = s.line+line-1, m[2]+m[3]
+		}
+		if strings.Contains(message, ".join.") && r.values["join"] == false {
+			message += " (.join is set only while a node joins with an empty disk: use {{if .join}})"
 		}
 		r.err = s.errorf("invalid template: %s", message)
 	}
@@ -107,7 +112,7 @@ func (r *renderer) args(c command) (all []string) {
 }
 
 func (r *renderer) command(c command) []string {
-	if c.program.text == "" {
+	if !c.isGiven() {
 		return nil
 	}
 	return slices.Insert(r.args(c), 0, c.program.text)

@@ -5,9 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"net/http"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/harness/target/internal/operator"
 )
 
 // configDir holds the rendered files in a container.
@@ -30,8 +31,10 @@ type cluster struct {
 	place  target.Place
 	system *target.System
 	// brokers are the nodes that are not auxiliary.
-	brokers []harness.NodeID
-	secret  string
+	brokers    []harness.NodeID
+	secret     string
+	operator   *operator.Operator
+	hostCopies hostCopies
 	// listeningSince is when every node first passed the file's readiness check.
 	listeningSince time.Time
 }
@@ -76,7 +79,7 @@ func (d *definition) newCluster(config target.Config, place target.Place) (*clus
 	}
 	c := &cluster{definition: d, config: config, place: place, brokers: base.Nodes[:config.Nodes], secret: rand.Text()}
 	s := &target.System{
-		Nodes: slices.Clone(c.brokers), Open: base.Open, Operator: base.Operator, Requests: base.Requests, Close: base.Close,
+		Nodes: slices.Clone(c.brokers), Open: base.Open, Requests: base.Requests, Observers: d.observers(config),
 		StartTime: cmp.Or(d.startTimeout, base.StartTime),
 		Isolated:  true, // the server may listen on any address
 		Ready:     func(ctx context.Context) error { return c.ready(ctx, base) },
@@ -103,7 +106,7 @@ func (d *definition) newCluster(config target.Config, place target.Place) (*clus
 		s.DataNodes = s.Nodes[len(c.brokers):]
 	}
 	c.system = s
-	return c, nil
+	return c, c.attachOperator(base)
 }
 
 // portName translates a port name of the built-in target to the name that target files use.
@@ -121,7 +124,7 @@ func (d *definition) node(id harness.NodeID) *node {
 	return &d.Broker
 }
 
-// verify renders the templates of every node, with placeholder addresses.
+// verify renders the templates of every node for every kind of start, with placeholder addresses.
 func (d *definition) verify() (err error) {
 	config := target.Config{Mode: d.mode.Name, Nodes: cmp.Or(d.size, 3)}
 	if config.Options, err = d.configure(config); err != nil {
@@ -135,9 +138,13 @@ func (d *definition) verify() (err error) {
 	if err != nil {
 		return err
 	}
+	first := c.brokers[0]
 	for _, id := range c.system.Nodes {
-		if _, err = c.container(id); err != nil {
-			break
+		for _, start := range []operator.Start{{Empty: true, Bootstrap: true}, {Empty: true, Join: first}, {Rejoin: true}} {
+			start.Leader = first
+			if err == nil {
+				_, err = c.renderContainer(id, start)
+			}
 		}
 	}
 	return cmp.Or(err, c.system.Close())
@@ -161,19 +168,44 @@ func (c *cluster) findProgram(id harness.NodeID, cmd command) (string, error) {
 	return found, nil
 }
 
-// process renders the command, environment and files that run a node as a local process.
+// preparations returns the commands that precede a start. At most one of them is given.
+func (n *node) preparations(start operator.Start) (format, rejoin command) {
+	switch {
+	case start.Bootstrap:
+		return n.Format.bootstrap, command{}
+	case start.Empty:
+		return n.Format.join, command{}
+	case start.Rejoin:
+		return command{}, n.Rejoin
+	}
+	return command{}, command{}
+}
+
+// process renders the commands, environment and files that start a node as a process now.
 func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
-	n, r := c.node(id), c.newRenderer(id, ".", ".")
-	p = target.Process{Args: r.args(n.Command), Env: r.env(n.Env), Files: r.files(n.Files, ".")}
-	p.User, p.StopSignal = n.User.text, n.StopSignal.text
+	start, err := c.plan(id)
+	if err != nil {
+		return p, err
+	}
+	n, r := c.node(id), c.newRenderer(id, start, c.place.DataDir, c.place.ConfigDir)
+	p = target.Process{
+		Args: r.args(n.Command), Env: r.env(n.Env), Config: r.files(n.Files, "."), User: n.User.text, StopSignal: n.StopSignal.text,
+	}
+	p.Files = maps.Clone(p.Config)
+	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return !n.needsWorkingDir(name) })
 	p.Program, err = c.findProgram(id, n.Command)
-	if err == nil && n.Format.program.text != "" {
-		// target.Process uses one program for both formatting and running, so both commands go
-		// through env(1).
-		var format string
-		format, err = c.findProgram(id, n.Format)
-		p.Program, p.Args, p.Format =
-			"/usr/bin/env", slices.Insert(p.Args, 0, p.Program), slices.Insert(r.args(n.Format), 0, format)
+	commandLine := func(cmd command) []string {
+		if !cmd.isGiven() {
+			return nil
+		}
+		program, findErr := c.findProgram(id, cmd)
+		err = cmp.Or(err, findErr)
+		return slices.Insert(r.args(cmd), 0, program)
+	}
+	format, rejoin := n.preparations(start)
+	if p.Format, p.Prepare = commandLine(format), commandLine(rejoin); p.Format != nil || p.Prepare != nil {
+		// target.Process has one program for all its commands, so they go through env(1).
+		p.Program, p.Args = "/usr/bin/env", slices.Insert(p.Args, 0, p.Program)
 	}
 	if err = cmp.Or(err, r.err); err != nil {
 		return p, fmt.Errorf("%s: %w", c.path, err)
@@ -181,33 +213,43 @@ func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 	return p, nil
 }
 
-// container renders the image, command, environment and files that run a node in a container.
+// container describes how a node starts in a container now.
 func (c *cluster) container(id harness.NodeID) (target.Container, error) {
+	start, err := c.plan(id)
+	if err != nil {
+		return target.Container{}, err
+	}
+	return c.renderContainer(id, start)
+}
+
+func (c *cluster) renderContainer(id harness.NodeID, start operator.Start) (target.Container, error) {
 	n := c.node(id)
-	data := path.Clean(cmp.Or(n.Data.text, "/data"))
-	r := c.newRenderer(id, data, configDir)
+	r := c.newRenderer(id, start, n.dataDir(), configDir)
+	format, rejoin := n.preparations(start)
 	container := target.Container{
-		Image: r.render(n.Image), Command: r.command(n.Command), Format: r.command(n.Format),
-		Env: r.env(n.Env), Files: r.files(n.Files, configDir), Data: data,
-		User: n.User.text, StopSignal: n.StopSignal.text,
+		Image: r.render(n.Image), Command: r.command(n.Command), Format: r.command(format), Prepare: r.command(rejoin),
+		Env: r.env(n.Env), Files: r.files(n.Files, configDir), Data: n.dataDir(), User: n.User.text, StopSignal: n.StopSignal.text,
 	}
 	return container, r.err
 }
 
-// ready runs the file's readiness checks, and then the protocol's own check.
+// ready runs the file's readiness checks, the user's Setup, and then the protocol's own check.
 func (c *cluster) ready(ctx context.Context, base *target.System) error {
 	for _, id := range c.system.Nodes {
 		if err := c.probe(ctx, id); err != nil {
 			return fmt.Errorf("%s: %w", id, err)
 		}
 	}
-	if base.Ready == nil {
-		return nil
-	}
 	if c.listeningSince.IsZero() {
 		c.listeningSince = time.Now()
 	}
-	err := base.Ready(ctx)
+	err := c.operator.SetUp(ctx)
+	if err == nil && base.Ready != nil {
+		err = base.Ready(ctx)
+	}
+	if err == nil {
+		c.operator.Formed()
+	}
 	timeout := max(customReadyTimeout, c.startTimeout)
 	if err != nil && c.protocol.Custom && time.Since(c.listeningSince) > timeout {
 		return fmt.Errorf("%w within %v of listening (ready.timeout allows more): %w", target.ErrNeverReady, timeout, err)

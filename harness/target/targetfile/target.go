@@ -78,7 +78,7 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		Name: f.Path, Doc: "a server that speaks the " + d.Protocol.text + " protocol",
 		Modes: []target.Mode{d.mode}, Options: d.options, Configure: d.configure,
 		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans, WorkloadDefaults: d.workloadOptions,
-		New: d.newSystemWithObservers, Promise: d.guarantee, Exemptions: Exemptions(),
+		New: d.newSystem, Promise: d.guarantee, Exemptions: Exemptions(),
 		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.electionTimeout} },
 	}
 	if d.Fetch.text != "" {
@@ -89,14 +89,6 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		err = d.verify()
 	}
 	return t, err
-}
-
-func (d *definition) newSystemWithObservers(c target.Config, place target.Place) (*target.System, error) {
-	s, err := d.newSystem(c, place)
-	if err == nil {
-		s.Observers = d.observers(c)
-	}
-	return s, err
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/targetfile"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/ownadmin"
 )
 
 const (
@@ -48,6 +49,9 @@ type Register struct {
 // StatusFunc is the method of a systems.StatusConn.
 type StatusFunc func(context.Context) (Status, error)
 
+// SetupFunc is the method of a systems.SetupConn.
+type SetupFunc func(ctx context.Context, joining []ownadmin.Node) error
+
 // Status is a systems.Status.
 type Status struct {
 	Leader  bool
@@ -57,10 +61,12 @@ type Status struct {
 
 // Protocol is what a server supports. Each connector may be nil.
 type Protocol struct {
-	Log      Connector[Log]
-	Register Connector[Register]
-	HasCAS   bool
-	Status   Connector[StatusFunc]
+	Log               Connector[Log]
+	Register          Connector[Register]
+	HasCAS            bool
+	Status            Connector[StatusFunc]
+	Setup             Connector[SetupFunc]
+	Promote, Snapshot Connector[func(context.Context) error]
 }
 
 // ForTargetFiles returns the protocol in the form that target files use.
@@ -109,15 +115,21 @@ func (p Protocol) newSystem(config target.Config, place target.Place) (*target.S
 	if p.Log == nil && p.Register == nil {
 		return nil, errors.New("its protocol has neither a log nor a register: add WithLog or WithRegister to its catalog")
 	}
-	c := &cluster{Protocol: p, nodes: target.NodeNames(config.Nodes), place: place}
+	if p.Promote != nil && p.Status == nil {
+		return nil, errors.New("its protocol has WithPromote, which needs WithStatus to compare the followers")
+	}
+	b := &binding{nodes: target.NodeNames(config.Nodes), place: place}
+	b.protocol = b.withNodes(p)
+	c := &cluster{Protocol: b.protocol, nodes: b.nodes, place: place}
 	s := &target.System{
-		Nodes: c.nodes,
-		Ports: []target.Port{{Name: portClient, Number: 1}}, // the file replaces it
-		Open:  c.open,
-		Ready: c.ready,
+		Nodes:    c.nodes,
+		Ports:    []target.Port{{Name: portClient, Number: 1}}, // the file replaces it
+		Open:     c.open,
+		Ready:    c.ready,
+		Operator: b,
 	}
 	if p.Status != nil {
-		s.Operator = admin{c}
+		s.Operator = statusAdmin{admin{c}, b}
 	}
 	return s, nil
 }

@@ -1,0 +1,46 @@
+// Package ownadmin connects the optional methods of a protocol that a user wrote to the operator of a
+// target file. It only defines their types. Nodes are identified by their names.
+package ownadmin
+
+import "context"
+
+// Client is the admin client of a protocol that a user wrote.
+type Client interface {
+	// Bind tells the client how to describe a node to the user's code, and returns that code's
+	// optional methods. It is called once, before any connection is made.
+	Bind(describe func(string) Node) Calls
+}
+
+// Calls are a user's optional methods. Each may be nil. They obey their context, and their errors
+// name the method.
+type Calls struct {
+	Setup    func(ctx context.Context, on string, joining []string) error
+	Promote  func(ctx context.Context, n string) error
+	Snapshot func(ctx context.Context, n string) error
+}
+
+// Node is a systems.Node.
+type Node struct {
+	Name, Host, Addr string
+	Ports            map[string]int
+	Peers            []Node
+	Options          map[string]string
+	Secret           string
+	ConfigDir        func() (string, error)
+}
+
+type nodeKey struct{}
+
+// WithNode returns the context for a connection to a node. describe is called on demand.
+func WithNode(ctx context.Context, describe func() Node) context.Context {
+	return context.WithValue(ctx, nodeKey{}, describe)
+}
+
+// NodeOf returns the node of WithNode, and whether ctx has one.
+func NodeOf(ctx context.Context) (Node, bool) {
+	describe, ok := ctx.Value(nodeKey{}).(func() Node)
+	if !ok {
+		return Node{}, false
+	}
+	return describe(), true
+}

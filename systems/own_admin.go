@@ -1,0 +1,90 @@
+package systems
+
+// This file has the optional methods with which a user's own protocol administers its nodes. Faults do not
+// affect their connections, and their dial function reaches every node. A call may take 30 s, or the
+// file's ready.timeout if that is longer.
+
+import (
+	"context"
+
+	"github.com/assay-project/assay/internal/ownadmin"
+	"github.com/assay-project/assay/systems/internal/ownclient"
+)
+
+// Node describes a node that stores data, with the values that its templates have.
+type Node struct {
+	Name    string         // such as n1
+	Host    string         // its IP address
+	Addr    string         // the host and the port named "client"
+	Ports   map[string]int // by name
+	Peers   []Node         // the other nodes, whose own Peers are nil
+	Options map[string]string
+	Secret  string
+	// ConfigDir returns a directory on this machine with a copy of the node's rendered files. It is
+	// removed after the run.
+	ConfigDir func() (string, error)
+}
+
+// NodeOf returns the node that a connect function connects to. ctx must be that function's context.
+// For any other, it returns the zero Node.
+func NodeOf(ctx context.Context) Node {
+	n, _ := ownadmin.NodeOf(ctx)
+	return convertNode(n)
+}
+
+func convertNode(n ownadmin.Node) Node {
+	return Node{n.Name, n.Host, n.Addr, n.Ports, convertNodes(n.Peers), n.Options, n.Secret, n.ConfigDir}
+}
+
+func convertNodes(nodes []ownadmin.Node) (converted []Node) {
+	for _, n := range nodes {
+		converted = append(converted, convertNode(n))
+	}
+	return converted
+}
+
+// SetupConn is a connection on which a cluster is made usable.
+type SetupConn interface {
+	// Setup creates tables, or initiates the cluster and adds the joining nodes to it. It is repeated
+	// until it succeeds, so it must be idempotent.
+	Setup(ctx context.Context, joining []Node) error
+}
+
+// WithSetup calls Setup once all nodes listen, with all other nodes as the joining ones, and again for each
+// node that returns with an empty disk. It connects to the leader. If Status shows none, it connects to
+// the first node, and to the next after ErrNotApplied. See WithLog for connect.
+func WithSetup[C SetupConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
+	return ProtocolPart{func(p *ownclient.Protocol) {
+		p.Setup = adapt(connect, func(c C) ownclient.SetupFunc {
+			return func(ctx context.Context, joining []ownadmin.Node) error { return c.Setup(ctx, convertNodes(joining)) }
+		})
+	}}
+}
+
+// PromoteConn is a connection to a node of a system with manual failover.
+type PromoteConn interface {
+	// Promote makes this follower the leader. It is repeated until Status shows that.
+	Promote(ctx context.Context) error
+}
+
+// WithPromote enables the fault promote and the failover episodes. It needs WithStatus. assay stops the old
+// leader, chooses a follower by its Status, calls Promote, and then restarts the other nodes with the
+// file's rejoin command. See WithLog for connect.
+func WithPromote[C PromoteConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
+	return ProtocolPart{func(p *ownclient.Protocol) {
+		p.Promote = adapt(connect, func(c C) func(context.Context) error { return c.Promote })
+	}}
+}
+
+// SnapshotConn is a connection to a node that can be made to take a snapshot.
+type SnapshotConn interface {
+	// Snapshot makes this node take a snapshot or checkpoint, or compact its log.
+	Snapshot(ctx context.Context) error
+}
+
+// WithSnapshot makes every run call Snapshot on random nodes, also during faults. See WithLog for connect.
+func WithSnapshot[C SnapshotConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
+	return ProtocolPart{func(p *ownclient.Protocol) {
+		p.Snapshot = adapt(connect, func(c C) func(context.Context) error { return c.Snapshot })
+	}}
+}
