@@ -46,6 +46,14 @@ func requireBuildsAndRuns(t *testing.T, pkg string) {
 	require.Equal(t, "a node\n", string(out))
 }
 
+func TestBuildIgnoresStoredFlags(t *testing.T) {
+	useTempUserCache(t)
+	dir, program := setUpProject(t)
+	writeFile(t, filepath.Join(dir, "go.env"), "GOFLAGS=-race\n")
+	t.Setenv("GOENV", filepath.Join(dir, "go.env"))
+	requireBuildsAndRuns(t, program)
+}
+
 func TestBuildWithVendoredModules(t *testing.T) {
 	useTempUserCache(t)
 	dir, pkg := setUpProject(t)

@@ -74,7 +74,8 @@ func (r recipe) command(ctx context.Context, output string) *exec.Cmd {
 	}
 	args := slices.Concat([]string{"build", "-buildvcs=false", ldflags, "-o", output}, r.flags, []string{r.pkg})
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "GOFLAGS=", cgo, "GOOS="+r.goos, "GOARCH="+r.goarch)
+	const noFlags = "GOFLAGS= " // an empty value would select the one from `go env -w`
+	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), noFlags, cgo, "GOOS="+r.goos, "GOARCH="+r.goarch)
 	// An interrupted go command removes its temporary files, but first waits for its compilers.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Second
 	return cmd
