@@ -23,7 +23,7 @@ build test: export GOGC ?= 400
 
 # The passes of `make integration`. Real systems run in real time, so they come last, when the machine is quiet.
 PASSES = integration-race integration-harness integration-broker integration-clients integration-packaging \
-	integration-browser integration-real integration-service integration-own-server
+	integration-browser integration-real integration-service integration-own-server integration-databases
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
@@ -114,6 +114,11 @@ integration-own-server:
 	cd examples/raftkv && export GOWORK="$$PWD/test.work" && $(GO) build -o bin/ ./cmd/raftkv && docker build -q --no-cache -t raftkv:dev . && \
 		ASSAY_SEED=1 $(TEST) -count=1 ./...
 
+# PostgreSQL and ZooKeeper from Debian's packages, from their own module.
+integration-databases:
+	cd examples/databases && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && ./images.sh && $(TEST) -count=1 -p 1 ./... && \
+		PATH="$$(pg_config --bindir):$$PATH" $(TEST) -count=1 -run FailoverLosesNothing ./postgres -env linux
+
 # Every real system, once with a setting that loses messages, consumer groups, upgrades and compaction.
 # Redis and RabbitMQ have to be installed. With ASSAY_ALL_SYSTEMS=1, a missing system is an error.
 systems:
@@ -133,7 +138,7 @@ linter:
 	$(GO) build -modfile=ci/tools/go.mod '-gcflags=github.com/...=-N -l -dwarf=false' '-ldflags=-s -w' -o $(LINT) \
 		github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv
+MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv examples/databases
 lint: linter
 	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; exit $$status
 

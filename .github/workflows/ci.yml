@@ -22,7 +22,7 @@ jobs:
           - { targets: integration-race, cache: race, saves: true }
           - { targets: integration-harness, cache: plain }
           - { targets: integration-broker, cache: plain }
-          - { targets: integration-clients integration-service, cache: plain }
+          - { targets: integration-clients integration-service integration-databases, cache: plain }
           - { targets: integration-packaging integration-browser, cache: plain }
           - { targets: integration-real integration-own-server findings-sample, cache: plain }
           - { targets: matrix mutants-sample example, cache: plain }
