@@ -97,7 +97,11 @@ func (t *historyTailer) activeFaults() []string {
 	injections := t.events.Events().Strikes
 	for i := range injections {
 		if s := &injections[i]; !s.Healed() && !s.Missed {
-			names = append(names, strings.TrimSpace(s.Fault+" "+strings.Join(s.Nodes, ",")))
+			affected := strings.Join(s.Nodes, ",")
+			if s.Links != nil {
+				affected = s.Links.String()
+			}
+			names = append(names, strings.TrimSpace(s.Fault+" "+affected))
 		}
 	}
 	return names

@@ -9,9 +9,8 @@ import (
 	"os"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/yamlfile"
 )
 
 // limitsError ends a run before its workload is set up, and carries the limits of its cluster.
@@ -80,7 +79,9 @@ func (p *resolvedSpec) exceeds(l harness.Limit) bool {
 func (p *resolvedSpec) isStated(option string) bool {
 	var file struct{ Options map[string]any }
 	if p.TargetFile != nil {
-		_ = yaml.Unmarshal(p.TargetFile.Text, &file) // the target's parser has reported any error
+		if root, err := yamlfile.Document(string(p.TargetFile.Text)); err == nil {
+			_ = root.Decode(&file) // the target's parser has reported any error
+		}
 	}
 	_, isSet := p.requested.Options[option]
 	return isSet || file.Options[option] != nil

@@ -1,8 +1,7 @@
 package systems
 
 // This file has the optional methods with which a user's own protocol administers its nodes. Faults do not
-// affect their connections, and their dial function reaches every node. A call may take 30 s, or the
-// file's ready.timeout if that is longer.
+// affect their connections, and their dial function reaches every node.
 
 import (
 	"context"

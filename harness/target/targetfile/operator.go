@@ -50,6 +50,9 @@ func (c *cluster) attachOperator(base *target.System) error {
 		c.operator.Close()
 		return errors.Join(base.Close(), c.hostCopies.remove())
 	}
+	if config.Calls.Promote != nil { // a promotion stops and starts nodes, for which a run has to wait
+		s.StartTime = cmp.Or(s.StartTime, customReadyTimeout)
+	}
 	if config.InOrder {
 		s.FormTime = 0 // a retry would ignore the start order
 	}

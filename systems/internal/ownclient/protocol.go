@@ -129,7 +129,7 @@ func (p Protocol) newSystem(config target.Config, place target.Place) (*target.S
 		Operator: b,
 	}
 	if p.Status != nil {
-		s.Operator = statusAdmin{admin{c}, b}
+		s.Operator, s.Close = statusAdmin{admin{c}, b}, c.close
 	}
 	return s, nil
 }
