@@ -105,6 +105,9 @@ type Place struct {
 	// Stop shuts a node down as Restart does, and reports whether it was running. It is nil if the
 	// environment does not support that.
 	Stop func(ctx context.Context, n harness.NodeID) (wasRunning bool, err error)
+	// Wiper erases a node's disk. The history does not record that, so the guarantee must not need the
+	// node's copy. It is nil if the environment does not support that.
+	Wiper harness.Wiper
 	// IsEmpty reports whether a node's disk is empty: the node has not started since the cluster's
 	// creation or the last wipe. It never blocks. It is nil in a simulation.
 	IsEmpty func(n harness.NodeID) bool

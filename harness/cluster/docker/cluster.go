@@ -110,7 +110,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.disks = newDiskManager(c, cfg.Disk)
 	sys, err := cfg.Target.System(cfg.Config, target.Place{
-		Addr: c.nodeAddr, Dial: c.dial, Restart: c.restart, Stop: c.stop, IsEmpty: c.isEmpty, LogDir: cfg.LogDir,
+		Addr: c.nodeAddr, Dial: c.dial, Restart: c.restart, Stop: c.stop, Wiper: c, IsEmpty: c.isEmpty, LogDir: cfg.LogDir,
 	})
 	if err != nil {
 		return nil, err

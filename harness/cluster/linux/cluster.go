@@ -110,7 +110,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.sendRequest, c.dialUnchecked, c.portAddr
 	c.disks.Do, c.disks.WithLock, c.disks.IsLogFile = c.sendRequest, c.Hold, c.IsLog
 	place := target.Place{Addr: c.portAddr, Dial: c.dial, Restart: c.Renew, Stop: c.Halt, IsEmpty: c.IsEmpty, LogDir: cfg.LogDir}
-	place.DataDir, place.ConfigDir = sandbox.DataDir, sandbox.ConfigDir
+	place.DataDir, place.ConfigDir, place.Wiper = sandbox.DataDir, sandbox.ConfigDir, c
 	// These are the files behind a node's disk, so disk faults cannot block a reader.
 	place.Files = func(n harness.NodeID) fs.FS { return os.DirFS(filepath.Join(cfg.Dir, string(n), powerfs.Tree)) }
 	sys, err := cfg.Target.System(cfg.Config, place)

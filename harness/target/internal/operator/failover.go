@@ -9,7 +9,11 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 )
+
+// maxRejoins is how often the rejoin command may fail while the leader runs.
+const maxRejoins = 3
 
 // settleTimeout is how long followers may take to process the last writes of a stopped leader.
 const settleTimeout = 5 * time.Second
@@ -140,7 +144,7 @@ func (o *Operator) appoint(leader harness.NodeID) int64 {
 		m.isComplete = false
 	}
 	old, promoted := o.members[o.leader], o.members[leader]
-	old.isDeposed, old.rejoinsNext, old.failure = true, o.HasRejoin, nil
+	old.rejoinsNext, old.failure = o.HasRejoin, nil
 	o.leader, o.epoch, o.isFenced = leader, o.epoch+1, false
 	promoted.epoch, promoted.rejoinsNext = o.epoch, false
 	return o.epoch
@@ -179,6 +183,25 @@ func (o *Operator) stopForNewLeader(n harness.NodeID) {
 	if wasRunning {
 		o.update(n, func(m *member) { m.needsStart, m.rejoinsNext = true, o.HasRejoin && m.epoch < o.epoch })
 	}
+}
+
+// needsNewDisk reports whether to give up a broker's data, so that it joins again. A fault that interrupts
+// a rejoin can leave that data unusable. The other brokers must have as many copies as a write needs.
+func (o *Operator) needsNewDisk(n harness.NodeID, startErr error) bool {
+	if !errors.Is(startErr, target.ErrNotPrepared) || errors.Is(startErr, errWaiting) {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	copies := 1 // the leader's
+	for _, other := range o.others(n) {
+		if other != o.leader && o.members[other].isComplete && !slices.Contains(o.Observers, other) {
+			copies++
+		}
+	}
+	m := o.members[n]
+	isBeyondRepair := o.hasRejoined && m.planned.Rejoin && m.failedRejoins >= maxRejoins
+	return isBeyondRepair && copies >= o.Copies
 }
 
 // ReportedGroups wraps the brokers' states. A follower has not caught up while it still has to restart for a

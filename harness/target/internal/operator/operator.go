@@ -54,13 +54,14 @@ type Operator struct {
 	workers  sync.WaitGroup
 	callTurn chan struct{} // capacity 1; serializes promotions and the calls of Setup and Promote
 
-	mu       sync.Mutex // guards the fields below and those of the members; never held during I/O
-	members  map[harness.NodeID]*member
-	isSetUp  bool // the first Setup has succeeded
-	isFormed bool // the cluster has been ready
-	leader   harness.NodeID
-	epoch    int64 // counts the promotions
-	isFenced bool  // the leader must not start, because a promotion is replacing it
+	mu          sync.Mutex // guards the fields below and those of the members; never held during I/O
+	members     map[harness.NodeID]*member
+	isSetUp     bool // the first Setup has succeeded
+	isFormed    bool // the cluster has been ready
+	leader      harness.NodeID
+	epoch       int64 // counts the promotions
+	hasRejoined bool  // the rejoin command has succeeded on some broker, so it is not simply wrong
+	isFenced    bool  // the leader must not start, because a promotion is replacing it
 }
 
 // member is what the operator knows about one broker.
@@ -71,9 +72,9 @@ type member struct {
 
 	epoch int64 // the promotion whose leader its data follows
 	// rejoinsNext means that its next start begins with the rejoin command. A deposed leader must not
-	// run before that. A follower is shut down cleanly first, which tools such as pg_rewind require.
-	rejoinsNext bool
-	isDeposed   bool
+	// run before that succeeds. A follower is shut down cleanly first, which tools such as pg_rewind require.
+	rejoinsNext   bool
+	failedRejoins int // since its last start
 	// isComplete means that it has caught up since the latest promotion, and since it last may have lost
 	// data. It therefore has every write that counted on its copy.
 	isComplete bool
@@ -154,7 +155,9 @@ func (o *Operator) takeNextStep(n harness.NodeID) {
 	o.mu.Unlock()
 	switch {
 	case m.needsStart:
-		_ = o.Place.Restart(o.ctx, n) // Started receives the result
+		if err := o.Place.Restart(o.ctx, n); o.needsNewDisk(n, err) { // Started receives the error too
+			_, _ = o.Place.Wiper.Wipe(o.ctx, n) // the next attempt joins, or repeats this
+		}
 	case m.needsSetup:
 		o.setUpJoined(n, m.attempts)
 	case o.Calls.Promote == nil:

@@ -47,6 +47,7 @@ func runCluster(t *testing.T, size int, configure func(*Config), test func(*test
 			Place: target.Place{
 				Restart: func(_ context.Context, n id) error { return c.start(n) },
 				Stop:    func(_ context.Context, n id) (bool, error) { return c.kill(n), nil },
+				Wiper:   c,
 				IsEmpty: func(n id) bool { return !c.change(n, func(*fakeNode) {}).hasData },
 			},
 			Calls: ownadmin.Calls{
@@ -109,6 +110,11 @@ func (c *fakeCluster) kill(n id) (wasUp bool) {
 	return c.change(n, func(f *fakeNode) { f.up = false }).up
 }
 func (c *fakeCluster) wipe(n id) { c.change(n, func(f *fakeNode) { *f = fakeNode{lags: f.lags} }) }
+
+func (c *fakeCluster) Wipe(_ context.Context, n id) (harness.Effect, error) {
+	c.wipe(n)
+	return harness.Effect{}, c.record("wipe %s", n)
+}
 
 func (c *fakeCluster) start(n id) (err error) {
 	defer func() { c.Started(n, err) }()
@@ -191,6 +197,7 @@ func TestOtherNodesFollowAPromotedLeader(t *testing.T) {
 	runCluster(t, 4, nil, func(t *testing.T, c *fakeCluster) {
 		c.settle()
 		c.kill("n4")
+		c.change("n3", func(f *fakeNode) { f.lags = true })
 		c.change("n1", func(f *fakeNode) { f.failsToPrepare = true })
 		_, err := c.promote(t, "n2", true)
 		require.NoError(t, err)
@@ -208,6 +215,19 @@ func TestOtherNodesFollowAPromotedLeader(t *testing.T) {
 
 		c.change("n2", func(f *fakeNode) { f.leads = false })
 		require.Equal(t, []string{"promote n2"}, c.settle(), "a crash has undone the promotion")
+	})
+}
+
+func TestNodeThatCannotRejoinIsReplacedOnlyIfOthersHaveItsData(t *testing.T) {
+	runCluster(t, 3, nil, func(t *testing.T, c *fakeCluster) {
+		c.settle()
+		c.change("n1", func(f *fakeNode) { f.failsToPrepare = true })
+		c.change("n3", func(f *fakeNode) { f.lags = true })
+		_, err := c.promote(t, "n2", false)
+		require.NoError(t, err)
+		require.Equal(t, []string{"promote n2", "n3 rejoins n2"}, c.settle())
+		c.change("n3", func(f *fakeNode) { f.lags = false })
+		require.Equal(t, []string{"wipe n1", "n1 joins n2", "setup [n1] on n2"}, c.settle())
 	})
 }
 

@@ -107,7 +107,10 @@ func (o *Operator) Started(n harness.NodeID, err error) {
 	if errors.Is(err, target.ErrNotPrepared) {
 		m.needsStart = true
 		if !errors.Is(err, errWaiting) {
-			m.failure, m.rejoinsNext = err, m.isDeposed // a follower runs again before the next attempt
+			m.failure = err
+			if m.planned.Rejoin {
+				m.failedRejoins++
+			}
 		}
 		return
 	}
@@ -123,8 +126,9 @@ func (o *Operator) Started(n harness.NodeID, err error) {
 		m.epoch, m.failure = max(m.epoch, s.epoch), nil
 	}
 	if m.epoch == o.epoch {
-		m.rejoinsNext, m.isDeposed = false, false
+		m.rejoinsNext = false
 	}
+	m.failedRejoins, o.hasRejoined = 0, o.hasRejoined || s.Rejoin
 	if s.Empty {
 		m.needsSetup = o.isFormed && o.Calls.Setup != nil
 	}
