@@ -42,3 +42,22 @@ func TestSkippedInputNeedsAnotherEntryBeforeTheCommit(t *testing.T) {
 		assert.Equal(t, want, rulingAfterLostTail(t, b, contract.Promise{}, a), polled)
 	}
 }
+
+// Offsets may have gaps, and a log that has lost its end may use them.
+func TestRecordInAFormerGapNeedsTheLossOfTheNextOne(t *testing.T) {
+	for isNextLost, want := range map[bool]string{true: "allowed", false: "forbidden"} {
+		b := histtest.New()
+		b.Send(1, 0, 10).OK(1)
+		b.Poll(2, 0, 0).OK(2, histtest.Msgs(1, 10)...)
+		read := int64(b.Len() - 1)
+		b.Send(1, 0, 20).OK(0)
+		b.Send(1, 0, 30).OK(5)
+		final := histtest.Msgs(0, 20, 10)
+		if isNextLost {
+			final = final[:1]
+		}
+		b.Final(3, 0, 0).OK(6, append(final, histtest.Msgs(5, 30)...)...)
+		a := checker.Anomaly{Class: checker.PollSkip, Values: []int64{20}, Offsets: []int64{0}, Witnesses: []int64{read - 1, read}}
+		assert.Equal(t, want, rulingAfterLostTail(t, b, contract.Promise{}, a))
+	}
+}

@@ -46,11 +46,21 @@ func (a anomaly) ruleOnSkippedRecord(read *recorded.Read, s *recorded.Send, offs
 	if r.Status == losses.Allowed {
 		return r
 	}
-	r = losses.MostLenient(r, a.ruleOnOtherEntry(read, s, offset))
+	r = losses.MostLenient(r, a.ruleOnOtherEntry(read, s, offset), a.ruleOnFilledGap(read, s, offset))
 	if read.ReadCommitted || a.guarantee.Compacts { // compaction removes a record while it counts as aborted
 		r = losses.MostLenient(r, a.ruleOnSkippedAsAborted(s, read))
 	}
 	return r
+}
+
+// ruleOnFilledGap covers a record that was sent after the read, and stored at an offset that the read's log
+// had left empty. That needs the loss of the record which followed the gap.
+func (a anomaly) ruleOnFilledGap(read *recorded.Read, s *recorded.Send, offset int64) ruling {
+	next := slices.IndexFunc(read.Msgs, func(m histories.Message) bool { return m.Offset > offset })
+	if s.Invoke < read.Done || next < 0 {
+		return ruling{}
+	}
+	return a.rulingFromLossAt(read.Msgs[next].Offset, read.Msgs[next].Value)
 }
 
 // ruleOnOtherEntry covers a read of a lost version of the log, which had a marker or an aborted record
