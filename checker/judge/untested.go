@@ -66,14 +66,15 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 	written := confirmedCopies(measured)
 	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
 	replicasMeasured := written >= copies && (acked.Written >= copies || measured.Measured == measured.Total)
-	// If a crash may lose the message anyway, no fault can test the write, and the copies are all that is promised.
+	// If a crash may lose the message anyway, no fault can test the write or its sync, and the copies are all that is promised.
 	writesMeasured := written >= acked.Written && !survives[contract.LeaderDies]
+	syncsMeasured := written > 0 && *measured.MinSynced >= acked.Synced && !survives[contract.AllLosePower] && !survives[contract.LeaderDies]
 	for _, p := range []struct {
 		name           Promise
 		made, measured bool
 		attackedBy     func(*attack) bool
 	}{
-		{PromiseFsync, acked.Synced > 0, false, (*attack).testsFsync},
+		{PromiseFsync, acked.Synced > 0, syncsMeasured, (*attack).testsFsync},
 		{PromiseWrite, acked.Written > acked.Synced, writesMeasured, (*attack).testsWrite},
 		{PromiseReplication, copies > 1, replicasMeasured, (*attack).testsReplication},
 		{PromiseCrash, survives[contract.LeaderDies], false, (*attack).testsCrash},
