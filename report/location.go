@@ -39,13 +39,15 @@ func locationRows(l *judge.Location, omitted int) []locationRow {
 	}
 	for _, line := range l.Log {
 		label := line.Node + " logged: "
-		isEvent := slices.Contains(l.Events[omitted:], judge.Sighting{AtMS: line.AtMS, Node: line.Node, Text: label + line.Text})
+		isEvent := slices.ContainsFunc(l.Events[omitted:], func(e judge.Sighting) bool {
+			return e.AtMS == line.AtMS && e.Node == line.Node && e.Text == label+line.Text
+		})
 		if !isEvent {
 			rows = append(rows, locationRow{line, "logged", label})
 		}
 	}
 	rows = append(rows, locationRow{l.Damaged, "damaged", damagedLabel})
-	slices.SortStableFunc(rows, func(a, b locationRow) int { return cmp.Compare(a.AtMS, b.AtMS) })
+	slices.SortStableFunc(rows, func(a, b locationRow) int { return cmp.Or(cmp.Compare(a.AtMS, b.AtMS), cmp.Compare(a.AtNS, b.AtNS)) })
 	return rows
 }
 

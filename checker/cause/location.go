@@ -53,12 +53,12 @@ func (s sighting) precedes(other sighting) bool {
 
 // export returns the observation at the time of its response.
 func (s sighting) export() judge.Sighting {
-	return judge.Sighting{AtMS: s.shownAt() / 1e6, Node: s.node, Text: s.text + describeRepeats(s.count)}
+	return judge.Sighting{AtMS: s.shownAt() / 1e6, AtNS: s.shownAt(), Node: s.node, Text: s.text + describeRepeats(s.count)}
 }
 
 // exportBound returns the observation at the time of its request, which bounds an onset.
 func (s sighting) exportBound() judge.Sighting {
-	out := judge.Sighting{AtMS: s.at / 1e6, Node: s.node, Text: s.text}
+	out := judge.Sighting{AtMS: s.at / 1e6, AtNS: s.at, Node: s.node, Text: s.text}
 	if s.logged {
 		out.Text = s.node + " logged: " + s.text
 	}

@@ -39,6 +39,7 @@ type Location struct {
 // Sighting is one timestamped piece of evidence, such as an election or a server log line.
 type Sighting struct {
 	AtMS int64  `json:"at_ms"`
+	AtNS int64  `json:"-"` // orders the sightings of one millisecond; 0 if unknown
 	Node string `json:"node,omitempty"`
 	Text string `json:"text"` // without the time
 }
