@@ -22,6 +22,12 @@ type StepReporter interface {
 	FailedStep(n NodeID) error
 }
 
+// FaultListener is a cluster whose own operator starts nodes and promotes them, and so must know the faults.
+type FaultListener interface {
+	// FaultBegins is called before a fault stops, pauses or damages nodes, and ends before its heal.
+	FaultBegins(nodes []NodeID, harm histories.Harm) (ends func())
+}
+
 // Order is an operator's request for a promotion (a manual failover).
 type Order struct {
 	Group int

@@ -79,6 +79,10 @@ func (inj *injection) run(ctx context.Context) (err error) {
 		err = errors.Join(err, inj.heal(ctx, undo))
 		inj.nemesis.removeActiveLabel(label)
 	}()
+	disablesNodes := inj.kind.Downs || inj.kind.Freezes || inj.kind.Harm == histories.HarmWrites || inj.kind.Harm.DestroysFlushedData()
+	if listener, ok := harness.Can[harness.FaultListener](inj.stage.Cluster); ok && disablesNodes {
+		defer listener.FaultBegins(inj.nodes, inj.kind.Harm)()
+	}
 	if inj.step != nil {
 		undo, err = inj.step.apply(ctx)
 	} else {

@@ -12,13 +12,14 @@ import (
 
 // Node describes a node that stores data, with the values that its templates have.
 type Node struct {
-	Name    string         // such as n1
-	Host    string         // its IP address
-	Addr    string         // the host and the port named "client"
-	Ports   map[string]int // by name
-	Peers   []Node         // the other nodes, whose own Peers are nil
-	Options map[string]string
-	Secret  string
+	Name     string         // such as n1
+	Host     string         // its IP address
+	Addr     string         // the host and the port named "client"
+	Observer bool           // its copy does not count
+	Ports    map[string]int // by name
+	Peers    []Node         // the other nodes, whose own Peers are nil
+	Options  map[string]string
+	Secret   string
 	// ConfigDir returns a directory on this machine with a copy of the node's rendered files. It is
 	// removed after the run.
 	ConfigDir func() (string, error)
@@ -32,7 +33,7 @@ func NodeOf(ctx context.Context) Node {
 }
 
 func convertNode(n ownadmin.Node) Node {
-	return Node{n.Name, n.Host, n.Addr, n.Ports, convertNodes(n.Peers), n.Options, n.Secret, n.ConfigDir}
+	return Node{n.Name, n.Host, n.Addr, n.Observer, n.Ports, convertNodes(n.Peers), n.Options, n.Secret, n.ConfigDir}
 }
 
 func convertNodes(nodes []ownadmin.Node) (converted []Node) {

@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,20 +182,40 @@ format: {bootstrap: create, join: "copy {{.join.host}}"}
 	require.Equal(t, "[] [serve false false]", start("n1"))
 }
 
-// Released files reach their files by relative paths too, because both directories used to be the working one.
-func TestOnlyFilesThatMayBeReadThereAreInTheDataDirectory(t *testing.T) {
-	for args, want := range map[string][]string{
-		"{{.config}}/a.conf {{ .config }}/sub/b.conf": nil,
-		"-dir {{.config}}":                            nil,
-		"{{.config}}/sub":                             {"a.conf"},
-		"{{.config}} -include {{.data}}/a.conf":       {"a.conf"},
-		"a.conf":                                      {"a.conf", "sub/b.conf"},
+// Released files may rely on one directory for their configuration and their data.
+func TestConfigurationIsApartFromTheDataIfThatIsSafe(t *testing.T) {
+	for command, isApart := range map[string]bool{
+		"{{.config}}/a.conf -Dlog.config={{ .config }}/sub/b.conf":    true,
+		"{{.config}}\nuser: nobody":                                   true,
+		"{{.config}}":                                                 false,
+		"{{.config}}/a.conf":                                          false,
+		"{{.config}}/a.conf {{.config}}/sub/b.conf {{.config}}/state": false,
 	} {
-		s := newOwnSystem(t, adminCatalog(nil), "files: {a.conf: '# see sub/b.conf', sub/b.conf: b}\ncommand: env "+args, nil)
+		s := newOwnSystem(t, adminCatalog(nil), "files: {a.conf: a, sub/b.conf: b}\ncommand: env "+command, nil)
 		p, err := s.Process("n1")
 		require.NoError(t, err)
-		require.Len(t, p.Config, 2)
-		require.ElementsMatch(t, want, slices.Collect(maps.Keys(p.Files)), args)
+		files, dir := p.Files, "/d"
+		if isApart {
+			files, dir = p.Config, "/c"
+			require.Empty(t, p.Files)
+		}
+		require.Len(t, files, 2, command)
+		require.Contains(t, p.Args[0], dir, command)
+	}
+}
+
+func TestFailedStepLeavesOnlyItsOwnStallUnspecified(t *testing.T) {
+	own, err := parseOwn(adminCatalog(nil), failoverFile+"image: mine", true)
+	require.NoError(t, err)
+	config := target.Config{Mode: "custom", Nodes: 3}
+	config.Options, err = own.Effective(config)
+	require.NoError(t, err)
+	p, err := own.Promise(config)
+	require.NoError(t, err)
+	for i, failed := range [][]string{{"n2"}, {"n2", "n3"}} {
+		permit := p.Permitted(contract.Facts{FailedSteps: failed})[0]
+		require.True(t, permit.Doubtful)
+		require.Equal(t, contract.Excuse{Node: "n2", Cause: histories.CauseOperator, Needed: i == 1}, permit.Excuse)
 	}
 }
 

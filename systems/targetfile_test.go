@@ -183,7 +183,7 @@ func TestTargetFileCountsCopies(t *testing.T) {
 		{guarantee: "2-flushed", extra: elections, wiped: "n2 n3", mayLose: true, mayStall: true},
 		{guarantee: "2-flushed", promotion: contract.Promotion{Leader: "n2", Safe: true}},
 		{guarantee: "2-flushed", promotion: contract.Promotion{Leader: "n2"}, mayLose: true},
-		{guarantee: "1-flushed", wiped: "n2", mayStall: true},
+		{guarantee: "leader-flushed", wiped: "n2", mayStall: true},
 		{guarantee: "majority-flushed", wiped: "n2 n5"},
 		{guarantee: "all-flushed", wiped: "n5"},
 		{guarantee: "all-flushed", wiped: "n1 n2 n3 n4", mayLose: true, mayStall: true},

@@ -38,11 +38,11 @@ func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeSt
 	if s.Requests != nil {
 		parts = append(parts, s.Requests)
 	}
-	if composed, ok := s.Operator.(harness.Composed); ok {
-		return append(parts, composed.Parts()...)
-	}
 	if s.Operator != nil {
 		parts = append(parts, s.Operator)
+	}
+	if composed, ok := s.Operator.(harness.Composed); ok {
+		parts = append(parts, composed.Parts()...)
 	}
 	return parts
 }

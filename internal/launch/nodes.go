@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -105,7 +104,10 @@ func Await(ctx context.Context, watched Nodes, try func() error) error {
 	}
 }
 
-// FreeAddresses returns free loopback addresses, which no other call returns until this process exits.
+// reservation is how long a port stays reserved. It is limited, so that a long-lived process cannot run out.
+const reservation = 10 * time.Minute
+
+// FreeAddresses returns free loopback addresses, which no other call returns during their reservation.
 // Their ports are below the ephemeral range, so that no outgoing connection takes one either.
 func FreeAddresses(n int) ([]string, error) {
 	const minPort, portCount, maxAttempts = 15000, 15000, 100
@@ -132,6 +134,6 @@ func reserve(addr string) error {
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	time.AfterFunc(math.MaxInt64, func() { _ = lock.Close() }) // the garbage collector would close it earlier
+	time.AfterFunc(reservation, func() { _ = lock.Close() })
 	return l.Close()
 }

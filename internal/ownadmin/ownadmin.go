@@ -22,6 +22,7 @@ type Calls struct {
 // Node is a systems.Node.
 type Node struct {
 	Name, Host, Addr string
+	Observer         bool
 	Ports            map[string]int
 	Peers            []Node
 	Options          map[string]string

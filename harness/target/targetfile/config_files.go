@@ -5,25 +5,22 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
+	"slices"
 	"sync"
 )
 
-var (
-	commentLine = regexp.MustCompile(`(?m)^\s*#.*$`)
-	configPath  = regexp.MustCompile(`\.config\s*-?\}\}(/[^\s"',:;=]*)?`)
-)
+// configPath matches a use of .config, and the path below it if there is one.
+var configPath = regexp.MustCompile(`[{\s($]\.config\b(?:\s*-?\}\}/([^\s"',:;=]+))?`)
 
-// needsWorkingDir reports whether a process may look for one of a node's files in its working directory,
-// which is the data directory. That is so unless the templates reach the file only through {{.config}}.
-func (n *node) needsWorkingDir(name string) bool {
-	text := commentLine.ReplaceAllString(n.templateText(), "")
-	isInConfigDir := false
-	for _, match := range configPath.FindAllStringSubmatch(text, -1) {
-		named := strings.Trim(match[1], "/")
-		isInConfigDir = isInConfigDir || named == "" || strings.HasPrefix(name+"/", named+"/")
+// separatesConfig reports whether a process gets a configuration directory apart from its data. Files without
+// the keys user and format by role may rely on one directory for both, unless their templates use .config for
+// exactly their files.
+func (n *node) separatesConfig() bool {
+	named := make(map[string]bool)
+	for _, match := range configPath.FindAllStringSubmatch(n.templateText(), -1) {
+		named[match[1]] = true
 	}
-	return !isInConfigDir || strings.Contains(configPath.ReplaceAllString(text, ""), name)
+	return n.User.text != "" || n.Format.isByRole || slices.Equal(sortedKeys(named), sortedKeys(n.Files))
 }
 
 // hostCopies holds copies of the nodes' files on this machine, for a user's client.

@@ -48,7 +48,7 @@ func (d *definition) guaranteeNames() (names []string) {
 	return names
 }
 
-var countPrefix = regexp.MustCompile(`^[1-9][0-9]?-`)
+var countPrefix = regexp.MustCompile(`^([2-9]|[1-9][0-9])-`) // a single copy is "leader" or "async"
 
 func (d *definition) isGuarantee(name string) bool {
 	return slices.Contains(d.guaranteeNames(), countPrefix.ReplaceAllString(name, "2-"))
@@ -136,12 +136,6 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	replicas := d.replicas(c)
 	electsLeaders := d.electionTimeout > 0 || !d.protocol.Custom && !p.Promoted
-	switch {
-	case ackLevel == "1" && electsLeaders:
-		ackLevel = ackAsync
-	case ackLevel == "1":
-		ackLevel = ackLeader
-	}
 	for _, n := range d.observers(c) {
 		p.Observers = append(p.Observers, string(n))
 	}
@@ -171,10 +165,11 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	lossRule := contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true))
 	observers := p.Observers
+	writers := quorum{p.Copies, replicas, observers, electsLeaders}
 	p.Permitted = contract.All(
 		func(f contract.Facts) []contract.Permit { return lossRule(f.Without(f.Unpromoted(observers))) },
-		d.outageRule(ackLevel, storage, quorum{p.Copies, replicas, observers, electsLeaders}),
-		failedStepRule,
+		d.outageRule(ackLevel, storage, writers),
+		writers.failedStepRule,
 	)
 	p.Silences, p.Offsets.Silences, p.Offsets.Log, p.TxnLog, p.Transactional = nil, nil, nil, nil, nil
 	p.AckersServe = false // another server may separate its read and write paths
@@ -213,10 +208,15 @@ func forcedPromotionRule(f contract.Facts) []contract.Permit {
 }
 
 // failedStepRule leaves it unspecified whether a node stays down while the user's own step for it fails.
-func failedStepRule(f contract.Facts) []contract.Permit {
+// The whole group may then stall only if it cannot write without those nodes.
+func (q quorum) failedStepRule(f contract.Facts) []contract.Permit {
+	voters := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(f.FailedSteps))), func(node string) bool {
+		return slices.Contains(q.observers, node)
+	})
 	var spans []contract.Span
 	for _, node := range f.FailedSteps {
-		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: true}
+		isLeader := len(f.Promotions) > 0 && f.Promotions[len(f.Promotions)-1].Leader == node
+		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: isLeader || q.replicas-len(voters) < q.copies}
 		spans = append(spans, contract.Span{Group: contract.AnyGroup, Until: math.MaxInt64, Excuse: excuse})
 	}
 	return stepFailed.Permits(spans)

@@ -3,8 +3,10 @@ package targetfile
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/harness"
@@ -25,6 +27,7 @@ func (c *cluster) attachOperator(base *target.System) error {
 		Observers: c.system.Observers,
 	}
 	config.Copies, config.Flushed = c.requiredCopies(c.config)
+	config.Cached = strings.HasSuffix(c.config.Options[optGuarantee], storageCached)
 	config.Groups, _ = base.Operator.(harness.Groups)
 	if client, ok := base.Operator.(ownadmin.Client); ok {
 		config.Calls = client.Bind(c.describe)
@@ -32,11 +35,8 @@ func (c *cluster) attachOperator(base *target.System) error {
 	if appointer, ok := base.Operator.(leaderAppointer); ok {
 		config.Appointed = appointer.Appointed
 	}
-	if config.HasRejoin && config.Calls.Promote == nil {
-		return c.Broker.Rejoin.program.errorf("rejoin would never run, because the protocol's catalog has no WithPromote")
-	}
-	if ackLevel, _, _ := strings.Cut(c.config.Options[optGuarantee], "-"); config.Calls.Promote != nil && (ackLevel == ackMajority || ackLevel == ackAsync) {
-		return c.Guarantee.errorf("%s implies elections, but the protocol's catalog has WithPromote: use leader or a count, as in 2-flushed", ackLevel)
+	if err := c.checkFailover(&config); err != nil {
+		return err
 	}
 	c.operator = operator.New(config)
 
@@ -55,6 +55,20 @@ func (c *cluster) attachOperator(base *target.System) error {
 	}
 	if config.InOrder {
 		s.FormTime = 0 // a retry would ignore the start order
+	}
+	return nil
+}
+
+// checkFailover returns an error if the file and the client disagree on whether failovers are manual.
+func (c *cluster) checkFailover(config *operator.Config) error {
+	ackLevel, _, _ := strings.Cut(c.config.Options[optGuarantee], "-")
+	switch isManual := config.Calls.Promote != nil; {
+	case !isManual && config.HasRejoin:
+		return c.Broker.Rejoin.program.errorf("rejoin would never run, because the protocol's catalog has no WithPromote")
+	case isManual && (ackLevel == ackMajority || ackLevel == ackAsync):
+		return c.Guarantee.errorf("%s implies elections, but the protocol's catalog has WithPromote: use leader or a count, as in 2-flushed", ackLevel)
+	case isManual && slices.Contains(config.Observers, c.brokers[0]):
+		return fmt.Errorf("%s is the first leader, so it cannot be an observer", c.brokers[0])
 	}
 	return nil
 }
@@ -102,6 +116,7 @@ func (c *cluster) describeAlone(id harness.NodeID) ownadmin.Node {
 	}
 	return ownadmin.Node{
 		Name: string(id), Host: host, Addr: addr, Ports: c.portNumbers(id), Options: maps.Clone(c.config.Options), Secret: c.secret,
+		Observer:  slices.Contains(c.system.Observers, id),
 		ConfigDir: func() (string, error) { return c.hostCopies.dir(string(id), render) },
 	}
 }

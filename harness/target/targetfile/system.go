@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -187,12 +186,14 @@ func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 	if err != nil {
 		return p, err
 	}
-	n, r := c.node(id), c.newRenderer(id, start, c.place.DataDir, c.place.ConfigDir)
-	p = target.Process{
-		Args: r.args(n.Command), Env: r.env(n.Env), Config: r.files(n.Files, "."), User: n.User.text, StopSignal: n.StopSignal.text,
+	n := c.node(id)
+	config, files := c.place.DataDir, &p.Files
+	if n.separatesConfig() {
+		config, files = c.place.ConfigDir, &p.Config
 	}
-	p.Files = maps.Clone(p.Config)
-	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return !n.needsWorkingDir(name) })
+	r := c.newRenderer(id, start, c.place.DataDir, config)
+	p.Args, p.Env, *files = r.args(n.Command), r.env(n.Env), r.files(n.Files, ".")
+	p.User, p.StopSignal = n.User.text, n.StopSignal.text
 	p.Program, err = c.findProgram(id, n.Command)
 	commandLine := func(cmd command) []string {
 		if !cmd.isGiven() {

@@ -186,7 +186,8 @@ func (d *definition) readOptions() error {
 			return value.errorf(literalSecretFormat, name)
 		case slices.Contains(d.protocol.Options, name):
 			continue
-		case strings.Contains(d.source, "options."+name) || strings.Contains(d.source, `"`+name):
+		case d.protocol.Custom, // the user's client may read it
+			strings.Contains(d.source, "options."+name) || strings.Contains(d.source, `"`+name):
 			d.options = append(d.options, harness.Option{Name: name, Default: value.text, Doc: "defined by the target file"})
 		}
 		d.workloadOptions = append(d.workloadOptions, target.Setting{Name: name, Value: value.text, Line: value.line})

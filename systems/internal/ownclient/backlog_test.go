@@ -2,6 +2,7 @@ package ownclient
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,7 +17,8 @@ import (
 
 func TestNodeThatAnswersNoWriteGetsFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := map[string]fakeNode{"n1": func(ctx context.Context, _ target.DialFunc, _ string) error {
+		refuse := respond(harness.ErrNotApplied)
+		nodes := map[string]fakeNode{"n2": refuse, "n3": refuse, "n1": func(ctx context.Context, _ target.DialFunc, _ string) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
@@ -24,14 +26,13 @@ func TestNodeThatAnswersNoWriteGetsFew(t *testing.T) {
 		countWrites := func(d time.Duration) int {
 			*asked = nil
 			put := newOp(histories.Put)
-			put.Node = "n1"
 			for range d / (100 * time.Millisecond) {
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				_, _ = client.Invoke(ctx, put)
 				<-ctx.Done()
 				cancel()
 			}
-			return len(*asked)
+			return strings.Count(strings.Join(*asked, " "), "n1")
 		}
 		require.InDelta(t, 70, countWrites(2*time.Minute), 3)
 		nodes["n1"] = respond(nil)

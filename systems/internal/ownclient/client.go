@@ -27,9 +27,10 @@ type cluster struct {
 	nodes []harness.NodeID
 	place target.Place
 
-	opened     atomic.Int64 // counts the clients, to spread them over the nodes
-	lastWriter atomic.Int64 // the index of the node that last acknowledged a write
-	shared     sync.Map     // a *sharedNode for each harness.NodeID
+	opened      atomic.Int64 // counts the clients, to spread them over the nodes
+	lastWriter  atomic.Int64 // the index of the node that last acknowledged a write
+	firstWrites sync.Map     // an *atomic.Int64 for each partition: see firstWriteNode
+	shared      sync.Map     // a *sharedNode for each harness.NodeID
 }
 
 // sharedNode is what the clients and the admin share about one node.
@@ -64,7 +65,7 @@ func (c *cluster) open(_ context.Context, _ int, dial target.DialFunc) (harness.
 	first := int(c.opened.Add(1)) % len(c.nodes)
 	return &client{
 		cluster: c, logs: newSessions(c, c.Log, dial), registers: newSessions(c, c.Register, dial),
-		writeNode: first, readNode: first,
+		writeNode: -1, readNode: first,
 	}, nil
 }
 
@@ -74,7 +75,7 @@ type client struct {
 	*cluster
 	logs                []session[Log] // by node, like registers
 	registers           []session[Register]
-	writeNode, readNode int // indexes into nodes
+	writeNode, readNode int // indexes into nodes; writeNode is -1 before the first write
 }
 
 // Close implements harness.Client.
@@ -98,6 +99,8 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	node := &c.writeNode
 	if isRead(&op) {
 		node = &c.readNode
+	} else if c.writeNode < 0 {
+		c.writeNode = c.firstWriteNode(op.Part)
 	}
 	// A final read must be current even if other reads may be stale. The probe writes precede it.
 	if isFinal := op.F == histories.Final || op.F == histories.Get && op.From == 0; isFinal {
@@ -115,16 +118,24 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	}
 }
 
+// firstWriteNode rotates through the nodes for each partition. A write with an unknown outcome ends its
+// process, so only that lets the retries of a probe reach every node.
+func (c *cluster) firstWriteNode(partition int32) int {
+	count, _ := c.firstWrites.LoadOrStore(partition, new(atomic.Int64))
+	return int(count.(*atomic.Int64).Add(1)+int64(max(partition, 0))) % len(c.nodes)
+}
+
 func isRead(op *histories.Op) bool {
 	return op.F == histories.Poll || op.F == histories.Final || op.F == histories.Get
 }
 
 // invokeOn sends op to one node.
 func (c *client) invokeOn(ctx context.Context, node int, op histories.Op) (_ histories.Op, err error) {
+	isAimed := op.Node != "" // a script or probe needs this very write
 	op.Node = string(c.nodes[node])
 	if !isRead(&op) {
 		writes, sent := c.node(c.nodes[node]), time.Now()
-		if err := writes.admit(sent); err != nil {
+		if err := writes.admit(sent); err != nil && !isAimed {
 			return op, err
 		}
 		defer func() { writes.complete(sent, err, ctx.Err() != nil) }()

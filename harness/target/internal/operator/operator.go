@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/ownadmin"
 )
 
@@ -39,11 +40,11 @@ type Config struct {
 	InOrder, Joins bool
 	HasRejoin      bool // the file has a rejoin command
 
-	// An acknowledgement needs Copies of the brokers that are not Observers. With Flushed, those copies
-	// survive a restart.
-	Copies    int
-	Flushed   bool
-	Observers []harness.NodeID
+	// An acknowledgement needs Copies of the brokers that are not Observers. Those copies survive a power loss
+	// if they are Flushed, and not even a restart if they are Cached.
+	Copies          int
+	Flushed, Cached bool
+	Observers       []harness.NodeID
 }
 
 // Operator manages the brokers of one cluster. Its methods may be called concurrently.
@@ -78,7 +79,10 @@ type member struct {
 	// isComplete means that it has caught up since the latest promotion, and since it last may have lost
 	// data. It therefore has every write that counted on its copy.
 	isComplete bool
-	needsStart bool // it is down although no fault keeps it down
+	isCorrupt  bool // a fault has corrupted its present disk
+	faults     int  // the active ones that stop, pause or damage it
+	needsStart bool // the operator has stopped it, or failed to start it
+	isRetrying bool // the operator is starting it
 	needsSetup bool
 	failure    error // of its latest step; nil after a success
 }
@@ -103,7 +107,7 @@ func (o *Operator) Close() {
 
 // Parts returns the capabilities that the operator adds to a cluster.
 func (o *Operator) Parts() []any {
-	parts := []any{stepReporter{o}}
+	parts := []any{runInterface{o}}
 	if o.Calls.Promote != nil {
 		parts = append(parts, promoter{o: o})
 	}
@@ -118,10 +122,28 @@ type snapshotFunc func(context.Context, string) error
 // Snapshot implements harness.Snapshotter.
 func (f snapshotFunc) Snapshot(ctx context.Context, n harness.NodeID) error { return f(ctx, string(n)) }
 
-type stepReporter struct{ o *Operator }
+// runInterface has the capabilities that every operator provides to a run.
+type runInterface struct{ o *Operator }
+
+// FaultBegins implements harness.FaultListener.
+func (r runInterface) FaultBegins(nodes []harness.NodeID, harm histories.Harm) (ends func()) {
+	brokers := slices.DeleteFunc(slices.Clone(nodes), func(n harness.NodeID) bool { return !slices.Contains(r.o.Brokers, n) })
+	keepsData := harm == "" || harm == histories.HarmNone || harm == histories.HarmUnsynced && r.o.Flushed
+	for _, n := range brokers {
+		r.o.update(n, func(m *member) {
+			m.faults++
+			m.isComplete, m.isCorrupt = m.isComplete && keepsData, m.isCorrupt || harm == histories.HarmBits
+		})
+	}
+	return func() {
+		for _, n := range brokers {
+			r.o.update(n, func(m *member) { m.faults-- })
+		}
+	}
+}
 
 // FailedStep implements harness.StepReporter.
-func (r stepReporter) FailedStep(n harness.NodeID) error {
+func (r runInterface) FailedStep(n harness.NodeID) error {
 	r.o.mu.Lock()
 	defer r.o.mu.Unlock()
 	if m, isBroker := r.o.members[n]; isBroker {
@@ -154,19 +176,32 @@ func (o *Operator) takeNextStep(n harness.NodeID) {
 	m, isLeader, epoch := *o.members[n], n == o.leader, o.epoch
 	o.mu.Unlock()
 	switch {
+	case m.faults > 0:
+		return
 	case m.needsStart:
-		if err := o.Place.Restart(o.ctx, n); o.needsNewDisk(n, err) { // Started receives the error too
-			_, _ = o.Place.Wiper.Wipe(o.ctx, n) // the next attempt joins, or repeats this
-		}
-	case m.needsSetup:
-		o.setUpJoined(n, m.attempts)
+		o.retryStart(n)
+		return
 	case o.Calls.Promote == nil:
 	case isLeader && epoch > 0:
 		o.completePromotion(n)
 	case m.epoch < epoch:
 		o.stopForNewLeader(n)
 	case !m.isComplete && !isLeader && o.state(o.ctx, n).CaughtUp:
-		o.update(n, func(now *member) { now.isComplete = now.attempts == m.attempts && o.epoch == epoch })
+		o.update(n, func(now *member) {
+			isUndisturbed := now.attempts == m.attempts && now.faults == 0 && o.epoch == epoch
+			now.isComplete = isUndisturbed && !now.isCorrupt
+		})
+	}
+	if m.needsSetup {
+		o.setUpJoined(n, m.attempts)
+	}
+}
+
+func (o *Operator) retryStart(n harness.NodeID) {
+	o.update(n, func(m *member) { m.isRetrying = true })
+	defer o.update(n, func(m *member) { m.isRetrying = false })
+	if err := o.Place.Restart(o.ctx, n); o.needsNewDisk(n, err) { // Started receives the error too
+		_, _ = o.Place.Wiper.Wipe(o.ctx, n) // the next attempt joins, or repeats this
 	}
 }
 

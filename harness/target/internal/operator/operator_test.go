@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/ownadmin"
 )
 
@@ -170,7 +171,7 @@ func TestEmptyDisksBootstrapOrJoin(t *testing.T) {
 		c.wipe("n2")
 		require.ErrorIs(t, c.start("n2"), harness.ErrNodeExited)
 		require.Empty(t, c.settle(), "n2 waits for the leader, which the fault keeps down")
-		require.NoError(t, stepReporter{c.Operator}.FailedStep("n2"))
+		require.NoError(t, runInterface{c.Operator}.FailedStep("n2"))
 		require.NoError(t, c.start("n1"))
 		require.Equal(t, []string{"n1 restarts", "n2 joins n1", "setup [n2] on n1"}, c.settle())
 
@@ -202,11 +203,11 @@ func TestOtherNodesFollowAPromotedLeader(t *testing.T) {
 		_, err := c.promote(t, "n2", true)
 		require.NoError(t, err)
 		require.Equal(t, []string{"promote n2", "n3 rejoins n2"}, c.settle())
-		require.ErrorContains(t, stepReporter{c.Operator}.FailedStep("n1"), "no route")
+		require.ErrorContains(t, runInterface{c.Operator}.FailedStep("n1"), "no route")
 
 		c.change("n1", func(f *fakeNode) { f.failsToPrepare = false })
 		require.Equal(t, []string{"n1 rejoins n2"}, c.settle(), "a deposed leader never runs without its rejoin")
-		require.NoError(t, stepReporter{c.Operator}.FailedStep("n1"))
+		require.NoError(t, runInterface{c.Operator}.FailedStep("n1"))
 
 		require.NoError(t, c.start("n4"))
 		state, _ := c.ReportedGroups().State(t.Context(), 0, "n4")
@@ -231,9 +232,28 @@ func TestNodeThatCannotRejoinIsReplacedOnlyIfOthersHaveItsData(t *testing.T) {
 	})
 }
 
+// The checkers take a stopped or paused node as proof that it has stored nothing.
+func TestNodeStaysDownDuringItsFault(t *testing.T) {
+	runCluster(t, 3, nil, func(t *testing.T, c *fakeCluster) {
+		c.settle()
+		ends := runInterface{c.Operator}.FaultBegins([]id{"n1"}, histories.HarmNone)
+		_, err := c.promote(t, "n2", false)
+		require.NoError(t, err)
+		require.Equal(t, []string{"promote n2", "n3 rejoins n2"}, c.settle())
+		ends()
+		require.Equal(t, []string{"n1 rejoins n2"}, c.settle())
+	})
+}
+
 // A safe promotion allows no loss, and a forced one does. So either mistake gives a wrong verdict.
 func TestWhichPromotionsAreSafe(t *testing.T) {
 	restart := func(c *fakeCluster) { c.kill("n1"); c.kill("n2"); _ = c.start("n2") }
+	damage := func(harm histories.Harm) func(*fakeCluster) {
+		return func(c *fakeCluster) {
+			runInterface{c.Operator}.FaultBegins([]id{"n2"}, harm)()
+			restart(c)
+		}
+	}
 	for name, test := range map[string]struct {
 		configure   func(*Config)
 		before      func(*fakeCluster)
@@ -244,7 +264,11 @@ func TestWhichPromotionsAreSafe(t *testing.T) {
 		"all followers respond": {},
 		"a dead leader":         {before: func(c *fakeCluster) { c.kill("n1") }},
 		"a flushed restart":     {before: restart},
-		"an unflushed restart":  {before: restart, configure: func(c *Config) { c.Flushed = false }, rejection: "1 followers"},
+		"a written restart":     {before: restart, configure: func(c *Config) { c.Flushed = false }},
+		"a cached restart":      {before: restart, configure: func(c *Config) { c.Cached = true }, rejection: "1 followers"},
+		"a flushed power loss":  {before: damage(histories.HarmUnsynced)},
+		"a written power loss":  {before: damage(histories.HarmUnsynced), configure: func(c *Config) { c.Flushed = false }, rejection: "1 followers"},
+		"a corrupt follower":    {before: damage(histories.HarmBits), rejection: "1 followers"},
 		"a dead follower":       {before: func(c *fakeCluster) { c.kill("n2") }, rejection: "1 followers"},
 		"an isolated follower":  {unreachable: []id{"n2"}, rejection: "1 followers"},
 		"one of all copies":     {unreachable: []id{"n2"}, configure: func(c *Config) { c.Copies = 3 }},

@@ -16,8 +16,8 @@ import (
 // starts anyway, because some servers need a quorum for that.
 const firstBrokerTimeout = 15 * time.Second
 
-// errWaiting is the error of a start that has to wait for a leader. Nothing has failed.
-var errWaiting = fmt.Errorf("%w: it waits for a leader", target.ErrNotPrepared)
+// errWaiting is the error of a start that has to wait for a leader or a heal. Nothing has failed.
+var errWaiting = fmt.Errorf("%w yet, and starts when a leader runs", target.ErrNotPrepared)
 
 // Start describes one start of a broker.
 type Start struct {
@@ -69,10 +69,11 @@ func (o *Operator) Plan(n harness.NodeID) (Start, error) {
 	isOutdated := o.Appointed == nil && s.Leader != o.leader
 	s.Rejoin, s.epoch = m.rejoinsNext && !s.Empty, o.epoch
 	m.attempts, m.planned, m.needsStart = m.attempts+1, s, false
-	m.isComplete = m.isComplete && o.Flushed && !s.Empty
+	m.isComplete, m.isCorrupt = m.isComplete && !o.Cached && !s.Empty, m.isCorrupt && !s.Empty
+	isHeldDown := m.isRetrying && m.faults > 0 // the history says that it cannot serve
 	o.mu.Unlock()
 
-	if isBeingReplaced || isOutdated {
+	if isBeingReplaced || isOutdated || isHeldDown {
 		return s, errWaiting
 	}
 	joins := s.Empty && !s.Bootstrap
