@@ -179,6 +179,7 @@ func TestTargetFileCountsCopies(t *testing.T) {
 		{guarantee: "2-flushed", wiped: "n2 n3", mayLose: true},
 		{guarantee: "2-flushed", wiped: "n2 n3 n4", mayLose: true, mayStall: true},
 		{guarantee: "2-flushed", wiped: "n1", mayStall: true},
+		{guarantee: "2-flushed", wiped: "n1", promotion: contract.Promotion{Leader: "n2", Safe: true}},
 		{guarantee: "2-flushed", extra: elections, wiped: "n1 n5"},
 		{guarantee: "2-flushed", extra: elections, wiped: "n2 n3", mayLose: true, mayStall: true},
 		{guarantee: "2-flushed", promotion: contract.Promotion{Leader: "n2", Safe: true}},
@@ -203,7 +204,7 @@ func TestTargetFileCountsCopies(t *testing.T) {
 		exemptions, _ := guarantee.After(facts)
 		mayLose, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
 		require.Equal(t, c.mayLose, mayLose, "%+v", c)
-		mayStall := slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.Excuse.Needed })
+		mayStall := slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.Excuse.Needed && p.Until > 60e9 })
 		require.Equal(t, c.mayStall, mayStall, "%+v", c)
 	}
 	_, err := countedGuarantee(t, "5-flushed", "")

@@ -208,15 +208,20 @@ func forcedPromotionRule(f contract.Facts) []contract.Permit {
 }
 
 // failedStepRule leaves it unspecified whether a node stays down while the user's own step for it fails.
-// The whole group may then stall only if it cannot write without those nodes.
+// The whole group may then stall only if it cannot write without those nodes and the destroyed ones.
 func (q quorum) failedStepRule(f contract.Facts) []contract.Permit {
-	voters := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(f.FailedSteps))), func(node string) bool {
-		return slices.Contains(q.observers, node)
-	})
+	missing := slices.Clone(f.FailedSteps)
+	for i := range f.Damages {
+		if d := &f.Damages[i]; d.Until == math.MaxInt64 && contract.Flushed.Destroys(d) {
+			missing = append(missing, d.Node)
+		}
+	}
+	slices.Sort(missing)
+	missing = slices.DeleteFunc(slices.Compact(missing), func(node string) bool { return slices.Contains(q.observers, node) })
 	var spans []contract.Span
 	for _, node := range f.FailedSteps {
 		isLeader := len(f.Promotions) > 0 && f.Promotions[len(f.Promotions)-1].Leader == node
-		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: isLeader || q.replicas-len(voters) < q.copies}
+		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: isLeader || q.replicas-len(missing) < q.copies}
 		spans = append(spans, contract.Span{Group: contract.AnyGroup, Until: math.MaxInt64, Excuse: excuse})
 	}
 	return stepFailed.Permits(spans)
@@ -242,8 +247,9 @@ type quorum struct {
 	electsLeaders    bool
 }
 
-// needs reports whether writes may stall without a damaged broker, given the others that match.
-func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, matches func(*contract.Damage) bool) bool {
+// needs reports whether writes may stall without a damaged broker, given the others that match. isReplaced
+// means that another broker has been promoted for good.
+func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, matches func(*contract.Damage) bool, isReplaced bool) bool {
 	observers := f.Unpromoted(q.observers)
 	if slices.Contains(observers, d.Node) {
 		return false
@@ -254,6 +260,8 @@ func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, mat
 	switch {
 	case ackLevel == ackMajority:
 		return 2*damaged >= members
+	case isReplaced && !q.electsLeaders:
+		return intact < q.copies
 	case q.copies == 1:
 		return true
 	case q.electsLeaders: // an election must reach one of the copies of every message
@@ -268,11 +276,22 @@ func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, mat
 func (d *definition) outageRule(ackLevel string, storage contract.Storage, q quorum) contract.Rule {
 	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool, cause histories.Cause) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
-			needed := func(damage *contract.Damage) bool {
-				_, auxiliary := d.Auxiliary[damage.Node]
-				return auxiliary || q.needs(f, ackLevel, damage, matches)
+			stalls := func(finalLeader string) []contract.Span {
+				return f.Stalls(matches, contract.Excuse{Cause: cause, Lasts: true}, func(damage *contract.Damage) bool {
+					_, auxiliary := d.Auxiliary[damage.Node]
+					return auxiliary || q.needs(f, ackLevel, damage, matches, finalLeader != "" && finalLeader != damage.Node)
+				})
 			}
-			return exemption.Permits(f.Stalls(matches, contract.Excuse{Cause: cause, Lasts: true}, needed))
+			spans := stalls("")
+			if n := len(f.Promotions); n > 0 { // the last promotion ends the need for an earlier leader
+				promoted := f.PromoteSpans(func(*contract.Promotion) bool { return true })[n-1].Until
+				for i := range spans {
+					spans[i].Until = min(spans[i].Until, promoted)
+				}
+				spans = slices.DeleteFunc(spans, func(s contract.Span) bool { return s.Until < s.From })
+				spans = append(spans, stalls(f.Promotions[n-1].Leader)...)
+			}
+			return exemption.Permits(spans)
 		}
 	}
 	flushes := func(node string) bool {

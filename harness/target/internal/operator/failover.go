@@ -127,7 +127,7 @@ func (o *Operator) chooseLeader(followers []harness.NodeState, named harness.Nod
 	var err error
 	switch {
 	case o.Copies < 2:
-		err = fmt.Errorf("%w: %w: only the leader needs to have a write", harness.ErrUnsafePromote, harness.ErrNeverSafe)
+		err = fmt.Errorf("%w: %w: only the leader needs to have a write (promote:follower forces one)", harness.ErrUnsafePromote, harness.ErrNeverSafe)
 	case complete <= mayMiss:
 		err = fmt.Errorf("%w: %d followers with a complete log respond (want %d)", harness.ErrUnsafePromote, complete, mayMiss+1)
 	case isBehind:
@@ -222,5 +222,6 @@ func (g reportedGroups) State(ctx context.Context, group int, n harness.NodeID) 
 	if m, isBroker := g.o.members[n]; isBroker && s.CaughtUp && m.epoch < g.o.epoch {
 		s.CaughtUp, s.Detail = false, "it has not restarted since the promotion"
 	}
+	s.Superseded = s.Superseded && (g.o.epoch == 0 || n != g.o.leader) // it need not have acknowledged anything
 	return s, err
 }
