@@ -197,10 +197,10 @@ func TestHeartbeatDuringVoteKeepsLeaseSafe(t *testing.T) {
 			if b.s.Term() > term {
 				next, voter = b, a
 			}
-			return next.s.Term() > term && voter.s.Term() == term && len(voter.s.vote.writeLock) == 1
+			return next.s.Term() > term && (voter.s.Term() > term || len(voter.s.vote.writeLock) == 1)
 		})
-		if next != a || !old.leadership().Ready {
-			return // the old leader has stepped down, or the wrong follower became candidate
+		if bothRan := voter.s.Term() > term; bothRan || next != a || !old.leadership().Ready {
+			return // the old leader has stepped down, or the wrong follower became candidate too
 		}
 		racesHit++
 		heal() // the old leader can now reach the voter
