@@ -36,7 +36,8 @@ const (
 	// UserEnv is the environment variable with the USER[:GROUP] that runs the node. The default is root.
 	UserEnv = "ASSAY_NODE_USER"
 	// DataEnv and LogsEnv are the environment variables with the directories that this user owns.
-	DataEnv, LogsEnv = "ASSAY_NODE_DATA", "ASSAY_NODE_LOGS"
+	DataEnv = "ASSAY_NODE_DATA"
+	LogsEnv = "ASSAY_NODE_LOGS"
 	// StartsEnv is the environment variable with the number of the node's starts in earlier containers.
 	StartsEnv = "ASSAY_NODE_STARTS"
 )
