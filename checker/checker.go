@@ -8,7 +8,6 @@ package checker
 import (
 	"context"
 	"io"
-	"slices"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -85,34 +84,6 @@ const (
 	G0                  Class = "G0"                   // a cycle of write-write dependencies
 	G1c                 Class = "G1c"                  // a cycle with at least one write-read dependency
 )
-
-// reportOrder lists the classes in the order in which reports show them: first missing data, then
-// duplicated, phantom or misplaced data, and then anomalies that are usually consequences of those.
-var reportOrder = [...]Class{
-	LostWrite, LostTransaction, TornTransaction, SkippedMessage, HangingTransaction, Unseen, WeakAckLie,
-	EarlyAck, Stall, StuckGroup,
-	Duplicate, DuplicateProcessing, Phantom, AbortedRead, PrecommittedRead, FencedCommit, UncommittedRead,
-	InconsistentOffsets, NonmonotonicSend, NonmonotonicKey, StaleRead, NonmonotonicPoll, PollSkip, WrongListOffset, TwoOwners,
-	StaleCommit, PhantomOffset, OffsetRegress, Reprocessed, RolledBackRead, ReplicaDivergence, Nonlinearizable, Invariant,
-	G1c, G0,
-}
-
-// Classes returns the names of all classes that assay's own checkers find, in the order of reports.
-func Classes() []string {
-	all := make([]string, len(reportOrder))
-	for i, c := range reportOrder {
-		all[i] = string(c)
-	}
-	return all
-}
-
-// Weight returns the rank of a class in reports, from 0. Unknown classes come last.
-func (c Class) Weight() int {
-	if i := slices.Index(reportOrder[:], c); i >= 0 {
-		return i
-	}
-	return len(reportOrder)
-}
 
 // Kind distinguishes anomalies of one class that guarantees treat differently.
 type Kind string

@@ -70,7 +70,8 @@ func unlistedAnomalies(name string, res *Result) (all []Anomaly) {
 	add := func(class Class, explanation string) {
 		all = append(all, Anomaly{Class: class, Kind: Unlisted, Part: -1, Witnesses: []int64{}, Explanation: explanation})
 	}
-	for _, class := range reportOrder {
+	for _, row := range classTable {
+		class := row.class
 		count := int(res.Figures[string(class)])
 		isByDesign := slices.ContainsFunc(res.ByDesign, func(e Examples) bool { return e.First.Class == class })
 		if count > 0 && !isByDesign && !slices.ContainsFunc(res.Anomalies, func(a Anomaly) bool { return a.Class == class }) {

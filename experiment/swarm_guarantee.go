@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -53,7 +52,7 @@ func allowsLoss(p *contract.Promise, f contract.Facts) bool {
 }
 
 func isLossExemption(p contract.Permit) bool {
-	return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && coversFullAcks(p)
+	return p.Class.IsLoss() && coversFullAcks(p)
 }
 
 func coversFullAcks(p contract.Permit) bool { return p.UpTo == 0 || p.UpTo == contract.AckFull }

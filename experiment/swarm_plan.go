@@ -3,7 +3,6 @@ package experiment
 import (
 	"slices"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
@@ -51,7 +50,7 @@ func (p *resolvedSpec) faultsToAvoid() func(impact histories.Harm, leader bool) 
 		return slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool {
 			// If only messages with a weak acknowledgement, such as acks=1, may be lost, the others
 			// are still checked.
-			return (p.Class == checker.LostWrite || p.Class == checker.RolledBackRead) && p.UpTo == 0
+			return p.Class.IsLoss() && p.UpTo == 0
 		})
 	}
 	shouldAvoid := func(impact histories.Harm, leader bool) bool {

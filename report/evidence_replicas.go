@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
@@ -57,7 +56,7 @@ func (r *Recording) messagesIn(chains []recorded.Chain, keep func(histories.Mess
 func (r *Recording) missingMessageEvidence(findings []*Finding) (sections []evidenceSection) {
 	byPart := make(map[int32]map[int64]bool)
 	for _, f := range findings {
-		if !isAboutMissingMessages(f.Class) {
+		if !f.Class.LacksMessages() {
 			continue
 		}
 		for _, value := range f.Values {
@@ -80,12 +79,6 @@ func (r *Recording) missingMessageEvidence(findings []*Finding) (sections []evid
 		last.Facts = append(last.Facts, "Not shown: "+describePartitions(parts[maxSubjects:])+".")
 	}
 	return sections
-}
-
-func isAboutMissingMessages(class checker.Class) bool {
-	return slices.Contains([]checker.Class{
-		checker.LostWrite, checker.Unseen, checker.RolledBackRead, checker.WeakAckLie, checker.LostTransaction, checker.TornTransaction,
-	}, class)
 }
 
 // copiesOf says which replicas of a partition have some messages.

@@ -66,7 +66,7 @@ func witnessText(l *checker.Linearizability) string {
 // because the verdict exempts the operations.
 func hasUnlistedViolation(s *judge.Summary) bool {
 	isListed := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool {
-		return a.Class == checker.LostWrite || a.Class == checker.StaleRead || a.Class == checker.Nonlinearizable
+		return a.Class.BreaksLinearizability()
 	})
 	return s.Linearizability.Result == checker.NotLinearizable && !isListed
 }

@@ -34,9 +34,7 @@ type diagnosis struct {
 
 func (d *diagnosis) isExplained() bool { return d.account != nil }
 
-func (d *diagnosis) isLoss() bool {
-	return d.Class == checker.LostWrite || d.Class == checker.RolledBackRead
-}
+func (d *diagnosis) isLoss() bool { return d.Class.IsLoss() }
 
 // kind identifies the anomalies that one judge.AnomalySummary covers.
 type kind struct {

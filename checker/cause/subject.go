@@ -31,9 +31,8 @@ func (an *analyzer) subjectOf(a *checker.Anomaly, o *onset) subject {
 	if send != nil {
 		s.writer = send.Node
 	}
-	isStall := a.Class == checker.Stall || a.Class == checker.StuckGroup // its witnesses' keys are arbitrary
 	isAboutKey := send == nil || a.Class == checker.NonmonotonicKey
-	if isAboutKey && !isStall {
+	if isAboutKey && !a.Class.IsLiveness() { // a stall's witnesses have arbitrary keys
 		s.key = an.keyOf(a)
 	}
 	switch {

@@ -18,7 +18,7 @@ import (
 // the configuration has retention and compaction.
 func ResponseMatchesLog(retention, compaction bool) Rule {
 	r := defineOnResponses(nodelogs.Partition, Definition{
-		Name: "response-matches-log", Number: 52,
+		Name: nodelogs.PartitionRule, Number: 52,
 		Statement: "each acknowledgement, read and offset lookup agrees with the log of the node that responded",
 		Notes:     "That includes the outcomes of transactions, the last stable offset and a leader's high watermark.",
 	})
@@ -40,7 +40,7 @@ func ResponseMatchesLog(retention, compaction bool) Rule {
 // GroupMatchesLog returns rule 53, about the responses of a group coordinator.
 func GroupMatchesLog() Rule {
 	return defineOnResponses(nodelogs.Group, Definition{
-		Name: "group-matches-log", Number: 53,
+		Name: nodelogs.GroupRule, Number: 53,
 		Statement: "each assignment, offset commit and offset fetch agrees with the log of the group coordinator that responded",
 		Notes:     "Not checked with offsets=side.",
 	})
@@ -49,7 +49,7 @@ func GroupMatchesLog() Rule {
 // TransactionMatchesLog returns rule 54, about the responses of a transaction coordinator.
 func TransactionMatchesLog() Rule {
 	return defineOnResponses(nodelogs.Transaction, Definition{
-		Name: "transaction-matches-log", Number: 54,
+		Name: nodelogs.TransactionRule, Number: 54,
 		Statement: "each producer epoch, commit and abort agrees with the log of the transaction coordinator that responded",
 	})
 }

@@ -18,7 +18,7 @@ func (f *runFacts) rulesOutLinearizability(a *checker.Anomaly) bool {
 			return op != nil && op.F == histories.List && op.Stamp == histories.Latest
 		})
 	}
-	return a.Class == checker.LostWrite || a.Class == checker.StaleRead || a.Class == checker.Nonlinearizable
+	return a.Class.BreaksLinearizability()
 }
 
 // stateLinearizability combines the checkers' results for the whole history with their anomalies,

@@ -74,7 +74,7 @@ func (f *runFacts) decide(found *checker.Anomaly) ruling {
 		r.Exemption.Reason = reason
 		return r
 	}
-	if found.Class == checker.LostWrite || found.Class == checker.RolledBackRead {
+	if found.Class.IsLoss() {
 		return f.losses.RulingOnReported(found)
 	}
 	a := anomaly{Anomaly: found, runFacts: f}

@@ -4,15 +4,15 @@ package judge
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/nodelogs"
 )
 
 // contradictsOwnLog reports whether an anomaly violates one of the rules that compare a response with
 // its node's log. Its last witness is that response.
 func contradictsOwnLog(a *checker.Anomaly) bool {
-	return a.Class == checker.Invariant && strings.HasSuffix(a.Rule, "-matches-log") && len(a.Witnesses) > 0
+	return a.Class == checker.Invariant && nodelogs.IsRule(a.Rule) && len(a.Witnesses) > 0
 }
 
 // linkWrongResponses ignores losses and their consequences, because no loss makes a node wrong about
@@ -24,8 +24,7 @@ func (j *Judgement) linkWrongResponses(all []*checker.Anomaly) {
 	byWitness := make(map[int64]*checker.Anomaly)
 	unreadable := make(map[int64]*checker.Anomaly) // by value; only the first read of each is a witness
 	for i, a := range all {
-		isLiveness := a.Class == checker.Stall || a.Class == checker.StuckGroup
-		isAboutContents := !isLiveness && a.Class != checker.EarlyAck
+		isAboutContents := !a.Class.IsLiveness() && a.Class != checker.EarlyAck
 		if j.links[i].scope() != ofOtherDamage || !isAboutContents || a.Class.Weight() >= checker.Invariant.Weight() {
 			continue
 		}

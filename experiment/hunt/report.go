@@ -39,7 +39,7 @@ func (h *hunter) writeReport(g *Group) error {
 	for _, r := range g.Resembles {
 		m.linef("\nThe symptom resembles the known finding %s, but may have another cause: %s. %s", r.Name, r.Title, r.Source)
 	}
-	if g.Overloaded && (g.Symptom.Class == checker.Stall || g.Symptom.Class == checker.StuckGroup) {
+	if g.Overloaded && g.Symptom.Class.IsLiveness() {
 		m.linef("\n**The test machine had no idle CPU, which can cause a stall.** Confirm this failure on an idle machine.")
 	}
 	if note := g.sizeNote(); note != "" {

@@ -135,3 +135,15 @@ func checkAnyVersion(v view, check func(log *batch) error) error {
 	}
 	return check(v.last)
 }
+
+// The names of the invariants that check the responses on each subject.
+const (
+	PartitionRule   = "response-matches-log"
+	GroupRule       = "group-matches-log"
+	TransactionRule = "transaction-matches-log"
+)
+
+// IsRule reports whether an invariant compares a response with the log of the node that gave it.
+func IsRule(name string) bool {
+	return name == PartitionRule || name == GroupRule || name == TransactionRule
+}

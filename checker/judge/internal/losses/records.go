@@ -161,7 +161,7 @@ func (ls *List) addPartitions(report *checker.Report) {
 	var lost []*lostWrite
 	reported := recordMap[bool]{run: ls.run}
 	for a := range report.All() {
-		if isLoss := a.Class == checker.LostWrite || a.Class == checker.RolledBackRead; isLoss && a.Kind != checker.Unlisted {
+		if a.Class.IsLoss() && a.Kind != checker.Unlisted {
 			w := new(ls.reportedWrite(a))
 			lost = append(lost, w)
 			reported.set(w.record, true)

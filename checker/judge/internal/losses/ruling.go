@@ -75,10 +75,6 @@ type mechanismPeriods struct {
 	untilRecovery intervals.Index // see recoveryTime
 }
 
-func losesEntries(p *contract.Permit) bool {
-	return p.Class == checker.LostWrite || p.Class == checker.RolledBackRead
-}
-
 // policyOf orders the permits so that the first match is the most lenient.
 func (ma *mechanismAnalyzer) policyOf(permits []contract.Permit) (policy Policy) {
 	for _, status := range []Status{Allowed, Unspecified} {
@@ -97,8 +93,8 @@ func (ma *mechanismAnalyzer) policyOf(permits []contract.Permit) (policy Policy)
 			policy.periods[class] = policy.indexPeriods(func(p *contract.Permit) bool { return p.Class == class }, end)
 		}
 		isIndexed := slices.ContainsFunc(policy.lossPeriods, func(m mechanismPeriods) bool { return m.mechanism == mechanism })
-		if losesEntries(&policy.permits[i]) && !isIndexed {
-			include := func(p *contract.Permit) bool { return losesEntries(p) && p.Mechanism == mechanism }
+		if policy.permits[i].Class.IsLoss() && !isIndexed {
+			include := func(p *contract.Permit) bool { return p.Class.IsLoss() && p.Mechanism == mechanism }
 			policy.lossPeriods = append(policy.lossPeriods, mechanismPeriods{
 				mechanism:     mechanism,
 				whole:         policy.indexPeriods(include, end),

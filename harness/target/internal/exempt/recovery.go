@@ -20,7 +20,7 @@ const LossesUntilRecovery = "until the end of the run, but losses only until the
 func EndLossesAtRecovery(f *contract.Facts, permits []contract.Permit, rejoin time.Duration) []contract.Permit {
 	permits = slices.Clone(permits)
 	for i := range permits {
-		if p := &permits[i]; p.Class == checker.LostWrite || p.Class == checker.RolledBackRead {
+		if p := &permits[i]; p.Class.IsLoss() {
 			p.Until = min(p.Until, recoveredAt(f, p.From, int64(rejoin)))
 		}
 	}
