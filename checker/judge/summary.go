@@ -101,6 +101,10 @@ type Cause struct {
 	ToMS   int64         `json:"to_ms"`
 	// Txns are the transactions of the anomaly that the sentence describes.
 	Txns []int64 `json:"txns,omitempty"`
+	// Fates says, by node, what the disk trace shows of the first lost message: never-written, not-synced,
+	// name-lost, truncated, deleted, overwritten, destroyed, intact or not-recognized. It is nil for other
+	// anomalies, for a run with event logs, and if no disk shows the message.
+	Fates map[string]string `json:"fates,omitempty"`
 	// Remedy is the setting that would have prevented it, as NAME=VALUE; empty if none is known.
 	Remedy string `json:"remedy,omitempty"`
 	// Caution says how to apply Remedy to a live system without harm. It may be empty.
