@@ -13,7 +13,7 @@ type Signature struct {
 	Mode     string
 	Workload string
 	Set      map[string]string // options that the run must have
-	Log      string            // text in a server's log, since the faults that preceded the failure
+	Log      string            // text in a server's log, from the faults that preceded the failure until its first damage
 	Dropped  string            // path.Match pattern for a file of the partition that lost data in an earlier power loss
 	Before   string            // the first version with the fix, if Finding.Fixed names a later one
 

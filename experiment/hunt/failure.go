@@ -247,8 +247,9 @@ func (f *failure) explainedBy(res *experiment.Result, c *judge.Cause) failure {
 		out.Cause = c.Name
 	}
 	if s.Env != experiment.EnvSim { // in a simulation, faults of all types precede every failure
-		out.faultType = worstFaultType(precedingFaults(res, &out), settingValue(res, "disk") == "posix")
-		out.After = faultTypeForGrouping(&out.Symptom, out.faultType)
+		run, isPOSIX := res.Recorded(), settingValue(res, "disk") == "posix"
+		out.faultType = worstFaultType(precedingFaults(res, &out), isPOSIX)
+		out.After = faultTypeForGrouping(&out.Symptom, worstFaultType(out.ownPeriod(run).faults(run), isPOSIX))
 	}
 	return out
 }

@@ -4,7 +4,6 @@ package hunt
 
 import (
 	"slices"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
@@ -68,50 +67,9 @@ func worstFaultType(faults []histories.Strike, posix bool) string {
 	return noFault
 }
 
-// precedingFaults returns the faults that may have caused a failure. These are the faults of the
-// last episode (a series of faults followed by a recovery) before the failure became visible, and
-// any others since the data was last seen intact. If that time is unknown, all earlier faults
-// count.
+// precedingFaults returns the faults that may have caused a failure.
 func precedingFaults(res *experiment.Result, f *failure) []histories.Strike {
-	visible := visibleAt(res, f)
-	var intact time.Duration
-	if l := f.location(); l != nil {
-		intact = time.Duration(l.Intact.AtMS) * time.Millisecond
-	} else if f.isTimedByIncident() {
-		intact = time.Duration(f.incident.FromMS) * time.Millisecond
-	}
-	faults := slices.DeleteFunc(res.Recorded().Events.Struck(), func(s histories.Strike) bool {
-		return time.Duration(s.From).Truncate(time.Millisecond) > visible
-	})
-	if len(faults) == 0 {
-		return nil
-	}
-	last := faults[len(faults)-1].Episode
-	return slices.DeleteFunc(faults, func(s histories.Strike) bool { return s.Episode != last && time.Duration(s.To) < intact })
-}
-
-// visibleAt returns the time of the first known evidence of a failure.
-func visibleAt(res *experiment.Result, f *failure) time.Duration {
-	run := res.Recorded()
-	switch l := f.location(); {
-	case f.anomaly.At > 0:
-		return time.Duration(f.anomaly.At)
-	case l != nil:
-		return time.Duration(l.Damaged.AtMS) * time.Millisecond
-	case f.isTimedByIncident():
-		return time.Duration(f.incident.ToMS) * time.Millisecond
-	case len(f.anomaly.Witnesses) > 0:
-		if op := run.Op(slices.Max(f.anomaly.Witnesses)); op != nil {
-			return time.Duration(op.Time)
-		}
-	}
-	return time.Duration(run.End())
-}
-
-// isTimedByIncident reports whether the incident's span can stand in for a location, which only the
-// first incidents of a run have.
-func (f *failure) isTimedByIncident() bool {
-	return f.cause != nil && f.cause == &f.incident.Cause && !f.incident.Unanalyzed
+	return f.firstDamage(res.Recorded()).faults(res.Recorded())
 }
 
 // precedingEpisodes returns the names of the episodes with faults that may have caused a failure.

@@ -300,7 +300,7 @@ func describeLastStep(recovery *histories.Noted, interrupted bool) string {
 // writeFaultSteps lists the faults that took place before the failure was visible.
 func (h *hunter) writeFaultSteps(m *markdown, res *experiment.Result, f *failure) {
 	var steps []*judge.FaultRecord
-	later, visible := 0, visibleAt(res, f).Milliseconds()
+	later, visible := 0, f.firstDamage(res.Recorded()).seen/nsPerMS
 	for i := range res.Summary.Faults {
 		switch fault := &res.Summary.Faults[i]; {
 		case res.Recorded().Events.Strikes[i].Missed:

@@ -3,7 +3,6 @@
 package hunt
 
 import (
-	"iter"
 	"os"
 	"path"
 	"path/filepath"
@@ -147,10 +146,9 @@ func (f *failure) followsFileDataLoss(res *experiment.Result, pattern string) bo
 	matches := func(file histories.DroppedFile) bool {
 		return file.Bytes > 0 && f.dependsOnFile(res, &file, pattern)
 	}
-	visible := visibleAt(res, f)
+	damage := f.firstDamage(res.Recorded())
 	return slices.ContainsFunc(res.Recorded().Strikes, func(s histories.Strike) bool {
-		return s.Dropped != nil && time.Duration(s.From).Truncate(time.Millisecond) <= visible &&
-			slices.ContainsFunc(s.Dropped.Files, matches)
+		return s.Dropped != nil && damage.follows(s) && slices.ContainsFunc(s.Dropped.Files, matches)
 	})
 }
 
@@ -169,8 +167,18 @@ func acknowledgedSend(run *recorded.Run, value int64) *recorded.Send {
 	return nil
 }
 
+// hasLogSinceFaults reports whether a line with a text is evidence of f's first damage. A log without
+// timestamps counts only if no later fault can have caused the line.
 func (f *failure) hasLogSinceFaults(res *experiment.Result, text string) bool {
-	return hasLogged(res, "", text, f.faultsBegin(res), histories.Never)
+	run := res.Recorded()
+	damage, from := f.firstDamage(run), f.faultsBegin(res)
+	hasLaterFault := slices.ContainsFunc(run.Events.Struck(), func(s histories.Strike) bool { return !damage.follows(s) })
+	return slices.ContainsFunc(linesWith(res, text), func(l loggedLine) bool {
+		if l.isUntimed {
+			return !hasLaterFault
+		}
+		return from <= l.at && damage.admits(l.node, l.at)
+	})
 }
 
 // hasLogBeforeAck requires the line for every acknowledged message of f, so that a known loss covers no other.
@@ -180,30 +188,25 @@ func (f *failure) hasLogBeforeAck(res *experiment.Result, s *findings.Signature)
 		return false
 	}
 	run, from := res.Recorded(), f.faultsBegin(res)
-	type nodeLog struct{ lines, refutations []int64 } // times
-	logs := make(map[string]nodeLog)
+	lines := matchingLines(res, pattern.MatchString)
+	var refutations []loggedLine
+	if s.NotFollowedBy != "" {
+		refutations = linesWith(res, s.NotFollowedBy)
+	}
+	hasAck := false
 	for _, value := range f.anomaly.Values {
 		send := acknowledgedSend(run, value)
 		if send == nil {
 			continue
 		}
-		log, isRead := logs[send.Node]
-		if !isRead {
-			refutes := func(line string) bool { return s.NotFollowedBy != "" && strings.Contains(line, s.NotFollowedBy) }
-			log.lines = slices.Sorted(loggedAt(res, send.Node, pattern.MatchString, from, run.End()+maxLogSkew))
-			log.refutations = slices.Collect(loggedAt(res, send.Node, refutes, from, histories.Never))
-			logs[send.Node] = log
-		}
-		earlierLines, _ := slices.BinarySearch(log.lines, send.Return+maxLogSkew+1)
-		if earlierLines == 0 {
+		since, isLogged := lastLogged(lines, send.Node, from, send.Return+maxLogSkew)
+		_, isRefuted := lastLogged(refutations, send.Node, since, nextAckElsewhere(run, send))
+		if !isLogged || isRefuted {
 			return false
 		}
-		since, until := log.lines[earlierLines-1], nextAckElsewhere(run, send)
-		if slices.ContainsFunc(log.refutations, func(at int64) bool { return since <= at && at <= until }) {
-			return false
-		}
+		hasAck = true
 	}
-	return len(logs) > 0
+	return hasAck
 }
 
 // nextAckElsewhere returns the time (ns) at which another node first acknowledged a later message of the
@@ -225,7 +228,7 @@ func (f *failure) faultsBegin(res *experiment.Result) (from int64) {
 		from = faults[0].From
 	}
 	if l := f.location(); l != nil {
-		from = min(from, l.Intact.AtMS*int64(time.Millisecond))
+		from = min(from, l.Intact.AtMS*nsPerMS)
 	}
 	return from
 }
@@ -237,7 +240,9 @@ func (f *failure) hasLogDuring(res *experiment.Result, text string) bool {
 			from, to = min(from, op.Time), max(to, op.Time)
 		}
 	}
-	return hasLogged(res, "", text, from, to+maxLogSkew)
+	to = min(to+maxLogSkew, f.firstDamage(res.Recorded()).end+logDelay) // a witness may be a final read
+	_, isLogged := lastLogged(linesWith(res, text), "", from, to)
+	return isLogged
 }
 
 // maxLogSkew is how much too late a log line may be dated, in ns. Lines are dated from the manifest's start
@@ -251,54 +256,61 @@ const recentLogWindow = int64(10 * time.Second)
 // ended. It is false if a problem concerns no single node.
 func hasRecentLog(res *experiment.Result, text string) bool {
 	recovery, problems := res.Recorded().Events.Recovery(), res.Recorded().Events.Unwell()
-	isUnexplained := func(note histories.Noted) bool {
-		return note.Node() == "" || !hasLogged(res, note.Node(), text, recovery.Time-recentLogWindow, recovery.Time)
+	if recovery == nil || len(problems) == 0 {
+		return false
 	}
-	return recovery != nil && len(problems) > 0 && !slices.ContainsFunc(problems, isUnexplained)
+	lines := linesWith(res, text)
+	return !slices.ContainsFunc(problems, func(note histories.Noted) bool {
+		_, isLogged := lastLogged(lines, note.Node(), recovery.Time-recentLogWindow, recovery.Time)
+		return note.Node() == "" || !isLogged
+	})
 }
 
-func hasLogged(res *experiment.Result, node, text string, from, to int64) bool {
-	hasText := func(line string) bool { return strings.Contains(line, text) }
-	for range loggedAt(res, node, hasText, from, to) {
-		return true
-	}
-	return false
+// loggedLine is the origin of a line in a server's log.
+type loggedLine struct {
+	node      string
+	at        int64 // ns
+	isUntimed bool  // its log has no timestamps
 }
 
-// loggedAt yields the times at which a node, or any if it is "", logged a matching line between two times (ns).
-// A log without timestamps matches any period that lasts to the end. An unreadable log matches nothing.
-func loggedAt(res *experiment.Result, node string, matches func(line string) bool, from, to int64) iter.Seq[int64] {
-	return func(yield func(int64) bool) {
-		run, err := histories.OpenRun(res.Summary.Run)
-		var manifest struct{ Start time.Time }
-		if err != nil || run.ReadJSON(histories.ManifestFile, &manifest) != nil {
-			return
-		}
-		search := func(file string) (wantsMore bool) {
-			log, err := os.Open(file)
-			if err != nil {
-				return true
-			}
-			defer log.Close()
-			owner, _, _ := strings.Cut(filepath.Base(file), ".")
-			reader := serverlog.Reader{Log: log, Start: manifest.Start, Jumps: clockJumps(res, owner)}
-			for line := range reader.Lines {
-				isInPeriod := from <= int64(line.At) && int64(line.At) <= to
-				mayBeInPeriod := isInPeriod || reader.Untimed && to == histories.Never
-				if mayBeInPeriod && matches(line.Text) && !yield(int64(line.At)) {
-					return false
-				}
-			}
-			return true
-		}
-		entries, _ := os.ReadDir(run.NodesDir())
-		for _, e := range entries {
-			file := filepath.Join(run.NodesDir(), e.Name())
-			if (node == "" || file == run.NodeLog(node)) && !search(file) {
-				return
-			}
+// lastLogged returns the time of the last line between two times (ns) that a node logged, or any if it is "".
+func lastLogged(lines []loggedLine, node string, from, to int64) (at int64, isLogged bool) {
+	for _, l := range lines {
+		isInPeriod := !l.isUntimed && from <= l.at && l.at <= to
+		if isInPeriod && (node == "" || l.node == node) {
+			at, isLogged = max(at, l.at), true
 		}
 	}
+	return at, isLogged
+}
+
+func linesWith(res *experiment.Result, text string) []loggedLine {
+	return matchingLines(res, func(line string) bool { return strings.Contains(line, text) })
+}
+
+// matchingLines searches the logs of all servers. An unreadable log has no lines.
+func matchingLines(res *experiment.Result, matches func(line string) bool) (lines []loggedLine) {
+	run, err := histories.OpenRun(res.Summary.Run)
+	var manifest struct{ Start time.Time }
+	if err != nil || run.ReadJSON(histories.ManifestFile, &manifest) != nil {
+		return nil
+	}
+	entries, _ := os.ReadDir(run.NodesDir())
+	for _, e := range entries {
+		log, err := os.Open(filepath.Join(run.NodesDir(), e.Name()))
+		if err != nil {
+			continue
+		}
+		node, _, _ := strings.Cut(e.Name(), ".")
+		reader := serverlog.Reader{Log: log, Start: manifest.Start, Jumps: clockJumps(res, node)}
+		for line := range reader.Lines {
+			if matches(line.Text) {
+				lines = append(lines, loggedLine{node: node, at: int64(line.At), isUntimed: reader.Untimed})
+			}
+		}
+		_ = log.Close() // it was only read
+	}
+	return lines
 }
 
 func clockJumps(res *experiment.Result, node string) (jumps []serverlog.Jump) {

@@ -2,7 +2,6 @@ package hunt
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"testing/fstest"
@@ -30,15 +29,7 @@ func TestLostConsumeQueueDoesNotResembleATruncatedOne(t *testing.T) {
 		Files: []histories.DroppedFile{{Node: "n1", Path: "store-0/consumequeue/log/0/00000000000000000000", Bytes: 500}},
 	}}
 	res.Summary.Version = "5.5.0"
-	res.Summary.Run = t.TempDir()
-	require.NoError(t, os.Mkdir(filepath.Join(res.Summary.Run, "nodes"), 0o755))
-	for name, content := range map[string]string{
-		"manifest.json": "{}",
-		"history.jsonl": "",
-		"nodes/n1.log":  "fill pre blank space\ndledger maxPhyOffsetOfConsumeQueue\n",
-	} {
-		require.NoError(t, os.WriteFile(filepath.Join(res.Summary.Run, name), []byte(content), 0o644))
-	}
+	withLog(t, res, "n1", "fill pre blank space\ndledger maxPhyOffsetOfConsumeQueue\n")
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
 
@@ -159,13 +150,8 @@ func TestSlowTruncationMustStillBeInProgress(t *testing.T) {
 			b.Did(note)
 		}
 		b.At(time.Minute).Recovered("n2 lags")
-		res := &experiment.Result{History: b.History()}
-		res.Summary.Run = t.TempDir()
-		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
-			"manifest.json":          {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
-			"history.jsonl":          {},
-			"nodes/" + node + ".log": {Data: []byte("[9] 2027/01/01 " + loggedAt + ".000000 [WRN] Expected first catchup entry to be a snapshot\n")},
-		}))
+		log := "[9] 2027/01/01 " + loggedAt + ".000000 [WRN] Expected first catchup entry to be a snapshot\n"
+		res := withLog(t, &experiment.Result{History: b.History()}, node, log)
 		f := natsLoss(detailNoRecovery, "restart")
 		f.Class = checker.Stall
 		return known.newGroup(res, &f).Accepted
@@ -336,19 +322,66 @@ func TestSplitFormerIDNeedsTheEvidenceInEveryIncident(t *testing.T) {
 	}
 }
 
-func TestLogLineMustBeFromTheTimeOfTheFailure(t *testing.T) {
-	for second, want := range map[string]struct{ since, during bool }{"03": {false, true}, "11": {true, false}} {
-		res := runWithDroppedFile(histories.DroppedFile{})
-		res.Summary.Run = t.TempDir()
-		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
-			"manifest.json": {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
-			"history.jsonl": {},
-			"nodes/n1.log":  {Data: []byte("[9] 2027/01/01 12:00:" + second + ".000000 [WRN] truncated\n")},
-		}))
+// withLog gives a run, which began at 12:00:00, the log of one node.
+func withLog(t *testing.T, res *experiment.Result, node, log string) *experiment.Result {
+	res.Summary.Run = t.TempDir()
+	require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
+		"manifest.json":          {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
+		"history.jsonl":          {},
+		"nodes/" + node + ".log": {Data: []byte(log)},
+	}))
+	return res
+}
+
+// The faults are at 2 s and 10 s, and the damage is on n1.
+func TestLogLineMustBeEvidenceOfTheFirstDamage(t *testing.T) {
+	for name, c := range map[string]struct {
+		node, loggedAt string
+		location       *judge.Location
+		since, during  bool
+	}{
+		"in the period":              {"n1", "2027-01-01 12:00:11.000", located(8000, 12_000), true, false},
+		"an earlier episode":         {"n1", "2027-01-01 12:00:03.000", located(8000, 12_000), false, true},
+		"after the damage":           {"n1", "2027-01-01 12:00:09.000", located(2500, 4000), false, false},
+		"another node":               {"n2", "2027-01-01 12:00:11.000", located(8000, 12_000), false, false},
+		"another node, before it":    {"n2", "2027-01-01 12:00:11.000", located(11_500, 12_000), true, false},
+		"no time":                    {"n1", "", located(8000, 12_000), true, false},
+		"no time, and a later fault": {"n1", "", located(2500, 4000), false, false},
+	} {
+		res := withLog(t, runWithDroppedFile(histories.DroppedFile{}), c.node, c.loggedAt+" WARN truncated\n")
 		f := natsLoss(detailLogStart, diskFault)
-		f.cause, f.anomaly.Witnesses = &judge.Cause{Location: located(8000, 12_000)}, []int64{1, 4}
-		require.Equal(t, want.since, f.matches(&findings.Signature{Class: f.Class, Log: "truncated"}, res), second)
-		require.Equal(t, want.during, f.matches(&findings.Signature{Class: f.Class, LogDuring: "truncated"}, res), second)
+		f.cause, f.anomaly.Witnesses = &judge.Cause{Location: c.location}, []int64{1, 4}
+		c.location.Nodes = []string{"n1"}
+		require.Equal(t, c.since, f.matches(&findings.Signature{Class: f.Class, Log: "truncated"}, res), name)
+		require.Equal(t, c.during, f.matches(&findings.Signature{Class: f.Class, LogDuring: "truncated"}, res), name)
+	}
+}
+
+// Only the last operation shows the duplicate, which has no location of its own.
+func TestLateWitnessBorrowsNoLaterFault(t *testing.T) {
+	for damagedMS, want := range map[int64]string{3000: "restart", 21_000: powerLoss} {
+		res := killThenPowerLoss()
+		duplicate := report.Finding{Anomaly: checker.Anomaly{Class: checker.Duplicate, Witnesses: []int64{3}}}
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), duplicate).Cause.Location = located(1000, damagedMS)
+		f := independentFailures(res)[1]
+		require.Equal(t, want, f.faultType)
+		require.Equal(t, disksAffected, f.After, "the released ID")
+	}
+}
+
+func TestMasterThatDropsOneOfTwoSlavesAcksAlone(t *testing.T) {
+	known, err := newKnownFailures([]string{"rocketmq-acks-alone"})
+	require.NoError(t, err)
+	b := histtest.New()
+	b.At(2*time.Second).Inject("partition", "n1")
+	b.At(5*time.Second).Send(0, 0, 7).On("n1").OK(0)
+	for sets, want := range map[string]bool{"[1, 2, 3], newSyncStateSet:[2, 3]": true, "[1, 2], newSyncStateSet:[1, 2, 3]": false} {
+		log := "2027-01-01 12:00:04.000 ERROR Error happen when change SyncStateSet, oldSyncStateSet:" + sets + "\n"
+		res := withLog(t, &experiment.Result{History: b.History()}, "n1", log)
+		res.Summary.Version = "5.5.0"
+		f := natsLoss(detailLaterOffsets, "no-restart")
+		f.Target, f.Mode, f.anomaly.Values = "rocketmq", "controller", []int64{7}
+		require.Equal(t, want, known.newGroup(res, &f).Accepted, sets)
 	}
 }
 
@@ -374,13 +407,7 @@ func TestLineBeforeAnAckNeedsItsNodeAndOrder(t *testing.T) {
 		"before the fault":            {"n1", line("01.000", "set is [1]"), false},
 		"after the ack":               {"n1", line("06.000", "set is [1]"), false},
 	} {
-		res := &experiment.Result{History: b.History()}
-		res.Summary.Run = t.TempDir()
-		require.NoError(t, os.CopyFS(res.Summary.Run, fstest.MapFS{
-			"manifest.json":            {Data: []byte(`{"start":"2027-01-01T12:00:00Z"}`)},
-			"history.jsonl":            {},
-			"nodes/" + c.node + ".log": {Data: []byte(c.log)},
-		}))
+		res := withLog(t, &experiment.Result{History: b.History()}, c.node, c.log)
 		f := natsLoss(detailLaterOffsets, "no-restart")
 		f.anomaly.Values, f.anomaly.At = []int64{7}, int64(time.Minute)
 		s := findings.Signature{Class: f.Class, LogBeforeAck: `set is \[\d+\]`, NotFollowedBy: "accepted"}

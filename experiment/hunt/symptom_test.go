@@ -100,7 +100,7 @@ func TestSignatureEndsWithTheFirstFixedVersion(t *testing.T) {
 		b := histtest.New()
 		b.Put(0, 1, 5).Info()
 		b.CAS(1, 1, 4, 7).Done()
-		f := failure{Symptom: Symptom{Target: "nats", Class: checker.Nonlinearizable}}
+		f := failure{Symptom: Symptom{Target: "nats", Class: checker.Nonlinearizable}, incident: new(judge.Incident)}
 		f.anomaly.Witnesses = []int64{3}
 		res := experiment.Result{History: b.History()}
 		res.Summary.Version, res.Summary.Workload = version, "register"
@@ -342,5 +342,5 @@ func TestFaultOnClientsCountsAsAFault(t *testing.T) {
 	traits := histories.DelaysNetwork | histories.SelectsMessages | histories.SelectsClients | histories.ReordersRequests
 	b.Did(histories.NewInject("hold", histories.Event{Strike: 1, Harm: histories.HarmNone, Traits: traits}, "n1"))
 	b.Did(histories.NewHeal("hold", 1, "n1"))
-	require.Len(t, precedingFaults(&experiment.Result{History: b.History()}, &failure{}), 1)
+	require.Len(t, precedingFaults(&experiment.Result{History: b.History()}, new(natsLoss("", ""))), 1)
 }

@@ -20,6 +20,11 @@ signatures:
     mode: controller
     log_before_ack: 'Error happen when change SyncStateSet.* oldSyncStateSet:\[\d+,.* newSyncStateSet:\[\d+\]'
     not_followed_by: SyncStateSet changed from
+  # One of two slaves left, no controller accepted that, and the controller elected the removed slave.
+  - class: lost-write
+    mode: controller
+    log_before_ack: 'Error happen when change SyncStateSet.* oldSyncStateSet:\[\d+, \d+, \d+\], newSyncStateSet:\[\d+, \d+\]'
+    not_followed_by: SyncStateSet changed from
   # With minInSyncReplicas=2, the smaller set releases the sends that were already waiting.
   - class: early-ack
     detail: [too-few-copies]
