@@ -122,6 +122,10 @@ func (h *hunter) isShardOf(n *memory.Night) bool {
 func (h *hunter) updatePast() {
 	r := h.result
 	r.Observation.Inconclusive = r.Runs.conclusive()+r.conclusiveReruns() == 0
+	r.Observation.Search = memory.Search{Runs: r.Runs.Total, Groups: make(map[string]int)}
+	for _, g := range r.violationGroups() {
+		r.Observation.Search.Groups[g.ID] = g.Count
+	}
 	if h.past == nil {
 		return
 	}

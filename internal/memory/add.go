@@ -58,12 +58,14 @@ func (h *History) addNight(night Night, observations []Observation) (fresh []Obs
 	old := h.nightAt(night.StartTime)
 	night.Parts = slices.Clone(old.Parts)
 	night.Tested = maps.Collect(maps.All(old.Tested))
+	night.Searches = maps.Clone(old.Searches)
 	for _, o := range slices.SortedFunc(slices.Values(observations), func(a, b Observation) int { return cmp.Compare(a.ID, b.ID) }) {
 		if slices.Contains(old.Parts, o.ID) {
 			continue
 		}
 		fresh = append(fresh, o)
 		night.Parts = append(night.Parts, o.ID)
+		night.addSearch(o.Build.System, o.Search)
 		if !o.Inconclusive {
 			night.Tested[o.Build.System] = o.Build.revision()
 		}

@@ -39,8 +39,9 @@ type Night struct {
 	Dir       string         `json:"dir,omitempty"` // absolute path of the output directory
 
 	// History.Add sets the following fields.
-	Tested map[string]Revision `json:"tested,omitempty"` // by system
-	Parts  []string            `json:"parts,omitempty"`  // the IDs of its observations
+	Tested   map[string]Revision `json:"tested,omitempty"`   // by system
+	Parts    []string            `json:"parts,omitempty"`    // the IDs of its observations
+	Searches map[string]Search   `json:"searches,omitempty"` // by system
 }
 
 // Revision identifies the tested code. Either field may be unknown.

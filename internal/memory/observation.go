@@ -13,6 +13,7 @@ type Observation struct {
 	Build     Build      `json:"build"`
 	Sightings []Sighting `json:"sightings,omitempty"`
 	Reruns    []Rerun    `json:"reruns,omitempty"`
+	Search    Search     `json:"search,omitzero"`
 	// Inconclusive means that no run had a verdict, so the absence of a failure proves nothing.
 	Inconclusive bool `json:"inconclusive,omitempty"`
 }

@@ -80,6 +80,7 @@ type Count struct {
 func (h *History) Report(tonight time.Time, warnings ...string) *Report {
 	r := &Report{New: []Entry{}, Ongoing: []Entry{}, NoLongerSeen: []Entry{}, Dir: h.nightAt(tonight).Dir}
 	r.Warnings = slices.DeleteFunc(union([]string{}, warnings...), func(w string) bool { return w == "" })
+	r.Warnings = append(r.Warnings, h.frequencyWarnings(tonight)...)
 	var oldestListed time.Time
 	if n := len(h.Nights); n > listedNights {
 		oldestListed = h.Nights[n-listedNights-1].StartTime
