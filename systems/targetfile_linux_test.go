@@ -91,6 +91,7 @@ func TestKfakeExample(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(text), "{{.data}}", t.TempDir())), 0o600))
 		require.Contains(t, requireExitCode(t, judge.ExitUnknown, programtest.Assay(t), powerLossArgs(t, file)...), "{{.data}}")
 	})
+	t.Run("copied report", func(t *testing.T) { testCopiedReportReproduces(t, dir) })
 	t.Run("old release", func(t *testing.T) { testOldKafkaRelease(t, dir) })
 	t.Run("compacted", func(t *testing.T) {
 		requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
@@ -118,6 +119,22 @@ func TestKfakeExample(t *testing.T) {
 		defer requireExitCode(t, 0, "docker", "rmi", image)
 		testInterruptCleansUp(t, dir, "docker", image)
 	})
+}
+
+// testCopiedReportReproduces runs a report's command after the hunt's directories are gone.
+func testCopiedReportReproduces(t *testing.T, dir string) {
+	assay, project, copied := programtest.Assay(t), t.TempDir(), t.TempDir()
+	require.NoError(t, os.CopyFS(project, os.DirFS(dir)))
+	out := filepath.Join(project, "hunt")
+	requireExitCode(t, judge.ExitInvalid, assay, "hunt", "--target", filepath.Join(project, "kfake.yaml"), "--workload=log",
+		"--set=sync=false", "--seeds=1", "--seed=1", "--time=3s", "--budget=20s", "--out", out)
+	reports := glob(out, "early-ack-*/report.md")
+	require.NotEmpty(t, reports)
+	require.NoError(t, os.CopyFS(copied, os.DirFS(filepath.Dir(reports[0]))))
+	require.NoError(t, os.RemoveAll(project))
+	command := regexp.MustCompile(`assay (run .* --symptom .*)`).FindStringSubmatch(readText(filepath.Join(copied, "report.md")))
+	require.NotNil(t, command)
+	requireExitCode(t, judge.ExitInvalid, "sh", "-c", `cd "$1" && "$0" `+command[1], assay, copied)
 }
 
 const kfakeTarget = "protocol: kafka\nguarantee: leader-flushed\nnodes: 1\noptions: {first.broker.id: 0}\n"

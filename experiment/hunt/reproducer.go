@@ -33,6 +33,7 @@ type Reproducer struct {
 	FarLarger int `json:"far_larger,omitempty"`
 
 	spec     experiment.Spec // with the plan as read back from the file
+	target   string          // the value of --target in Command, if it is a file
 	planText string
 	duration time.Duration
 	failure  failure
@@ -68,10 +69,16 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 		spec: spec, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
+	p.evidence = h.describeRun(res, f, &spec)
+	if spec.TargetFile != nil {
+		if p.target, err = copyTarget(h.path(g.ID), spec.TargetFile); err != nil {
+			return nil, err
+		}
+		p.evidence += targetNote(p.target, spec.TargetFile)
+	}
 	if err := h.savePlan(g, p, "plan.yaml"); err != nil {
 		return nil, err
 	}
-	p.evidence = h.describeRun(res, f, &spec)
 	spec.Plan.File = h.path(p.Run)
 	return p, h.copyRun(res, p.Run, h.catalog.Command(spec))
 }
@@ -82,7 +89,9 @@ func (h *hunter) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	if !symptom.recursAs(p.failure.Symptom) { // the group has the ID of an earlier release
 		symptom = p.failure.Symptom
 	}
-	p.Command = h.catalog.Command(p.spec)
+	spec := p.spec
+	spec.Target = cmp.Or(p.target, spec.Target)
+	p.Command = h.catalog.Command(spec)
 	if g.isViolation() {
 		p.Command += " --symptom " + symptom.id()
 	}
