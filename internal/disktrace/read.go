@@ -107,11 +107,19 @@ type diskReader struct {
 	fileBase int32             // what to add to a record's file number to get its index
 	last     int64             // the time of the latest record
 	open     bool
+	removed  []removedMessage // in order of time
+}
+
+// removedMessage is a message in a record of KindTruncate or KindOverwrite.
+type removedMessage struct {
+	Removal
+	value        int64
+	file, writes int32 // the index of its file, and the number of the disk's writes until then
 }
 
 func newDiskReader(first *Record) *diskReader {
 	return &diskReader{
-		Disk:     &Disk{Node: first.Node, Files: []File{{Path: "."}}},
+		Disk:     &Disk{Node: first.Node, Files: []File{{Path: "."}}, removals: make(map[Sighting]Removal)},
 		unsynced: make(map[int32][]int32),
 		last:     first.Time,
 	}
@@ -134,27 +142,40 @@ func (d *diskReader) add(r *Record) error {
 		d.open = false
 	case KindReset:
 		d.reset(r.Time)
+		d.Resets = append(d.Resets, r.Time)
 	case KindBlind:
 		d.Blind = r.Text
 	case KindFile:
 		d.Files = append(d.Files, File{Path: r.Text})
 	case KindSyncDir: // names can hold data too
 		d.Writes = append(d.Writes, Write{At: r.Time, Synced: r.Time})
-	case KindWrite, KindMapped, KindSync, KindSyncFailed, KindSyncRange:
+	case KindWrite, KindMapped, KindSync, KindSyncFailed, KindSyncRange, KindTruncate, KindOverwrite, KindDelete, KindRename:
 		if r.File < 1 || int(d.fileBase)+int(r.File) >= len(d.Files) {
 			return fmt.Errorf("unknown file %d", r.File)
 		}
-		switch r.Kind {
-		case KindWrite, KindMapped:
-			d.addWrite(r, d.fileBase+r.File)
-		case KindSyncRange:
-			d.addRangeSync(r, d.fileBase+r.File)
-		default:
-			d.addSync(r, d.fileBase+r.File)
-		}
+		d.addToFile(r, d.fileBase+r.File)
 	default: // only its time matters
 	}
 	return nil
+}
+
+func (d *diskReader) addToFile(r *Record, file int32) {
+	switch f := &d.Files[file]; r.Kind {
+	case KindWrite, KindMapped:
+		d.addWrite(r, file)
+	case KindSyncRange:
+		d.addRangeSync(r, file)
+	case KindTruncate, KindOverwrite:
+		for _, value := range r.Numbers {
+			d.removed = append(d.removed, removedMessage{Removal{r.Kind, r.Time}, value, file, int32(len(d.Writes))})
+		}
+	case KindDelete:
+		f.deleted = &Removal{r.Kind, r.Time}
+	case KindRename:
+		f.renames, f.deleted = append(f.renames, rename{r.Time, r.Text}), nil
+	default:
+		d.addSync(r, file)
+	}
 }
 
 func (d *diskReader) addWrite(r *Record, file int32) {
@@ -217,5 +238,22 @@ func (d *diskReader) finish() *Disk {
 		}
 		return cmp.Compare(a.Write, b.Write)
 	})
+	for _, m := range d.removed {
+		d.markRemoved(m)
+	}
 	return d.Disk
+}
+
+// markRemoved finds the sightings that a removal ended. An overwrite ends only the oldest one, because a
+// copy-on-write store reuses a page after it has copied the message to another page of the same file.
+func (d *diskReader) markRemoved(m removedMessage) {
+	for _, s := range d.Sightings(m.value) {
+		if _, isRemoved := d.removals[s]; isRemoved || s.Write >= m.writes || d.Writes[s.Write].File != m.file {
+			continue
+		}
+		d.removals[s] = m.Removal
+		if m.Kind == KindOverwrite {
+			return
+		}
+	}
 }

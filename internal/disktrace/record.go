@@ -1,6 +1,6 @@
-// Package disktrace defines, stores and indexes the trace of a run's disks: when each file was written
-// and synced, and which of assay's messages each write contained. The harness records it, so it needs
-// no help from the server. The package checks nothing.
+// Package disktrace defines, stores and indexes the trace of a run's disks: when each file was written,
+// synced, truncated, renamed and deleted, and which of assay's messages each write contained. The harness
+// records it, so it needs no help from the server. The package checks nothing.
 //
 // A trace is text, with one record per line. The records of one node are in order of time.
 //
@@ -47,11 +47,15 @@ const (
 	// KindSyncRange means that a range of File became durable, as after a write with O_DSYNC. Numbers
 	// selects the file's unsynced writes that overlap the range: 0 is the latest, 1 the one before it.
 	KindSyncRange
+	KindTruncate  // the node shortened File; Numbers are the values of the messages that this removed
+	KindOverwrite // Numbers are the values of the messages that the preceding write to File replaced
+	KindDelete    // the node removed the last name of File
+	KindRename    // Text is the new path of File. It can also follow a power loss that undid a rename or a deletion.
 )
 
 var kindNames = [...]string{
 	"begin", "lost", "end", "open", "alive", "close", "reset", "blind", "file", "write", "mapped", "sync", "sync-failed",
-	"sync-dir", "sync-range",
+	"sync-dir", "sync-range", "truncate", "overwrite", "delete", "rename",
 }
 
 // noNode stands for an empty Record.Node.

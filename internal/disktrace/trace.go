@@ -25,15 +25,42 @@ type Disk struct {
 	Files  []File  // the first stands for all directories
 	Writes []Write // in order of time
 	Blind  string  // why some syncs were not observed; empty if all were
+	Resets []int64 // the times of the records of KindReset
 
 	gaps      []gap
 	sightings []Sighting // by value, and then by time
+	removals  map[Sighting]Removal
 }
 
 // File is a file, from its first write until the next KindOpen.
 type File struct {
 	Path   string // at the time of that write
 	Mapped bool   // it was changed through mmap, so its writes are seen late
+
+	renames []rename // in order of time
+	deleted *Removal // nil if the file still has a name
+}
+
+type rename struct {
+	at   int64
+	path string
+}
+
+// PathAt returns the name that the file had at a time.
+func (f *File) PathAt(at int64) string {
+	path := f.Path
+	for _, r := range f.renames {
+		if r.at <= at {
+			path = r.path
+		}
+	}
+	return path
+}
+
+// Removal is a node's own removal of a message from a file.
+type Removal struct {
+	Kind Kind // KindTruncate, KindOverwrite or KindDelete
+	At   int64
 }
 
 // Write is one write to a file.
@@ -59,7 +86,7 @@ type gap struct{ from, to int64 }
 // Copy says when one node stored a message. It does not say how long the node kept it.
 type Copy struct {
 	Node    string
-	Path    string // of the first file that had the message
+	Path    string // of the first file that had the message, at that time
 	Written int64  // if Mapped, the node may have had the message earlier
 	Synced  int64  // Never if no write of it certainly became durable
 	Mapped  bool
@@ -88,7 +115,7 @@ func (d *Disk) Copy(value, since int64) (c Copy, ok bool) {
 		}
 		if !ok {
 			file := &d.Files[w.File]
-			c, ok = Copy{Node: d.Node, Path: file.Path, Written: w.At, Synced: Never, Mapped: file.Mapped}, true
+			c, ok = Copy{Node: d.Node, Path: file.PathAt(w.At), Written: w.At, Synced: Never, Mapped: file.Mapped}, true
 		}
 		if !w.MaybeLost {
 			c.Synced = min(c.Synced, w.Synced)
@@ -105,6 +132,16 @@ func (d *Disk) Sightings(value int64) []Sighting {
 		end++
 	}
 	return d.sightings[first:end]
+}
+
+// RemovalOf returns how the node removed a message from the file in which it was recognized. The traces
+// of simulations and of older versions have no removals.
+func (d *Disk) RemovalOf(s Sighting) (r Removal, ok bool) {
+	r, ok = d.removals[s]
+	if deleted := d.Files[d.Writes[s.Write].File].deleted; !ok && deleted != nil {
+		return *deleted, true
+	}
+	return r, ok
 }
 
 // HasMessages reports whether any message was recognized on the disk.

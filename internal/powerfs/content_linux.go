@@ -39,10 +39,7 @@ type fileData struct {
 	extendedAtSeq   uint64        // Disk.lastSeq when a write last extended the file
 	truncatedToZero bool          // truncated to length 0 since the last close
 
-	traceID        int32       // 0 before the first traced write
 	unsyncedWrites []pageRange // the traced writes that no sync has covered, oldest first
-	linkDir        *inode      // the directory and the name of its latest link, for the trace
-	linkName       string
 }
 
 // pageRange is a range of page numbers, without its end.
@@ -255,6 +252,7 @@ func (d *Disk) truncate(n *inode, size int64) error {
 		return nil
 	}
 	return d.modifyRange(n, size, min(n.size, n.writtenEnd), func() error {
+		removed := d.messagesIn(n, size, n.size)
 		if err := n.file.Truncate(size); err != nil {
 			return err
 		}
@@ -262,6 +260,7 @@ func (d *Disk) truncate(n *inode, size int64) error {
 		d.appendJournal(e)
 		if e.shrink {
 			n.allocated, n.truncatedToZero = min(n.allocated, size), size == 0
+			d.traceTruncation(n, removed)
 		}
 		n.size, n.lastResize = size, e
 		return nil

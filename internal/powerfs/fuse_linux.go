@@ -361,10 +361,12 @@ func (s *server) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 			data = data[:fits]
 		}
 		s.d.counters.Usage.Record(data)
+		replaced := s.d.messagesIn(n, int64(in.Offset), int64(in.Offset)+int64(len(data)))
 		if err := s.d.write(n, data, int64(in.Offset)); err != nil {
 			return err
 		}
 		s.d.traceWrite(n, int64(in.Offset), len(data), mapped)
+		s.d.traceOverwrite(n, int64(in.Offset), len(data), replaced)
 		if !mapped {
 			s.noteSyncWrite(in, len(data))
 		}

@@ -29,6 +29,7 @@ type inode struct {
 
 	directory
 	fileData
+	tracedFile
 }
 
 // replacement records that a file was renamed over another.
@@ -109,11 +110,13 @@ func (d *Disk) attach(dir *inode, name string, n *inode) {
 // them in the host directory that mirrors the disk (Tree).
 func (d *Disk) applyDirentChanges(changes ...direntChange) {
 	d.journalDirentChanges(changes)
+	var unlinked []*inode // a rename links its inode again
 	for _, change := range changes {
 		change.dir.touch()
 		if old := change.dir.child(change.name); old != nil {
 			delete(change.dir.children, change.name)
 			old.ctime = change.dir.ctime
+			unlinked = append(unlinked, old)
 			if old.links--; old.links == 0 {
 				d.orphans[old] = true
 			}
@@ -122,6 +125,9 @@ func (d *Disk) applyDirentChanges(changes ...direntChange) {
 			change.node.ctime = change.dir.ctime
 			d.attach(change.dir, change.name, change.node)
 		}
+	}
+	for _, n := range unlinked {
+		d.traceNames(n)
 	}
 }
 

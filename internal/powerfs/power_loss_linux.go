@@ -44,6 +44,7 @@ func (d *Disk) ApplyPowerLoss(seed uint64) (Loss, error) {
 	d.trace.Reset()
 	pl.replayJournal()
 	err := pl.restoreAll()
+	d.traceNames(d.root)
 	d.lastDirRename, d.powerLossPending, d.poweredOff = nil, false, make(chan struct{})
 	if err != nil {
 		return Loss{}, fmt.Errorf("cut the power of the disk in %s: %w", d.dir, err)

@@ -11,6 +11,25 @@ import (
 	"github.com/assay-project/assay/internal/eventlog"
 )
 
+// maxRemovedBytes limits the search for the messages that a truncation removes, which delays the program.
+const maxRemovedBytes = 8 << 20
+
+// tracedFile is a file's identity in the trace. Unlike fileData, it outlasts a power loss.
+type tracedFile struct {
+	traceID     int32  // 0 before the first traced write
+	tracedPath  string // the name in the trace; empty after a deletion
+	hadMessages bool
+	linkDir     *inode // the directory and the name of its latest link
+	linkName    string
+}
+
+func (f *tracedFile) linkPath() string {
+	if f.linkDir == nil {
+		return ""
+	}
+	return filepath.Join(f.linkDir.path(), f.linkName)
+}
+
 // openTrace starts the recording. Without Options.TraceDir, it serves only Usage.Messages.
 func (d *Disk) openTrace() error {
 	if d.opts.TraceDir == "" {
@@ -51,11 +70,8 @@ func (d *Disk) MissesSyncs(reason string) {
 // traceWrite records a program's completed write. The caller holds d.mu.
 func (d *Disk) traceWrite(n *inode, offset int64, size int, mapped bool) {
 	if n.traceID == 0 {
-		path := n.linkName
-		if n.linkDir != nil {
-			path = filepath.Join(n.linkDir.path(), path)
-		}
-		n.traceID = d.trace.NewFile(path)
+		n.tracedPath = n.linkPath()
+		n.traceID = d.trace.NewFile(n.tracedPath)
 	}
 	n.unsyncedWrites = append(n.unsyncedWrites, pagesOf(offset, size))
 	record := d.trace.Wrote
@@ -63,7 +79,55 @@ func (d *Disk) traceWrite(n *inode, offset int64, size int, mapped bool) {
 		record = d.trace.WroteMapped
 	}
 	if record(n.traceID, n.file, offset, size) {
-		d.counters.Usage.Messages = true
+		d.counters.Usage.Messages, n.hadMessages = true, true
+	}
+}
+
+// messagesIn returns the sorted messages between two offsets of a file. The caller holds d.mu.
+func (d *Disk) messagesIn(n *inode, from, to int64) []int64 {
+	to = min(to, n.size, n.writtenEnd, from+maxRemovedBytes)
+	if !n.hadMessages || from >= to || d.openBackingFile(n) != nil {
+		return nil
+	}
+	return d.trace.MessagesIn(n.file, from, to-from)
+}
+
+// traceOverwrite records which of the messages that a range had before a write are gone. The caller holds d.mu.
+func (d *Disk) traceOverwrite(n *inode, offset int64, size int, before []int64) {
+	if len(before) == 0 {
+		return
+	}
+	after := d.messagesIn(n, offset, offset+int64(size))
+	gone := slices.DeleteFunc(before, func(value int64) bool {
+		_, remains := slices.BinarySearch(after, value)
+		return remains
+	})
+	if len(gone) > 0 {
+		d.trace.Removed(disktrace.KindOverwrite, n.traceID, gone)
+	}
+}
+
+// traceTruncation records that a file was shortened. The caller holds d.mu.
+func (d *Disk) traceTruncation(n *inode, removed []int64) {
+	if n.traceID != 0 {
+		d.trace.Removed(disktrace.KindTruncate, n.traceID, removed)
+	}
+}
+
+// traceNames records the deletion or the new path of a file, or of each file below a directory. The caller
+// holds d.mu.
+func (d *Disk) traceNames(n *inode) {
+	for _, child := range n.children {
+		d.traceNames(child.inode)
+	}
+	switch {
+	case n.traceID == 0:
+	case n.links == 0:
+		n.tracedPath = ""
+		d.trace.Removed(disktrace.KindDelete, n.traceID, nil)
+	case n.tracedPath != n.linkPath():
+		n.tracedPath = n.linkPath()
+		d.trace.Renamed(n.traceID, n.tracedPath)
 	}
 }
 

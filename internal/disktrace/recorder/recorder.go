@@ -95,6 +95,23 @@ func (r *Recorder) SyncedRange(file int32, ages []int64) {
 // SyncedDir records that a change to a directory became durable.
 func (r *Recorder) SyncedDir() { r.Note(disktrace.KindSyncDir, "") }
 
+// Renamed records the new path of a file.
+func (r *Recorder) Renamed(file int32, path string) {
+	r.add(disktrace.Record{Kind: disktrace.KindRename, File: file, Text: path})
+}
+
+// Removed records a truncation, an overwrite or a deletion, with the messages that its kind lists.
+func (r *Recorder) Removed(kind disktrace.Kind, file int32, values []int64) {
+	r.add(disktrace.Record{Kind: kind, File: file, Numbers: values})
+}
+
+// MessagesIn returns the sorted values of the messages that overlap a range of a file. It records nothing.
+func (r *Recorder) MessagesIn(contents io.ReaderAt, offset, size int64) []int64 {
+	const noFile = 0 // so that no file's partial batch changes
+	defer delete(r.partialBatches, noFile)
+	return slices.Sorted(slices.Values(r.recognize(noFile, contents, extent{offset, offset + size})))
+}
+
 // Reset records a power loss or a wipe.
 func (r *Recorder) Reset() {
 	r.forgetFiles()
