@@ -1,6 +1,7 @@
 package cause_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -91,6 +92,13 @@ func TestStaleReadsOfBackups(t *testing.T) {
 			then(r)
 		})
 	}
+	firstSampled := func(leader string) func(*raftRun) {
+		return acknowledged(func(r *raftRun) {
+			first := slices.IndexFunc(r.History(), func(op histories.Op) bool { return op.Event != nil && op.Event.Observations != nil })
+			r.History()[first].Event.Observations[0].Leader = ""
+			r.sample(3, leader, 1)
+		})
+	}
 	// n2 is partitioned, and n3 serves a write that then times out.
 	timedOut := func(reader string) func(*raftRun) {
 		return func(r *raftRun) {
@@ -114,8 +122,10 @@ func TestStaleReadsOfBackups(t *testing.T) {
 	for name, c := range map[string]raftCase{
 		"a fixed primary": {acknowledged(func(r *raftRun) { r.sample(3, "n1", 1) }), cause.LaggingReplica, "n2",
 			"n2 served it as a follower at 2.1 s, before it had caught up. The read at 2.1 s missed value 2, which n1 had acknowledged"},
-		"no later sample":     {acknowledged(func(*raftRun) {}), cause.NotKnown, "n2", unknown},
-		"another leader next": {acknowledged(func(r *raftRun) { r.sample(3, "n2", 2) }), cause.NotKnown, "n2", unknown},
+		"before the first sample": {firstSampled("n1"), cause.LaggingReplica, "n2", "n2 served it as a follower"},
+		"the reader leads first":  {firstSampled("n2"), cause.NotKnown, "n2", unknown},
+		"no later sample":         {acknowledged(func(*raftRun) {}), cause.NotKnown, "n2", unknown},
+		"another leader next":     {acknowledged(func(r *raftRun) { r.sample(3, "n2", 2) }), cause.NotKnown, "n2", unknown},
 		"a primary that may have been deposed": {withoutEpochs(func(r *raftRun) {
 			r.write(2, "n1", 2)
 			r.inject(2.2, "pause", "n1")(2.8)

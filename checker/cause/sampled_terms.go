@@ -174,31 +174,24 @@ func (an *analyzer) termOfAck(s *recorded.Send) int {
 }
 
 // steadyLeader returns the node that led a partition throughout a period, or "" if the samples prove none.
-// Those on either side must have the same epoch. Without epochs, they must name the same leader, and
-// between them no fault may have deposed it and no other node may have acknowledged a write.
+// Unless those on either side have the same epoch, no fault may have deposed the leader between them, and
+// no other node may have acknowledged a write. The first leader needs no earlier sample.
 func (an *analyzer) steadyLeader(part int32, from, to int64) string {
 	view := an.viewOf(part)
-	earlier, later := view.SamplesBefore(from), view.SamplesFrom(to)
-	next := slices.IndexFunc(later, func(o histories.Observation) bool { return o.Asked >= to })
-	if len(earlier) == 0 || next < 0 {
-		return ""
-	}
-	before, after := &earlier[len(earlier)-1], &later[next]
-	leader := before.Leader
-	if before.Epoch != nil || after.Epoch != nil {
-		if !view.KeptSameEpoch(leader, from, to) {
-			return ""
-		}
+	before, after := view.SamplesAround(from, to)
+	leader := after.Leader
+	if leader == "" || view.KeptSameEpoch(leader, from, to) {
 		return leader
 	}
 	between := timeline.Between(before.Asked, after.Answered)
-	isSameTerm := after.Leader == leader && view.termsSeenBy(before.Answered) == view.termsSeenBy(after.Answered)
+	isSameTerm := before.Leader == leader && view.termsSeenBy(before.Answered) == view.termsSeenBy(after.Answered)
+	ledFromStart := view.Tenures.LeaderThroughout(timeline.Until(to)) == leader
 	mayBeDeposed := an.run.Timeline.Any(between, timeline.On(leader), mayDepose) ||
 		an.run.Timeline.Any(between, timeline.Harming(histories.HarmLeadership))
 	hasRival := slices.ContainsFunc(view.replicas, func(node string) bool {
 		return node != leader && an.acknowledgedWithin(part, node, between.From, between.To)
 	})
-	if !isSameTerm || mayBeDeposed || hasRival {
+	if !isSameTerm && !ledFromStart || mayBeDeposed || hasRival {
 		return ""
 	}
 	return leader

@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
@@ -38,7 +37,6 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 	cs := &checkState{
 		run:       recorded.Of(h),
 		logStarts: make(map[replica][]reportedStart),
-		epochs:    make(map[int32]*epochs.History),
 		maxAcked:  make(map[*recorded.Part][]int64),
 	}
 	cs.firstStorageError = make(map[replica]int64)
@@ -81,7 +79,6 @@ type checkState struct {
 	findings          finding.Set
 	logStarts         map[replica][]reportedStart
 	maxAcked          map[*recorded.Part][]int64 // cache of maxAckedOffsets
-	epochs            map[int32]*epochs.History  // cache of epochsOf
 	firstStorageError map[replica]int64          // time of the first unexplained error, in ns
 	logs              *eventLogs                 // cache of replayedLogs
 }

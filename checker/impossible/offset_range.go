@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -37,11 +38,11 @@ func (cs *checkState) checkOffsetOutOfRange(inv, done *histories.Op) {
 	for fault := range cs.run.Timeline.All(timeline.Until(done.Time)) {
 		quietSince = max(quietSince, min(fault.To, done.Time)+checker.Fenced)
 	}
-	if cs.epochsOf(p.ID).MayBeUnfenced(done.Node, inv.Time) { // rejoining can take longer than the grace period
+	if evidence.Of(cs.run, p.ID).MayBeUnfenced(done.Node, inv.Time) { // rejoining can take longer than the grace period
 		quietSince = histories.Never
 	}
 	first, _ := slices.BinarySearch(cs.maxAckedOffsets(p), inv.From-1)
-	mayStillLead := cs.epochsOf(p.ID).WasElected(done.Node, inv.Time) // polls also go to followers
+	mayStillLead := evidence.Of(cs.run, p.ID).WasElected(done.Node, inv.Time) // polls also go to followers
 	for _, i := range p.Sends[first:] {
 		s := &cs.run.Sends[i]
 		if s.Done >= inv.Index {

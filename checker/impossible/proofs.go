@@ -34,7 +34,7 @@ func (cs *checkState) provablyHad(node string, m exposedMessage, request timelin
 
 // inheritedAtElection reports whether the epoch of a response began above a message's offset.
 func (cs *checkState) inheritedAtElection(node string, m *recorded.Send, request timeline.Interval) bool {
-	led := cs.epochsOf(m.Part).Leadership(node, request)
+	led := evidence.Of(cs.run, m.Part).Leadership(node, request)
 	return led.Inherited(m.Offset) && cs.keptLog(node, led, request)
 }
 
@@ -46,7 +46,7 @@ func (cs *checkState) ledUntilLaterAck(node string, m *recorded.Send, request ti
 	if next == nil {
 		return false
 	}
-	led := cs.epochsOf(m.Part).Leadership(node, timeline.Between(request.From, next.Return))
+	led := evidence.Of(cs.run, m.Part).Leadership(node, timeline.Between(request.From, next.Return))
 	return led.IsUnbroken() && cs.keptLog(node, led, request)
 }
 
@@ -54,10 +54,10 @@ func (cs *checkState) ledUntilLaterAck(node string, m *recorded.Send, request ti
 // the final log, and either cannot have been a deposed leader, or had no time to be elected again.
 func (cs *checkState) ackedNextAsSuccessor(node string, m exposedMessage, request timeline.Interval) bool {
 	next := cs.nextAck(m.Send, request.To, func(*recorded.Send) bool { return true })
-	if next == nil || next.Node != node || cs.epochsOf(m.Part).MayBeUnfenced(node, request.From) {
+	if next == nil || next.Node != node || evidence.Of(cs.run, m.Part).MayBeUnfenced(node, request.From) {
 		return false
 	}
-	reelected := cs.epochsOf(m.Part).Leadership(node, timeline.Between(request.From, next.Return)).ShowsReelection()
+	reelected := evidence.Of(cs.run, m.Part).Leadership(node, timeline.Between(request.From, next.Return)).ShowsReelection()
 	return cs.knewItWasFollower(node, m) || !reelected && next.Return <= request.To+minReelectionTime
 }
 
@@ -71,13 +71,6 @@ func (cs *checkState) nextAck(m *recorded.Send, since int64, matches func(*recor
 		}
 	}
 	return nil
-}
-
-func (cs *checkState) epochsOf(part int32) *epochs.History {
-	if cs.epochs[part] == nil {
-		cs.epochs[part] = epochs.Of(cs.run.Events.Observations[part], cs.run.Timeline)
-	}
-	return cs.epochs[part]
 }
 
 // keptLog reports whether no fault affected a leader's log from its election until a response.

@@ -1,10 +1,13 @@
 package replay
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/internal/epochs"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -40,16 +43,25 @@ type endOffset struct{ time, offset int64 }
 
 // Observe updates the state with a sample. Samples must come in order of time.
 func (s *State) Observe(o Observation) {
-	g, epoch := s.group(o.Log), Unknown
-	if o.Epoch != nil {
-		epoch = *o.Epoch
-	}
 	if o.Leader != "" {
-		t := g.replica(o.Leader).observedTerm(epoch, o.Time)
+		t := s.group(o.Log).replica(o.Leader).observedTerm(orUnknown(o.Epoch), o.Time)
 		if o.StartOffset != nil {
 			t.StartOffset = *o.StartOffset
 		}
 	}
+	s.group(o.Log).observeReplicas(o)
+}
+
+func orUnknown(epoch *int64) int64 {
+	if epoch == nil {
+		return Unknown
+	}
+	return *epoch
+}
+
+// observeReplicas records a sample's ISR and log end offsets.
+func (g *Group) observeReplicas(o Observation) {
+	epoch := orUnknown(o.Epoch)
 	// A deposed leader may still report the ISR of its own epoch.
 	if stale := epoch != Unknown && epoch < g.HighestEpoch(); o.ISR != nil && !stale {
 		a := &Assignment{Time: o.Time, Version: Unknown, Epoch: epoch, Leader: o.Leader, ISR: slices.Clone(o.ISR)}
@@ -71,21 +83,26 @@ func (s *State) Observe(o Observation) {
 func Observed(events *histories.Events) *State {
 	s := New(Leadership)
 	for _, part := range slices.Sorted(maps.Keys(events.Observations)) {
-		for i := range events.Observations[part] {
-			s.observeRecorded(&events.Observations[part][i])
-		}
-		starts := TermStarts(events.Observations[part])
-		for _, t := range s.group(ObservedLog(part)).Terms {
-			if i := slices.IndexFunc(starts, func(s histories.TermStart) bool { return s.Epoch == t.Epoch }); i >= 0 {
-				t.StartOffset = starts[i].Start
+		g, led := s.group(ObservedLog(part)), epochs.Of(events.Observations[part], timeline.Timeline{})
+		begun := make(map[*epochs.Term]bool)
+		for i := range led.Samples {
+			for _, node := range led.Samples[i].Replicas {
+				g.replica(node)
 			}
+			if t := led.TermOfSample(i); t != nil && !begun[t] {
+				begun[t] = true
+				term := g.replica(t.Leader).beginTerm(orUnknown(t.Epoch), t.FirstSeen)
+				if e := led.Epochs[term.Epoch]; e != nil {
+					term.StartOffset = e.Start
+				}
+			}
+			g.observeRecorded(&led.Samples[i])
 		}
 	}
 	return s
 }
 
-func (s *State) observeRecorded(o *histories.Observation) {
-	g := s.group(ObservedLog(o.Part))
+func (g *Group) observeRecorded(o *histories.Observation) {
 	sample := Observation{Time: o.Answered, Log: g.ID, Leader: o.Leader, Epoch: o.Epoch, ISR: o.ISR}
 	sample.EndOffsets = make(map[string]int64)
 	for _, l := range o.Logs {
@@ -93,11 +110,8 @@ func (s *State) observeRecorded(o *histories.Observation) {
 			sample.EndOffsets[l.Node] = l.End
 		}
 	}
-	for _, node := range o.Replicas {
-		g.replica(node)
-	}
 	before := g.Assignment()
-	s.Observe(sample)
+	g.observeReplicas(sample)
 	if g.Assignment() != before {
 		g.Assignment().Leaderless = o.Leaderless
 	}
@@ -106,20 +120,13 @@ func (s *State) observeRecorded(o *histories.Observation) {
 // TermStarts returns the terms in a partition's observations whose first offset is known, in order of
 // first appearance. A term without a leader gets the node that was seen to lead its epoch, if any.
 func TermStarts(observations []histories.Observation) (terms []histories.TermStart) {
-	leaders, seen := make(map[int64]string), make(map[[2]int64]bool)
+	led, seen := epochs.Of(observations, timeline.Timeline{}), make(map[[2]int64]bool)
 	for _, o := range observations {
-		if o.Epoch != nil && o.Leader != "" {
-			leaders[*o.Epoch] = o.Leader
-		}
 		for _, t := range o.Terms {
 			if key := [2]int64{t.Epoch, t.Start}; !seen[key] {
+				t.Leader = cmp.Or(t.Leader, led.Epochs[t.Epoch].Leader)
 				seen[key], terms = true, append(terms, t)
 			}
-		}
-	}
-	for i, t := range terms {
-		if t.Leader == "" {
-			terms[i].Leader = leaders[t.Epoch]
 		}
 	}
 	return terms

@@ -1,4 +1,5 @@
-// Package epochs derives from a partition's samples in which leader epochs a node may have responded.
+// Package epochs derives from a partition's samples which node led when. It has three views of them:
+// epochs by number, terms in order of time, and the tenures in which a leader is known not to have changed.
 //
 // A node's epoch never decreases, so the samples that it answered before and after a request bound
 // the epoch of the response. Each epoch has at most one leader. An epoch that no sample shows may
@@ -15,95 +16,132 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// epoch is what the samples show of one leader epoch, or stands for consecutive unobserved epochs.
-type epoch struct {
-	first, last int64  // its numbers
-	isKnown     bool   // samples show its leader, or that it had none
-	leader      string // empty if it had none
-	seenAt      int64  // when the first such sample was requested, or histories.Never
-	start       int64  // its leader's log end offset at the election, or histories.Unset
+// Epoch is what the samples show of one leader epoch, or stands for consecutive unobserved epochs.
+type Epoch struct {
+	Leader       string           // the last one that a sample named; empty if none did
+	Start        int64            // its leader's log end offset at the election, or histories.Unset
+	LastSeen     int64            // when it was last observed to be current
+	MatchOffsets map[string]int64 // each replica's highest log end offset observed in it
+
+	first, last int64 // its numbers
+	isKnown     bool  // samples show its only leader, or that it had none
+	seenAt      int64 // when the first sample that shows either was requested, or histories.Never
 }
 
-func (e *epoch) mayBeLedBy(node string) bool { return !e.isKnown || e.leader == node }
+func (e *Epoch) mayBeLedBy(node string) bool { return !e.isKnown || e.Leader == node }
 
 // bound is a bound on a node's epoch, from one sample.
 type bound struct{ asked, answered, epoch int64 }
 
-// History holds the leader epochs of one partition.
+// History holds the leaders of one partition.
 type History struct {
-	samples []histories.Observation
-	faults  timeline.Timeline
-	epochs  []epoch // in ascending order, without gaps
+	Samples []histories.Observation // in the order of their responses
+	Epochs  map[int64]*Epoch        // those that a sample mentions
+	Terms   []*Term                 // in order of time, with ascending epochs
+
+	faults timeline.Timeline
+	epochs []Epoch // in ascending order, without gaps
+	termOf []*Term // parallel to Samples
 	// The bounds of each node, in order of time.
 	lower, upper map[string][]bound
 }
 
 // Of indexes the samples of a partition.
 func Of(samples []histories.Observation, faults timeline.Timeline) *History {
-	h := &History{samples: samples, faults: faults, lower: make(map[string][]bound), upper: make(map[string][]bound)}
+	h := &History{
+		Samples: samples, Epochs: make(map[int64]*Epoch), faults: faults,
+		lower: make(map[string][]bound), upper: make(map[string][]bound),
+	}
 	newest := int64(0)
-	for _, o := range samples {
+	for i := range samples {
+		o := &samples[i]
+		h.addTermStarts(o)
 		if o.Epoch == nil {
 			continue
 		}
-		newest = max(newest, *o.Epoch)
+		e := h.epoch(*o.Epoch)
+		e.LastSeen, newest = o.Asked, max(newest, *o.Epoch)
+		if o.Leader != "" || o.Leaderless {
+			e.observeLeader(o.Leader, o.Asked)
+		}
 		for _, log := range o.Logs {
 			if log.Epoch != nil {
 				newest = max(newest, *log.Epoch)
 				h.lower[log.Node] = append(h.lower[log.Node], bound{o.Asked, o.Answered, *log.Epoch})
+				if *log.Epoch == *o.Epoch {
+					e.MatchOffsets[log.Node] = max(e.MatchOffsets[log.Node], log.End)
+				}
 			}
 			h.upper[log.Node] = append(h.upper[log.Node], bound{o.Asked, o.Answered, newest})
 		}
 	}
-	next := int64(0)
-	for i, e := range observedEpochs(samples) {
-		// Without a fault, no leader outlives an epoch that ended before the first sample.
-		isInitial := i == 0 && !faults.Any(timeline.Until(e.seenAt))
-		if e.first > next && !isInitial {
-			h.epochs = append(h.epochs, unobserved(next, e.first-1))
-		}
-		h.epochs = append(h.epochs, e)
-		next = e.last + 1
-	}
-	h.epochs = append(h.epochs, unobserved(next, histories.Never))
+	h.orderEpochs()
+	h.indexTerms()
 	return h
 }
 
-func unobserved(first, last int64) epoch {
-	return epoch{first: first, last: last, seenAt: histories.Never, start: histories.Unset}
+// epoch returns an entry of h.Epochs, and adds it if it is new.
+func (h *History) epoch(number int64) *Epoch {
+	if h.Epochs[number] == nil {
+		h.Epochs[number] = new(unobserved(number, number))
+		h.Epochs[number].MatchOffsets = make(map[string]int64)
+	}
+	return h.Epochs[number]
 }
 
-// observedEpochs returns the epochs that the samples show, in ascending order.
-func observedEpochs(samples []histories.Observation) []epoch {
-	byNumber := make(map[int64]epoch)
-	add := func(t histories.TermStart, at int64) {
-		e, seen := byNumber[t.Epoch]
-		if !seen {
-			e = epoch{first: t.Epoch, last: t.Epoch, isKnown: true, seenAt: at, start: histories.Unset}
+func unobserved(first, last int64) Epoch {
+	return Epoch{first: first, last: last, seenAt: histories.Never, Start: histories.Unset}
+}
+
+func (h *History) addTermStarts(o *histories.Observation) {
+	for _, t := range o.Terms {
+		e := h.epoch(t.Epoch)
+		if e.Start == histories.Unset || t.Start < e.Start {
+			e.Start = t.Start
 		}
-		e.leader = cmp.Or(e.leader, t.Leader)
-		if t.Leader != "" && t.Leader != e.leader { // a forced promotion can reuse an epoch
-			e.isKnown = false
-		}
-		if e.start == histories.Unset {
-			e.start = t.Start
-		}
-		byNumber[t.Epoch] = e
-	}
-	for _, o := range samples {
-		if o.Epoch != nil && (o.Leader != "" || o.Leaderless) {
-			add(histories.TermStart{Epoch: *o.Epoch, Leader: o.Leader, Start: histories.Unset}, o.Asked)
-		}
-		for _, t := range o.Terms {
-			if o.Epoch != nil && *o.Epoch == t.Epoch {
-				t.Leader = cmp.Or(t.Leader, o.Leader)
-			}
-			if t.Leader != "" {
-				add(t, o.Asked)
-			}
+		if t.Leader != "" {
+			e.observeLeader(t.Leader, o.Asked)
 		}
 	}
-	return slices.SortedFunc(maps.Values(byNumber), func(a, b epoch) int { return cmp.Compare(a.first, b.first) })
+}
+
+// observeLeader records the epoch's leader, which is empty if it had none.
+func (e *Epoch) observeLeader(leader string, at int64) {
+	if e.seenAt == histories.Never {
+		e.isKnown, e.seenAt = true, at
+	}
+	if leader != "" && e.Leader != "" && leader != e.Leader { // a forced promotion can reuse an epoch
+		e.isKnown = false
+	}
+	e.Leader = cmp.Or(leader, e.Leader)
+}
+
+// orderEpochs fills h.epochs.
+func (h *History) orderEpochs() {
+	next := int64(0)
+	for _, number := range slices.Sorted(maps.Keys(h.Epochs)) {
+		e := h.Epochs[number]
+		if e.seenAt == histories.Never {
+			continue
+		}
+		// Without a fault, no leader outlives an epoch that ended before the first sample.
+		isInitial := len(h.epochs) == 0 && !h.faults.Any(timeline.Until(e.seenAt))
+		if number > next && !isInitial {
+			h.epochs = append(h.epochs, unobserved(next, number-1))
+		}
+		h.epochs, next = append(h.epochs, *e), number+1
+	}
+	h.epochs = append(h.epochs, unobserved(next, histories.Never))
+}
+
+// SamplesBefore returns the samples that were received before a time.
+func (h *History) SamplesBefore(t int64) []histories.Observation {
+	return h.Samples[:sort.Search(len(h.Samples), func(i int) bool { return h.Samples[i].Answered >= t })]
+}
+
+// SamplesFrom returns the samples that were received at or after a time.
+func (h *History) SamplesFrom(t int64) []histories.Observation {
+	return h.Samples[len(h.SamplesBefore(t)):]
 }
 
 // reached returns an epoch that a node had reached by some time, or -1.
@@ -137,14 +175,13 @@ func (h *History) position(number int64) int {
 func (h *History) WasElected(node string, at int64) bool {
 	number := h.reached(node, at)
 	e := &h.epochs[h.position(number)]
-	return e.first == number && e.isKnown && e.leader == node
+	return e.first == number && e.isKnown && e.Leader == node
 }
 
 // MayBeUnfenced reports whether a former leader may not have known of its successor at some time: it
 // had not been seen in a later epoch, and the last sample found another leader but not this node.
 func (h *History) MayBeUnfenced(node string, at int64) bool {
-	before := h.samples[:sort.Search(len(h.samples), func(i int) bool { return h.samples[i].Answered >= at })]
-	for _, o := range slices.Backward(before) {
+	for _, o := range slices.Backward(h.SamplesBefore(at)) {
 		if len(o.Logs) > 0 {
 			return o.Leader != node && o.Log(node) == nil && h.WasElected(node, at)
 		}
@@ -156,7 +193,7 @@ func (h *History) MayBeUnfenced(node string, at int64) bool {
 // leader during some period.
 type Leadership struct {
 	node          string
-	epochs, later []epoch
+	epochs, later []Epoch
 }
 
 // Leadership returns the epochs in which a node may have acted as the leader during a period.
@@ -193,7 +230,7 @@ func (l Leadership) IsUnbroken() bool {
 		if i == len(l.epochs)-1 {
 			inner--
 		}
-		mayHaveOtherLeader := !e.isKnown || e.leader != "" && e.leader != l.node
+		mayHaveOtherLeader := !e.isKnown || e.Leader != "" && e.Leader != l.node
 		if inner >= 0 && mayHaveOtherLeader {
 			return false
 		}
@@ -207,8 +244,8 @@ func (l Leadership) ShowsReelection() bool {
 	led, deposed := false, false
 	for _, e := range l.epochs {
 		switch {
-		case !e.isKnown || e.leader == "":
-		case e.leader != l.node:
+		case !e.isKnown || e.Leader == "":
+		case e.Leader != l.node:
 			deposed = led
 		case deposed:
 			return true
@@ -222,17 +259,16 @@ func (l Leadership) ShowsReelection() bool {
 // Inherited reports whether the node had a record at an offset when it was elected, whichever of the
 // epochs it was in, and no later leader is known to have lacked it.
 func (l Leadership) Inherited(offset int64) bool {
-	mayLack := func(e epoch) bool { return e.mayBeLedBy(l.node) && (!e.isKnown || e.start <= offset) }
-	lacks := func(e epoch) bool { return e.start != histories.Unset && e.start <= offset }
+	mayLack := func(e Epoch) bool { return e.mayBeLedBy(l.node) && (!e.isKnown || e.Start <= offset) }
+	lacks := func(e Epoch) bool { return e.Start != histories.Unset && e.Start <= offset }
 	return len(l.epochs) > 0 && !slices.ContainsFunc(l.epochs, mayLack) && !slices.ContainsFunc(l.later, lacks)
 }
 
 // ShowsOutOfSync reports whether a leader's ISR was sampled in a period, and none of those samples has
 // a node in the ISR, or its log in the leader's epoch.
 func (h *History) ShowsOutOfSync(node, leader string, during timeline.Interval) bool {
-	first := sort.Search(len(h.samples), func(i int) bool { return h.samples[i].Answered >= during.From })
 	isSampled := false
-	for _, o := range h.samples[first:] {
+	for _, o := range h.SamplesFrom(during.From) {
 		if o.Asked > during.To {
 			break
 		}

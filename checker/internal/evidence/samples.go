@@ -3,8 +3,9 @@ package evidence
 import (
 	"iter"
 	"slices"
-	"sort"
 
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
@@ -12,11 +13,11 @@ import (
 
 // sampleIndex holds the samples of one partition.
 type sampleIndex struct {
-	Samples []histories.Observation // in the order of their responses
+	*epochs.History
+	Tenures epochs.Tenures
 	// SampledReplicas has every node that a sample listed as a replica. LastReplicas has those of the
 	// last sample that listed any.
 	SampledReplicas, LastReplicas []string
-	Terms                         map[int64]*Term // by epoch
 	// LastEpoch is the epoch after all faults; histories.Unset if it was not observed.
 	LastEpoch int64
 
@@ -25,14 +26,6 @@ type sampleIndex struct {
 	nextChange []int32         // the next sample with another state; see sameState
 	highestEnd intervals.Index // the highest log end offset of any replica
 	leaderEnd  intervals.Index // the exact log end offset of the leader
-}
-
-// Term holds the samples of one leader epoch.
-type Term struct {
-	Leader       string           // empty if unknown
-	StartOffset  int64            // histories.Unset if unknown
-	LastSeen     int64            // when the epoch was last observed to be current
-	MatchOffsets map[string]int64 // each replica's highest log end offset observed in this epoch
 }
 
 // ExactEnd returns a node's log end offset in a sample, unless the sample has only a lower bound.
@@ -44,7 +37,8 @@ func ExactEnd(s *histories.Observation, node string) (end int64, ok bool) {
 }
 
 func indexSamples(run *recorded.Run, p *recorded.Part) sampleIndex {
-	x := sampleIndex{Samples: run.Events.Observations[p.ID], Terms: make(map[int64]*Term), LastEpoch: histories.Unset}
+	x := sampleIndex{History: epochs.Of(run.Events.Observations[p.ID], run.Timeline), LastEpoch: histories.Unset}
+	x.Tenures = x.SampledTenures(checker.Fenced)
 	faultsEnd := run.LoadEnd
 	for i := range run.Strikes {
 		faultsEnd = max(faultsEnd, run.Strikes[i].To)
@@ -52,7 +46,7 @@ func indexSamples(run *recorded.Run, p *recorded.Part) sampleIndex {
 	newest := int64(histories.Unset)
 	for i := range x.Samples {
 		s := &x.Samples[i]
-		x.add(s)
+		x.addReplicas(s)
 		if s.Epoch != nil {
 			newest = max(newest, *s.Epoch)
 			if s.Asked >= faultsEnd && s.Leader != "" && s.Leader == p.Leader {
@@ -81,39 +75,13 @@ func indexSamples(run *recorded.Run, p *recorded.Part) sampleIndex {
 	return x
 }
 
-func (x *sampleIndex) add(s *histories.Observation) {
+func (x *sampleIndex) addReplicas(s *histories.Observation) {
 	for _, node := range s.Replicas {
 		x.LastReplicas = s.Replicas
 		if !slices.Contains(x.SampledReplicas, node) {
 			x.SampledReplicas = append(x.SampledReplicas, node)
 		}
 	}
-	for _, t := range s.Terms {
-		if known := x.ensureTerm(t.Epoch, t.Leader); known.StartOffset == histories.Unset || t.Start < known.StartOffset {
-			known.StartOffset = t.Start
-		}
-	}
-	if s.Epoch == nil {
-		return
-	}
-	t := x.ensureTerm(*s.Epoch, s.Leader)
-	t.LastSeen = s.Asked
-	for _, l := range s.Logs {
-		if l.Epoch != nil && *l.Epoch == *s.Epoch {
-			t.MatchOffsets[l.Node] = max(t.MatchOffsets[l.Node], l.End)
-		}
-	}
-}
-
-// ensureTerm returns the term of an epoch, and records its leader unless that is empty.
-func (x *sampleIndex) ensureTerm(epoch int64, leader string) *Term {
-	if x.Terms[epoch] == nil {
-		x.Terms[epoch] = &Term{StartOffset: histories.Unset, MatchOffsets: make(map[string]int64)}
-	}
-	if leader != "" {
-		x.Terms[epoch].Leader = leader
-	}
-	return x.Terms[epoch]
 }
 
 // nextUnlike returns, for each sample, the position of the next one that differs from it.
@@ -139,17 +107,7 @@ func sameState(a, b *histories.Observation) bool {
 }
 
 // position returns how many samples were received before a time.
-func (x *sampleIndex) position(t int64) int {
-	return sort.Search(len(x.Samples), func(i int) bool { return x.Samples[i].Answered >= t })
-}
-
-// SamplesBefore returns the samples that were received before a time.
-func (x *sampleIndex) SamplesBefore(t int64) []histories.Observation {
-	return x.Samples[:x.position(t)]
-}
-
-// SamplesFrom returns the samples that were received at or after a time.
-func (x *sampleIndex) SamplesFrom(t int64) []histories.Observation { return x.Samples[x.position(t):] }
+func (x *sampleIndex) position(t int64) int { return len(x.SamplesBefore(t)) }
 
 // states yields the samples at the positions [from, to) that were requested at or after a time. It
 // skips those that have the state of the previous one.
@@ -186,14 +144,23 @@ func (x *sampleIndex) LeaderChanged(leader string, from, to int64) bool {
 	return false
 }
 
+// SamplesAround returns the last sample that was received before a period, and the first that was requested
+// after it. An empty sample at the start or the end of time stands for a missing one.
+func (x *sampleIndex) SamplesAround(from, to int64) (before, after histories.Observation) {
+	after = histories.Observation{Asked: histories.Never, Answered: histories.Never}
+	if n := x.position(from); n > 0 {
+		before = x.Samples[n-1]
+	}
+	later := x.SamplesFrom(to)
+	if i := slices.IndexFunc(later, func(s histories.Observation) bool { return s.Asked >= to }); i >= 0 {
+		after = later[i]
+	}
+	return before, after
+}
+
 // KeptSameEpoch reports whether a node was seen to lead the same epoch before and after a period.
 func (x *sampleIndex) KeptSameEpoch(leader string, from, to int64) bool {
-	before, after := x.SamplesBefore(from), x.SamplesFrom(to)
-	i := slices.IndexFunc(after, func(s histories.Observation) bool { return s.Asked >= to })
-	if len(before) == 0 || i < 0 {
-		return false
-	}
-	first, last := &before[len(before)-1], &after[i]
+	first, last := x.SamplesAround(from, to)
 	return first.Leader == leader && last.Leader == leader && first.Epoch != nil && last.Epoch != nil &&
 		*first.Epoch == *last.Epoch
 }

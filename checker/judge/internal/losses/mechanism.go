@@ -48,7 +48,6 @@ type mechanismAnalyzer struct {
 	run       *recorded.Run
 	logs      map[int32]*logEvidence  // filled on demand
 	compacted map[int32]*compactedLog // filled on demand
-	tenures   map[int32]*tenures      // by observed partition
 	damages   []damage
 	guarantee *contract.Promise
 	// hasRivalEpochs means that a promotion missed an earlier one, so an observed leader may yet lose
@@ -68,10 +67,6 @@ func newMechanismAnalyzer(run *recorded.Run, guarantee *contract.Promise) *mecha
 	ma.guarantee = guarantee
 	ma.damages = damagesOf(&facts)
 	ma.hasRivalEpochs = len(facts.OvertakenSpans()) > 0
-	ma.tenures = make(map[int32]*tenures)
-	for part := range run.Events.Observations {
-		ma.tenures[part] = ma.tenuresOf(part)
-	}
 	for i := range run.Strikes {
 		if run.Strikes[i].Has(histories.Unclassified) {
 			ma.detectionLag = checker.Fenced
@@ -256,12 +251,12 @@ func (l *lossCandidate) isSpared(p *contract.Permit) bool {
 	if l.part != AnyPartition {
 		return p.Spares(l.part)
 	}
-	for part := range l.tenures {
+	for part := range l.run.Events.Observations {
 		if !p.Spares(part) {
 			return false
 		}
 	}
-	return len(l.tenures) > 0
+	return len(l.run.Events.Observations) > 0
 }
 
 // ruleOutUnflushedReplica implements ruleOut for contract.UnflushedReplica.

@@ -67,7 +67,7 @@ func (ma *mechanismAnalyzer) inCompactedTail(p *contract.Permit, w *lostWrite) b
 	switch isAfterFault := log.survivors[i].acked >= p.From-ma.detectionLag; {
 	case isAfterFault && ma.termMayHaveEnded(w, log.survivors[i]):
 		return true
-	case isAfterFault && ma.tenures[w.part] == nil: // no sample confirms the leader
+	case isAfterFault && !ma.isSampled(w.part): // no sample confirms the leader
 		w.candidate.markInconclusive(p, reasonNoTermBoundary)
 	case log.overwritten[w.value]: // compaction may have removed it in favour of a write that was lost
 		w.candidate.markInconclusive(p, reasonNoTermBoundary)
@@ -80,9 +80,13 @@ func (ma *mechanismAnalyzer) inCompactedTail(p *contract.Permit, w *lostWrite) b
 // termMayHaveEnded reports whether anything suggests a new leader or a restart between a write and a
 // later survivor.
 func (ma *mechanismAnalyzer) termMayHaveEnded(w *lostWrite, survivor keyedWrite) bool {
-	ackedBy, ts := ma.compactedLogOf(w.part).ackedBy, ma.tenures[w.part]
+	ackedBy := ma.compactedLogOf(w.part).ackedBy
 	node, period := ackedBy[w.value], timeline.Between(w.sent, survivor.acked+ma.detectionLag)
 	isSameNode := node != "" && node == ackedBy[survivor.value]
-	samplesAgree := ts == nil || ts.leaderThroughout(period) == node
+	samplesAgree := !ma.isSampled(w.part) || ma.leaderThroughout(w.part, period) == node
 	return !isSameNode || !samplesAgree || ma.run.Timeline.Any(period)
+}
+
+func (ma *mechanismAnalyzer) isSampled(part int32) bool {
+	return len(ma.run.Events.Observations[part]) > 0
 }

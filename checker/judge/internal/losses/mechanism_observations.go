@@ -30,8 +30,8 @@ func (e *logEvidence) fateOf(epoch int64) *epochFate {
 }
 
 func (e *logEvidence) leaderDamagedIn(epoch int64) bool {
-	t, began := e.Terms[epoch], int64(0)
-	if previous := e.Terms[epoch-1]; previous != nil {
+	t, began := e.Epochs[epoch], int64(0)
+	if previous := e.Epochs[epoch-1]; previous != nil {
 		began = previous.LastSeen
 	}
 	for s := range e.faultsNear(began, t.LastSeen) {
@@ -46,12 +46,12 @@ func (e *logEvidence) leaderDamagedIn(epoch int64) bool {
 func (e *logEvidence) successorsOf(epoch int64) map[string]int64 {
 	starts := make(map[string]int64)
 	for epoch++; epoch <= e.LastEpoch; epoch++ {
-		t := e.Terms[epoch]
+		t := e.Epochs[epoch]
 		if t == nil {
 			return nil
 		}
-		if lowest, known := starts[t.Leader]; !known || t.StartOffset < lowest {
-			starts[t.Leader] = t.StartOffset
+		if lowest, known := starts[t.Leader]; !known || t.Start < lowest {
+			starts[t.Leader] = t.Start
 		}
 	}
 	return starts
@@ -67,7 +67,7 @@ func (e *logEvidence) hasMessage(node string, m *recorded.Send) bool {
 		return true
 	}
 	epoch, ok := e.EpochAt(m)
-	return ok && e.Terms[epoch].LastSeen >= m.Return && e.Terms[epoch].MatchOffsets[node] > m.Offset &&
+	return ok && e.Epochs[epoch].LastSeen >= m.Return && e.Epochs[epoch].MatchOffsets[node] > m.Offset &&
 		!e.fateOf(epoch).reusedOffsets
 }
 
@@ -92,7 +92,7 @@ func (e *logEvidence) heldByMajority(m *recorded.Send, before int64) bool {
 // m.
 func (e *logEvidence) heldBySuccessors(m *recorded.Send, clean bool) bool {
 	epoch, ok := e.EpochAt(m)
-	if !ok || e.LastEpoch == histories.Unset || e.Terms[e.LastEpoch].LastSeen < m.Return {
+	if !ok || e.LastEpoch == histories.Unset || e.Epochs[e.LastEpoch].LastSeen < m.Return {
 		return false
 	}
 	// If the leader used some offsets twice, a successor may have another message at m's offset.
@@ -100,7 +100,7 @@ func (e *logEvidence) heldBySuccessors(m *recorded.Send, clean bool) bool {
 	if fate.successors == nil || (fate.reusedOffsets && e.damagedSince(m.Node, m.Call)) {
 		return false
 	}
-	sendTerm, previous := e.Terms[epoch], e.Terms[epoch-1]
+	sendTerm, previous := e.Epochs[epoch], e.Epochs[epoch-1]
 	for leader, startOffset := range fate.successors {
 		// The previous leader has its own tail at that offset, until it follows m's leader.
 		_, followed := sendTerm.MatchOffsets[leader]

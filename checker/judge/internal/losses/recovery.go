@@ -22,11 +22,7 @@ func (l *lossCandidate) sentAfterRecovery(m *recorded.Send, p *contract.Permit) 
 }
 
 func (ma *mechanismAnalyzer) wasAckedByCurrentLeader(m *recorded.Send) bool {
-	ts := ma.tenures[m.Part]
-	if ts == nil {
-		return false
-	}
-	leader := ts.leaderThroughout(timeline.Between(m.Call, m.Return))
+	leader := ma.leaderThroughout(m.Part, timeline.Between(m.Call, m.Return))
 	return leader != "" && ma.wasAckedBy(leader, m)
 }
 

@@ -1,0 +1,114 @@
+package epochs
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/histories"
+)
+
+// Term is one node's time as the leader, as far as the samples show it. In a system without epochs,
+// only a change of the leader shows a new term.
+type Term struct {
+	Leader string
+	Epoch  *int64 // nil if no sample had one
+	// It began between the request of the sample before it and the response of its own first one.
+	NotBefore, FirstSeen int64
+	// LastReport is when the leader last reported its exact log end before the term, or 0. LogEnd is the
+	// highest end that it reported then or during the term.
+	LastReport, LogEnd int64
+	LogEpoch           *int64   // of the last entry that the leader had from earlier terms; nil if unknown
+	InSync             []string // the nodes that were seen in its ISR; nil if no ISR was observed
+}
+
+// logReport is a replica's exact log end, and when it was requested.
+type logReport struct {
+	histories.ReplicaLog
+	asked int64
+}
+
+// indexTerms fills h.Terms and h.termOf.
+func (h *History) indexTerms() {
+	var all []*Term // with those that h.Terms omits
+	var current *Term
+	reports, previous := make(map[string]logReport), int64(0)
+	h.termOf = make([]*Term, len(h.Samples))
+	for i := range h.Samples {
+		o := &h.Samples[i]
+		if o.Leader != "" {
+			isNext := current == nil || current.endsWith(o)
+			t := findTerm(all, current, o)
+			if isNext || t == nil {
+				last := reports[o.Leader]
+				t = &Term{
+					Leader: o.Leader, NotBefore: previous, FirstSeen: o.Answered,
+					LastReport: last.asked, LogEnd: last.End, LogEpoch: last.Epoch,
+				}
+				all = append(all, t)
+			}
+			if isNext {
+				current, h.Terms = t, append(h.Terms, t)
+			}
+			t.Epoch = cmp.Or(t.Epoch, o.Epoch)
+			h.termOf[i] = t
+		}
+		if current != nil {
+			current.add(o)
+		}
+		for _, log := range o.Logs {
+			reports[log.Node] = logReport{log, o.Asked}
+			if log.AtLeast {
+				delete(reports, log.Node)
+			}
+		}
+		previous = o.Asked
+	}
+}
+
+// findTerm returns the term that an earlier sample showed with the same leader and epoch, or nil.
+// Without epochs to compare, that is the current one.
+func findTerm(all []*Term, current *Term, o *histories.Observation) *Term {
+	if current == nil || current.Epoch == nil || o.Epoch == nil {
+		return current
+	}
+	for _, t := range slices.Backward(all) {
+		if t.Leader == o.Leader && t.Epoch != nil && *t.Epoch == *o.Epoch {
+			return t
+		}
+	}
+	return nil
+}
+
+// endsWith reports whether a sample that names a leader shows a later term.
+func (t *Term) endsWith(o *histories.Observation) bool {
+	if t.Epoch != nil && o.Epoch != nil {
+		return *o.Epoch > *t.Epoch
+	}
+	return o.Leader != t.Leader
+}
+
+// add records what a sample shows of the leader's ISR and log.
+func (t *Term) add(o *histories.Observation) {
+	for _, node := range o.ISR {
+		if o.Leader == t.Leader && !slices.Contains(t.InSync, node) {
+			t.InSync = append(t.InSync, node)
+		}
+	}
+	if log := o.Log(t.Leader); log != nil {
+		t.LogEnd = max(t.LogEnd, log.End)
+		if log.Epoch != nil && t.Epoch != nil && *log.Epoch < *t.Epoch {
+			t.LogEpoch = log.Epoch
+		}
+	}
+}
+
+// TermOfSample returns the term that the i-th sample shows, or nil if it names no leader. Unlike
+// h.Terms, it also has the terms that were first seen after a higher epoch: those of deposed leaders,
+// and those of a partition whose epochs started over.
+func (h *History) TermOfSample(i int) *Term { return h.termOf[i] }
+
+// TermsSeenBy counts the terms that were first seen at or before a time.
+func (h *History) TermsSeenBy(at int64) int {
+	return sort.Search(len(h.Terms), func(i int) bool { return h.Terms[i].FirstSeen > at })
+}
