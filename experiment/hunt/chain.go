@@ -15,9 +15,14 @@ type chain []*failure
 // head returns the failure with which c begins.
 func (c chain) head() *failure { return cmp.Or(firstViolation(c), c[0]) }
 
-// covers reports whether a symptom of c's incident belongs to c.
-func (c chain) covers(s Symptom) bool {
-	return slices.ContainsFunc(c, func(f *failure) bool { return f.canCause(s) })
+// firstViolation returns the earliest violation of an invariant, or nil.
+func firstViolation(failures []*failure) (first *failure) {
+	for _, f := range failures {
+		if f.isViolation() && (first == nil || f.anomaly.At < first.anomaly.At) {
+			first = f
+		}
+	}
+	return first
 }
 
 // splitByIncident keeps the order of the failures.

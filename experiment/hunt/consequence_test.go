@@ -6,10 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
 
@@ -36,17 +33,6 @@ func TestOnlyDamageAfterAnUnsafeStepJoinsItsGroup(t *testing.T) {
 	}
 }
 
-func TestOnlyAnEndlessOutageBelongsToAFailedRecovery(t *testing.T) {
-	outage := &failure{Symptom: Symptom{Detail: detailUnavailable}, incident: &judge.Incident{FromMS: 2000, ToMS: 9000}}
-	recovery := &failure{Symptom: Symptom{Detail: detailNoRecovery}, incident: new(judge.Incident)}
-	all := []*failure{outage, recovery}
-	sends := []recorded.Send{{Type: histories.OK, Return: 1e9}, {Type: histories.OK, Part: 1, Return: 10e9}}
-	require.Same(t, recovery, failedRecoveryAfter(sends, all[:1], all))
-
-	sends[1].Part = 0
-	require.Nil(t, failedRecoveryAfter(sends, all[:1], all))
-}
-
 // A cycle of origins would keep grouping from ending.
 func TestConsequenceIsNeverTheOriginOfItsCause(t *testing.T) {
 	res := new(experiment.Result)
@@ -55,6 +41,6 @@ func TestConsequenceIsNeverTheOriginOfItsCause(t *testing.T) {
 	all := allFailures(res)
 	first, second := chain{&all[0]}, chain{&all[1]}
 	gr, chains := &grouping{hasEventLog: true, placed: first}, []chain{first, second}
-	require.Same(t, first[0], gr.originOf(res, second, chains, origins{}))
-	require.Nil(t, gr.originOf(res, second, chains, origins{first[0]: second[0]}))
+	require.Same(t, first[0], gr.originOf(second, chains, origins{}))
+	require.Nil(t, gr.originOf(second, chains, origins{first[0]: second[0]}))
 }

@@ -75,12 +75,23 @@ func (d firstDamage) faults(run *recorded.Run) []histories.Strike {
 	return slices.DeleteFunc(faults, func(s histories.Strike) bool { return s.Episode != last && s.To < d.intact })
 }
 
-// logDelay is how long after the damage a server may log it, in ns.
-const logDelay = int64(2 * time.Second)
+// logDelay is how long after the damage a server may log it, in ns. A deposed leader needs an election timeout.
+const logDelay = int64(10 * time.Second)
 
-// admits reports whether a node's log line can be evidence of the damage: it precedes the period, or one of the
-// affected nodes logged it in the period.
-func (d firstDamage) admits(node string, at int64) bool {
-	isAffected := len(d.nodes) == 0 || slices.Contains(d.nodes, node)
-	return at <= d.intact || isAffected && at <= d.end+logDelay
+// admits reports whether a log line can be evidence of the damage. A later line must come soon, before the
+// next fault, and from an affected node or one that a fault had left running, such as a deposed leader.
+func (d firstDamage) admits(run *recorded.Run, l loggedLine) bool {
+	followsNextFault := slices.ContainsFunc(run.Events.Struck(), func(s histories.Strike) bool {
+		return s.From/nsPerMS*nsPerMS > d.end && (l.isUntimed || s.From < l.at)
+	})
+	switch {
+	case followsNextFault:
+		return false
+	case l.isUntimed, l.at <= d.end:
+		return true
+	}
+	wasLeftRunning := slices.ContainsFunc(d.faults(run), func(s histories.Strike) bool {
+		return slices.Contains(s.Nodes, l.node) && s.Traits&(histories.Crashes|histories.Restarts) == 0
+	})
+	return l.at <= d.end+logDelay && (wasLeftRunning || slices.Contains(d.nodes, l.node))
 }

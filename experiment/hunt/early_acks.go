@@ -74,21 +74,3 @@ func joinEarlyAcks(chains []chain) []chain {
 	}
 	return append(early, others...)
 }
-
-// earlyAckBefore returns an early acknowledgement that can have caused a later failure, or nil.
-func earlyAckBefore(effect *failure, others []*failure) *failure {
-	for _, f := range others {
-		if f.isEarlyAck() && f.canCause(effect.Symptom) && f.incident.FromMS <= effect.incident.ToMS {
-			return f
-		}
-	}
-	return nil
-}
-
-// isSameEarlyAckBug reports whether f is an early-ack that g's incidents had too, or its damage names g.
-func (f *failure) isSameEarlyAckBug(g *Group) bool {
-	if f.isEarlyAck() && f.form() != earlyack.Read { // different bugs have early reads in common
-		return slices.Contains(g.related, f.Symptom)
-	}
-	return f.form() != "" && f.Symptom == g.Symptom
-}

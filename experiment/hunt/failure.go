@@ -83,15 +83,6 @@ func setSizes(all []failure) {
 	}
 }
 
-// symptomsByIncident returns all symptoms of a run, including consequences.
-func symptomsByIncident(res *experiment.Result) map[*judge.Incident][]Symptom {
-	all := make(map[*judge.Incident][]Symptom)
-	for _, f := range allFailures(res) {
-		all[f.incident] = append(all[f.incident], f.Symptom)
-	}
-	return all
-}
-
 // independentFailures returns the failures that must be accepted for a run to pass, the most serious
 // first. The judge has traced every other violation to one of them.
 func independentFailures(res *experiment.Result) []failure {

@@ -51,10 +51,14 @@ func faultTypeForGrouping(s *Symptom, name string) string {
 	switch {
 	case s.Class == checker.LostWrite && s.Detail != detailDisplaced:
 		return name
-	case name == diskFault || name == posixPowerLoss || name == powerLoss:
+	case affectsDisks(name):
 		return disksAffected
 	}
 	return disksIntact
+}
+
+func affectsDisks(name string) bool {
+	return name == diskFault || name == posixPowerLoss || name == powerLoss
 }
 
 func worstFaultType(faults []histories.Strike, posix bool) string {

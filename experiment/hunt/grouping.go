@@ -30,17 +30,13 @@ type grouping struct {
 	// An event log shows the violation that caused some damage. Without one, a violated invariant is
 	// only a wrong response or a panic, which unrelated bugs can have in common.
 	hasEventLog bool
-	// relatedBefore has Group.related without the symptoms of this run.
-	relatedBefore map[*Group][]Symptom
-	// violatedAt has the time of the run's first violation of each invariant.
-	violatedAt map[Symptom]int64
 }
 
 // groupRun assigns the incidents of a run to existing or new groups. Unaccepted groups come first, and
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := k.newGrouping(res, failures, existing, kind)
-	gr.assignUnaccepted(res, gr.open)
+	gr.assignUnaccepted()
 	gr.assignAccepted()
 	return gr
 }
@@ -59,9 +55,6 @@ func (k *knownFailures) groupControl(res *experiment.Result, failures []failure,
 	})
 	for _, c := range joinEarlyAcks(splitByIncident(gr.open)) {
 		g = gr.assign(c, cmp.Or(g, gr.withSameID(c[0])))
-		for _, f := range c {
-			g.addRelated([]Symptom{f.Symptom})
-		}
 	}
 	gr.assignAccepted()
 	return gr
@@ -71,9 +64,12 @@ func (k *knownFailures) newGrouping(res *experiment.Result, failures []failure, 
 	gr := &grouping{acceptance: k.accept(res, failures), groups: slices.Clone(existing), kind: kind}
 	gr.stopped = res.Summary.Interrupted
 	gr.hasEventLog = res.Recorded().NodeLog() != nil
-	gr.relatedBefore = make(map[*Group][]Symptom)
-	for _, g := range existing {
-		gr.relatedBefore[g] = g.related
+	// A known bug must not count for the report of an unknown one that has its symptom.
+	for _, own := range gr.bySymptom {
+		isUnknownTwin := func(g *Group) bool { return g.ID == own.ID && !g.Accepted && len(g.Resembles) == 0 }
+		if len(own.Resembles) > 0 && gr.find(isUnknownTwin) != nil {
+			own.ID += idSuffix(own.Resembles[0].Name)
+		}
 	}
 	return gr
 }
@@ -84,40 +80,29 @@ func (gr *grouping) assignAccepted() {
 	}
 }
 
-func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure) {
-	gr.violatedAt = violationTimes(failures)
-	chains := splitByIncident(failures)
+func (gr *grouping) assignUnaccepted() {
+	chains := splitByIncident(gr.open)
 	if gr.hasEventLog {
-		chains = splitIntoChains(failures)
+		chains = splitIntoChains(gr.open)
 	}
 	chains = joinEarlyAcks(chains)
-	symptoms, groupOf, originOf := symptomsByIncident(res), make(map[*failure]*Group), make(origins)
+	groupOf, originOf := make(map[*failure]*Group), make(origins)
 	var consequences []chain
 	for _, c := range chains {
 		lead := c[0]
-		g := cmp.Or(gr.withSameID(lead), gr.explaining(c))
-		if g == nil {
-			originOf[lead] = gr.originOf(res, c, chains, originOf)
+		g := cmp.Or(gr.withSameID(lead), gr.repeatedBy(c))
+		if g == nil && gr.hasEventLog {
+			originOf[lead] = gr.originOf(c, chains, originOf)
 		}
 		gr.placed = append(gr.placed, c...)
 		if originOf[lead] != nil {
 			consequences = append(consequences, c)
-			continue
-		}
-		isForeign := func(s Symptom) bool { return gr.hasEventLog && !c.covers(s) }
-		var own []Symptom
-		for _, incident := range splitByIncident(c) {
-			own = append(own, symptoms[incident[0].incident]...)
-		}
-		own = slices.DeleteFunc(own, isForeign)
-		groupOf[lead] = gr.assign(c, g)
-		groupOf[lead].addRelated(own)
-		if sameID := gr.withSameID(lead); sameID != nil {
-			sameID.narrowRules(own)
+		} else {
+			groupOf[lead] = gr.assign(c, g)
 		}
 	}
 	for _, c := range consequences {
-		gr.assign(c, groupOf[originOf.rootOf(c[0])]).addRelated([]Symptom{c[0].Symptom})
+		gr.assign(c, groupOf[originOf.rootOf(c[0])])
 	}
 }
 
@@ -132,40 +117,50 @@ func (gr *grouping) find(matches func(*Group) bool) *Group {
 	return nil
 }
 
-// explaining returns the group of which an incident is another form, or nil. An accepted group explains
-// nothing, so it cannot hide a symptom.
-func (gr *grouping) explaining(incident []*failure) *Group {
-	lead, violation := incident[0], firstViolation(incident)
+// repeatedBy returns the group whose first damage c repeats under another ID, or nil. That is never an
+// accepted group, which would hide c.
+func (gr *grouping) repeatedBy(c chain) *Group {
+	lead, violation := c[0], firstViolation(c)
 	return gr.find(func(g *Group) bool {
 		if g.Accepted || g.Symptom.Mode != lead.Mode {
 			return false
 		}
-		// Faults decide which of a bug's early acknowledgements and losses a run can prove.
-		if lead.isEarlyAck() && slices.ContainsFunc(incident, func(f *failure) bool { return f.isSameEarlyAckBug(g) }) {
-			return true
-		}
-		if gr.isIndependent(violation, g) {
-			return false
-		}
-		sharesRule := violation != nil && slices.Contains(g.related, violation.Symptom)
-		if !gr.hasEventLog {
-			sharesRule = sharesRule && lead.Class == checker.Invariant && gr.assignmentTo(g) != nil
-		}
+		hasSameViolation := gr.hasEventLog && violation != nil && violation.Symptom == g.firstViolation
 		if g.isFarLarger(lead) { // only the same unsafe step links it to g; any loss leaves replicas incomplete
-			return sharesRule && !inSet(incompleteReplicas, violation.kind())
+			return hasSameViolation && !inSet(incompleteReplicas, violation.kind())
 		}
-		recurs := slices.ContainsFunc(gr.relatedBefore[g], func(s Symptom) bool { return gr.repeats(s, lead.Symptom) })
-		return sharesRule || recurs || (violation == nil && gr.differsOnlyInForm(lead, g))
+		return hasSameViolation || gr.hasSameSymptom(lead, g) && g.hasFindingsOf(gr.bySymptom[lead.Symptom].Resembles)
 	})
 }
 
-// repeats reports whether a symptom of this run is an earlier one that its plan has caused again.
-func (gr *grouping) repeats(earlier, s Symptom) bool {
+// hasSameSymptom allows for what varies among the failures of one plan: in one run, or in its reruns.
+func (gr *grouping) hasSameSymptom(f *failure, g *Group) bool {
+	s := f.Symptom
 	// Without the preceding episodes, the same loss can hit the first messages of a log.
-	if gr.kind == kindShrink && earlier.Detail == detailLaterOffsets && s.Detail == detailLogStart {
-		s.Detail = earlier.Detail
+	if gr.kind == kindShrink && g.Symptom.Detail == detailLaterOffsets && s.Detail == detailLogStart {
+		s.Detail = detailLaterOffsets
 	}
-	return gr.kind != kindSearch && earlier.recursAs(s)
+	if gr.kind != kindSearch && g.Symptom.recursAs(s) {
+		return true
+	}
+	a := gr.assignmentTo(g)
+	return a != nil && f.repeatsLoss(a.failures[0])
+}
+
+// repeatsLoss reports whether f and another loss of its run differ only by chance: in whether a replica
+// still had an older message, a node had restarted, or the evidence sufficed for a cause.
+func (f *failure) repeatsLoss(first *failure) bool {
+	areLosses := f.Class == checker.LostWrite && first.Class == checker.LostWrite
+	beginAlike := f.incident.Class == first.incident.Class && (f.Detail == detailLogStart) == (first.Detail == detailLogStart)
+	hasSameCause := f.Cause == first.Cause || f.Cause == ""
+	hasSameDiskFault := f.faultType == first.faultType || !affectsDisks(f.faultType) && !affectsDisks(first.faultType)
+	return areLosses && beginAlike && hasSameCause && hasSameDiskFault
+}
+
+// hasFindingsOf reports whether g and a failure resemble a common finding, or both resemble none.
+func (g *Group) hasFindingsOf(resembles []Resemblance) bool {
+	isCommon := func(r Resemblance) bool { return slices.Contains(g.Resembles, r) }
+	return len(resembles)+len(g.Resembles) == 0 || slices.ContainsFunc(resembles, isCommon)
 }
 
 // assign adds a chain to g, or to a new group if g is nil. It returns that group.
@@ -174,6 +169,9 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 	if opens {
 		g = gr.bySymptom[f.Symptom]
 		g.needsFullRuns = gr.stopped
+		if violation := firstViolation(c); violation != nil {
+			g.firstViolation = violation.Symptom
+		}
 		gr.groups = append(gr.groups, g)
 	}
 	if g.firstSizes[f.Class] == 0 && !gr.stopped {
@@ -193,14 +191,6 @@ func (gr *grouping) assignmentTo(g *Group) *assignment {
 		return gr.assignments[i]
 	}
 	return nil
-}
-
-func (g *Group) addRelated(symptoms []Symptom) {
-	for _, s := range symptoms {
-		if !slices.Contains(g.related, s) {
-			g.related = append(g.related, s)
-		}
-	}
 }
 
 // A failure is far larger than another if it has farLargerFactor times as many violations, and at least

@@ -21,7 +21,7 @@ func groupsWithEventLog(t *testing.T, res *experiment.Result, existing ...*Group
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
 	gr := &grouping{groups: existing, kind: kindSearch, hasEventLog: true, acceptance: known.accept(res, independentFailures(res))}
-	gr.assignUnaccepted(res, gr.open)
+	gr.assignUnaccepted()
 	return gr.groups
 }
 
@@ -37,23 +37,12 @@ func TestSecondBugInTheSameIncidentGetsItsOwnGroup(t *testing.T) {
 	}
 }
 
-func TestRuleThatALossDoesNotNeedGetsItsOwnGroup(t *testing.T) {
-	for name, c := range map[string]struct {
-		voteAt    int64
-		lossAlone bool
-		want      int
-	}{
-		"neither cause nor effect": {voteAt: 1, lossAlone: true, want: 2},
-		"possibly an effect":       {voteAt: 3, lossAlone: true, want: 1},
-		"possibly the cause":       {voteAt: 1, want: 1},
-	} {
+func TestOnlyTheFirstViolationOfAGroupLinksOtherIncidents(t *testing.T) {
+	for voteAt, want := range map[int64]int{1: 1, 3: 2} {
 		res := new(experiment.Result)
-		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("leader-completeness", 2), violationAt("election-restriction", c.voteAt))
-		if c.lossAlone {
-			addIncident(res, newFinding(checker.LostWrite, 11, 1), violationAt("leader-completeness", 4))
-		}
-		addIncident(res, violationAt("election-restriction", 5))
-		require.Len(t, groupsWithEventLog(t, res), c.want, name)
+		addIncident(res, newFinding(checker.LostWrite, 10, 0), violationAt("leader-completeness", 2), violationAt("election-restriction", voteAt))
+		later := runWithIncidents(violationAt("election-restriction", 5))
+		require.Len(t, groupsWithEventLog(t, later, groupsWithEventLog(t, res)...), want, voteAt)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/report"
@@ -31,40 +32,78 @@ func lossAt(ms, size int64) *experiment.Result {
 	return res
 }
 
-func TestViolatedRuleAndItsDamageShareAGroup(t *testing.T) {
+func TestWithoutAnEventLogOnlyAnIncidentOrASymptomIsShared(t *testing.T) {
 	res := new(experiment.Result)
-	addIncident(res, violation("commit-quorum"))
 	addIncident(res, violation("commit-quorum"), newFinding(checker.LostWrite, 10, 0), violation("leader-completeness"))
+	addIncident(res, newFinding(checker.LostWrite, 11, 1))
 	groups := openedBy(t, res, nil, kindSearch)
-	require.Len(t, groups, 1)
-	require.Equal(t, checker.LostWrite, groups[0].Symptom.Class)
+	require.Equal(t, []string{"lost-write"}, kindsOf(groups))
 
 	first := openedBy(t, res, nil, kindSearch, groups[0].ID)[0]
 	require.False(t, first.Accepted, "accepting the loss does not accept the rules")
 	require.Equal(t, "commit-quorum", first.Symptom.Detail)
 
-	addIncident(res, violation("fail-stop"))
-	require.Len(t, openedBy(t, res, nil, kindSearch), 2)
+	addIncident(res, violation("commit-quorum"))
+	addIncident(res, newFinding(checker.StaleRead, 12, 2))
+	require.Len(t, openedBy(t, res, nil, kindSearch), 3)
 }
 
-func TestViolatedRuleAccountsOnlyForLaterConsequences(t *testing.T) {
+func TestRerunWithOnlyALaterSymptomOfAGroupGetsItsOwnReport(t *testing.T) {
+	divergence, stall := newFinding(checker.ReplicaDivergence, 10, 0), newFinding(checker.Stall, 0, 0)
 	res := new(experiment.Result)
-	res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.NonmonotonicPoll, FollowsLoss: true}}
-	addIncident(res, violation("ack-after-commit")).FromMS = 1000
-	poll := addIncident(res, newFinding(checker.NonmonotonicPoll, 10, 0))
-	require.Len(t, openedBy(t, res, nil, kindSearch), 2)
-
-	poll.FromMS = 2000
+	addIncident(res, divergence, stall)
 	groups := openedBy(t, res, nil, kindSearch)
 	require.Len(t, groups, 1)
-	require.False(t, isAccepted(t, res, groups[0].Symptom))
+	require.Equal(t, []string{"stall"}, kindsOf(openedBy(t, runWithIncidents(stall), groups, kindShrink)))
+	require.Empty(t, openedBy(t, runWithIncidents(divergence), groups, kindShrink))
+}
 
-	alone := new(experiment.Result)
-	addIncident(alone, res.Findings[1])
-	require.Empty(t, openedBy(t, alone, groups, kindShrink))
+func TestLossesOfARunShareAReportUnlessTheirEvidenceDiffers(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*judge.Incident, *report.Finding)
+		want   int
+	}{
+		"after a restart":    {func(i *judge.Incident, _ *report.Finding) { i.Cause.Location = located(3000, 3000) }, 1},
+		"no known cause":     {func(i *judge.Incident, _ *report.Finding) { i.Cause.Name = cause.NotKnown }, 1},
+		"displaced":          {func(_ *judge.Incident, f *report.Finding) { f.Kind = detailDisplaced }, 1},
+		"after a power loss": {func(i *judge.Incident, _ *report.Finding) { i.Cause.Location = located(21_000, 21_000) }, 2},
+		"another cause":      {func(i *judge.Incident, _ *report.Finding) { i.Cause.Name = "never-copied" }, 2},
+		"the log start":      {func(_ *judge.Incident, f *report.Finding) { f.Kind = detailLogStart }, 2},
+		"after a divergence": {func(i *judge.Incident, _ *report.Finding) {
+			i.Class, i.Cause.Name = checker.ReplicaDivergence, cause.NotKnown
+		}, 2},
+	} {
+		res := killThenPowerLoss()
+		for i := range int64(2) {
+			inc := addIncident(res, newFinding(checker.LostWrite, 10+i, i))
+			inc.Cause.Name, inc.Cause.Location = "cut-off", located(1000, 1000)
+		}
+		c.change(&res.Summary.Incidents[1], &res.Findings[1])
+		require.Len(t, openedBy(t, res, nil, kindSearch), c.want, name)
+	}
+}
 
-	res.Findings[1].Kind = checker.WithinResponse
-	require.Len(t, openedBy(t, res, nil, kindSearch), 2)
+func TestKnownBugIsNoRecurrenceOfAnUnknownOne(t *testing.T) {
+	lossIn := func(part int32, causeName string) *experiment.Result { // only partition 0 has the finding's evidence
+		res := natsRunWithLostBlock()
+		res.History[0].Part, res.History[1].Part = 3, 3 // the losses then have the same detail
+		inc := addIncident(res, report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite, Part: part}})
+		inc.Cause.Name, inc.Cause.Location = causeName, located(1000, 3000)
+		return res
+	}
+	known, err := newKnownFailures(nil)
+	require.NoError(t, err)
+	unknown := openedBy(t, lossIn(2, cause.NotKnown), nil, kindSearch)
+	for _, name := range []string{cause.NotKnown, "cut-off"} {
+		require.NotNil(t, known.recurrenceOf(unknown[0], lossIn(2, name)), name)
+		require.Empty(t, openedBy(t, lossIn(2, name), unknown, kindRerun), name)
+
+		require.Nil(t, known.recurrenceOf(unknown[0], lossIn(0, name)), name)
+		opened := openedBy(t, lossIn(0, name), unknown, kindRerun)
+		require.Len(t, opened, 1, name)
+		require.NotEqual(t, unknown[0].ID, opened[0].ID)
+		require.False(t, hasUnacceptedGroup(t, lossIn(0, name), opened[0].ID))
+	}
 }
 
 func TestOnlyARecurrenceOfSimilarSizeJoinsAnotherID(t *testing.T) {
@@ -104,28 +143,6 @@ func TestRecurrenceOfAnID(t *testing.T) {
 		require.Equal(t, want, r.Exit(res.Summary.Exit), name)
 		require.Contains(t, r.Text(&res.Summary), "3 lost-write")
 	}
-}
-
-func TestRuleWithoutAnEventLogMergesNoUnrelatedFailures(t *testing.T) {
-	rule := violation("offset-in-range")
-	lossBy := func(name string) *experiment.Result {
-		res := new(experiment.Result)
-		addIncident(res, newFinding(checker.LostWrite, 10, 0), rule).Cause.Name = name
-		return res
-	}
-	first := openedBy(t, lossBy("cut-off"), nil, kindSearch)
-	require.Len(t, first, 1)
-	require.Len(t, openedBy(t, lossBy("never-copied"), first, kindSearch), 1, "a loss with another cause")
-
-	res := new(experiment.Result)
-	addIncident(res, rule)
-	require.Len(t, openedBy(t, res, first, kindSearch), 1, "a violation without a loss")
-
-	stale := newFinding(checker.StaleRead, 11, 0)
-	stale.Part = 1
-	res.Summary.Anomalies = []judge.AnomalySummary{{Class: checker.StaleRead, FollowsLoss: true}}
-	addIncident(res, stale)
-	require.Len(t, openedBy(t, res, nil, kindSearch), 2, "another partition")
 }
 
 func TestFailureOfAStoppedRunNeedsFullRuns(t *testing.T) {

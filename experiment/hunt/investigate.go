@@ -104,7 +104,7 @@ func (h *hunter) rerunShorter(ctx context.Context, a *timeAccount, plan *harness
 	h.update(func() error {
 		_, err := h.addFailures(ctx, run)
 		for _, g := range groups {
-			if f := g.Symptom.findIn(run.Result); err != nil || f == nil || g.isFarLarger(f) {
+			if f := h.known.recurrenceOf(g, run.Result); err != nil || f == nil || g.isFarLarger(f) {
 				h.logf("%s: its episodes alone did not repeat it", g.ID)
 				continue
 			}
@@ -159,7 +159,7 @@ func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Gr
 			}
 			run := h.runExperiment(ctx, kindRerun, p.spec, hooks)
 			run.isShrunk = groups[0].Original != nil
-			counts := !wasCanceled(ctx, &run.Summary) || hasAllSymptoms(run.Result, groups)
+			counts := !wasCanceled(ctx, &run.Summary) || h.known.haveRecurred(groups, run.Result)
 			h.update(func() error {
 				_, err := h.addFailures(ctx, run)
 				if counts {
@@ -193,23 +193,20 @@ func (h *hunter) stoppingAt(groups ...*Group) experiment.Hooks {
 	hooks.StopWhen = func(soFar *experiment.Result) bool {
 		run := soFar.Recorded()
 		isReading := slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return len(p.Finals) > 0 && !p.Brief })
-		return !run.Recovered() && !isReading && hasAllSymptoms(soFar, groups)
+		isMissing := func(g *Group) bool { return g.Symptom.findIn(soFar) == nil } // the final check compares the findings
+		return !run.Recovered() && !isReading && !slices.ContainsFunc(groups, isMissing)
 	}
 	return hooks
 }
 
-func hasAllSymptoms(res *experiment.Result, groups []*Group) bool {
-	return !slices.ContainsFunc(groups, func(g *Group) bool { return g.Symptom.findIn(res) == nil })
-}
-
 func (h *hunter) countRerun(run *completedRun, groups []*Group) (err error) {
-	if run.Summary.Exit == judge.ExitError && !hasAllSymptoms(run.Result, groups) {
+	if run.Summary.Exit == judge.ExitError && !h.known.haveRecurred(groups, run.Result) {
 		return h.addProblem(run, &run.Summary)
 	}
 	for _, g := range groups {
 		p := g.Reproducer
 		p.Reruns++
-		if f := g.Symptom.findIn(run.Result); f != nil {
+		if f := h.known.recurrenceOf(g, run.Result); f != nil {
 			p.Recurred++
 			if g.isFarLarger(f) {
 				p.FarLarger++
@@ -228,7 +225,7 @@ func (h *hunter) addShrinkAttempt(ctx context.Context, g *Group, run *completedR
 	if run.Summary.Exit != judge.ExitInvalid {
 		return false
 	}
-	f := g.Symptom.findIn(run.Result)
+	f := h.known.recurrenceOf(g, run.Result)
 	h.update(func() error {
 		reproduces = f != nil && !g.isFarLarger(f)
 		_, err := h.addFailures(ctx, run)

@@ -206,6 +206,21 @@ func (k *knownFailures) resemblances(res *experiment.Result, f *failure) (all []
 	return all
 }
 
+// recurrenceOf returns the first failure of a run that repeats g's, or nil. A consequence of another failure
+// does not, and neither does a failure that resembles other findings.
+func (k *knownFailures) recurrenceOf(g *Group, res *experiment.Result) *failure {
+	for _, f := range independentFailures(res) {
+		if g.Symptom.recursAs(f.Symptom) && g.hasFindingsOf(k.resemblances(res, &f)) {
+			return &f
+		}
+	}
+	return nil
+}
+
+func (k *knownFailures) haveRecurred(groups []*Group, res *experiment.Result) bool {
+	return !slices.ContainsFunc(groups, func(g *Group) bool { return k.recurrenceOf(g, res) == nil })
+}
+
 // isFixedIn reports whether a version should not have a finding's problem. That is true of the
 // version in f.Fixed and all newer ones or, if f.Fixed predates the bug, all older ones. A build
 // without a release number counts as the newest.

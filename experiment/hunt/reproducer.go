@@ -108,7 +108,7 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	if err := cmp.Or(h.savePlan(g, original, "original-plan.yaml"), os.RemoveAll(h.path(g.ID, name))); err != nil {
 		return err
 	}
-	f := g.Symptom.findIn(smaller)
+	f := h.known.recurrenceOf(g, smaller)
 	p, err := h.saveReproducer(g, smaller, f, name)
 	if err != nil {
 		return err

@@ -172,9 +172,8 @@ type Group struct {
 	FailOn    string `json:"fail_on,omitempty"`
 	NoVerdict string `json:"no_verdict,omitempty"`
 
-	related    []Symptom               // all symptoms of its incidents, including consequences
-	rules      []Symptom               // the invariants that all incidents with its ID violate
-	firstSizes map[checker.Class]int64 // of its first failure of each class in a complete run
+	firstViolation Symptom                 // of its first incident; zero if that violated no invariant
+	firstSizes     map[checker.Class]int64 // of its first failure of each class in a complete run
 	// needsFullRuns means that the first run was stopped early. Only a complete run can show that the
 	// stop did not cause the failure. It never changes, so it may be read without the lock.
 	needsFullRuns bool

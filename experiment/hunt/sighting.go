@@ -142,7 +142,7 @@ func indexOfSighting(all []memory.Sighting, s *memory.Sighting, runKind string) 
 	return slices.IndexFunc(all, func(old memory.Sighting) bool { return old.Group == s.Group })
 }
 
-// findRecurrence is Symptom.findIn for a symptom's ID.
+// findRecurrence returns the first recurrence of the symptom with an ID, or nil.
 func findRecurrence(res *experiment.Result, id string) *failure {
 	for _, f := range allFailures(res) {
 		if f.isRecurrenceOf(id) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
@@ -94,7 +95,8 @@ func (f *failure) isUnendedOutage(res *experiment.Result) bool {
 // mayFollowUnreportedLoss reports whether f can be the consequence of a loss, in a partition that lacks
 // the final read to report that loss.
 func (f *failure) mayFollowUnreportedLoss(res *experiment.Result) bool {
-	if !f.canFollowLoss(&res.Summary) {
+	isDeclared := func(a judge.AnomalySummary) bool { return a.Class == f.Class && a.FollowsLoss }
+	if f.anomaly.Kind == checker.WithinResponse || !slices.ContainsFunc(res.Summary.Anomalies, isDeclared) {
 		return false
 	}
 	part := res.Recorded().Part(f.anomaly.Part)
@@ -167,17 +169,10 @@ func acknowledgedSend(run *recorded.Run, value int64) *recorded.Send {
 	return nil
 }
 
-// hasLogSinceFaults reports whether a line with a text is evidence of f's first damage. A log without
-// timestamps counts only if no later fault can have caused the line.
 func (f *failure) hasLogSinceFaults(res *experiment.Result, text string) bool {
-	run := res.Recorded()
-	damage, from := f.firstDamage(run), f.faultsBegin(res)
-	hasLaterFault := slices.ContainsFunc(run.Events.Struck(), func(s histories.Strike) bool { return !damage.follows(s) })
+	damage, from := f.firstDamage(res.Recorded()), f.faultsBegin(res)
 	return slices.ContainsFunc(linesWith(res, text), func(l loggedLine) bool {
-		if l.isUntimed {
-			return !hasLaterFault
-		}
-		return from <= l.at && damage.admits(l.node, l.at)
+		return (l.isUntimed || l.at >= from) && damage.admits(res.Recorded(), l)
 	})
 }
 

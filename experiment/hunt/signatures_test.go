@@ -333,7 +333,7 @@ func withLog(t *testing.T, res *experiment.Result, node, log string) *experiment
 	return res
 }
 
-// The faults are at 2 s and 10 s, and the damage is on n1.
+// A power loss at 2 s hits n1, and a fault at 10 s leaves n2 running. The damage is on n3.
 func TestLogLineMustBeEvidenceOfTheFirstDamage(t *testing.T) {
 	for name, c := range map[string]struct {
 		node, loggedAt string
@@ -341,17 +341,21 @@ func TestLogLineMustBeEvidenceOfTheFirstDamage(t *testing.T) {
 		since, during  bool
 	}{
 		"in the period":              {"n1", "2027-01-01 12:00:11.000", located(8000, 12_000), true, false},
-		"an earlier episode":         {"n1", "2027-01-01 12:00:03.000", located(8000, 12_000), false, true},
-		"after the damage":           {"n1", "2027-01-01 12:00:09.000", located(2500, 4000), false, false},
-		"another node":               {"n2", "2027-01-01 12:00:11.000", located(8000, 12_000), false, false},
-		"another node, before it":    {"n2", "2027-01-01 12:00:11.000", located(11_500, 12_000), true, false},
-		"no time":                    {"n1", "", located(8000, 12_000), true, false},
-		"no time, and a later fault": {"n1", "", located(2500, 4000), false, false},
+		"an earlier episode":         {"n3", "2027-01-01 12:00:03.000", located(8000, 12_000), false, true},
+		"soon after it":              {"n3", "2027-01-01 12:00:15.000", located(1000, 12_000), true, false},
+		"a node left running":        {"n2", "2027-01-01 12:00:15.000", located(1000, 12_000), true, false},
+		"another node":               {"n1", "2027-01-01 12:00:15.000", located(1000, 12_000), false, false},
+		"long after it":              {"n3", "2027-01-01 12:00:30.000", located(1000, 12_000), false, false},
+		"after the next fault":       {"n3", "2027-01-01 12:00:11.000", located(2500, 4000), false, false},
+		"no time":                    {"n3", "", located(8000, 12_000), true, false},
+		"no time, and a later fault": {"n3", "", located(2500, 4000), false, false},
 	} {
 		res := withLog(t, runWithDroppedFile(histories.DroppedFile{}), c.node, c.loggedAt+" WARN truncated\n")
+		res.History[2].Event.Traits = histories.Crashes
+		res.History[4].Event.Traits = histories.DelaysNetwork
 		f := natsLoss(detailLogStart, diskFault)
 		f.cause, f.anomaly.Witnesses = &judge.Cause{Location: c.location}, []int64{1, 4}
-		c.location.Nodes = []string{"n1"}
+		c.location.Nodes = []string{"n3"}
 		require.Equal(t, c.since, f.matches(&findings.Signature{Class: f.Class, Log: "truncated"}, res), name)
 		require.Equal(t, c.during, f.matches(&findings.Signature{Class: f.Class, LogDuring: "truncated"}, res), name)
 	}
