@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -113,9 +114,12 @@ func (an *analyzer) explainLossOnAllReplicas(a *checker.Anomaly, deadline int64)
 		return nil
 	}
 	members := an.groups[histories.GroupOf(m.part, len(an.groups))]
+	copies := fates.Of(an.run, &recorded.Send{Value: a.Values[0], Part: m.part, Call: m.sentAt}, fault.To)
 	spared := func(node string) bool {
 		files, _ := fault.Dropped.Of(node, m.part)
-		return !slices.Contains(fault.Nodes, node) || fault.Harm != histories.HarmDisk && len(files) == 0
+		lostNothing := fault.Harm != histories.HarmDisk && len(files) == 0
+		hadDurableCopy := copies[node].Fate == fates.Intact
+		return !slices.Contains(fault.Nodes, node) || lostNothing || hadDurableCopy && an.mayUseProof()
 	}
 	if len(members) == 0 || slices.ContainsFunc(members, spared) {
 		return nil
@@ -136,7 +140,7 @@ func (an *analyzer) explainLossOnAllReplicas(a *checker.Anomaly, deadline int64)
 	default:
 		return nil
 	}
-	ex.Events, ex.event.fault = []fact.Fact{damage}, damage.Fault
+	ex.Events, ex.event.fault = refineByFates(damage, copies), damage.Fault
 	ex.logSpan = LogSpan{
 		Node:      members[0],
 		Part:      m.part,

@@ -9,6 +9,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
 	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/judge"
 )
 
@@ -94,6 +95,7 @@ func (an *analyzer) assignUnlisted(groups []*incident) {
 func (g *grouping) describeIncident(inc *incident, candidates int) judge.Incident {
 	inc.namesake = g.earliestViolation(inc)
 	cause := g.causeOfIncident(inc, candidates)
+	cause.Fates = fatesIn(g.analyzer, inc, &cause)
 	if l := cause.Location; l != nil && inc.namesake.isLiveness() {
 		// A replica that has diverged is not intact, even while its log end offset keeps up.
 		if d := g.divergenceBefore(inc.namesake); d != nil && d.at/1e6 < l.Intact.AtMS {
@@ -194,6 +196,29 @@ func (an *analyzer) causeOfIncident(inc *incident, candidates int) judge.Cause {
 	}
 	c.Text += "."
 	return c
+}
+
+// fatesIn returns the value of judge.Cause.Fates for the cause of an incident.
+func fatesIn(an *analyzer, inc *incident, c *judge.Cause) map[string]string {
+	i := slices.IndexFunc(inc.members, func(d *diagnosis) bool {
+		return d.Class == checker.LostWrite && len(c.Values) > 0 && slices.Contains(d.Values, c.Values[0])
+	})
+	if i < 0 || an.trace != nil {
+		return nil
+	}
+	s := an.lostWriteOf(inc.members[i].Anomaly)
+	if s == nil {
+		return nil
+	}
+	copies := fates.Of(an.run, s, (c.ToMS+1)*1e6)
+	if copies == nil {
+		return nil
+	}
+	names := make(map[string]string)
+	for _, node := range an.viewOf(s.Part).replicas {
+		names[node] = copies[node].Fate.String()
+	}
+	return names
 }
 
 // asSubject returns the subject of a sentence about all of an incident's anomalies of one kind.

@@ -2,14 +2,17 @@ package cause
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // This file explains a loss without the nodes' event logs, from samples: periodic snapshots of a
@@ -31,6 +34,10 @@ type observedLoss struct {
 	replicas    []replicaEvidence // the new leader comes first
 	unclean     bool              // the new leader was not in the ISR
 	minCopies   int               // how many replicas certainly had the message
+
+	// fates are the copies at the rollback, which the sentence describes. provenFates are the same, or nil if the
+	// name of the cause must not depend on them.
+	fates, provenFates map[string]fates.Copy
 }
 
 // explainLossFromSamples explains a lost message, or returns nil if the evidence proves no cause.
@@ -100,7 +107,9 @@ func (an *analyzer) explainRollback(a *checker.Anomaly, s *recorded.Send, end *e
 		return nil
 	}
 	l.recordFacts()
-	l.remedy = l.preventiveSettings()
+	if !slices.Contains(l.replicas[0].possible, discarded) { // no setting keeps a node from discarding its copy
+		l.remedy = l.preventiveSettings()
+	}
 	return l.explanation
 }
 
@@ -123,6 +132,13 @@ func (l *observedLoss) gatherEvidence() {
 			n.Time <= l.rollback.To+noteTolerance {
 			l.promotion = cmp.Or(l.promotion, n)
 		}
+	}
+	l.fates = fates.Of(l.run, s, l.window().To)
+	if l.fates != nil && !l.system.Remedies.InMemory && l.mayUseProof() {
+		l.provenFates = l.fates
+	}
+	if fault := l.provenFates[s.Node].Fault; fault != nil && fault.Has(histories.Crashes) {
+		l.writerCrash = cmp.Or(l.writerCrash, fault) // it may have been recorded well before the send
 	}
 	l.replicas = make([]replicaEvidence, 0, max(2, len(l.view.replicas)))
 	for _, node := range append([]string{leader, s.Node}, l.view.replicas...) {
@@ -159,7 +175,7 @@ func (l *observedLoss) promotedByForce() bool {
 // outcomeCombination is one possible combination of the replicas' outcomes.
 type outcomeCombination struct {
 	leader outcome
-	count  [destroyed + 1]int // replicas by outcome
+	count  [discarded + 1]int // replicas by outcome
 }
 
 // commonCause returns the cause that all possible combinations of outcomes have, or NotKnown.
@@ -199,15 +215,20 @@ func (l *observedLoss) commonCause() string {
 // to event logs.
 func (l *observedLoss) causeOf(combination outcomeCombination, unclean bool) string {
 	copies, survivors := len(l.replicas)-combination.count[neverHad], combination.count[kept]
-	discarded := survivors > 0 && (l.promotedByForce() || unclean)
+	bypassedSurvivor := survivors > 0 && (l.promotedByForce() || unclean)
 	switch {
-	case combination.leader == dropped && !discarded:
+	case combination.leader == discarded:
+		if survivors == 0 || l.costlyFaults.Any(l.window(), timeline.On(l.rollback.Leader)) {
+			return NotKnown // the election does not explain the loss, or damage to another file may
+		}
+		return CutOff
+	case combination.leader == dropped && !bypassedSurvivor:
 		return NeverFlushed
 	case copies == 1 && survivors == 0:
 		return NeverCopied
 	case copies == 1 && l.register == nil && l.damagedBeforeTruncation(): // no sample shows a register's truncation
 		return NotKnown
-	case combination.count[dropped] > 0 && l.ackSetting() == "" && !discarded:
+	case combination.count[dropped] > 0 && l.ackSetting() == "" && !bypassedSurvivor:
 		return NeverFlushed
 	case survivors > 0:
 		return CutOff
@@ -234,7 +255,7 @@ func (l *observedLoss) damagedBeforeTruncation() bool {
 	})
 }
 
-// provenUnflushed reports whether a setting, or the bytes that a disk lost, show a missing flush.
+// provenUnflushed reports whether a setting, a copy's fate or the bytes that a disk lost show a missing flush.
 // Lost bytes prove nothing on a node that is configured to flush every write: they may belong to a
 // store that it rebuilds from a flushed write-ahead log.
 func (l *observedLoss) provenUnflushed() bool {
@@ -242,8 +263,12 @@ func (l *observedLoss) provenUnflushed() bool {
 	configured := len(remedies.Flush) > 0 && len(l.missingSettings(l.send.Part, l.at, remedies.Flush)) == 0
 	return slices.ContainsFunc(l.replicas, func(r replicaEvidence) bool {
 		flushes := configured && (!remedies.LeaderFlushOnly || r.node == l.send.Node)
-		return slices.Contains(r.possible, dropped) &&
-			(l.flushSetting(r.node) != "" || !flushes && l.droppedTail(r.damage, r.node, false))
+		if !slices.Contains(r.possible, dropped) {
+			return false
+		}
+		fate := l.provenFates[r.node].Fate
+		lostUnsynced := fate == fates.NotSynced || l.droppedTail(r.damage, r.node, false)
+		return fate == fates.NameLost || l.flushSetting(r.node) != "" || lostUnsynced && !flushes
 	})
 }
 
@@ -276,10 +301,14 @@ func (l *observedLoss) recordFacts() {
 	case l.unclean:
 		election.Election, election.Reason = fact.Unclean, fact.Because(l.uncleanSetting())
 	}
+	mayBeAbsent := disktrace.Of(l.run.Whole()).Problem != "" || l.fates[leader.node].Fate == fates.NeverWritten
 	if leader.node == s.Node && !l.promotedByForce() {
 		election = fact.Fact{Kind: fact.LedAgainWithout, Nodes: election.Nodes, At: election.At, Sampled: election.Sampled}
-	} else if slices.Equal(leader.possible, []outcome{neverHad}) {
+	} else if slices.Equal(leader.possible, []outcome{neverHad}) && mayBeAbsent {
 		election.Kind = fact.LeaderNeverHad
+	}
+	if c := l.fates[leader.node]; slices.Contains(leader.possible, discarded) {
+		l.Events = append(l.Events, l.discardOf(leader.node, c))
 	}
 	if takeover != nil && takeover.firstSeen < s.Return {
 		l.Opening.Deposed = true
@@ -292,6 +321,42 @@ func (l *observedLoss) recordFacts() {
 	if leader.damage != nil {
 		l.logSpan.From, l.logSpan.Recovered = leader.damage.From, true
 	}
+}
+
+// refineByFates corrects the statement of a fault's damage by the fates of the copies on its nodes.
+func refineByFates(damage fact.Fact, copies map[string]fates.Copy) (facts []fact.Fact) {
+	nodes := make(map[fact.Kind][]string)
+	for _, node := range damage.Nodes.Names() {
+		c, kind := copies[node], damage.Kind
+		byThisFault := c.Fault != nil && c.Fault.Inject == damage.Fault.Inject
+		switch {
+		case byThisFault && c.Fault.Harm == histories.HarmDisk:
+			damage.At = max(damage.At, c.At) // the node may acknowledge writes between a wipe's record and its effect
+		case kind != fact.LostUnflushed, !c.Fate.WasWritten():
+		case byThisFault && c.Fate == fates.NameLost:
+			kind = fact.LostFileName
+		case !byThisFault || c.Fate != fates.NotSynced:
+			kind = fact.Injected
+		}
+		nodes[kind] = append(nodes[kind], node)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(nodes)) {
+		damage.Kind, damage.Nodes = kind, fact.On(nodes[kind]...)
+		facts = append(facts, damage)
+	}
+	return facts
+}
+
+// discardOf states how the new leader gave up its copy. If the trace lacks that event, its last restart stands for it.
+func (l *observedLoss) discardOf(node string, c fates.Copy) fact.Fact {
+	kinds := map[fates.Fate]fact.Kind{fates.Truncated: fact.Truncated, fates.Deleted: fact.DeletedFile, fates.Overwritten: fact.Overwrote}
+	if kind, ok := kinds[c.Fate]; ok {
+		return fact.Fact{Kind: kind, Nodes: fact.On(node), At: c.At}
+	}
+	if crash := l.run.Timeline.Last(l.window(), timeline.On(node), endsProcess); crash != nil && crash.To <= l.rollback.To {
+		return fact.Fact{Kind: fact.RestartedWith, Nodes: fact.On(node), At: crash.To}
+	}
+	return fact.Fact{Kind: fact.HadWritten, Nodes: fact.On(node), At: l.rollback.To}
 }
 
 // earlierTakeover returns the new leader's term, if a sample showed it before the rollback did. It
@@ -324,10 +389,11 @@ func (l *observedLoss) recordFaults(takeover *sampledTerm) {
 		slices.Sort(nodes)
 		damage := l.cite(l.explanation, fact.Injected, fault)
 		damage.Nodes = fact.On(nodes...)
-		if effect, _ := l.effectOf(fault, nodes[0]); effect == dropped && l.name == NeverFlushed {
+		effect, _ := l.effectOf(fault, nodes[0])
+		if l.name == NeverFlushed && (effect == dropped || l.fates[nodes[0]].Fate.LackedSync()) {
 			damage.Kind, damage.Reason = fact.LostUnflushed, fact.Because(l.flushSetting(nodes[0]))
 		}
-		l.Events, cited = append(l.Events, damage), append(cited, fault)
+		l.Events, cited = append(l.Events, refineByFates(damage, l.fates)...), append(cited, fault)
 	}
 	if l.name == NeverFlushed || l.name == AllCopiesDestroyed {
 		return

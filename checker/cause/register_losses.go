@@ -9,10 +9,10 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/disktrace"
 )
 
 // registerLoss is the evidence about one lost register write.
@@ -96,13 +96,10 @@ func (l *registerLoss) wasRevealedInTerm(takeover *evidence.LogEnd, ended int64)
 // wasMissingAt reports whether a new leader never received the write, or had it only in a form that a
 // fault before its takeover destroyed.
 func (l *registerLoss) wasMissingAt(takeover *evidence.LogEnd) bool {
-	window := timeline.Between(l.write.Call, max(takeover.To, l.write.Return))
-	if _, lacked := l.presenceOn(takeover.Leader, window); lacked {
-		return true
-	}
-	return l.run.Timeline.Any(window, timeline.On(takeover.Leader), startedSince(l.write), func(fault *histories.Strike) bool {
-		return fault.Harm == histories.HarmDisk || l.wasUnsyncedIn(fault, takeover.Leader)
-	})
+	node, window := takeover.Leader, timeline.Between(l.write.Call, max(takeover.To, l.write.Return))
+	fate := fates.Of(l.run, l.write, window.To)[node].Fate
+	wasWiped := l.run.Timeline.Any(window, timeline.On(node), startedSince(l.write), timeline.Damaging(histories.HarmDisk))
+	return wasWiped || fate.LackedSync() || l.neverReached(node, window)
 }
 
 // tailOutlived reports whether the write, or a later one of its term, was read after a takeover, which
@@ -129,46 +126,11 @@ func (l *registerLoss) tailOutlived(takeover *evidence.LogEnd, following []sampl
 	return false
 }
 
-// presenceOn reports whether a node is known to have had the write in a period that starts with its
-// request, and whether it is known not to have received it.
-func (l *registerLoss) presenceOn(node string, period timeline.Interval) (had, lacked bool) {
-	if stored, ok := l.copyOn(node); ok {
-		return stored.Written <= period.To, false
-	}
-	if node == l.write.Node {
-		return false, false
-	}
-	return false, l.run.Timeline.Separated(l.write.Node, node, period) || l.neverStored(node, period)
-}
-
-// neverStored reports whether a node that ran throughout a period, and whose disk shows other writes, never
-// stored this one, although another node did.
-func (l *registerLoss) neverStored(node string, period timeline.Interval) bool {
-	trace := disktrace.Of(l.run.Whole())
-	isRecognizable := len(trace.Copies(l.write.Value, l.write.Call)) > 0
-	wouldShowIt := slices.ContainsFunc(trace.Disks, func(d *disktrace.Disk) bool {
-		return d.Node == node && d.HasMessages() && d.Covers(period.From, period.To)
-	})
-	return isRecognizable && wouldShowIt && !l.run.Timeline.Any(period, timeline.On(node), endsProcess)
-}
-
-// copyOn returns the copy that the trace of a node's disk has.
-func (l *registerLoss) copyOn(node string) (_ disktrace.Copy, ok bool) {
-	for _, c := range disktrace.Of(l.run.Whole()).Copies(l.write.Value, l.write.Call) {
-		if c.Node == node {
-			return c, true
-		}
-	}
-	return disktrace.Copy{}, false
-}
-
-// wasUnsyncedIn reports whether a node had written but not synced the value when a power loss dropped
-// some of its data.
-func (l *registerLoss) wasUnsyncedIn(fault *histories.Strike, node string) bool {
-	if fault == nil || fault.Harm != histories.HarmUnsynced {
+// neverReached reports whether a node is known not to have received the write in a period that starts with its request.
+func (l *registerLoss) neverReached(node string, period timeline.Interval) bool {
+	c := fates.Of(l.run, l.write, period.To)[node]
+	if c.Fate.WasWritten() || node == l.write.Node {
 		return false
 	}
-	files, _ := fault.Dropped.Of(node, l.write.Part)
-	stored, ok := l.copyOn(node)
-	return ok && len(files) > 0 && stored.Written <= fault.To && stored.Synced > fault.To
+	return l.run.Timeline.Separated(l.write.Node, node, period) || provesAbsence(c, l.run.Timeline, node, period)
 }

@@ -4,14 +4,15 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
 // This file infers what may have become of a lost message on each replica, without event logs. It
-// uses the faults and the samples, which are periodic snapshots of a partition's leader, ISR and
-// log end offsets. The writer is the leader that acknowledged the message.
+// reads the fate of the replica's copy. Where the disk trace has none, it uses the faults and the samples.
+// The writer is the leader that acknowledged the message.
 
 // outcome is the state of a message on one replica when the next leader took over.
 type outcome uint8
@@ -21,6 +22,7 @@ const (
 	kept              // it still had the message
 	dropped           // it lost the message with its unflushed data
 	destroyed         // it lost the message in a way that no flush prevents
+	discarded         // the new leader had written the message, and no fault took it
 )
 
 // replicaEvidence holds the outcomes that the evidence leaves possible on one node.
@@ -74,13 +76,39 @@ func (l *observedLoss) lastSeenAfterDamage(r *replicaEvidence) (at int64, seen b
 	return 0, false
 }
 
+// afterFate returns the outcomes that are possible on a node that wrote the message.
+func (l *observedLoss) afterFate(node string, c fates.Copy) replicaEvidence {
+	r := replicaEvidence{node: node, possible: []outcome{kept}, damage: c.Fault}
+	var isCertain bool
+	switch c.Fate {
+	case fates.NotSynced:
+		r.possible, isCertain = append(r.possible, dropped), l.droppedTail(c.Fault, node, true)
+	case fates.NameLost:
+		r.possible, isCertain = append(r.possible, dropped), true
+	case fates.Destroyed:
+		r.possible, isCertain = append(r.possible, destroyed), c.Fault.Harm == histories.HarmDisk
+	default: // a follower that removed its copy may have done so after the election
+		if node == l.rollback.Leader {
+			r.possible = []outcome{discarded}
+		}
+	}
+	if isCertain {
+		r.exclude(kept)
+	}
+	return r
+}
+
 func (l *observedLoss) evidenceFor(node string) replicaEvidence {
 	r := l.afterFaults(node, l.window())
 	var had, lacked bool
-	if l.register != nil {
-		had, lacked = l.register.presenceOn(node, l.window())
-	} else {
+	switch c := l.provenFates[node]; {
+	case c.Fate.WasWritten():
+		r, had = l.afterFate(node, c), true
+	case l.register != nil:
+		lacked = l.register.neverReached(node, l.window())
+	default:
 		had, lacked = l.sampledPresence(&r)
+		lacked = lacked || provesAbsence(c, l.run.Timeline, node, l.window())
 	}
 	if at, seen := l.lastSeenAfterDamage(&r); seen {
 		r, had = l.afterFaults(node, timeline.Between(at, l.window().To)), true
@@ -97,6 +125,11 @@ func (l *observedLoss) evidenceFor(node string) replicaEvidence {
 		r.exclude(kept)
 	}
 	return r
+}
+
+// provesAbsence reports whether a node never received a message. One that was stopped may have had it in a buffer.
+func provesAbsence(c fates.Copy, faults timeline.Timeline, node string, period timeline.Interval) bool {
+	return c.Fate == fates.NeverWritten && !faults.Any(period, timeline.On(node), endsProcess)
 }
 
 // ackWaitedFor reports whether the acknowledgement waited for the whole ISR, and the node was in
@@ -138,11 +171,7 @@ func hasUnknownEffects(fault *histories.Strike) bool {
 }
 
 func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool {
-	if l.register != nil {
-		stored, ok := l.register.copyOn(node)
-		return ok && stored.Synced < fault.From
-	}
-	return slices.ContainsFunc(fault.Held, func(h histories.Held) bool {
+	return l.register == nil && slices.ContainsFunc(fault.Held, func(h histories.Held) bool {
 		return h.Node == node && h.Part == l.send.Part && h.Flushed > l.send.Offset
 	})
 }
@@ -150,8 +179,8 @@ func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool 
 // droppedTail reports whether a node lost enough bytes to cover the message and all later ones.
 // With exclusive, it counts only the files that belong to the message's partition alone.
 func (l *observedLoss) droppedTail(fault *histories.Strike, node string, exclusive bool) bool {
-	if l.register != nil { // its position in the file is unknown, so the loss of its copy is never certain
-		return !exclusive && l.register.wasUnsyncedIn(fault, node)
+	if l.register != nil { // its position in the file is unknown
+		return false
 	}
 	files, _ := fault.Dropped.Of(node, l.send.Part)
 	var bytes int64

@@ -75,9 +75,13 @@ const (
 	Injected           Kind = iota + SawTxnEnd + 1 // Fault, Nodes
 	Destroyed                                      // Fault, Nodes: the fault destroyed their copies
 	LostUnflushed                                  // Fault, Nodes, Reason
+	LostFileName                                   // Fault, Nodes: they had synced the messages, but not their file's directory entry
 	Kept                                           // Nodes: their logs still have the messages
 	Truncated                                      // Nodes
 	Overwrote                                      // Nodes
+	DeletedFile                                    // Nodes
+	HadWritten                                     // Nodes: they discarded the messages by At, in an event that was not seen
+	RestartedWith                                  // Nodes: like HadWritten, and At is their last restart
 	Expired                                        // Nodes: by retention
 	RestartedWithout                               // Nodes
 	LostFlushed                                    // Nodes: they restarted without flushed messages

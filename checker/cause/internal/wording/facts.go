@@ -113,6 +113,14 @@ func (p pronouns) event(f *fact.Fact) clause {
 		return damageClause(f.Fault, f.Nodes.Names()).plus(" " + at)
 	case fact.LostUnflushed:
 		return faultClause(f.Fault, f.Nodes.Names()).plus(" " + at + " before " + p.theyWere + " flushed" + describeReason(f.Reason))
+	case fact.LostFileName:
+		return faultClause(f.Fault, f.Nodes.Names()).plus(" " + at + " when " + p.theyWere + " synced but " + p.their + " file's directory entry was not")
+	case fact.DeletedFile:
+		return clausef(nodes, "deleted %s file %s", p.their, at)
+	case fact.HadWritten:
+		return clausef(nodes, "had written %s but discarded %[1]s", p.them)
+	case fact.RestartedWith:
+		return clausef(nodes, "had written %s but restarted %s and discarded %[1]s", p.them, at)
 	case fact.Kept:
 		return clausef("", "%s left in the log of %s", p.theyWere, nodes)
 	case fact.Truncated:

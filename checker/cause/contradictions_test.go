@@ -1,0 +1,89 @@
+package cause_test
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/systems"
+)
+
+// These match what a reader is told, so that the check shares nothing with the analysis.
+var (
+	neverHadClause  = regexp.MustCompile(`(n\d+), [^,]+, never had`)
+	unflushedClause = regexp.MustCompile(`((?:n\d+, )*n\d+ and n\d+|n\d+)? ?lost power at ([\d.]+) s before (?:it was|they were) flushed`)
+	openingClause   = regexp.MustCompile(`(n\d+) acknowledged`)
+	nodeName        = regexp.MustCompile(`n\d+`)
+)
+
+// contradictions returns the disk steps of a lost message's timeline that its cause denies.
+func contradictions(run *recorded.Run, anomalies []checker.Anomaly, c *judge.Cause) (found []string) {
+	i := slices.IndexFunc(anomalies, func(a checker.Anomaly) bool {
+		return a.Class == checker.LostWrite && len(c.Values) > 0 && slices.Contains(a.Values, c.Values[0])
+	})
+	if i < 0 {
+		return nil
+	}
+	for _, step := range cause.NewTimelines(run, anomalies, cause.System{}).Of(&anomalies[i], c).Steps {
+		says := func(verb string) bool {
+			return strings.HasPrefix(step.Text, fmt.Sprint(step.Node, " ", verb, " ", c.Values[0]))
+		}
+		if m := neverHadClause.FindStringSubmatch(c.Text); m != nil && m[1] == step.Node && (says("wrote") || says("had written")) {
+			found = append(found, step.Text)
+		}
+		for _, m := range unflushedClause.FindAllStringSubmatch(c.Text, -1) {
+			if m[1] == "" { // the sentence does not repeat its first subject
+				m[1] = openingClause.FindString(c.Text)
+			}
+			at, _ := strconv.ParseFloat(m[2], 64)
+			syncedEarlier := says("synced") && step.At < int64(seconds(at-0.05)) // the sentence rounds its times
+			if syncedEarlier && slices.Contains(nodeName.FindAllString(m[1], -1), step.Node) {
+				found = append(found, step.Text)
+			}
+		}
+	}
+	return found
+}
+
+// ASSAY_STORED_RUNS names a directory of runs to check in place of the corpus.
+func TestNoCauseOfAStoredRunContradictsItsTimeline(t *testing.T) {
+	root := os.Getenv("ASSAY_STORED_RUNS")
+	if root == "" {
+		root = "../../histories/corpus/found"
+	}
+	runs := 0
+	require.NoError(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.Name() != histories.ManifestFile {
+			return err
+		}
+		runs++
+		t.Run(filepath.Base(filepath.Dir(path)), func(t *testing.T) {
+			res, err := systems.Catalog().Judge(t.Context(), filepath.Dir(path), experiment.JudgeOptions{})
+			require.NoError(t, err)
+			var anomalies []checker.Anomaly
+			for i := range res.Findings {
+				anomalies = append(anomalies, res.Findings[i].Anomaly)
+			}
+			for i := range res.Summary.Incidents {
+				c := &res.Summary.Incidents[i].Cause
+				require.Empty(t, contradictions(res.Recorded(), anomalies, c), c.Text)
+			}
+		})
+		return nil
+	}))
+	require.Positive(t, runs)
+}

@@ -1,0 +1,71 @@
+package cause_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
+)
+
+// In each case, n1 acknowledges the message at 1 s, a fault lasts from 2 s to 3 s, and n2 then leads without it.
+func TestCausesFollowTheFatesOfCopies(t *testing.T) {
+	type records = []disktrace.Record
+	wrote := disktrace.Record{Time: 1e9, Kind: disktrace.KindWrite, Numbers: []int64{7}}
+	other := disktrace.Record{Time: 5e9, Kind: disktrace.KindWrite, Numbers: []int64{8}}
+	synced := disktrace.Record{Time: 1e9, Kind: disktrace.KindSync}
+	renamed := disktrace.Record{Time: 15e8, Kind: disktrace.KindRename, Text: "segment"}
+	removed := func(kind disktrace.Kind) records {
+		return records{wrote, {Time: 35e8, Kind: kind, Numbers: []int64{7}}}
+	}
+	const kill, power, wipe = histories.HarmNone, histories.HarmUnsynced, histories.HarmDisk
+	for name, c := range map[string]struct {
+		harm              histories.Harm // a kill is of n1, and other faults are of n2
+		disk              records        // of n2
+		fate, cause, text string
+	}{
+		"only another message is seen": {kill, records{other}, "never-written", cause.CutOff, "n2, elected by 4.0 s, never had it"},
+		"no message is seen":           {kill, nil, "not-recognized", cause.CutOff, "n2 was elected without it"},
+		"no removal is seen":           {kill, records{wrote}, "intact", cause.CutOff, "n2 had written it but discarded it"},
+		"a truncation":                 {kill, removed(disktrace.KindTruncate), "truncated", cause.CutOff, "n2 truncated it at 3.5 s"},
+		"a deletion":                   {kill, removed(disktrace.KindDelete), "deleted", cause.CutOff, "n2 deleted its file at 3.5 s"},
+		"an overwrite":                 {kill, removed(disktrace.KindOverwrite), "overwritten", cause.CutOff, "n2 overwrote it at 3.5 s"},
+		"no sync":                      {power, records{wrote}, "not-synced", cause.NeverFlushed, "before it was flushed"},
+		"another file lost its name":   {power, records{wrote, synced}, "intact", cause.NotKnown, "could not be determined"},
+		"its file lost its name": {power, records{wrote, synced, renamed}, "name-lost", cause.NeverFlushed,
+			"n2 lost power at 2.0 s when it was synced but its file's directory entry was not"},
+		"a late wipe": {wipe, records{wrote, {Time: 23e8, Kind: disktrace.KindReset}}, "destroyed", cause.CutOff, "wiped at 2.3 s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, node := newScenario(), map[bool]string{true: "n1", false: "n2"}[c.harm == kill]
+			s.At(seconds(2)).Did(histories.NewInject("fault", histories.Event{Strike: 1, Harm: c.harm, Traits: histories.Crashes}, node))
+			heal := histories.NewHeal("fault", 1, node)
+			heal.Event.Dropped = &histories.Dropped{Files: []histories.DroppedFile{{Node: node, Path: "segment", Bytes: 1000, Synced: 1000}}}
+			s.At(seconds(3)).Did(heal)
+			s.sampleLeader(seconds(4), "n2", 0, histories.TermStart{Epoch: 2, Leader: "n2"})
+			s.events = nil
+			_, j := s.finishAndCheck(t)
+			var disks raftRun
+			disks.store(1, 7, true, "n1")
+			for _, r := range c.disk {
+				r.Node, r.File = "n2", 1
+				disks.disk = append(disks.disk, r)
+			}
+			run := recorded.Of(s.History())
+			disktrace.Attach(run, disks.trace(t))
+			got := cause.Analyze(t.Context(), run, j, cause.System{}).Incidents[0].Cause
+			var anomalies []checker.Anomaly
+			for a := range j.Report.All() {
+				anomalies = append(anomalies, *a)
+			}
+			require.Empty(t, contradictions(run, anomalies, &got), got.Text)
+			require.Contains(t, got.Text, c.text)
+			require.Equal(t, c.cause, got.Name)
+			require.Equal(t, map[string]string{"n1": "intact", "n2": c.fate}, got.Fates)
+		})
+	}
+}
