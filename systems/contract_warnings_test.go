@@ -40,6 +40,8 @@ func TestContractNamesEachFindingOnItsBadSide(t *testing.T) {
 	require.NoError(t, err)
 	// The first is a bug of a client library, and the second violates no guarantee.
 	unlisted := []string{"kafka-19012", "nats-4162"}
+	// Every configuration has these, but one loses no data, and the other needs a weaker file system than ext4.
+	unlisted = append(unlisted, "kafka-metadata-gap", "kafka-undone-truncation")
 	for i := range all {
 		f := &all[i]
 		if slices.Contains(unlisted, f.Name) {

@@ -33,6 +33,7 @@ func steps() map[string]func(*Failure) bool {
 		"concurrent-cas":    (*Failure).hasConcurrentCAS,
 		"rejected-write":    (*Failure).followsRejectedWrite,
 		"uncommitted-entry": (*Failure).hasUncommittedEntry,
+		"undone-truncation": (*Failure).hasUndoneTruncation,
 		"syncs-promptly":    (*Failure).syncsPromptly,
 		"skipping-lookup":   (*Failure).hasSkippingLookup,
 		"wrong-partition":   (*Failure).isInWrongPartition,
@@ -154,15 +155,20 @@ func (f *Failure) isInWrongPartition() bool {
 // hasUncommittedEntry reports whether a read returned a message that was in flight during a fault, from
 // one of the anomaly's offsets at which it was never acknowledged.
 func (f *Failure) hasUncommittedEntry() bool {
-	isUncommitted := func(m histories.Message) bool {
-		i := f.Run.SendOf(m.Value)
-		if i < 0 || f.Run.Sends[i].Offset == m.Offset || !slices.Contains(f.Anomaly.Offsets, m.Offset) {
-			return false
-		}
-		return f.Run.Timeline.Any(timeline.Between(f.Run.Sends[i].Call, f.Run.Sends[i].Return))
-	}
+	return f.readsUncommitted(func(*recorded.Read, *recorded.Send) bool { return true })
+}
+
+// readsUncommitted is like hasUncommittedEntry, for the reads and sends that satisfy a condition.
+func (f *Failure) readsUncommitted(matches func(*recorded.Read, *recorded.Send) bool) bool {
 	return slices.ContainsFunc(f.Run.Reads, func(r recorded.Read) bool {
-		return r.Part == f.Anomaly.Part && slices.ContainsFunc(r.Msgs, isUncommitted)
+		return r.Part == f.Anomaly.Part && slices.ContainsFunc(r.Msgs, func(m histories.Message) bool {
+			i := f.Run.SendOf(m.Value)
+			if i < 0 || f.Run.Sends[i].Offset == m.Offset || !slices.Contains(f.Anomaly.Offsets, m.Offset) {
+				return false
+			}
+			send := &f.Run.Sends[i]
+			return f.Run.Timeline.Any(timeline.Between(send.Call, send.Return)) && matches(&r, send)
+		})
 	})
 }
 

@@ -3,6 +3,7 @@ package mechanism
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -68,7 +69,7 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 		"wrong-partition":   {readFrom(1), readFrom(0)},
 	}
 	for _, name := range Names() {
-		if name == "syncs-promptly" { // its evidence is not in the history; see below
+		if name == "syncs-promptly" || name == "undone-truncation" { // they need a disk trace; see below
 			continue
 		}
 		for want, build := range map[bool]history{true: cases[name].with, false: cases[name].without} {
@@ -79,6 +80,35 @@ func TestEachStepNeedsItsEvidence(t *testing.T) {
 			f := Failure{Run: run, Anomaly: a, Faults: run.Events.Struck(), Nodes: 2, MinISR: 2}
 			require.Equal(t, want, f.Shows([]string{name}), name)
 		}
+	}
+}
+
+func TestUndoneTruncationNeedsTheEntrysOwnFile(t *testing.T) {
+	var trace bytes.Buffer
+	w := disktrace.NewWriter(&trace, 0)
+	w.Add(&disktrace.Record{Node: "n2", Kind: disktrace.KindOpen})
+	w.Add(&disktrace.Record{Node: "n2", Kind: disktrace.KindFile, File: 1, Text: "0.log"})
+	w.Add(&disktrace.Record{Time: 2e9, Node: "n2", Kind: disktrace.KindWrite, File: 1, Numbers: []int64{8}})
+	require.NoError(t, w.Close())
+	for name, c := range map[string]struct {
+		file histories.DroppedFile
+		want bool
+	}{
+		"restored":     {histories.DroppedFile{Node: "n2", Path: "0.log"}, true},
+		"shortened":    {histories.DroppedFile{Node: "n2", Path: "0.log", Bytes: 1}, false},
+		"another file": {histories.DroppedFile{Node: "n2", Path: "9.log"}, false},
+		"another node": {histories.DroppedFile{Node: "n1", Path: "0.log"}, false},
+	} {
+		b := histtest.New()
+		b.Inject("partition", "n2")
+		b.Send(1, 0, 8).Info()
+		b.At(3 * time.Second).Did(histories.NewInject("power", histories.Event{Strike: 2, Traits: histories.Crashes}, "n2"))
+		dropped := &histories.Dropped{Files: []histories.DroppedFile{c.file}}
+		b.Did(histories.Op{Type: histories.Info, Process: -1, F: histories.Heal, Fault: "power", Node: "n2", Event: &histories.Event{Strike: 2, Dropped: dropped}})
+		b.Replica("n2", 0, 8)
+		f := Failure{Run: recorded.Of(b.History()), Anomaly: &checker.Anomaly{Offsets: []int64{0}}}
+		disktrace.Attach(f.Run, disktrace.Read(bytes.NewReader(trace.Bytes())))
+		require.Equal(t, c.want, f.Shows([]string{"undone-truncation"}), name)
 	}
 }
 
