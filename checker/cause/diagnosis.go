@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
@@ -56,7 +57,7 @@ type event struct {
 	replacement *replay.Entry    // deleted the topic, or created it again
 	fault       *histories.Strike
 	topicGone   *histories.Noted
-	takeover    *sampledTerm // deposed the node that served a stale read
+	takeover    *epochs.Term // deposed the node that served a stale read
 
 	inDoubt bool // another failover than that of the rollback may have lost the message
 }

@@ -122,9 +122,9 @@ func (an *analyzer) dateRollback(o *occurrence) {
 	if sample := view.lastLeaderWith(s, o.rollback); sample != nil {
 		o.deposed, o.earliest = sample.Leader, sample.Asked
 	}
-	if o.sampledTerm < len(view.terms) {
-		if t := &view.terms[o.sampledTerm]; t.leader == o.leader && t.notBefore <= o.at {
-			o.electedAfter = t.notBefore
+	if o.sampledTerm < len(view.Terms) {
+		if t := view.Terms[o.sampledTerm]; t.Leader == o.leader && t.NotBefore <= o.at {
+			o.electedAfter = t.NotBefore
 		}
 	}
 }

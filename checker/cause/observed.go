@@ -7,6 +7,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
@@ -291,7 +292,7 @@ func (l *observedLoss) recordFacts() {
 
 	election := fact.Fact{Kind: fact.LedWithout, Nodes: fact.On(leader.node), At: l.rollback.To, Sampled: l.promotion == nil}
 	if takeover != nil {
-		election.At = takeover.firstSeen
+		election.At = takeover.FirstSeen
 	}
 	switch {
 	case l.promotedByForce():
@@ -310,9 +311,9 @@ func (l *observedLoss) recordFacts() {
 	if c := l.fates[leader.node]; slices.Contains(leader.possible, discarded) {
 		l.Events = append(l.Events, l.discardOf(leader.node, c))
 	}
-	if takeover != nil && takeover.firstSeen < s.Return {
+	if takeover != nil && takeover.FirstSeen < s.Return {
 		l.Opening.Deposed = true
-		l.Context = append(l.Context, fact.Fact{Kind: fact.SeenLeading, Nodes: election.Nodes, At: takeover.firstSeen})
+		l.Context = append(l.Context, fact.Fact{Kind: fact.SeenLeading, Nodes: election.Nodes, At: takeover.FirstSeen})
 		l.Outcome = append(l.Outcome, fact.Fact{Kind: fact.SuccessorLacked, Nodes: election.Nodes})
 	} else {
 		l.Events = append(l.Events, election)
@@ -361,12 +362,12 @@ func (l *observedLoss) discardOf(node string, c fates.Copy) fact.Fact {
 
 // earlierTakeover returns the new leader's term, if a sample showed it before the rollback did. It
 // returns nil if that leader may have had the message when its term began.
-func (l *observedLoss) earlierTakeover() *sampledTerm {
+func (l *observedLoss) earlierTakeover() *epochs.Term {
 	if l.register != nil || l.promotion != nil || l.replicas[0].damage != nil {
 		return nil
 	}
 	term := l.successorTerm(l.send, l.rollback)
-	if term == nil || term.firstSeen >= l.rollback.From || !l.mayUseProof() {
+	if term == nil || term.FirstSeen >= l.rollback.From || !l.mayUseProof() {
 		return nil
 	}
 	return term
@@ -374,7 +375,7 @@ func (l *observedLoss) earlierTakeover() *sampledTerm {
 
 // recordFaults adds the faults that destroyed copies, the first fault that made the new leader lag, and
 // the last fault on the writer before the failover. takeover may be nil.
-func (l *observedLoss) recordFaults(takeover *sampledTerm) {
+func (l *observedLoss) recordFaults(takeover *epochs.Term) {
 	var cited []*histories.Strike
 	for fault := range l.run.Timeline.All(l.window()) {
 		var nodes []string
@@ -403,7 +404,7 @@ func (l *observedLoss) recordFaults(takeover *sampledTerm) {
 	}
 	failover := l.window()
 	if takeover != nil {
-		failover = timeline.Between(min(l.send.Call, takeover.notBefore), takeover.firstSeen)
+		failover = timeline.Between(min(l.send.Call, takeover.NotBefore), takeover.FirstSeen)
 	}
 	for _, fault := range []*histories.Strike{
 		l.run.Timeline.First(failover, timeline.On(l.rollback.Leader), disturbs),

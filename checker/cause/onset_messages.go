@@ -267,10 +267,10 @@ func (m *messageSearch) takeoverBeforeAck() sighting {
 		return sighting{}
 	}
 	term := m.successorTerm(m.send, end)
-	if term == nil || term.firstSeen >= m.firstSeenAt || !m.mayUseProof() {
+	if term == nil || term.FirstSeen >= m.firstSeenAt || !m.mayUseProof() {
 		return sighting{}
 	}
-	return termStep(term.firstSeen, term.leader, "was the leader"+epochSuffix(term.epoch)).sighting
+	return termStep(term.FirstSeen, term.Leader, "was the leader"+epochSuffix(term.Epoch)).sighting
 }
 
 // earlierAck returns the surviving message that was acknowledged at a send's offset before it, or nil.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
@@ -66,13 +67,13 @@ func (l *registerLoss) lastRead() (_ registerRead, ok bool) {
 // rollback returns the start of the term after the writer's, if its leader provably went on without the
 // write. Otherwise it returns nil.
 func (l *registerLoss) rollback() *evidence.LogEnd {
-	terms, own := l.viewOf(l.write.Part).terms, l.termOfAck(l.write)
-	if own < 0 || own+1 == len(terms) || terms[own+1].notBefore > l.revealedBy.Time {
+	terms, own := l.viewOf(l.write.Part).Terms, l.termOfAck(l.write)
+	if own < 0 || own+1 == len(terms) || terms[own+1].NotBefore > l.revealedBy.Time {
 		return nil
 	}
 	next, ended := l.takeoverIn(l.write.Part, own+1), int64(histories.Never)
 	if own+2 < len(terms) {
-		ended = terms[own+2].notBefore
+		ended = terms[own+2].NotBefore
 	}
 	// An acknowledgement shows that the sampled leader really took over.
 	tookOver := l.acknowledgedWithin(l.write.Part, next.Leader, max(next.From, l.lastCrashOf(next.Leader, next.To)), ended)
@@ -104,11 +105,11 @@ func (l *registerLoss) wasMissingAt(takeover *evidence.LogEnd) bool {
 
 // tailOutlived reports whether the write, or a later one of its term, was read after a takeover, which
 // began the following terms. A failover loses the end of a log, so it did not lose this write then.
-func (l *registerLoss) tailOutlived(takeover *evidence.LogEnd, following []sampledTerm) bool {
+func (l *registerLoss) tailOutlived(takeover *evidence.LogEnd, following []*epochs.Term) bool {
 	w := l.write
 	ledAgain := int64(histories.Never)
-	if i := slices.IndexFunc(following, func(t sampledTerm) bool { return t.leader == w.Node }); i >= 0 {
-		ledAgain = following[i].notBefore
+	if i := slices.IndexFunc(following, func(t *epochs.Term) bool { return t.Leader == w.Node }); i >= 0 {
+		ledAgain = following[i].NotBefore
 	}
 	outlived := func(r registerRead) bool {
 		isFromDeposedWriter := r.node == w.Node && l.run.Timeline.Separated(w.Node, takeover.Leader, timeline.At(r.call))

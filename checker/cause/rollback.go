@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
@@ -19,7 +20,6 @@ import (
 type partitionView struct {
 	*evidence.Partition
 	replicas    []string
-	terms       []sampledTerm
 	removals    []replicaRemoval                    // the removals that ended in an election
 	isrSamples  map[string][]*histories.Observation // by leader: the samples that have its ISR
 	mayUseProof func() bool                         // see analyzer.mayUseProof
@@ -27,7 +27,8 @@ type partitionView struct {
 	// These are filled on demand.
 	ackedBytes  map[string][]int64 // see bytesAcked
 	sampledEnds map[replicaQuery]sampledEnds
-	acksAt      map[int64][]*recorded.Send // see acksAtOffset
+	acksAt      map[int64][]*recorded.Send        // see acksAtOffset
+	takeovers   map[*epochs.Term]*evidence.LogEnd // see takeoverIn
 }
 
 func (an *analyzer) viewOf(part int32) *partitionView {
@@ -37,6 +38,7 @@ func (an *analyzer) viewOf(part int32) *partitionView {
 	v := &partitionView{
 		Partition: evidence.Of(an.run, part), isrSamples: make(map[string][]*histories.Observation),
 		ackedBytes: make(map[string][]int64), sampledEnds: make(map[replicaQuery]sampledEnds), mayUseProof: an.mayUseProof,
+		takeovers: make(map[*epochs.Term]*evidence.LogEnd),
 	}
 	for i := range v.Samples {
 		if o := &v.Samples[i]; o.ISR != nil {
@@ -46,7 +48,7 @@ func (an *analyzer) viewOf(part int32) *partitionView {
 	if v.replicas = v.LastReplicas; v.replicas == nil {
 		v.replicas = an.run.Members(cmp.Or(an.run.Part(part), &recorded.Part{ID: part})) // registers have no Part
 	}
-	v.terms, v.removals = sampledTermsOf(v.Samples), electionsAfterRemoval(v.Samples)
+	v.removals = electionsAfterRemoval(v.Samples)
 	for i := range v.removals {
 		v.removals[i].start = v.termStartOf(&v.removals[i])
 	}
@@ -160,8 +162,8 @@ func (v *partitionView) rollbackBy(leader *evidence.Leader, s *recorded.Send, fa
 // crashedInEpoch reports whether a log end comes from metadata that still has the epoch in which its
 // leader crashed.
 func (v *partitionView) crashedInEpoch(end *evidence.LogEnd, faults timeline.Timeline) bool {
-	n := v.termsSeenBy(end.To)
-	return end.Epoch != nil && n > 0 && v.terms[n-1].leader == end.Leader && v.terms[n-1].crashedBy(end.To, faults)
+	n := v.TermsSeenBy(end.To)
+	return end.Epoch != nil && n > 0 && v.Terms[n-1].Leader == end.Leader && leaderCrashedBy(v.Terms[n-1], end.To, faults)
 }
 
 // mayNotHaveTakenOver reports whether only metadata says that a log end is a leader's, and a fault may

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
+	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -136,15 +137,15 @@ func (an *analyzer) explainStaleRead(d *diagnosis) *explanation {
 }
 
 // termsUntilResponse returns the terms that may have begun before the response.
-func (r *staleRead) termsUntilResponse() []sampledTerm {
-	terms := r.viewOf(r.response.Part).terms
-	return terms[:sort.Search(len(terms), func(i int) bool { return terms[i].notBefore > r.response.Time })]
+func (r *staleRead) termsUntilResponse() []*epochs.Term {
+	terms := r.viewOf(r.response.Part).Terms
+	return terms[:sort.Search(len(terms), func(i int) bool { return terms[i].NotBefore > r.response.Time })]
 }
 
 // readersTerm returns the position of the last of those terms that the responding node led, or -1.
 func (r *staleRead) readersTerm() int {
 	for i, t := range slices.Backward(r.termsUntilResponse()) {
-		if t.leader == r.response.Node {
+		if t.Leader == r.response.Node {
 			return i
 		}
 	}
@@ -158,22 +159,22 @@ func (r *staleRead) explainByFormerLeader() *explanation {
 	if r.wasOnlyRead || own < 0 || r.termOfAck(r.missed) <= own || own+1 == len(terms) {
 		return nil
 	}
-	successor := &terms[own+1]
-	if terms[own].crashedBy(r.response.Time, r.run.Timeline) {
+	successor := terms[own+1]
+	if leaderCrashedBy(terms[own], r.response.Time, r.run.Timeline) {
 		return nil
 	}
 	fault := r.run.Timeline.First(timeline.Between(r.missed.Call, r.missed.Return), func(fault *histories.Strike) bool {
-		return r.keptWriteAway(fault) && fault.From < successor.firstSeen
+		return r.keptWriteAway(fault) && fault.From < successor.FirstSeen
 	})
 	if fault == nil {
 		return nil
 	}
 	ex := explained(FormerLeader, fact.Fact{Kind: fact.ServedWhenDeposed, Nodes: fact.On(node)}, r.response.Time)
-	ex.addNodes(node, successor.leader)
+	ex.addNodes(node, successor.Leader)
 	ex.event.takeover = successor
 	tookOverBy := r.takeoverIn(r.response.Part, own+1).To
 	ex.Outcome = []fact.Fact{
-		{Kind: fact.TakenOver, At: tookOverBy, Sampled: true, Nodes: fact.On(successor.leader)}, r.cite(ex, fact.DeposedBy, fault),
+		{Kind: fact.TakenOver, At: tookOverBy, Sampled: true, Nodes: fact.On(successor.Leader)}, r.cite(ex, fact.DeposedBy, fault),
 	}
 	return ex
 }
@@ -213,8 +214,8 @@ func (r *staleRead) explainByLag() *explanation {
 	last := len(terms) - 1
 	if isFollower {
 		ex.Opening.Kind = fact.ServedAsFollower
-	} else if last > max(writersTerm, 0) && terms[last].leader == node {
-		ex.Outcome = []fact.Fact{{Kind: fact.ElectedBy, At: terms[last].firstSeen}}
+	} else if last > max(writersTerm, 0) && terms[last].Leader == node {
+		ex.Outcome = []fact.Fact{{Kind: fact.ElectedBy, At: terms[last].FirstSeen}}
 	}
 	for _, fault := range []*histories.Strike{isolation, restart} {
 		if fault != nil && !slices.Contains(ex.faults, r.faultIndex(fault)) {
