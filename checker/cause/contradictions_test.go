@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/systems"
@@ -50,13 +51,19 @@ func contradictions(run *recorded.Run, anomalies []checker.Anomaly, c *judge.Cau
 				m[1] = openingClause.FindString(c.Text)
 			}
 			at, _ := strconv.ParseFloat(m[2], 64)
-			syncedEarlier := says("synced") && step.At < int64(seconds(at-0.05)) // the sentence rounds its times
-			if syncedEarlier && slices.Contains(nodeName.FindAllString(m[1], -1), step.Node) {
+			untilFault := timeline.Between(step.At, int64(seconds(at-0.05))) // the sentence rounds its times
+			hadSynced := says("synced") && step.At < untilFault.To && !run.Timeline.Any(untilFault, timeline.On(step.Node), erasesSyncedData)
+			if hadSynced && slices.Contains(nodeName.FindAllString(m[1], -1), step.Node) {
 				found = append(found, step.Text)
 			}
 		}
 	}
 	return found
+}
+
+// erasesSyncedData selects the faults after which a node may have fetched a message again, without syncing it.
+func erasesSyncedData(fault *histories.Strike) bool {
+	return fault.Harm.DestroysFlushedData() || fault.RemovesReplica()
 }
 
 // ASSAY_STORED_RUNS names a directory of runs to check in place of the corpus.
