@@ -23,6 +23,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
@@ -144,6 +145,7 @@ func (an *analyzer) buildIndexes() {
 	an.attemptedFaults, an.costlyFaults = timeline.Attempts(run.Events), run.Timeline.Where(mayCostCopy)
 	an.views, an.onsets = make(map[int32]*partitionView), make(map[*checker.Anomaly]*onset)
 	an.reads, an.lost = make(map[int32][]*recorded.Read), make(map[int32][]*recorded.Send)
+	an.stops = exits.StopsOf(run, an.system.Logs)
 	an.notable, an.logIndex = make(map[string][]notableEntry), serverlog.NewIndex(an.system.Logs)
 	an.finalHolders, an.deletions = make(map[int32]map[int64][]string), make(map[string]map[int32][]serverlog.Line)
 }
@@ -193,6 +195,7 @@ type analyzer struct {
 	txnLifetimes    *txnlife.Index
 	groups          map[int][]string // the members of each replication group
 	trace           *replay.Trace    // nil without event logs
+	stops           exits.Stops
 	settingChanges  []histories.Noted
 	promotions      []*histories.Noted
 	attemptedFaults timeline.Timeline // all faults, including skipped ones

@@ -103,6 +103,7 @@ type grouping struct {
 	fetches     map[int64]*diagnosis // by the index of a witness that fetched a consumer group's offset
 	withoutLoss map[int64]*diagnosis // like messages, for the anomalies that no loss explains
 	divergences []*diagnosis
+	stopped     []*diagnosis // their onsets have a stop
 	lostRuns    map[lostRun]*incident
 	recurrences map[recurrence]*diagnosis // the latest
 }
@@ -245,6 +246,9 @@ func (g *grouping) index(d *diagnosis, o *occurrence, isConsequence bool) {
 	if d.Class == checker.ReplicaDivergence {
 		g.divergences = append(g.divergences, d)
 	}
+	if d.isLiveness() && g.stopOf(d) != nil {
+		g.stopped = append(g.stopped, d)
+	}
 }
 
 // byEventOf returns the incident of an anomaly's event, or nil. o may be nil.
@@ -271,7 +275,7 @@ func (g *grouping) explaining(d *diagnosis) *incident {
 	case roleViolation:
 		return g.violatedIn(d)
 	case rolePanic, roleStall:
-		return cmp.Or(g.earlierFailedStart(d), g.stalledBy(d))
+		return cmp.Or(g.withSameStop(d), g.stalledBy(d))
 	}
 	// A violation can name a lost message without following from the loss. A replica that diverged
 	// earlier can cause a loss.
@@ -367,8 +371,7 @@ func (g *grouping) stalledBy(d *diagnosis) *incident {
 // leftNodeDown reports whether a stall is the failure to recover, and a node was then down.
 func (g *grouping) leftNodeDown(stall *diagnosis, node string) bool {
 	recovery := g.run.Events.Recovery()
-	return recovery != nil && slices.Contains(stall.Witnesses, recovery.Index) &&
-		slices.ContainsFunc(g.run.Events.Unwell(), func(n histories.Noted) bool { return n.Note == histories.NoteAway && n.Node() == node })
+	return recovery != nil && slices.Contains(stall.Witnesses, recovery.Index) && isAway(g.run.Events, node)
 }
 
 // divergenceBefore returns the most serious divergence of a replica before it stalled or panicked, or

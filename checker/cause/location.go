@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -77,6 +78,7 @@ type onset struct {
 	related            []sighting        // other observations of the same data
 	activeFault        *histories.Strike // the fault that firstBad.text mentions, or nil
 	onlyCitedFaults    bool              // the cause cites every fault that matters
+	stop               *exits.Stop       // the stop that the anomaly reports or results from, or nil
 	summary            string            // extra text for the anomaly's explanation
 }
 

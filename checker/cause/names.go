@@ -22,6 +22,7 @@ const (
 	LostMarker            = "lost-marker"
 	LostCoordinatorState  = "lost-coordinator-state"
 	BrokenRule            = "broken-rule"
+	NodeDown              = "node-down"
 	NotKnown              = "not-known"
 )
 
@@ -50,6 +51,7 @@ func Meanings() []Meaning {
 		{LostMarker, "A partition kept a transaction's records, but lost its commit or abort marker."},
 		{LostCoordinatorState, "The transaction state log or the offsets topic lost entries of a transaction."},
 		{BrokenRule, "A node violated a replication invariant, or panicked."},
+		{NodeDown, "A node exited, or never served again after a restart, and the cluster stalled without it."},
 		{NotKnown, "The recorded evidence does not prove a cause, so only the observations are reported."},
 	}
 }

@@ -28,6 +28,9 @@ func (an *analyzer) stallOnset(a *checker.Anomaly) (o *onset) {
 	} else if o = an.sampledStallOnset(); o == nil {
 		o = an.unhealthyNodeOnset(a)
 	}
+	if s := stopBehind(an, a, o); s != nil && a.Class == checker.Stall && an.mayUseProof() {
+		return stopOnset(an, s, a.Part)
+	}
 	if o == nil || o.firstBad.logged {
 		return o
 	}
@@ -215,7 +218,7 @@ func (an *analyzer) unresponsiveOnset(part int32, node string) *onset {
 			o.firstBad = sighting{}
 		case o.lastGood.seen() && !o.firstBad.seen() && an.isFaultFree(s.Answered-stuckThreshold, timeline.On(node)):
 			o.firstBad = sightingf(s.Answered, node,
-				"%s had stopped reporting its replica of partition %d, with no fault active on it", node, part)
+				"%s's replica of partition %d was no longer in the samples, with no fault active on it", node, part)
 		}
 	}
 	return o.nilUnlessBad()

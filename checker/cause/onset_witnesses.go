@@ -13,7 +13,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -144,10 +143,8 @@ func (an *analyzer) harnessNoteOnset(a *checker.Anomaly) *onset {
 
 // violationOnset locates an invariant violation or a panic.
 func (an *analyzer) violationOnset(a *checker.Anomaly) *onset {
-	for i := range an.run.Events.Notes {
-		if n := &an.run.Events.Notes[i]; n.Note == histories.NotePanic && slices.Contains(a.Witnesses, n.Index) {
-			return an.panicOnset(a, n)
-		}
+	if s := an.stops.Among(a.Witnesses); s != nil {
+		return stopOnset(an, s, a.Part)
 	}
 	if a.At == 0 {
 		return nil
@@ -157,29 +154,6 @@ func (an *analyzer) violationOnset(a *checker.Anomaly) *onset {
 		o.lastGood = an.invocationSighting(ops[0])
 	} else {
 		o.lastGood = an.lastSuccess(a.At, func(op *histories.Op) bool { return a.Part < 0 || op.Part == a.Part })
-	}
-	return o
-}
-
-// panicOnset dates a panic by the node's log, because the harness may notice it much later.
-func (an *analyzer) panicOnset(a *checker.Anomaly, note *histories.Noted) *onset {
-	o, node := an.harnessNoteOnset(a), note.Node()
-	if o == nil {
-		return nil
-	}
-	line, next := an.system.Logs.Find(node, note.Err)
-	if line.At > 0 && int64(line.At) <= o.firstBad.at {
-		o.lastGood = sighting{at: int64(line.At), node: node, text: node + " wrote its last log line before the crash"}
-		if next.Timed {
-			o.firstBad.at = min(o.firstBad.at, int64(max(line.At, next.At)))
-		}
-		later := func(fault *histories.Strike) bool { return fault.From > o.lastGood.at }
-		if fault := an.run.Timeline.First(timeline.Until(o.firstBad.at), timeline.On(node), timeline.With(histories.Crashes), later); fault != nil {
-			o.firstBad.at = fault.From // a killed process cannot panic
-		}
-	}
-	if unresponsive := an.unresponsiveOnset(0, node); unresponsive != nil && unresponsive.firstBad.at > o.lastGood.at {
-		o.firstBad.at = min(o.firstBad.at, unresponsive.firstBad.at)
 	}
 	return o
 }

@@ -368,7 +368,7 @@ func (b *timelineBuilder) mostRelevant() (kept []int) {
 	for i := range b.steps {
 		if b.steps[i].relevance == decisive {
 			anchors = append(anchors, i)
-		} else {
+		} else if isStartup := b.steps[i].kind == StepLog && b.steps[i].at < b.run.LoadFrom; !isStartup {
 			others = append(others, i)
 		}
 	}

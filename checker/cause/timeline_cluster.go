@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/disktrace"
 	"github.com/assay-project/assay/internal/text"
 )
 
@@ -88,7 +89,7 @@ func (an *analyzer) affectsPartition(fault *histories.Strike, part int32, unrela
 		slices.ContainsFunc(fault.Nodes, func(node string) bool { return !slices.Contains(unrelated, node) })
 }
 
-// addFaults adds every fault that affects the subject's partition. cited lists those of a proven cause.
+// addFaults adds the faults and the stops that affect the subject's partition. cited lists a proven cause's faults.
 func (b *timelineBuilder) addFaults(cited []int) {
 	o := b.onset
 	if len(cited) == 0 {
@@ -105,14 +106,20 @@ func (b *timelineBuilder) addFaults(cited []int) {
 		case fault.Missed || fault.Refused() || !b.affectsPartition(fault, o.part, unrelated):
 			continue
 		}
-		events, isListed := faultEvents(fault, o), slices.Contains(b.faults, i)
-		b.add(step{sighting: events[0], kind: StepFault, relevance: rank, duringOnset: isListed})
-		for _, dropped := range events[1:] {
-			shown := rank
-			if dropped.node != o.firstBad.node {
-				shown = min(shown, nearby)
-			}
-			b.add(step{sighting: dropped, kind: StepFault, relevance: shown, duringOnset: isListed})
+		injected := step{sighting: faultSighting(fault), kind: StepFault, relevance: rank, duringOnset: slices.Contains(b.faults, i)}
+		b.add(injected)
+		for _, node := range fault.Nodes {
+			b.addDroppedFiles(fault, node, injected)
+		}
+	}
+	for _, s := range b.stops {
+		stopped := step{sighting: stopSighting(s), kind: StepSeen}
+		precedesDamage := b.from <= s.At && s.At <= o.firstBad.at
+		if s == o.stop || precedesDamage && slices.Contains(b.affected, stopped.node) {
+			stopped.relevance = decisive
+		}
+		if stopped.text != o.firstBad.text && !slices.Contains(unrelated, stopped.node) {
+			b.add(stopped)
 		}
 	}
 }
@@ -161,33 +168,56 @@ func (an *analyzer) sampledRecoveries(part int32) (all []step) {
 	return all
 }
 
-// faultEvents describes an injection, and the partition's files that it dropped.
-func faultEvents(fault *histories.Strike, o *onset) []sighting {
+func faultSighting(fault *histories.Strike) sighting {
 	phrase := wording.Fault(fault, fault.Nodes) + " (" + fault.Fault
 	if fault.Healed() && wording.Seconds(fault.To-fault.From) != wording.Seconds(0) {
 		phrase += ", for " + wording.Seconds(fault.To-fault.From)
 	}
-	all := []sighting{{at: fault.From, text: phrase + ")"}}
+	s := sighting{at: fault.From, text: phrase + ")"}
 	if len(fault.Nodes) == 1 {
-		all[0].node = fault.Nodes[0]
+		s.node = fault.Nodes[0]
 	}
-	for _, node := range fault.Nodes {
-		files, _ := fault.Dropped.Of(node, o.part)
-		if len(files) == 0 {
-			continue
-		}
-		// Prefer a file of this partition to a file that may belong to any partition, and then one
-		// that lost synced data.
-		f := slices.MaxFunc(files, func(a, b histories.DroppedFile) int {
-			return cmp.Or(min(len(a.Parts), 1)-min(len(b.Parts), 1), cmp.Compare(a.Synced, b.Synced), cmp.Compare(a.Bytes, b.Bytes))
-		})
-		dropped := sightingf(fault.From, node, "%s lost %s", node, describeDropped(&f))
-		if len(files) > 1 {
-			dropped.text += ", and changes to " + text.Count(len(files)-1, "other file")
-		}
-		all = append(all, dropped)
+	return s
+}
+
+// addDroppedFiles follows the step of a fault with one for the files that it dropped on a node. It names
+// the file that the subject depends on, or else the one that lost most.
+func (b *timelineBuilder) addDroppedFiles(fault *histories.Strike, node string, s step) {
+	files, _ := fault.Dropped.Of(node, b.onset.part)
+	if len(files) == 0 {
+		return
 	}
-	return all
+	needed := b.subjectFiles()
+	dependence := func(f histories.DroppedFile) int {
+		if slices.Contains(needed, f.Path) {
+			return 2
+		}
+		return min(len(f.Parts), 1)
+	}
+	f := slices.MaxFunc(files, func(x, y histories.DroppedFile) int {
+		return cmp.Or(dependence(x)-dependence(y), cmp.Compare(x.Synced, y.Synced), cmp.Compare(x.Bytes, y.Bytes))
+	})
+	s.sighting = sightingf(fault.From, node, "%s lost %s", node, describeDropped(&f))
+	if len(files) > 1 {
+		s.text += ", and changes to " + text.Count(len(files)-1, "other file")
+	}
+	if isOtherFile := len(needed) > 0 && dependence(f) == 0; isOtherFile || node != b.onset.firstBad.node {
+		s.relevance = min(s.relevance, nearby)
+	}
+	b.add(s)
+}
+
+// subjectFiles returns the first damaged file of a stop, or else the files that the subject was written to.
+func (b *timelineBuilder) subjectFiles() (paths []string) {
+	if stop := b.onset.stop; stop != nil && len(stop.Files) > 0 {
+		return stop.Files[:1]
+	}
+	for _, value := range b.subject.values {
+		for _, c := range disktrace.Of(b.run.Whole()).Copies(value, 0) {
+			paths = append(paths, c.Path)
+		}
+	}
+	return paths
 }
 
 func describeDropped(f *histories.DroppedFile) string {

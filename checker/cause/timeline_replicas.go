@@ -20,8 +20,8 @@ import (
 	"github.com/assay-project/assay/internal/text"
 )
 
-// decisiveUnusualLines is the number of unusual log lines of the affected nodes that are decisive.
-const decisiveUnusualLines = 2
+// decisiveUnusualLines is the number of unusual log lines that are decisive if the cause is unknown.
+const decisiveUnusualLines = 3
 
 // addDiskWrites adds the first write and sync of the subject's messages on each disk.
 func (b *timelineBuilder) addDiskWrites() {
@@ -119,7 +119,8 @@ func (an *analyzer) replicaEvents() []histories.NodeEvent {
 }
 
 // addLogLines adds the replicas' log entries about truncations, recoveries and errors, and the unusual
-// ones during the onset. An unusual warning is decisive only if the cause is unknown.
+// ones during the onset. Those are decisive if they are rare and name the partition or node, or if
+// they are an affected node's warnings and the cause is unknown.
 func (b *timelineBuilder) addLogLines(isUnexplained bool) {
 	if b.onset.firstBad.seen() {
 		b.addUnusualLines(isUnexplained)
@@ -169,12 +170,15 @@ func (b *timelineBuilder) addUnusualLines(isUnexplained bool) {
 			query.Partitions[name] = slices.Contains(parts, o.part)
 		}
 	}
-	room := decisiveUnusualLines
+	room := 1
+	if isUnexplained {
+		room = decisiveUnusualLines
+	}
 	for _, e := range b.logIndex.Unusual(query) {
 		line := step{sighting: logSighting(e.Node, e.Line, e.Quote()), kind: StepLog, relevance: nearby}
 		line.count = e.Count
-		isSuspect := serverlog.Entry{Line: e.Line}.IsWarning() && slices.Contains(query.Nodes, e.Node) && int64(e.At) >= o.lastGood.at
-		if room > 0 && isUnexplained && isSuspect {
+		isSuspect := serverlog.Entry{Line: e.Line}.IsWarning() && slices.Contains(query.Nodes, e.Node) && isUnexplained
+		if room > 0 && int64(e.At) >= o.lastGood.at && (isSuspect || e.IsSpecific()) {
 			line.relevance = decisive
 			room--
 		}

@@ -51,6 +51,8 @@ func (an *analyzer) unexplainedCause(list []*diagnosis, subject wording.Anomalie
 		}
 		if note := an.topicGoneDuring(a); note != nil {
 			u.TopicDenied = new(ex.attributeToTopicGone(note))
+		} else if o != nil && o.stop != nil {
+			ex.name, u.Stop = NodeDown, o.stop
 		}
 		u.RevivedTail = an.revivedTailOf(a, o)
 		c = ex.causeAbout(a, subject.Count, u.Sentence())

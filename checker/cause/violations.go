@@ -36,7 +36,11 @@ func (an *analyzer) violationCause(first *diagnosis, n int64, located bool) judg
 	ex.addNodes(an.mentionedNodes(cmp.Or(first.Detail, first.Explanation))...)
 	slices.Sort(ex.nodes)
 	ex.name, ex.at, ex.until = BrokenRule, first.at, first.at
-	c := ex.causeAbout(first.Anomaly, n, wording.Violations(n, first.Anomaly, first.at))
+	shown, stop := *first.Anomaly, an.stops.Among(first.Witnesses)
+	if stop != nil { // hunts group by Detail, so it has the very last line, which may not give the reason
+		shown.Detail = wording.Stop(stop)
+	}
+	c := ex.causeAbout(first.Anomaly, n, wording.Violations(n, &shown, first.at)+wording.DamagedFiles(stop))
 	if located {
 		an.locate(&c, first.Anomaly)
 	}

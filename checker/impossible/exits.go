@@ -29,15 +29,12 @@ func (cs *checkState) checkExits(neverPanics bool) {
 // exitAnomaly describes an exit. Hunts group anomalies by their Detail, so it has only the last line of
 // output: the earlier ones vary between runs.
 func exitAnomaly(e exits.Exit) checker.Anomaly {
-	event, status := "exited", fmt.Sprintf("exit code %d", e.Exit.Status)
+	event := "exited"
 	if e.IsFailedStart() {
 		event = "failed to start"
 	}
-	if e.Signal() != 0 {
-		status = fmt.Sprintf("signal %d", e.Signal())
-	}
 	lines := e.Exit.LastLines
-	detail := fmt.Sprintf("%s %s (%s)", e.Node(), event, status)
+	detail := fmt.Sprintf("%s %s (%s)", e.Node(), event, e.Status())
 	if len(lines) > 0 {
 		detail += ", and last logged: " + lines[len(lines)-1]
 	}

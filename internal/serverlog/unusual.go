@@ -10,13 +10,16 @@ import (
 	"time"
 )
 
-// maxUnusual is how many lines Unusual returns.
-const maxUnusual = 6
+const (
+	maxUnusual = 6  // how many lines Unusual returns
+	maxRare    = 10 // how often a node may log a rare line
+)
 
 // Unusual ranks log lines by their relevance to a failure. A line's score is the sum of the weights
 // that apply to it.
 const (
 	weightPartition   = 3  // it names the affected partition
+	weightPeer        = 3  // it is rare, and another node logged it about an affected one
 	weightWarning     = 2  // its level is warning or higher
 	weightNode        = 2  // an affected node logged it
 	weightRoutine     = -3 // several nodes log it, even outside the searched period
@@ -67,11 +70,17 @@ type Excerpt struct {
 	entry          Entry
 	template       string
 	namesPartition bool // it names the affected partition
+	namesPeer      bool // it names an affected node other than its own
 	score          int
 }
 
 // Quote returns the whole entry, shortened for a report.
 func (e Excerpt) Quote() string { return e.entry.Quote() }
+
+// IsSpecific reports whether the entry is rare, and names the affected partition or node.
+func (e Excerpt) IsSpecific() bool {
+	return e.Count <= maxRare && (e.namesPartition || e.namesPeer && !isSideEffect(e.entry))
+}
 
 // templateUsage records when and on which nodes a template was logged.
 type templateUsage struct {
@@ -137,7 +146,11 @@ func (q *Query) collect(node string, log iter.Seq[indexedEntry], usages map[stri
 			found[i].Count++
 		case line.At <= q.To:
 			index[template] = len(found)
-			found = append(found, Excerpt{Line: line.Line, entry: line.Entry, Node: node, Count: 1, template: template, namesPartition: affected})
+			isPeer := func(word string) bool { return word != node && slices.Contains(q.Nodes, word) }
+			found = append(found, Excerpt{
+				Line: line.Line, entry: line.Entry, Node: node, Count: 1, template: template,
+				namesPartition: affected, namesPeer: slices.ContainsFunc(slices.Collect(words(line.Text)), isPeer),
+			})
 		}
 	}
 	return found
@@ -163,11 +176,17 @@ func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
 	if e.namesPartition {
 		score += weightPartition
 	}
+	isAboutPeer := !e.namesPartition && e.IsSpecific()
+	if isAboutPeer {
+		score += weightPeer
+	}
 	if slices.Contains(q.Nodes, e.Node) {
 		score += weightNode
 	}
-	// A warning about the partition is never routine: a bug may hit one replica after another.
-	if len(u.nodes) > 1 && u.outsidePeriod && (!warns || !e.namesPartition) {
+	// A warning about the partition or a rare line about the node is never routine:
+	// a bug may hit one replica after another.
+	mayBeRoutine := !isAboutPeer && (!warns || !e.namesPartition)
+	if mayBeRoutine && len(u.nodes) > 1 && u.outsidePeriod {
 		score += weightRoutine
 	}
 	if !e.namesPartition && isSideEffect(e.entry) {

@@ -1,9 +1,10 @@
-// Package exits derives the circumstances in which a node exited by itself: the state of its disk, and
-// what the faults and the machine were doing. None of them depends on the server's language or exit
-// code. The package does not know what a guarantee allows.
+// Package exits derives when a node exited by itself or failed to start, its last lines, and the
+// circumstances: the state of its disk, and what the faults and the machine were doing. None of them
+// depends on the server's language or exit code. The package does not know what a guarantee allows.
 package exits
 
 import (
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -57,6 +58,14 @@ func (e Exit) Signal() int {
 		return n
 	}
 	return 0
+}
+
+// Status returns "exit code N" or "signal N".
+func (e Exit) Status() string {
+	if e.Signal() != 0 {
+		return fmt.Sprint("signal ", e.Signal())
+	}
+	return fmt.Sprint("exit code ", e.Exit.Status)
 }
 
 // IsFailedStart reports whether the process exited before it had begun to work.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/text"
 )
@@ -27,10 +28,11 @@ type Unexplained struct {
 	Holders           []string
 	Scanned, Replicas int
 
-	// For a stall: the most frequent error of its sends, and a fact.TopicDenied if there is one.
+	// For a stall: the most frequent error of its sends, and a fact.TopicDenied or a stop that explains it.
 	Error       histories.Code
 	FailedSends int
 	TopicDenied *fact.Fact
+	Stop        *exits.Stop
 
 	RevivedTail *RevivedTail // for a divergence; may be nil
 }
@@ -56,6 +58,9 @@ func (u *Unexplained) Sentence() string {
 	}
 	if u.TopicDenied != nil {
 		return s + "; " + topicDenied(u.TopicDenied)
+	}
+	if u.Stop != nil {
+		return s + "; at " + Seconds(u.Stop.At) + " " + Stop(u.Stop) + DamagedFiles(u.Stop)
 	}
 	if u.RevivedTail != nil {
 		return s + "; " + u.RevivedTail.clause() + unknownCause
