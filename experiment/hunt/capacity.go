@@ -70,14 +70,14 @@ func (c *capacityEstimator) updateLimit(sample loadSample) int {
 	return max(1, min(int(cpuTarget*usable/c.coresPerRun), byMemory, sample.runs+1, maxJobsPerCore*c.cores))
 }
 
-func (h *hunter) initialJobs() int {
-	if h.virtual {
-		return cmp.Or(h.Jobs, runtime.GOMAXPROCS(0))
+func (su *setup) initialJobs() int {
+	if su.virtual {
+		return cmp.Or(su.Jobs, runtime.GOMAXPROCS(0))
 	}
-	return max(h.Jobs, 1)
+	return max(su.Jobs, 1)
 }
 
-func (h *hunter) maxJobs() int { return cmp.Or(h.Jobs, maxJobsPerCore*runtime.GOMAXPROCS(0)) }
+func (su *setup) maxJobs() int { return cmp.Or(su.Jobs, maxJobsPerCore*runtime.GOMAXPROCS(0)) }
 
 // monitor adjusts the concurrency and reports the progress until ctx ends. Without /proc, the
 // concurrency keeps its initial value.

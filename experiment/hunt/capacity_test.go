@@ -88,7 +88,7 @@ func TestStarvedRunIsNoPass(t *testing.T) {
 	}{{time.Second, true, true}, {time.Second, false, false}, {time.Millisecond, true, false}} {
 		s := &fakeSystem{options: func(int64) fakecluster.Options { return fakecluster.Options{Latency: c.latency} }}
 		synctest.Test(t, func(t *testing.T) {
-			h := &hunter{Options: testOptions(t), catalog: s.catalog(), scheduler: newScheduler(1)}
+			h := &hunter{setup: setup{Options: testOptions(t), catalog: s.catalog()}, scheduler: newScheduler(1)}
 			require.NoError(t, h.prepare(t.Context()))
 			spec := h.result.Configurations[0].spec
 			spec.Nemesis = nil

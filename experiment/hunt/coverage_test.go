@@ -38,7 +38,7 @@ func TestNeverReachedOmitsImpossibleStates(t *testing.T) {
 
 func TestSomeSeedsUseRecommendedOptionsUnlessTheUserSetThem(t *testing.T) {
 	for want, given := range map[int]map[string]string{4: nil, 0: {"flush": "sync"}} {
-		h := &hunter{Options: testOptions(t), catalog: new(fakeSystem).catalog()}
+		h := &hunter{setup: setup{Options: testOptions(t), catalog: new(fakeSystem).catalog()}}
 		h.Spec.Options = given
 		h.catalog.Targets[0].Modes[0].Recommended = map[string]string{"flush": "async"}
 		c, err := h.newConfiguration("master-slave", "log")

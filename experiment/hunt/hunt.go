@@ -63,14 +63,19 @@ const (
 	reportFile  = "report.md" // in the directory of a group
 )
 
-// hunter is one hunt in progress.
-type hunter struct {
+// setup says what a hunt runs, and where it writes. It does not change after prepare, so it needs no lock.
+type setup struct {
 	Options
 	catalog experiment.Catalog
 	virtual bool
-	known   *knownFailures
-	past    *loadedPast // nil without a history
-	start   time.Time
+}
+
+// hunter is one hunt in progress.
+type hunter struct {
+	setup
+	known *knownFailures
+	past  *loadedPast // nil without a history
+	start time.Time
 	// All runs are cancelled at listDeadline until listDone is closed, and then at deadline. That may be
 	// postponed just before.
 	listDeadline, deadline time.Time
@@ -92,7 +97,7 @@ type hunter struct {
 // Run hunts until the budget is spent or ctx ends. Either way, it stops every cluster and saves the
 // results. An error means that nothing was run; later errors are in the result.
 func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, error) {
-	h := &hunter{Options: o, catalog: catalog, start: time.Now(), listDone: make(chan struct{})}
+	h := &hunter{setup: setup{Options: o, catalog: catalog}, start: time.Now(), listDone: make(chan struct{})}
 	const stopTime = 15 * time.Second // to stop the clusters and write the reports
 	h.deadline = h.start.Add(o.Budget - min(stopTime, o.Budget/10))
 	h.listDeadline = h.deadline
@@ -141,7 +146,7 @@ const maxListExtension = 4
 
 func (h *hunter) extendsBudget() bool { return h.ExtendForList && len(h.list.tasks) > 0 }
 
-func (h *hunter) path(names ...string) string { return filepath.Join(h.Out, filepath.Join(names...)) }
+func (su *setup) path(names ...string) string { return filepath.Join(su.Out, filepath.Join(names...)) }
 
 // update changes the result under the lock, and saves it. An error ends the hunt.
 func (h *hunter) update(change func() error) {

@@ -67,8 +67,8 @@ func (h *hunter) startInvestigations(ctx context.Context, run *completedRun, gro
 
 // onlyFailedEpisodes returns the plan of a long run of the list, without the episodes that had no part in the
 // groups' failures. It returns nil for any other run, and if that would remove all or none.
-func (h *hunter) onlyFailedEpisodes(run *completedRun, groups []*Group) *harness.Plan {
-	if h.virtual || !run.isListed() {
+func (su *setup) onlyFailedEpisodes(run *completedRun, groups []*Group) *harness.Plan {
+	if su.virtual || !run.isListed() {
 		return nil
 	}
 	var failed []string
@@ -185,8 +185,8 @@ func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Gr
 
 // stoppingAt returns hooks that end a run once its history proves the symptoms of some groups. A run that
 // has recovered or begun its final reads continues, because only those reads show the size of a loss.
-func (h *hunter) stoppingAt(groups ...*Group) experiment.Hooks {
-	hooks := h.Hooks
+func (su *setup) stoppingAt(groups ...*Group) experiment.Hooks {
+	hooks := su.Hooks
 	if slices.ContainsFunc(groups, func(g *Group) bool { return g.needsFullRuns }) {
 		return hooks
 	}

@@ -114,7 +114,7 @@ func TestShrinkingWaitsForFirstReruns(t *testing.T) {
 func TestDiskLimitLeavesSpaceForNewSymptoms(t *testing.T) {
 	s := &fakeSystem{options: func(int64) fakecluster.Options { return withBugs(3, false) }}
 	synctest.Test(t, func(t *testing.T) {
-		h := &hunter{Options: testOptions(t), catalog: s.catalog(), scheduler: newScheduler(1)}
+		h := &hunter{setup: setup{Options: testOptions(t), catalog: s.catalog()}, scheduler: newScheduler(1)}
 		require.NoError(t, h.prepare(t.Context()))
 		run := h.runExperiment(t.Context(), kindRerun, h.result.Configurations[0].spec, h.Hooks)
 		a := h.known.groupRun(run.Result, independentFailures(run.Result), nil, kindRerun).assignments[0]

@@ -96,11 +96,11 @@ func (h *hunter) nextListRun() *listRun {
 }
 
 // applicable finishes the entries that the settings of a seed rule out, and returns the others.
-func (h *hunter) applicable(t *listTask, seed uint64, entries []*ListEntry) []*ListEntry {
+func (su *setup) applicable(t *listTask, seed uint64, entries []*ListEntry) []*ListEntry {
 	if len(entries) == 0 || entries[0].isControl() {
 		return entries
 	}
-	episodes, _ := h.catalog.DecisiveEpisodes(t.spec(seed, entries)) // the run reports an error
+	episodes, _ := su.catalog.DecisiveEpisodes(t.spec(seed, entries)) // the run reports an error
 	return slices.DeleteFunc(entries, func(entry *ListEntry) bool {
 		if i := slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == entry.Episode }); i >= 0 {
 			entry.planned = episodes[i]

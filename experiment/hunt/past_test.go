@@ -137,7 +137,7 @@ func TestAnotherRuleInARerunGetsItsOwnSighting(t *testing.T) {
 }
 
 func TestSavedPlanCannotChooseCommandsOrClusters(t *testing.T) {
-	h := &hunter{Options: testOptions(t), catalog: new(fakeSystem).catalog()}
+	h := &hunter{setup: setup{Options: testOptions(t), catalog: new(fakeSystem).catalog()}}
 	own := h.catalog.Targets[0]
 	own.Name, h.Spec.Target = "mine", "mine"
 	own.Options = append(own.Options, harness.Option{Name: "wrapper", Default: "nice"})

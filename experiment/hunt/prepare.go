@@ -123,8 +123,8 @@ func (h *hunter) configure() error {
 }
 
 // limitedOptions lists the options of a configuration that the servers' limits restrict.
-func (h *hunter) limitedOptions(mode, workload string) (gaps []Gap) {
-	for _, l := range h.Spec.Limits {
+func (su *setup) limitedOptions(mode, workload string) (gaps []Gap) {
+	for _, l := range su.Spec.Limits {
 		if l.Workloads != nil && !slices.Contains(l.Workloads, workload) {
 			continue
 		}
@@ -142,15 +142,15 @@ func withPrefix(prefix string, names []string) (all []string) {
 	return all
 }
 
-func (h *hunter) candidates() (modes, workloads []string, err error) {
-	if modes, err = h.catalog.ModesOf(h.Spec); err != nil {
+func (su *setup) candidates() (modes, workloads []string, err error) {
+	if modes, err = su.catalog.ModesOf(su.Spec); err != nil {
 		return nil, nil, err
 	}
-	for i := range h.catalog.Workloads {
-		workloads = append(workloads, h.catalog.Workloads[i].Name)
+	for i := range su.catalog.Workloads {
+		workloads = append(workloads, su.catalog.Workloads[i].Name)
 	}
-	modes, modeErr := selectNames("mode", modes, h.Modes)
-	workloads, err = selectNames("workload", workloads, h.Workloads)
+	modes, modeErr := selectNames("mode", modes, su.Modes)
+	workloads, err = selectNames("workload", workloads, su.Workloads)
 	return modes, workloads, cmp.Or(modeErr, err)
 }
 
@@ -169,41 +169,41 @@ func selectNames(kind string, valid, wanted []string) ([]string, error) {
 	return slices.DeleteFunc(valid, func(name string) bool { return !slices.Contains(wanted, name) }), nil
 }
 
-func (h *hunter) specFor(mode, workload string) experiment.Spec {
-	s := h.Spec
+func (su *setup) specFor(mode, workload string) experiment.Spec {
+	s := su.Spec
 	s.Mode, s.Workload, s.Pinned = mode, workload, append(slices.Clip(s.Pinned), "workload")
 	s.Nemesis = nil
 	return s
 }
 
 // supports reports whether a mode can run a workload without the user's options and the servers' limits.
-func (h *hunter) supports(mode, workload string) bool {
-	s := h.specFor(mode, workload)
+func (su *setup) supports(mode, workload string) bool {
+	s := su.specFor(mode, workload)
 	s.Options, s.Limits = nil, nil
-	return h.catalog.Validate(s) == nil
+	return su.catalog.Validate(s) == nil
 }
 
-func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error) {
-	s, err := h.catalog.Fit(h.specFor(mode, workload))
-	if err == nil && !h.AnySettings {
-		s, _, err = h.catalog.Safest(s)
+func (su *setup) newConfiguration(mode, workload string) (*Configuration, error) {
+	s, err := su.catalog.Fit(su.specFor(mode, workload))
+	if err == nil && !su.AnySettings {
+		s, _, err = su.catalog.Safest(s)
 	}
 	if err != nil {
 		return nil, err
 	}
-	virtual, listSpec := h.catalog.IsVirtual(s.Env), s
-	listSpec.Time = h.catalog.Default().Time // episodes run to their end, and a control is brief
+	virtual, listSpec := su.catalog.IsVirtual(s.Env), s
+	listSpec.Time = su.catalog.Default().Time // episodes run to their end, and a control is brief
 	listSpec.Pinned = slices.DeleteFunc(slices.Clone(s.Pinned), func(name string) bool { return name == "time" })
-	if !virtual && !h.isTimeStated() { // leave time to rerun a failure
-		s.Time = min(s.Time, max(20*time.Second, (h.Budget/20).Truncate(time.Second)))
+	if !virtual && !su.isTimeStated() { // leave time to rerun a failure
+		s.Time = min(s.Time, max(20*time.Second, (su.Budget/20).Truncate(time.Second)))
 	}
 	s.Nemesis = []string{nemesis.Swarm}
-	if err := h.catalog.Validate(s); err != nil {
+	if err := su.catalog.Validate(s); err != nil {
 		return nil, err
 	}
-	if !virtual && h.Budget < s.Time*3/2 {
+	if !virtual && su.Budget < s.Time*3/2 {
 		return nil, fmt.Errorf("--budget %v is too short for a run with --time %v (want at least %v)",
-			h.Budget, s.Time, s.Time*3/2)
+			su.Budget, s.Time, s.Time*3/2)
 	}
 	return &Configuration{
 		Mode: mode, Workload: workload, Set: maps.Collect(maps.All(s.Options)), Coverage: newCoverage(),
@@ -213,18 +213,18 @@ func (h *hunter) newConfiguration(mode, workload string) (*Configuration, error)
 
 // varyDurability gives some seeds the vendor's durability options instead of the safest, and records
 // that in c. The user's options take precedence.
-func (h *hunter) varyDurability(c *Configuration, safest experiment.Spec) experiment.Spec {
-	recommended := h.catalog.Recommended(safest)
-	for name := range h.Spec.Options {
+func (su *setup) varyDurability(c *Configuration, safest experiment.Spec) experiment.Spec {
+	recommended := su.catalog.Recommended(safest)
+	for name := range su.Spec.Options {
 		delete(recommended, name)
 	}
-	if h.AnySettings || len(recommended) == 0 {
+	if su.AnySettings || len(recommended) == 0 {
 		return safest
 	}
 	s := safest
 	s.Options = maps.Collect(maps.All(safest.Options))
 	maps.Copy(s.Options, recommended)
-	if h.catalog.Validate(s) != nil { // they conflict with the version or the user's options
+	if su.catalog.Validate(s) != nil { // they conflict with the version or the user's options
 		return safest
 	}
 	c.Recommended = recommended

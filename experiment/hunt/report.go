@@ -114,7 +114,7 @@ func (m *markdown) writeOtherSymptoms(g *Group, all []*Group) {
 }
 
 // describeRun returns the sections of a report that describe one failing run.
-func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
+func (su *setup) describeRun(res *experiment.Result, f *failure, spec *experiment.Spec) string {
 	var m markdown
 	summary, shown := f.asReported(res)
 	var files fs.FS
@@ -125,15 +125,15 @@ func (h *hunter) describeRun(res *experiment.Result, f *failure, spec *experimen
 	m.writeActualResult(shown)
 	m.writeDecisiveSteps(&timeline)
 	m.writeOtherIncidents(summary, shown)
-	m.linef("\n## Expected result\n\n%s", expectedBehavior(f, h.Meanings[string(f.Class)]))
+	m.linef("\n## Expected result\n\n%s", expectedBehavior(f, su.Meanings[string(f.Class)]))
 	m.linef("\n## Steps\n\n1. Start %s with the settings below.", text.Count(spec.Nodes, "node"))
-	for i := range h.catalog.Workloads {
-		if w := &h.catalog.Workloads[i]; w.Name == spec.Workload {
+	for i := range su.catalog.Workloads {
+		if w := &su.catalog.Workloads[i]; w.Name == spec.Workload {
 			m.linef("2. Run %s at up to %s per second in total. Workload: %s.",
 				text.Count(spec.Clients, "client"), text.Count(spec.Rate, "operation"), cmp.Or(w.Doc, w.Name))
 		}
 	}
-	h.writeFaultSteps(&m, res, f)
+	su.writeFaultSteps(&m, res, f)
 	m.writeTimeline(&timeline, shown.anomaly.Explanation)
 	m.writeLogExcerpts(&timeline, shown.cause)
 	m.writeSettings(res, spec)
@@ -298,7 +298,7 @@ func describeLastStep(recovery *histories.Noted, interrupted bool) string {
 }
 
 // writeFaultSteps lists the faults that took place before the failure was visible.
-func (h *hunter) writeFaultSteps(m *markdown, res *experiment.Result, f *failure) {
+func (su *setup) writeFaultSteps(m *markdown, res *experiment.Result, f *failure) {
 	var steps []*judge.FaultRecord
 	later, visible := 0, f.firstDamage(res.Recorded()).seen/nsPerMS
 	for i := range res.Summary.Faults {
@@ -333,7 +333,7 @@ func (h *hunter) writeFaultSteps(m *markdown, res *experiment.Result, f *failure
 		m.linef("\nThe run had %s after the failure was already visible.", text.CountOf(later, "more fault", "more faults"))
 	}
 	if len(steps) > 0 {
-		h.writeFaultLegend(m, res, used)
+		su.writeFaultLegend(m, res, used)
 	}
 }
 
@@ -345,14 +345,14 @@ func describeEffect(fault *judge.FaultRecord) string {
 	return shorten(effect, 400)
 }
 
-func (h *hunter) writeFaultLegend(m *markdown, res *experiment.Result, used map[string]bool) {
+func (su *setup) writeFaultLegend(m *markdown, res *experiment.Result, used map[string]bool) {
 	m.linef("\nThe faults work as follows. A stopped node is started again when its fault ends.\n")
 	injections := res.Recorded().Strikes
 	if i := slices.IndexFunc(injections, func(s histories.Strike) bool { return used[s.Name] && s.Traits.Has(histories.Repairs) }); i >= 0 {
 		m.linef("- **%s**: restart a corrupted node with an empty disk, as an operator would", injections[i].Name)
 	}
-	for i := range h.catalog.Faults {
-		if kind := &h.catalog.Faults[i]; used[kind.Name] {
+	for i := range su.catalog.Faults {
+		if kind := &su.catalog.Faults[i]; used[kind.Name] {
 			m.linef("- **%s**: %s", kind.Name, kind.Doc)
 		}
 	}

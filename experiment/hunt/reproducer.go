@@ -55,13 +55,13 @@ func (p *Reproducer) describeRecurrence() string {
 }
 
 // saveReproducer copies a run to the given name in its group's directory, and writes plan.yaml.
-func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, name string) (*Reproducer, error) {
+func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, name string) (*Reproducer, error) {
 	spec, err := experiment.RerunSpec(res.Summary.Run)
 	if err != nil {
 		return nil, err
 	}
 	if !g.isViolation() {
-		spec.Gate = h.Spec.Gate
+		spec.Gate = su.Spec.Gate
 	}
 	p := &Reproducer{
 		Run: path.Join(g.ID, name), Workload: spec.Workload,
@@ -69,21 +69,21 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 		spec: spec, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
-	p.evidence = h.describeRun(res, f, &spec)
+	p.evidence = su.describeRun(res, f, &spec)
 	if spec.TargetFile != nil {
-		if p.target, err = copyTarget(h.path(g.ID), spec.TargetFile); err != nil {
+		if p.target, err = copyTarget(su.path(g.ID), spec.TargetFile); err != nil {
 			return nil, err
 		}
 		p.evidence += targetNote(p.target, spec.TargetFile)
 	}
-	if err := h.savePlan(g, p, "plan.yaml"); err != nil {
+	if err := su.savePlan(g, p, "plan.yaml"); err != nil {
 		return nil, err
 	}
-	spec.Plan.File = h.path(p.Run)
-	return p, h.copyRun(res, p.Run, h.catalog.Command(spec))
+	spec.Plan.File = su.path(p.Run)
+	return p, su.copyRun(res, p.Run, su.catalog.Command(spec))
 }
 
-func (h *hunter) savePlan(g *Group, p *Reproducer, name string) (err error) {
+func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	p.Plan, p.spec.Plan.File = path.Join(g.ID, name), name
 	symptom := g.Symptom
 	if !symptom.recursAs(p.failure.Symptom) { // the group has the ID of an earlier release
@@ -91,14 +91,14 @@ func (h *hunter) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	}
 	spec := p.spec
 	spec.Target = cmp.Or(p.target, spec.Target)
-	p.Command = h.catalog.Command(spec)
+	p.Command = su.catalog.Command(spec)
 	if g.isViolation() {
 		p.Command += " --symptom " + symptom.id()
 	}
-	if err = series.WriteFile(h.path(p.Plan), []byte(p.planText)); err != nil {
+	if err = series.WriteFile(su.path(p.Plan), []byte(p.planText)); err != nil {
 		return err
 	}
-	p.spec.Plan, err = h.catalog.ReadPlan(h.path(p.Plan))
+	p.spec.Plan, err = su.catalog.ReadPlan(su.path(p.Plan))
 	return err
 }
 

@@ -56,8 +56,8 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 
 // swarmValues returns the values from which the target draws its sizes and intervals, given the
 // plan's other options. It omits the options that the user has set.
-func (h *hunter) swarmValues(c *Configuration, p *memory.Plan) map[string][]string {
-	own, err := h.catalog.For(h.Spec.Target)
+func (su *setup) swarmValues(c *Configuration, p *memory.Plan) map[string][]string {
+	own, err := su.catalog.For(su.Spec.Target)
 	if err != nil || own.Targets[0].SwarmOptions == nil {
 		return nil
 	}
@@ -65,14 +65,14 @@ func (h *hunter) swarmValues(c *Configuration, p *memory.Plan) map[string][]stri
 	for _, o := range own.Options() {
 		config.Options[o.Name] = o.Default
 	}
-	maps.Copy(config.Options, h.Spec.Options)
+	maps.Copy(config.Options, su.Spec.Options)
 	for name, value := range p.Options {
-		if h.maySet(c, name, value) {
+		if su.maySet(c, name, value) {
 			config.Options[name] = value
 		}
 	}
 	values := own.Targets[0].SwarmOptions(config, p.Workload)
-	for name := range h.Spec.Options {
+	for name := range su.Spec.Options {
 		delete(values, name)
 	}
 	return values
@@ -81,11 +81,11 @@ func (h *hunter) swarmValues(c *Configuration, p *memory.Plan) map[string][]stri
 // maySet reports whether a saved plan may give an option a value. An option can end up in a server's
 // command line or name an address, so the user or the target must supply the value. The options of the
 // reference broker can do neither.
-func (h *hunter) maySet(c *Configuration, name, value string) bool {
-	if given, ok := h.Spec.Options[name]; ok {
+func (su *setup) maySet(c *Configuration, name, value string) bool {
+	if given, ok := su.Spec.Options[name]; ok {
 		return value == given
 	}
-	own, err := h.catalog.For(h.Spec.Target)
+	own, err := su.catalog.For(su.Spec.Target)
 	if err != nil || name == target.OptVersion {
 		return false
 	}
@@ -103,5 +103,5 @@ func (h *hunter) maySet(c *Configuration, name, value string) bool {
 	isListed := slices.ContainsFunc(declared, func(o harness.Option) bool {
 		return o.Name == name && slices.Contains(slices.Concat(o.Values, o.Swarm, o.RealTimeSwarm, []string{o.Default}), value)
 	})
-	return h.Spec.Target == reference.Name || isIn(c.Set) || isPreset || isListed
+	return su.Spec.Target == reference.Name || isIn(c.Set) || isPreset || isListed
 }

@@ -16,7 +16,7 @@ func TestSavedPlanMayUseTheValuesThatItsTargetDraws(t *testing.T) {
 		"kafka":    {"kraft", "controller.quorum.fetch.max.bytes", "4096"},
 		"rocketmq": {"controller", "haTransferBatchSize", "1000"},
 	} {
-		h := &hunter{catalog: systems.Catalog()}
+		h := &hunter{setup: setup{catalog: systems.Catalog()}}
 		h.Spec.Target = system
 		isDrawn := func(value string) bool {
 			plan := &memory.Plan{Mode: c.mode, Workload: "log", Nodes: 3, Options: map[string]string{c.option: value}}

@@ -153,7 +153,7 @@ func wasCanceled(ctx context.Context, s *judge.Summary) bool {
 	return s.Interrupted || ctx.Err() != nil && s.Exit == judge.ExitError
 }
 
-func (h *hunter) appendRecord(run *completedRun, groups []string) error {
+func (su *setup) appendRecord(run *completedRun, groups []string) error {
 	s := &run.Summary
 	record := Record{Mode: run.config.Mode, Workload: run.config.Workload, Groups: groups, WallMS: run.duration.Milliseconds()}
 	record.Nemesis, record.LoadMS = run.spec.Nemesis, run.spec.Time.Milliseconds()
@@ -166,7 +166,7 @@ func (h *hunter) appendRecord(run *completedRun, groups []string) error {
 		record.Covered = new(*s.Covered)
 		record.Covered.Reachable = nil // long, and nearly the same in every run
 	}
-	f, err := os.OpenFile(h.path(runsFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(su.path(runsFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}

@@ -20,14 +20,14 @@ const (
 
 // isShortRun reports whether the random run with this seed is a short one. It depends on the seed,
 // and not on measured times, so that a hunt with the same seed makes the same runs.
-func (h *hunter) isShortRun(seed uint64) bool {
-	isRateStated := slices.Contains(h.Spec.Pinned, "rate") || h.Spec.Rate != h.catalog.Default().Rate
-	isLoadStated := h.isTimeStated() || isRateStated
-	return h.virtual && !isLoadStated && nemesis.Even(seed, "short run") < shortRunShare
+func (su *setup) isShortRun(seed uint64) bool {
+	isRateStated := slices.Contains(su.Spec.Pinned, "rate") || su.Spec.Rate != su.catalog.Default().Rate
+	isLoadStated := su.isTimeStated() || isRateStated
+	return su.virtual && !isLoadStated && nemesis.Even(seed, "short run") < shortRunShare
 }
 
-func (h *hunter) isTimeStated() bool {
-	return slices.Contains(h.Spec.Pinned, "time") || h.Spec.Time != h.catalog.Default().Time
+func (su *setup) isTimeStated() bool {
+	return slices.Contains(su.Spec.Pinned, "time") || su.Spec.Time != su.catalog.Default().Time
 }
 
 func asShortRun(s experiment.Spec) experiment.Spec {

@@ -51,7 +51,7 @@ func TestSimulatedSearchMixesShortAndFullRuns(t *testing.T) {
 	countShort := func(edit func(*Options)) (short int) {
 		o := Options{Spec: experiment.Standard().Default(), Budget: time.Hour, Seeds: 40, Out: t.TempDir()}
 		edit(&o)
-		h := &hunter{Options: o, catalog: experiment.Standard(), listDeadline: time.Now().Add(time.Hour)}
+		h := &hunter{setup: setup{Options: o, catalog: experiment.Standard()}, listDeadline: time.Now().Add(time.Hour)}
 		require.NoError(t, h.prepare(t.Context()))
 		for c, spec := h.nextSearchRun(); c != nil; c, spec = h.nextSearchRun() {
 			if spec.Time == shortRunTime && spec.Rate == shortRunRate {
@@ -69,7 +69,8 @@ func TestSimulatedSearchMixesShortAndFullRuns(t *testing.T) {
 func TestOnlyKeptRunsGetAReport(t *testing.T) {
 	o := testOptions(t)
 	o.Spec.Env, o.Spec.Time, o.Workloads, o.Seeds = experiment.EnvSim, 6*time.Second, []string{"log"}, 1
-	h := &hunter{Options: o, catalog: neverFlushingCatalog(), listDeadline: time.Now().Add(time.Hour), scheduler: newScheduler(1)}
+	h := &hunter{setup: setup{Options: o, catalog: neverFlushingCatalog()}, scheduler: newScheduler(1)}
+	h.listDeadline = time.Now().Add(time.Hour)
 	require.NoError(t, h.prepare(t.Context()))
 	_, spec := h.nextSearchRun()
 	run := h.runExperiment(t.Context(), kindSearch, spec, h.Hooks)

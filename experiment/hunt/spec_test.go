@@ -10,7 +10,7 @@ import (
 
 func TestHuntUsesOrRejectsItsSpec(t *testing.T) {
 	prepare := func(s experiment.Spec, modes ...string) (*hunter, error) {
-		h := &hunter{Options: testOptions(t), catalog: experiment.Standard()}
+		h := &hunter{setup: setup{Options: testOptions(t), catalog: experiment.Standard()}}
 		h.Spec, h.Modes = s, modes
 		return h, h.prepare(t.Context())
 	}
@@ -32,7 +32,7 @@ func TestHuntUsesOrRejectsItsSpec(t *testing.T) {
 }
 
 func TestWorkloadFlagReplacesTheDefaultWorkload(t *testing.T) {
-	h := &hunter{Options: testOptions(t), catalog: experiment.Standard()}
+	h := &hunter{setup: setup{Options: testOptions(t), catalog: experiment.Standard()}}
 	h.Spec, h.Workloads = experiment.Default(), []string{"txn"}
 	h.Spec.Pinned = []string{"workload"} // as by --target with --workload
 	require.NoError(t, h.prepare(t.Context()))

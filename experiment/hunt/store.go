@@ -38,27 +38,27 @@ func (h *hunter) keepWithin(limit int64, run *completedRun, name string) (string
 }
 
 // keepRun copies a run to a name in the output directory, and returns the command that repeats it.
-func (h *hunter) keepRun(run *completedRun, name string) (command string, err error) {
+func (su *setup) keepRun(run *completedRun, name string) (command string, err error) {
 	spec := run.spec
-	if seedGivesPlan := h.virtual && run.kind == kindSearch; !seedGivesPlan {
+	if seedGivesPlan := su.virtual && run.kind == kindSearch; !seedGivesPlan {
 		if spec, err = experiment.RerunSpec(run.Summary.Run); err != nil {
 			return "", err
 		}
-		spec.Plan.File, spec.Gate = h.path(name), run.spec.Gate
+		spec.Plan.File, spec.Gate = su.path(name), run.spec.Gate
 	}
-	command = h.catalog.Command(spec)
-	return command, h.copyRun(run.Result, name, command)
+	command = su.catalog.Command(spec)
+	return command, su.copyRun(run.Result, name, command)
 }
 
 // copyRun leaves res and its directory unchanged, because other groups or a shrinker may need them. The
 // caller holds the lock.
-func (h *hunter) copyRun(res *experiment.Result, name, command string) error {
+func (su *setup) copyRun(res *experiment.Result, name, command string) error {
 	duplicate := *res
-	duplicate.Summary.Run = h.path(workDir, "copy")
+	duplicate.Summary.Run = su.path(workDir, "copy")
 	if err := copyEvidence(duplicate.Summary.Run, res.Summary.Run); err != nil {
 		return err
 	}
-	return duplicate.MoveTo(h.path(name), command)
+	return duplicate.MoveTo(su.path(name), command)
 }
 
 // leftoverDisks is the subdirectory with the nodes' disks, which a run has only if its cleanup failed.
