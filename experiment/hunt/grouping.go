@@ -37,6 +37,7 @@ type grouping struct {
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := k.newGrouping(res, failures, existing, kind)
 	gr.assignUnaccepted()
+	gr.linkSymptoms(res)
 	gr.assignAccepted()
 	return gr
 }
@@ -106,6 +107,18 @@ func (gr *grouping) assignUnaccepted() {
 	}
 }
 
+// linkSymptoms extends Group.linked, also by the consequences that need no group of their own.
+func (gr *grouping) linkSymptoms(res *experiment.Result) {
+	for _, f := range allFailures(res) {
+		explains := func(member *failure) bool { return member.incident == f.incident && member.canCause(f.Symptom) }
+		for _, a := range gr.assignments {
+			if slices.ContainsFunc(a.members, explains) && !slices.Contains(a.group.linked, f.Symptom) {
+				a.group.linked = append(a.group.linked, f.Symptom)
+			}
+		}
+	}
+}
+
 func (gr *grouping) withSameID(f *failure) *Group {
 	return gr.find(func(g *Group) bool { return g.ID == gr.bySymptom[f.Symptom].ID })
 }
@@ -129,7 +142,9 @@ func (gr *grouping) repeatedBy(c chain) *Group {
 		if g.isFarLarger(lead) { // only the same unsafe step links it to g; any loss leaves replicas incomplete
 			return hasSameViolation && !inSet(incompleteReplicas, violation.kind())
 		}
-		return hasSameViolation || gr.hasSameSymptom(lead, g) && g.hasFindingsOf(gr.bySymptom[lead.Symptom].Resembles)
+		// The event log has linked these symptoms to g's bug, and a rerun may show any one of them alone.
+		isLinked := gr.hasEventLog && gr.kind != kindSearch && slices.Contains(g.linked, lead.Symptom)
+		return hasSameViolation || isLinked || gr.hasSameSymptom(lead, g) && g.hasFindingsOf(gr.bySymptom[lead.Symptom].Resembles)
 	})
 }
 

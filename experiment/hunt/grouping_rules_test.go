@@ -63,3 +63,13 @@ func TestAnotherFormOfALossJoinsOnlyWithTheSameCause(t *testing.T) {
 		require.Len(t, groupsWithEventLog(t, res), want, name)
 	}
 }
+
+func TestEventLogLinksASymptomOnlyInARerun(t *testing.T) {
+	res := new(experiment.Result)
+	addIncident(res, violation("commit-quorum"), newFinding(checker.LostWrite, 10, 0), violation("leader-completeness"))
+	groups, alone := openedBy(t, res, nil, kindSearch), independentFailures(runWithIncidents(violation("leader-completeness")))
+	for kind, want := range map[string]*Group{kindShrink: groups[0], kindSearch: nil} {
+		gr := &grouping{groups: groups, kind: kind, hasEventLog: true}
+		require.Equal(t, want, gr.repeatedBy(chain{&alone[0]}), kind)
+	}
+}
