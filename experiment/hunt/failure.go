@@ -237,6 +237,9 @@ func (f *failure) explainedBy(res *experiment.Result, c *judge.Cause) failure {
 	if c != nil && c.Name != cause.NotKnown {
 		out.Cause = c.Name
 	}
+	if l := out.location(); l != nil && slices.Contains(distinctFates(), c.Fates[l.Damaged.Node]) {
+		out.Fate = c.Fates[l.Damaged.Node]
+	}
 	if s.Env != experiment.EnvSim { // in a simulation, faults of all types precede every failure
 		run, isPOSIX := res.Recorded(), settingValue(res, "disk") == "posix"
 		out.faultType = worstFaultType(precedingFaults(res, &out), isPOSIX)

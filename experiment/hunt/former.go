@@ -26,7 +26,15 @@ func (f *failure) formerly(res *experiment.Result) (ways [][]failure) {
 			hasSymptom[current[i].incident] = true
 		}
 	}
+	if f.Fate != "" {
+		withoutFate := *f
+		withoutFate.Fate = ""
+		ways = append(ways, []failure{withoutFate})
+	}
 	reported := formerFailures(res)
+	for i := range reported {
+		reported[i].Fate = ""
+	}
 	withCause := slices.IndexFunc(reported, func(r failure) bool { return r.Class == f.Class && r.Cause == f.Cause })
 	for i := range reported {
 		r := &reported[i]

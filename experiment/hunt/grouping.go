@@ -167,7 +167,7 @@ func (gr *grouping) hasSameSymptom(f *failure, g *Group) bool {
 func (f *failure) repeatsLoss(first *failure) bool {
 	areLosses := f.Class == checker.LostWrite && first.Class == checker.LostWrite
 	beginAlike := f.incident.Class == first.incident.Class && (f.Detail == detailLogStart) == (first.Detail == detailLogStart)
-	hasSameCause := f.Cause == first.Cause || f.Cause == ""
+	hasSameCause := (f.Cause == first.Cause || f.Cause == "") && f.Fate == first.Fate
 	hasSameDiskFault := f.faultType == first.faultType || !affectsDisks(f.faultType) && !affectsDisks(first.faultType)
 	return areLosses && beginAlike && hasSameCause && hasSameDiskFault
 }

@@ -154,3 +154,17 @@ func TestFailureOfAStoppedRunNeedsFullRuns(t *testing.T) {
 		require.Equal(t, !stopped, g.isFarLarger(&independentFailures(lossAt(3000, 900))[0]))
 	}
 }
+
+func TestAnotherFateIsAnotherSymptom(t *testing.T) {
+	lossWith := func(fate string) *experiment.Result {
+		res := lossAt(3000, 3)
+		c := &res.Summary.Incidents[0].Cause
+		c.Location.Damaged.Node, c.Fates = "n2", map[string]string{"n1": "deleted", "n2": fate}
+		return res
+	}
+	released, truncated := openedBy(t, lossAt(3000, 3), nil, kindSearch), openedBy(t, lossWith("truncated"), nil, kindSearch)
+	require.Empty(t, openedBy(t, lossWith("never-written"), released, kindSearch))
+	require.Len(t, openedBy(t, lossWith("truncated"), released, kindRerun), 1)
+	require.False(t, hasUnacceptedGroup(t, lossWith("truncated"), released[0].ID))
+	require.True(t, hasUnacceptedGroup(t, lossWith("never-written"), truncated[0].ID))
+}

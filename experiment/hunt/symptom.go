@@ -27,6 +27,9 @@ type Symptom struct {
 	Detail   string        `json:"detail,omitempty"` // the violated rule, or the form of a loss or stall
 	Cause    string        `json:"cause,omitempty"`  // if one is known
 	After    string        `json:"after,omitempty"`  // the most destructive type of the preceding faults
+	// Fate is what became of a lost message on the node of the first damage, if that node had written it.
+	// See judge.Cause.Fates.
+	Fate string `json:"fate,omitempty"`
 }
 
 // Values of Symptom.Detail for losses, stalls and duplicates. Symptom.title describes each. The
@@ -40,11 +43,21 @@ const (
 	detailOverlapping  = "overlapping" // a checker.Kind of the queue workload
 )
 
+// distinctFates returns the values of Symptom.Fate. The other fates follow from the cause and the fault type,
+// which the released IDs already have.
+func distinctFates() []string {
+	return []string{"name-lost", "truncated", "deleted", "overwritten", "intact"}
+}
+
 var invalidIDChars = regexp.MustCompile(`[^a-z0-9]+`)
 
 // id must not change between releases, because users store it in --accept.
 func (s Symptom) id() string {
-	hash := sha256.Sum256([]byte(strings.Join([]string{s.Target, s.Mode, s.Workload, string(s.Class), s.Detail, s.Cause, s.After}, "\n")))
+	fields := []string{s.Target, s.Mode, s.Workload, string(s.Class), s.Detail, s.Cause, s.After}
+	if s.Fate != "" {
+		fields = append(fields, s.Fate)
+	}
+	hash := sha256.Sum256([]byte(strings.Join(fields, "\n")))
 	return fmt.Sprintf("%s-%x", invalidIDChars.ReplaceAllString(strings.ToLower(string(s.Class)), "-"), hash[:4])
 }
 
@@ -69,6 +82,9 @@ func (s Symptom) title() string {
 	title = cmp.Or(title, classTitle, strings.TrimSpace(string(s.Class)+" "+s.Detail))
 	if s.Cause != "" {
 		title += " (" + s.Cause + ")"
+	}
+	if s.Fate != "" {
+		title += " (the copy's fate: " + s.Fate + ")"
 	}
 	for _, t := range faultTypes() {
 		if t.name == s.After {
@@ -108,7 +124,7 @@ func (s Symptom) twins() (all []Symptom) {
 func (s Symptom) recursAs(other Symptom) bool {
 	classMatches := other.Class == s.Class || s.Detail == detailDisplaced
 	causeMatches := other.Cause == s.Cause || other.Cause == "" || s.Cause == ""
-	return classMatches && causeMatches && other.Detail == s.Detail
+	return classMatches && causeMatches && other.Detail == s.Detail && other.Fate == s.Fate
 }
 
 // isRecurrenceOf is recursAs for an original symptom of which only the ID is known. An ID is a hash, so
@@ -121,7 +137,9 @@ func (s Symptom) isRecurrenceOf(id string) bool {
 				original.Class = class
 				original.Cause = c.Name
 				original.After = t.name
-				if original.recursAs(s) && original.id() == id {
+				released := original
+				released.Fate = ""
+				if original.recursAs(s) && (original.id() == id || released.id() == id) {
 					return true
 				}
 			}
