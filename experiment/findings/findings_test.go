@@ -260,7 +260,7 @@ func TestBuiltInSignaturesNeedEvidenceOfTheirMechanism(t *testing.T) {
 	require.NoError(t, err)
 	for _, f := range all {
 		for _, s := range f.Signatures {
-			hasRecord := s.Log+s.LogDuring+s.LogBeforeAck+s.RecentLog+s.Dropped+s.Unlinked != "" || len(s.Needs) > 0 || s.TruncatedTail
+			hasRecord := s.Log+s.LogDuring+s.LogBeforeAck+s.RecentLog+s.LastLog+s.Dropped+s.Unlinked != "" || len(s.Needs) > 0 || s.TruncatedTail
 			quotesPanic := len(s.Detail) == 1 && strings.HasPrefix(s.Detail[0], "no-panic: ")
 			citesRequest := s.Cause == "late-request" // that cause needs the delayed request in the history
 			require.True(t, hasRecord || quotesPanic || citesRequest, "%s: %+v", f.Name, s)

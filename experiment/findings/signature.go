@@ -23,6 +23,8 @@ type Signature struct {
 	Unlinked string
 	// RecentLog is text that every unhealthy server logged in the last 10 s of the final wait for recovery.
 	RecentLog string `yaml:"recent_log"`
+	// LastLog is text in the last line of every server that was unhealthy after the final wait for recovery.
+	LastLog string `yaml:"last_log"`
 	// LogDuring is text that a server logged between the first and the last operation that show the failure.
 	LogDuring string `yaml:"log_during"`
 	// LogBeforeAck is a regular expression for a line that precedes each acknowledgement of the failure's

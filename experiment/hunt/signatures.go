@@ -121,7 +121,8 @@ func (f *failure) hasEvidence(s *findings.Signature, res *experiment.Result) boo
 	hasLog := s.Log == "" || f.hasLogSinceFaults(res, s.Log)
 	hasLogDuring := s.LogDuring == "" || f.hasLogDuring(res, s.LogDuring)
 	hasLogBeforeAck := s.LogBeforeAck == "" || f.hasLogBeforeAck(res, s)
-	return hasLog && hasLogDuring && hasLogBeforeAck && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
+	hasLastLine := s.LastLog == "" || hasLastLog(res, s.LastLog)
+	return hasLog && hasLastLine && hasLogDuring && hasLogBeforeAck && (s.RecentLog == "" || hasRecentLog(res, s.RecentLog))
 }
 
 func (f *failure) showsSteps(res *experiment.Result, steps []string) bool {

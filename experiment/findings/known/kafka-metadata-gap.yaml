@@ -10,6 +10,9 @@ plan:
     - {fault: "power:all", at: 7s, for: 500ms}
 shows: [stall]
 symptom: broker never starts
+signatures:
+  - {class: stall, dropped: data/__cluster_metadata-0/*.log, last_log: Reading KRaft snapshot and log as part of the initialization}
+  - {class: stall, dropped: data/__cluster_metadata-0/*.log, last_log: is greater than the internal listener's next offset}
 bad: {target: kafka@4.4.0, run: --set metadata.log.segment.ms=400}
 why: >-
   A power loss soon after a roll can keep the new, empty segment, and drop the end of the previous one.

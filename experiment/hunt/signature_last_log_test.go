@@ -1,0 +1,33 @@
+package hunt
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/findings"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+)
+
+func TestLastLogMustEndTheLogOfEveryUnhealthyNode(t *testing.T) {
+	const loading = "2027-01-01 12:00:11.000 INFO loading\n"
+	matches := func(log string, unhealthy ...string) bool {
+		b := histtest.New()
+		for _, node := range unhealthy {
+			b.Did(histories.NewNote(histories.NoteUnwell, node))
+		}
+		b.At(time.Minute).Recovered("not healthy")
+		f := natsLoss(detailNoRecovery, powerLoss)
+		res := withLog(t, &experiment.Result{History: b.History()}, "n2", log)
+		return f.matches(&findings.Signature{Class: f.Class, LastLog: "loading"}, res)
+	}
+	require.True(t, matches(loading, "n2"))
+	require.True(t, matches(loading+"2027-01-01 12:01:01.000 INFO stopping\n", "n2"), "the run had ended")
+	require.False(t, matches(loading+"2027-01-01 12:00:12.000 INFO loaded\n", "n2"))
+	require.False(t, matches("2027-01-01 12:00:11.000 INFO opening\n", "n2"))
+	require.False(t, matches(loading, "n2", "n3"))
+	require.False(t, matches(loading))
+}
