@@ -19,6 +19,7 @@ import (
 // partitionView is the state of one partition as clients and samples observed it.
 type partitionView struct {
 	*evidence.Partition
+	Terms       []*epochs.Term // those of the partition, as far as the analysis may use them
 	replicas    []string
 	removals    []replicaRemoval                    // the removals that ended in an election
 	isrSamples  map[string][]*histories.Observation // by leader: the samples that have its ISR
@@ -47,6 +48,14 @@ func (an *analyzer) viewOf(part int32) *partitionView {
 	}
 	if v.replicas = v.LastReplicas; v.replicas == nil {
 		v.replicas = an.run.Members(cmp.Or(an.run.Part(part), &recorded.Part{ID: part})) // registers have no Part
+	}
+	for _, t := range v.Partition.Terms {
+		if t.HasLateEpoch && !an.mayUseProof() { // released group IDs were derived without that epoch
+			early := *t
+			early.Epoch, early.LogEpoch = nil, nil
+			t = &early
+		}
+		v.Terms = append(v.Terms, t)
 	}
 	v.removals = electionsAfterRemoval(v.Samples)
 	for i := range v.removals {

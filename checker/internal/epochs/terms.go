@@ -13,6 +13,8 @@ import (
 type Term struct {
 	Leader string
 	Epoch  *int64 // nil if no sample had one
+	// HasLateEpoch means that its first sample had no epoch, but a later one did.
+	HasLateEpoch bool
 	// It began between the request of the sample before it and the response of its own first one.
 	NotBefore, FirstSeen int64
 	// LastReport is when the leader last reported its exact log end before the term, or 0. LogEnd is the
@@ -50,6 +52,7 @@ func (h *History) indexTerms() {
 			if isNext {
 				current, h.Terms = t, append(h.Terms, t)
 			}
+			t.HasLateEpoch = t.HasLateEpoch || t.Epoch == nil && o.Epoch != nil && t.FirstSeen != o.Answered
 			t.Epoch = cmp.Or(t.Epoch, o.Epoch)
 			h.termOf[i] = t
 		}
