@@ -36,7 +36,7 @@ type grouping struct {
 // the most serious first among them.
 func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, existing []*Group, kind string) *grouping {
 	gr := k.newGrouping(res, failures, existing, kind)
-	gr.assignUnaccepted()
+	gr.assignUnaccepted(res)
 	gr.linkSymptoms(res)
 	gr.assignAccepted()
 	return gr
@@ -81,7 +81,7 @@ func (gr *grouping) assignAccepted() {
 	}
 }
 
-func (gr *grouping) assignUnaccepted() {
+func (gr *grouping) assignUnaccepted(res *experiment.Result) {
 	chains := splitByIncident(gr.open)
 	if gr.hasEventLog {
 		chains = splitIntoChains(gr.open)
@@ -94,6 +94,8 @@ func (gr *grouping) assignUnaccepted() {
 		g := cmp.Or(gr.withSameID(lead), gr.repeatedBy(c))
 		if g == nil && gr.hasEventLog {
 			originOf[lead] = gr.originOf(c, chains, originOf)
+		} else if g == nil && lead.Class.IsLiveness() {
+			originOf[lead] = originOfStall(res, lead, chains)
 		}
 		gr.placed = append(gr.placed, c...)
 		if originOf[lead] != nil {
@@ -105,6 +107,28 @@ func (gr *grouping) assignUnaccepted() {
 	for _, c := range consequences {
 		gr.assign(c, groupOf[originOf.rootOf(c[0])])
 	}
+}
+
+// originOfStall returns the failure that leads a stall's incident in the full analysis, such as a node's exit,
+// or nil if the stall leads it.
+func originOfStall(res *experiment.Result, stall *failure, chains []chain) (origin *failure) {
+	incidentOf := func(f *failure) int {
+		if i := f.indexIn(res); i >= 0 {
+			return res.Findings[i].Incident
+		}
+		return -1
+	}
+	own := incidentOf(stall)
+	for _, c := range chains {
+		leads := origin == nil || origin.Class.IsLiveness() && !c[0].Class.IsLiveness()
+		if leads && own > 0 && incidentOf(c[0]) == own {
+			origin = c[0]
+		}
+	}
+	if origin == stall {
+		return nil
+	}
+	return origin
 }
 
 // linkSymptoms extends Group.linked, also by the consequences that need no group of their own.
