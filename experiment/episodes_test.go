@@ -45,6 +45,9 @@ func TestNoScenarioOrEpisodeCopiesKnownBugPlan(t *testing.T) {
 	require.NoError(t, err)
 	known := make(map[string]string)
 	for _, f := range all {
+		if f.Tried != "" { // no score counts it, and an older scenario may have found it
+			continue
+		}
 		for _, node := range []yaml.Node{f.Plan, f.Bad.Plan} {
 			if node.Kind != yaml.MappingNode {
 				continue
