@@ -86,7 +86,9 @@ type onset struct {
 // more than that of one anomaly, such as an earlier divergence, or logs that are no longer available.
 func (o *onset) withBoundsOf(l *judge.Location) *onset {
 	agreeing := func(found sighting, stored judge.Sighting) sighting {
-		if stored.Text == "" || stored == found.exportBound() {
+		own := found.exportBound()
+		own.AtNS = stored.AtNS // a stored location lacks it
+		if stored.Text == "" || stored == own {
 			return found
 		}
 		return sighting{at: stored.AtMS * 1e6, node: stored.Node, text: stored.Text}
