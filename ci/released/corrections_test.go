@@ -36,6 +36,8 @@ const (
 )
 
 var corrections = []correction{
+	{"a leader is said to have never had a message only if its disk shows that, which divides these losses", "42f284bc",
+		[]string{"42f284bc-hunt-own"}, map[string]string{"causes[lost-write].to_ms": "5373", "incidents[early-ack].cause.to_ms": "5373"}},
 	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-docker-disk", "42f284bc-own-register"}, map[string]string{
 		"tested": `["replication","crash"]`,
 	}},
