@@ -35,8 +35,9 @@ const (
 	StepPath = "/etc/assay/step.json"
 	// UserEnv is the environment variable with the USER[:GROUP] that runs the node. The default is root.
 	UserEnv = "ASSAY_NODE_USER"
-	// DataEnv and LogsEnv are the environment variables with the directories that this user owns.
+	// DataEnv is the environment variable with the data directory, which this user owns.
 	DataEnv = "ASSAY_NODE_DATA"
+	// LogsEnv is like DataEnv, for the directory of the server's log files.
 	LogsEnv = "ASSAY_NODE_LOGS"
 	// StartsEnv is the environment variable with the number of the node's starts in earlier containers.
 	StartsEnv = "ASSAY_NODE_STARTS"
