@@ -248,7 +248,7 @@ type quorum struct {
 }
 
 // needs reports whether writes may stall without a damaged broker, given the others that match. isReplaced
-// means that another broker has been promoted for good.
+// means that another broker has replaced it permanently.
 func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, matches func(*contract.Damage) bool, isReplaced bool) bool {
 	observers := f.Unpromoted(q.observers)
 	if slices.Contains(observers, d.Node) {
