@@ -28,8 +28,7 @@ type Node struct {
 // NodeOf returns the node that a connect function connects to. ctx must be that function's context.
 // For any other, it returns the zero Node.
 func NodeOf(ctx context.Context) Node {
-	n, _ := ownadmin.NodeOf(ctx)
-	return convertNode(n)
+	return convertNode(ownadmin.NodeOf(ctx))
 }
 
 func convertNode(n ownadmin.Node) Node {

@@ -37,11 +37,11 @@ func WithNode(ctx context.Context, describe func() Node) context.Context {
 	return context.WithValue(ctx, nodeKey{}, describe)
 }
 
-// NodeOf returns the node of WithNode, and whether ctx has one.
-func NodeOf(ctx context.Context) (Node, bool) {
+// NodeOf returns the node of WithNode, or the zero Node if ctx has none.
+func NodeOf(ctx context.Context) Node {
 	describe, ok := ctx.Value(nodeKey{}).(func() Node)
 	if !ok {
-		return Node{}, false
+		return Node{}
 	}
-	return describe(), true
+	return describe()
 }
