@@ -27,16 +27,16 @@ import (
 
 // These match what a reader is told, so that the check shares nothing with the analysis.
 var (
-	neverHadClause  = regexp.MustCompile(`(n\d+), [^,]+, never had`)
+	neverHadClause  = regexp.MustCompile(`(n\d+), [^,]+, never had (?:it|them)\b`)
 	unflushedClause = regexp.MustCompile(`((?:n\d+, )*n\d+ and n\d+|n\d+)? ?lost power at ([\d.]+) s before (?:it was|they were) flushed`)
 	openingClause   = regexp.MustCompile(`(n\d+) acknowledged`)
 	nodeName        = regexp.MustCompile(`n\d+`)
 )
 
-// contradictions returns the disk steps of a lost message's timeline that its cause denies.
+// contradictions returns the disk steps of a message's timeline that its cause denies.
 func contradictions(run *recorded.Run, anomalies []checker.Anomaly, c *judge.Cause) (found []string) {
 	i := slices.IndexFunc(anomalies, func(a checker.Anomaly) bool {
-		return a.Class == checker.LostWrite && len(c.Values) > 0 && slices.Contains(a.Values, c.Values[0])
+		return a.Class == c.Class && len(c.Values) > 0 && slices.Contains(a.Values, c.Values[0])
 	})
 	if i < 0 {
 		return nil

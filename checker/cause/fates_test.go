@@ -3,11 +3,13 @@ package cause_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
@@ -62,10 +64,7 @@ func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 			run := recorded.Of(s.History())
 			disktrace.Attach(run, disks.trace(t))
 			got := cause.Analyze(t.Context(), run, j, cause.System{}).Incidents[0].Cause
-			var anomalies []checker.Anomaly
-			for a := range j.Report.All() {
-				anomalies = append(anomalies, *a)
-			}
+			anomalies := anomaliesOf(j)
 			require.Empty(t, contradictions(run, anomalies, &got), got.Text)
 			require.Contains(t, got.Text, c.text)
 			require.Equal(t, c.cause, got.Name)
@@ -82,4 +81,40 @@ func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The event logs show only the acknowledged entry, which n1 alone stored. The disks also show the message's first attempt.
+func TestCauseOfARetriedMessageIsAboutOneEntry(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstAttemptOn []string
+		text           string
+	}{
+		"no retry":         {nil, "before it was flushed, and n2, made leader at 3.0 s, never had it."},
+		"on the successor": {[]string{"n2"}, "n2, made leader at 3.0 s, never had that log entry."},
+		"on the writer":    {[]string{"n1"}, "lost power at 2.0 s before that log entry was flushed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario()
+			s.appendMessage(1, "n1")
+			s.acknowledge()
+			s.injectFault(2*time.Second, "power", histories.HarmUnsynced, "n1")
+			s.becomeLeader(3, "n2")
+			_, j := s.finishAndCheck(t)
+			run := recorded.Of(s.History()).WithNodes(s.events)
+			var disks raftRun
+			disks.store(0.95, 7, true, c.firstAttemptOn...)
+			disks.store(1, 7, false, "n1")
+			disktrace.Attach(run, disks.trace(t))
+			got := cause.Analyze(t.Context(), run, j, cause.System{}).Incidents[0].Cause
+			require.Empty(t, contradictions(run, anomaliesOf(j), &got), got.Text)
+			require.Contains(t, got.Text, c.text)
+		})
+	}
+}
+
+func anomaliesOf(j *judge.Judgement) (all []checker.Anomaly) {
+	for a := range j.Report.All() {
+		all = append(all, *a)
+	}
+	return all
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // claimedLoss is what both analyses of a loss start from, and what selects the settings that apply to it. The claim
@@ -64,7 +65,18 @@ func (l *lossAnalysis) explain(knownLost bool) bool {
 	default:
 		return false
 	}
+	l.Opening.OneEntry = l.hasOtherEntry()
 	return true
+}
+
+// hasOtherEntry reports whether a disk shows more of the message than the event logs show of its entry. A retry
+// can store a message twice, and the event logs do not say which entries have the same message.
+func (l *lossAnalysis) hasOtherEntry() bool {
+	onDisks := disktrace.Of(l.Run.Whole()).Copies(l.claim.send.Value, l.claim.send.Call)
+	return slices.ContainsFunc(onDisks, func(onDisk disktrace.Copy) bool {
+		i := slices.IndexFunc(l.fates, func(f copyFate) bool { return f.Node() == onDisk.Node })
+		return i < 0 || l.fates[i].lostUnflushed() && onDisk.Synced < l.fates[i].lostAt()
+	})
 }
 
 // explainLeaderChange explains the loss of an entry that a later leader lacked.

@@ -23,6 +23,14 @@ func pronounsFor(singular bool) pronouns {
 	return pronouns{them: "them", their: "their", theyWere: "they were"}
 }
 
+// entryPronouns refer to the log entries of a sentence's opening, instead of their messages.
+func entryPronouns(singular bool) pronouns {
+	if singular {
+		return pronouns{them: "that log entry", their: "its", theyWere: "that log entry was"}
+	}
+	return pronouns{them: "those log entries", their: "their", theyWere: "those log entries were"}
+}
+
 // clause states one fact. Its subject is kept apart, so that a sentence need not repeat it.
 type clause struct {
 	subject    string // empty if the clause cannot share one

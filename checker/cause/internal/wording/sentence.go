@@ -54,7 +54,8 @@ func (e *Explained) Sentence() string {
 	if counted && e.Examples < e.Count {
 		subject += fmt.Sprintf(", %d of them as follows", e.Examples)
 	}
-	p := pronounsFor(counted && e.Examples == 1)
+	singular := counted && e.Examples == 1
+	p := pronounsFor(singular)
 	p.register = e.Account.Register
 	opening := p.state(&e.Account.Opening)
 	start, ending, _ := strings.Cut(opening.String(), "{when}")
@@ -62,6 +63,9 @@ func (e *Explained) Sentence() string {
 	s := subject + ": " + earlier + start + " " + Interval(e.From, e.To)
 	if e.Read > 0 {
 		s += ", consumers read " + onlyIf(e.Read < e.Examples, fmt.Sprint(e.Read, " of ")) + p.them
+	}
+	if e.Account.Opening.OneEntry {
+		p = entryPronouns(singular)
 	}
 	s += p.events(later, opening.subject) + ending
 	for i := range e.Account.Outcome {
