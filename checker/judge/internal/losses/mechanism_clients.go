@@ -56,28 +56,29 @@ func (e *logEvidence) findLaterSurvivors() []bool {
 	highest, latest := int64(-1), int64(-1) // offset and invocation of the survivors in the rest of the term
 	for i := len(acks) - 2; i >= 0; i-- {
 		a, next := &acks[i], &acks[i+1]
-		if !e.sameTerm(a, next) {
-			highest, latest = -1, -1
-		} else if next.Survived {
+		if next.Survived {
 			highest, latest = max(highest, next.Offset), max(latest, next.Invoke)
+		}
+		from := min(a.Call, next.Call)
+		sameLeader := a.Node == next.Node && next.Return-from <= maxSameTermGap && !e.LeaderChanged(a.Node, from, next.Return)
+		switch {
+		case sameLeader && a.Node != "" && e.isLeaderUndisturbed(a.Node, from, next.Return):
+		case sameLeader && e.continuesInFinalLog(a, next):
+			// Concurrent sends with higher offsets may have been acknowledged earlier, and truncated.
+			highest, latest = min(highest, a.Offset), -1
+		default:
+			highest, latest = -1, -1
 		}
 		found[i] = highest >= a.Offset || latest > a.Done
 	}
 	return found
 }
 
-// sameTerm reports whether one leader gave two consecutive acks without truncating its log between
-// them. During a fault, that requires a final log in which neither offset was truncated or
-// overwritten.
-func (e *logEvidence) sameTerm(a, b *evidence.Ack) bool {
-	from := min(a.Call, b.Call)
-	if a.Node != b.Node || b.Return-from > maxSameTermGap || e.LeaderChanged(a.Node, from, b.Return) {
-		return false
-	}
+// continuesInFinalLog reports whether b's offset follows a's, and neither was truncated or overwritten.
+func (e *logEvidence) continuesInFinalLog(a, b *evidence.Ack) bool {
 	holes := len(e.run.Txns) == 0 // otherwise an offset without a message may hold a new marker
 	untruncated := func(acked *evidence.Ack) bool { return acked.Survived || (holes && e.IsHole(acked.Offset)) }
-	adjacent := b.Offset == a.Offset+1
-	return adjacent && untruncated(a) && untruncated(b) || a.Node != "" && e.isLeaderUndisturbed(a.Node, from, b.Return)
+	return b.Offset == a.Offset+1 && untruncated(a) && untruncated(b)
 }
 
 // wasLeaderThroughout reports whether a node that was the leader at both ends of a period was also
