@@ -64,10 +64,5 @@ func (f *failure) predecessorIn(earlier []*failure, headOf map[*failure]*failure
 			return e
 		}
 	}
-	for _, e := range earlier {
-		if !headOf[e].isViolation() {
-			return e
-		}
-	}
-	return nil
+	return find(earlier, func(e *failure) bool { return !headOf[e].isViolation() })
 }

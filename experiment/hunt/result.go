@@ -249,7 +249,7 @@ func (r *Result) countNewGroups() (n int) {
 // setVerdict sets the verdict. fatal is the error that ended the hunt, or nil.
 func (r *Result) setVerdict(fatal error) {
 	r.Error, r.Unknown = "", []string{}
-	failed := slices.IndexFunc(r.Problems, func(p *Problem) bool { return p.Verdict != judge.VerdictName(judge.ExitUnknown) })
+	failed := find(r.Problems, func(p *Problem) bool { return p.Verdict != judge.VerdictName(judge.ExitUnknown) })
 	switch why := r.inconclusiveReason(); {
 	case fatal != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(fatal)
@@ -257,8 +257,8 @@ func (r *Result) setVerdict(fatal error) {
 		r.Exit = judge.ExitInvalid
 	case r.pastErr != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(r.pastErr)
-	case failed >= 0:
-		r.Exit, r.Error = judge.ExitError, r.Problems[failed].Why
+	case failed != nil:
+		r.Exit, r.Error = judge.ExitError, failed.Why
 	case why != "":
 		r.Exit, r.Unknown = judge.ExitUnknown, []string{why}
 	case r.Runs.Permitted > 0:

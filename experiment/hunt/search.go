@@ -77,7 +77,7 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 	spec := c.spec
 	spec.Seed, spec.Reached = h.nextSeed(), r.reachedCombinations(c.Mode)
 	if h.isShortRun(spec.Seed) {
-		spec = asShortRun(spec)
+		spec.Time, spec.Rate = shortRunTime, shortRunRate
 	}
 	h.startedRuns++
 	return c, h.varyDurability(c, spec)

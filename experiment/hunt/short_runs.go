@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -28,9 +27,4 @@ func (su *setup) isShortRun(seed uint64) bool {
 
 func (su *setup) isTimeStated() bool {
 	return slices.Contains(su.Spec.Pinned, "time") || su.Spec.Time != su.catalog.Default().Time
-}
-
-func asShortRun(s experiment.Spec) experiment.Spec {
-	s.Time, s.Rate = shortRunTime, shortRunRate
-	return s
 }

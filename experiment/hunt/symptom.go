@@ -109,8 +109,7 @@ func describeViolation(detail string) string {
 }
 
 func (s Symptom) titleWithoutFaults() string {
-	s.After = ""
-	return s.title() + ", without any fault"
+	return s.withoutFaultType().title() + ", without any fault"
 }
 
 // variants returns s with each combination of a cause and a fault type, including none. An ID is a hash, so
