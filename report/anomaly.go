@@ -78,10 +78,7 @@ func (p *printer) printFinding(run *recorded.Run, f *Finding) {
 
 // labeledList returns a suffix such as ", offsets 1, 2, 3", or "" if there are no numbers.
 func labeledList(name string, numbers []int64) string {
-	if len(numbers) == 0 {
-		return ""
-	}
-	return ", " + name + " " + joinFirst(numbers, 12)
+	return clause(len(numbers) > 0, ", "+name+" "+joinFirst(numbers, 12))
 }
 
 // witnessLines returns an anomaly's witnesses, their invocations, and the first maxFaults nemesis

@@ -278,13 +278,9 @@ func (d *causeDiagram) sortSteps() {
 // otherwise.
 func (d *causeDiagram) roleAt(node string, at int64) string {
 	for _, l := range slices.Backward(d.leaders) {
-		if l.Node != node || at < l.From || at > l.To {
-			continue
+		if l.Node == node && l.From <= at && at <= l.To {
+			return "leads" + clause(l.Epoch > 0, fmt.Sprintf(", epoch %d", l.Epoch))
 		}
-		if l.Epoch > 0 {
-			return fmt.Sprintf("leads, epoch %d", l.Epoch)
-		}
-		return "leads"
 	}
 	return ""
 }

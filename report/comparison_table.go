@@ -32,10 +32,7 @@ type cell struct {
 // String returns the text, with an asterisk if the value is worse, so that the mark is visible
 // without color.
 func (c cell) String() string {
-	if c.worse {
-		return c.text + " *"
-	}
-	return c.text
+	return c.text + clause(c.worse, " *")
 }
 
 // comparisonRow is a line of the table. A row without cells is a heading.

@@ -87,15 +87,14 @@ type Setting struct {
 
 func (d *Document) programName() string { return cmp.Or(d.Program, "assay") }
 
-// firstFinding returns the first finding that belongs to a, with its 1-based number, or 0 and nil
-// if there is none.
-func (d *Document) firstFinding(a *judge.AnomalySummary) (int, *Finding) {
+// firstFinding returns the first finding that belongs to a, or nil if there is none.
+func (d *Document) firstFinding(a *judge.AnomalySummary) *Finding {
 	for i := range d.Findings {
 		if f := &d.Findings[i]; f.belongsTo(a) {
-			return i + 1, f
+			return f
 		}
 	}
-	return 0, nil
+	return nil
 }
 
 // sortedBySeverity returns a copy of the summaries with the most severe first.

@@ -129,12 +129,8 @@ func (p *page) pictureSubject(in *judge.Incident) (subject checker.Anomaly, ok b
 
 // incidentsHeadline summarizes a run with several incidents.
 func (p *page) incidentsHeadline() string {
-	s, forbidden := &p.Summary, 0
-	for i := range s.Incidents {
-		if s.Incidents[i].Ruling == judge.Forbidden {
-			forbidden++
-		}
-	}
+	s := &p.Summary
+	forbidden := countFunc(s.Incidents, func(in judge.Incident) bool { return in.Ruling == judge.Forbidden })
 	isMixed := 0 < forbidden && forbidden < p.incidentCount
 	return text.Count(p.incidentCount, "incident") + clause(isMixed, fmt.Sprintf(", %d of them forbidden", forbidden)) +
 		": " + verdictTexts(s, nil)[0]

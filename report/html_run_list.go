@@ -42,10 +42,7 @@ func NewRunLine(name string, s *judge.Summary, reason string) RunLine {
 	}
 	line := RunLine{Name: name, Verdict: s.Verdict, Text: headline(s)}
 	about := []string{systemName(s), s.Mode, s.Workload, s.Env, s.Nemesis}
-	var set []string
-	for key, value := range s.Set {
-		set = append(set, key+"="+value)
-	}
+	set := optionList(s)
 	slices.Sort(set)
 	about = append(append(about, set...), fmt.Sprint("seed ", s.Seed))
 	if len(s.Incidents) > 1 {

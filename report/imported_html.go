@@ -59,13 +59,7 @@ func opsPicture(witnesses, neighbors []*jepsen.Op) g.Node {
 			row, busyUntil = len(busyUntil), append(busyUntil, 0)
 		}
 		busyUntil[row] = op.Return
-		class := ""
-		if slices.Contains(witnesses, op) {
-			class = "proof"
-		}
-		if op.Type == histories.Info {
-			class += " open"
-		}
+		class := clause(slices.Contains(witnesses, op), "proof") + clause(op.Type == histories.Info, " open")
 		area := fmt.Sprintf("grid-area:%d/%d/auto/%d", row+1, slices.Index(times, op.Call)+1, slices.Index(times, op.Return)+2)
 		boxes = append(boxes, h.Div(h.Class(class), h.Style(area),
 			g.Text(sanitize(op.String())), h.Small(g.Textf("op %d, line %d", op.Last().Index, op.Last().Line))))

@@ -61,6 +61,16 @@ func (k incidentKind) String() string {
 	return string(k.class) + ", " + k.cause
 }
 
+// countFunc returns the number of items that match.
+func countFunc[T any](all []T, matches func(T) bool) (n int) {
+	for _, item := range all {
+		if matches(item) {
+			n++
+		}
+	}
+	return n
+}
+
 // groupBy groups items by a key, in the order in which the keys first appear.
 func groupBy[T any, K comparable](all []T, key func(T) K) (groups [][]T) {
 	indexes := make(map[K]int)
@@ -141,10 +151,7 @@ func incidentNumbers(all []*judge.Incident) string {
 		}
 		ranges, all = append(ranges, formatRange(all[0].Number, all[n-1].Number)), all[n:]
 	}
-	if len(all) > 0 {
-		return fmt.Sprintf("%s%s and %d more", label, strings.Join(ranges, ", "), len(all))
-	}
-	return label + strings.Join(ranges, ", ")
+	return label + strings.Join(ranges, ", ") + clause(len(all) > 0, fmt.Sprintf(" and %d more", len(all)))
 }
 
 // seedsOf returns text such as "seeds 3, 5", for incidents from the summary of several seeds.

@@ -22,10 +22,7 @@ func uncheckedRules(rules []checker.RuleCount) []checker.RuleCount {
 // describeRuleCoverage says how many invariants were checked. It returns "" if all were.
 func describeRuleCoverage(rules []checker.RuleCount) string {
 	unchecked := len(uncheckedRules(rules))
-	if unchecked == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%d of %d checked; the others lack evidence", len(rules)-unchecked, len(rules))
+	return clause(unchecked > 0, fmt.Sprintf("%d of %d checked; the others lack evidence", len(rules)-unchecked, len(rules)))
 }
 
 func (p *printer) printRuleCoverage(rules []checker.RuleCount) {

@@ -10,15 +10,9 @@ import (
 // with weak settings does not look as safe as one with strong settings. It returns "" if there are
 // none.
 func lossRisksText(s *judge.Summary) string {
-	if len(s.NotPromised) == 0 {
-		return ""
-	}
 	all := make([]string, len(s.NotPromised))
 	for i, n := range s.NotPromised {
-		all[i] = n.When
-		if n.Try != "" {
-			all[i] += " (try " + n.Try + ")"
-		}
+		all[i] = n.When + clause(n.Try != "", " (try "+n.Try+")")
 	}
-	return "data can be lost if: " + strings.Join(all, "; ")
+	return clause(len(all) > 0, "data can be lost if: "+strings.Join(all, "; "))
 }

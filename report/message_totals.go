@@ -3,6 +3,8 @@
 package report
 
 import (
+	"slices"
+
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
@@ -11,11 +13,7 @@ import (
 
 // isWrite reports whether a function (operation type) writes messages.
 func isWrite(function string) bool {
-	switch function {
-	case histories.Send, histories.Enqueue, histories.Put, histories.CAS, histories.Tombstone:
-		return true
-	}
-	return false
+	return slices.Contains([]string{histories.Send, histories.Enqueue, histories.Put, histories.CAS, histories.Tombstone}, function)
 }
 
 // countWrites counts messages by outcome, from the same records as judge.Strength. It uses the

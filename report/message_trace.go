@@ -252,12 +252,8 @@ func (l *MessageLife) summarizeLogMessage(final judge.Fate) string {
 // summarizeQueueOrRegister describes the final state of a register value, or of a queue message
 // that was never dequeued. It returns "" for any other message.
 func (l *MessageLife) summarizeQueueOrRegister(run *recorded.Run) string {
-	summary, reads := l.sendOutcome(), int64(0)
-	for i := range l.Lines {
-		if !l.Lines[i].Sent && !l.Lines[i].Fault {
-			reads++
-		}
-	}
+	summary := l.sendOutcome()
+	reads := countFunc(l.Lines, func(line LifeLine) bool { return !line.Sent && !line.Fault })
 	switch {
 	case l.storeOp == nil || l.storeOp.Key == 0 && reads > 0:
 		return ""
@@ -282,10 +278,7 @@ func (l *MessageLife) describeResends() string {
 			resends = append(resends, fmt.Sprintf("as %d to partition %d (%s)", op.Value, op.Part, op.Type))
 		}
 	}
-	if len(resends) == 0 {
-		return ""
-	}
-	return "; the same message was also sent " + strings.Join(resends, ", ")
+	return clause(len(resends) > 0, "; the same message was also sent "+strings.Join(resends, ", "))
 }
 
 // sendOp returns the first invocation or completion of type t among the message's sends, or nil.

@@ -10,10 +10,7 @@ import (
 // scenarioSuffix returns the suffix that names a scenario in a fault's description, or "". A
 // scenario is a named sequence of faults, written to provoke a known kind of bug.
 func scenarioSuffix(name string) string {
-	if name == "" {
-		return ""
-	}
-	return " (scenario " + name + ")"
+	return clause(name != "", " (scenario "+name+")")
 }
 
 // scenarioStarts lists each scenario with the time of its first injected fault. A fault that was

@@ -130,13 +130,8 @@ func (s *Service) failures() []ServiceAnomaly {
 	return slices.DeleteFunc(slices.Clone(s.Anomalies), func(a ServiceAnomaly) bool { return a.Permitted })
 }
 
-func (s *Service) countRounds(status RoundStatus) (n int) {
-	for _, r := range s.Rounds {
-		if r.Status == status {
-			n++
-		}
-	}
-	return n
+func (s *Service) countRounds(status RoundStatus) int {
+	return countFunc(s.Rounds, func(r ServiceRound) bool { return r.Status == status })
 }
 
 // headline is the verdict in one line. A failed heal comes first, because the user must act on it.
@@ -164,11 +159,7 @@ func (s *Service) untestedLines() (lines []string) {
 		return nil
 	}
 	for _, gap := range s.Untested {
-		line := gap.What
-		if gap.Flag != "" {
-			line += ": " + gap.Flag
-		}
-		lines = append(lines, line)
+		lines = append(lines, gap.What+clause(gap.Flag != "", ": "+gap.Flag))
 	}
 	return lines
 }

@@ -138,7 +138,7 @@ func (p *printer) printAnomalies(d *Document) {
 			continue
 		}
 		explanation, exemption := a.Explanation, ""
-		if _, f := d.firstFinding(&a); f != nil {
+		if f := d.firstFinding(&a); f != nil {
 			explanation, exemption = f.Explanation, exemptionText(f.Exemption, f.Why)
 		}
 		if isExplainedByFirstCause(&d.Summary, a.Class) {

@@ -35,18 +35,9 @@ func (p *printer) printFaults(s *judge.Summary) {
 
 // faultTotals returns text such as "7 faults: 1 wipe, 6 slow; 2 had no measured effect".
 func faultTotals(faults []judge.FaultRecord) string {
-	ineffective, notApplied, failed := 0, 0, 0
-	for i := range faults {
-		f := &faults[i]
-		if f.Effect == "" {
-			ineffective++
-			if f.Err != "" {
-				notApplied++
-			}
-		} else if f.Err != "" {
-			failed++
-		}
-	}
+	ineffective := countFunc(faults, func(f judge.FaultRecord) bool { return f.Effect == "" })
+	notApplied := countFunc(faults, func(f judge.FaultRecord) bool { return f.Effect == "" && f.Err != "" })
+	failed := countFunc(faults, func(f judge.FaultRecord) bool { return f.Effect != "" && f.Err != "" })
 	var names []string
 	for _, same := range groupBy(faults, func(f judge.FaultRecord) string { return f.Name }) {
 		names = append(names, fmt.Sprint(len(same), " ", same[0].Name))

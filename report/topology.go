@@ -166,13 +166,8 @@ func replicaCells(p *topology.Partition) []string {
 func leaderChangeTable(changes []topology.Change) [][]string {
 	rows := [][]string{{"time", "partitions", "leader", "epoch", "leaderless for", "preceded by"}}
 	for _, c := range changes {
-		epoch, leaderless := "", ""
-		if c.Epoch > 0 {
-			epoch = fmt.Sprint(c.Epoch)
-		}
-		if c.Vacant > 0 {
-			leaderless = formatLatency(time.Duration(c.Vacant))
-		}
+		epoch := clause(c.Epoch > 0, fmt.Sprint(c.Epoch))
+		leaderless := clause(c.Vacant > 0, formatLatency(time.Duration(c.Vacant)))
 		rows = append(rows, []string{formatSeconds(time.Duration(c.From)), formatPartitions(c.Parts), describeLeaderChange(&c), epoch, leaderless, c.After})
 	}
 	return dropEmptyColumns(omitMiddleChanges(rows), 0, "")

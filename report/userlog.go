@@ -200,10 +200,8 @@ func describeNearbyEvent(x *userlog.Range) string {
 		return ""
 	}
 	ceilSeconds := func(d time.Duration) string { return text.Thousands(max(int64(math.Ceil(d.Seconds())), 1)) + " s" }
-	all, before, after := "", x.Near.Time.Sub(x.From), x.To.Sub(x.Near.Time)
-	if x.Count > 1 {
-		all = "all "
-	}
+	all := clause(x.Count > 1, "all ")
+	before, after := x.Near.Time.Sub(x.From), x.To.Sub(x.Near.Time)
 	switch {
 	case before <= 0:
 		return fmt.Sprintf("%swithin %s after `%s`", all, ceilSeconds(after), x.Near.What)

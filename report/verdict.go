@@ -48,12 +48,7 @@ func faultClause(s *judge.Summary) string {
 	if len(s.Faults) == 0 {
 		return ""
 	}
-	effective := 0
-	for i := range s.Faults {
-		if s.Faults[i].Effect != "" {
-			effective++
-		}
-	}
+	effective := countFunc(s.Faults, func(f judge.FaultRecord) bool { return f.Effect != "" })
 	clause := " under " + text.Count(int64(len(s.Faults)), "fault")
 	if effective < len(s.Faults) {
 		clause += ", " + text.Thousands(int64(effective)) + " of them effective"

@@ -85,10 +85,7 @@ func (n *partitionNamer) lookup(id replay.LogID) partitionName {
 // eventEntry describes the event at a position of the event log.
 func (n *partitionNamer) eventEntry(position int, e *histories.NodeEvent) WindowEntry {
 	name := n.lookup(replay.LogID{Topic: e.Topic, Part: e.Part})
-	text := e.Node + " " + describeEvent(e)
-	if name.text != "" {
-		text = name.text + ": " + text
-	}
+	text := clause(name.text != "", name.text+": ") + e.Node + " " + describeEvent(e)
 	return WindowEntry{
 		AtMS: nsToMS(e.Time), Kind: kindEvent, Nodes: []string{sanitize(e.Node)}, Parts: name.parts, Text: sanitize(text),
 		Warning: e.Kind == histories.NodeCut || e.Kind == histories.NodeFailed || e.Kind == histories.NodeOutOfStep,
