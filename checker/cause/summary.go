@@ -189,12 +189,7 @@ func (s *causeSummary) causesOf(a *judge.AnomalySummary) (causes []judge.Cause) 
 		return []judge.Cause{c}
 	}
 	totals := countByName(list)
-	var unproven []*grouping.Member
-	for _, d := range list {
-		if !d.IsExplained() && d.Cause == NotKnown {
-			unproven = append(unproven, d)
-		}
-	}
+	unproven := slices.DeleteFunc(slices.Clone(list), func(d *grouping.Member) bool { return d.IsExplained() || d.Cause != NotKnown })
 	for _, examples := range groupByAccount(list) {
 		name := examples[0].Cause
 		if totals[name] == 0 || name == NotKnown && len(examples) < len(unproven) {

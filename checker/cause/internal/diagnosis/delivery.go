@@ -6,6 +6,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/cause/internal/records"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
@@ -75,15 +76,13 @@ func (dg *diagnoser) wasInLogWhenSkipped(a *checker.Anomaly, s *recorded.Send) b
 		return true
 	}
 	m := histories.Message{Offset: a.Offsets[0], Value: s.Value}
-	ops := dg.WitnessedOps(a)
-	i := slices.IndexFunc(ops, func(op *histories.Op) bool {
+	read := search.First(dg.WitnessedOps(a), func(op *histories.Op) bool {
 		isRead := op.F == histories.Poll || op.F == histories.Final
 		return isRead && op.From <= m.Offset && records.NextOffset(op) > m.Offset && !slices.Contains(op.Msgs, m)
 	})
-	if i < 0 {
+	if read == nil {
 		return true
 	}
-	read := ops[i]
 	if s.Call > read.Time {
 		return false
 	}

@@ -156,9 +156,7 @@ func (dg *diagnoser) explain(d *Diagnosis) (ex *Explanation) {
 	}
 	switch d.Class {
 	case checker.LostWrite:
-		if ex = dg.explainFalseDeduplication(d.Anomaly); ex != nil {
-			return ex
-		}
+		ex = dg.explainFalseDeduplication(d.Anomaly)
 	case checker.Duplicate:
 		ex = dg.explainDuplicate(d.Anomaly)
 	case checker.StaleRead, checker.WrongListOffset:

@@ -80,10 +80,9 @@ func (c *Citations) Add(other Citations) {
 // Cite records that an explanation mentions a fault. It returns a fact of the given kind about the
 // fault's start on all its nodes.
 func (ex *Explanation) Cite(run *recorded.Run, kind fact.Kind, fault *histories.Strike) fact.Fact {
-	i := records.FaultIndex(run, fault)
-	ex.Faults, ex.Until = records.AppendNew(ex.Faults, i), max(ex.Until, fault.From)
+	ex.Faults, ex.Until = records.AppendNew(ex.Faults, records.FaultIndex(run, fault)), max(ex.Until, fault.From)
 	ex.AddNodes(fault.Nodes...)
-	return fact.Fact{Kind: kind, At: fault.From, Fault: &run.Events.Strikes[i], Nodes: fact.On(fault.Nodes...)}
+	return fact.Fact{Kind: kind, At: fault.From, Fault: fault, Nodes: fact.On(fault.Nodes...)}
 }
 
 // addContext cites faults that destroyed nothing. It skips nil, and those that are cited already.

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
@@ -126,11 +127,8 @@ func (l *observedLoss) gatherEvidence() {
 		lastTerm.From = min(lastTerm.From, l.rollback.From-records.NoteTolerance) // its latest acknowledgements may belong to the new term
 	}
 	l.writerCrash = l.Run.Timeline.First(lastTerm, timeline.On(s.Node), timeline.With(histories.Crashes), records.StartedSince(s))
-	for _, n := range l.promotions.between(min(s.Call, l.rollback.From-records.NoteTolerance), l.rollback.To+records.NoteTolerance) {
-		if n.Node() == leader {
-			l.promotion = cmp.Or(l.promotion, n)
-		}
-	}
+	nearby := l.promotions.between(min(s.Call, l.rollback.From-records.NoteTolerance), l.rollback.To+records.NoteTolerance)
+	l.promotion = search.First(nearby, func(n *histories.Noted) bool { return n.Node() == leader })
 	l.fates = fates.Of(l.Run, s, l.window().To)
 	if l.fates != nil && !l.settings.Remedies.InMemory && l.MayUseProof() {
 		l.provenFates = l.fates
@@ -435,7 +433,7 @@ func (dg *diagnoser) explainRegisterLoss(l *failover.RegisterLoss) (ex *Explanat
 			ex.Origin = Origin{Rollback: end}
 		}
 	} else if ex = dg.explainLossOnAllReplicas(l.Anomaly, l.RevealedBy.Time); ex != nil {
-		if last, ok := l.LastRead(); ok && last.Call > ex.Origin.fault.To {
+		if l.LastRead().Call > ex.Origin.fault.To {
 			return nil // it outlived that fault
 		}
 	}

@@ -10,7 +10,9 @@ import (
 
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -51,12 +53,10 @@ func (st *settings) optionAt(name string, part int32, now int64) string {
 
 // firstInEffect returns the first of the given NAME=VALUE settings that is in effect, or "".
 func (st *settings) firstInEffect(part int32, now int64, settings ...string) string {
-	for _, s := range settings {
-		if name, value, _ := strings.Cut(s, "="); st.optionAt(name, part, now) == value {
-			return s
-		}
-	}
-	return ""
+	return search.First(settings, func(s string) bool {
+		name, value, _ := strings.Cut(s, "=")
+		return st.optionAt(name, part, now) == value
+	})
 }
 
 func (l *claimedLoss) activeSetting(now int64, settings ...string) string {
@@ -98,14 +98,10 @@ func (l *lossAnalysis) singleCopyReason() fact.Reason {
 	if s := l.weakAckSetting(); s != "" {
 		return fact.Because(s)
 	}
-	for _, a := range slices.Backward(l.Trace.Past(l.group.Replica(l.claim.Node)).Assignments) {
-		if a.Time > l.From {
-			continue
-		}
-		if s := l.activeSetting(l.From, "min.insync.replicas=1", "min-in-sync=1"); s != "" && slices.Equal(a.ISR, []string{l.claim.Node}) {
-			return fact.Reason{Setting: s, AloneInISR: true}
-		}
-		break
+	last := search.Last(l.Trace.Past(l.group.Replica(l.claim.Node)).Assignments, func(a *replay.Assignment) bool { return a.Time <= l.From })
+	wasAlone := last != nil && slices.Equal(last.ISR, []string{l.claim.Node})
+	if s := l.activeSetting(l.From, "min.insync.replicas=1", "min-in-sync=1"); s != "" && wasAlone {
+		return fact.Reason{Setting: s, AloneInISR: true}
 	}
 	for _, name := range []string{"min.insync.replicas", "min-in-sync", "copies"} {
 		if value := l.settings.optionAt(name, l.claim.send.Part, l.From); value != "" && value != "1" &&

@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -38,14 +39,9 @@ func (f *Finder) RegisterLossOf(a *checker.Anomaly) *RegisterLoss {
 	return &RegisterLoss{f, a, w, response}
 }
 
-// LastRead returns the last operation that found the value before its loss was revealed.
-func (l *RegisterLoss) LastRead() (_ records.RegisterRead, ok bool) {
-	for _, r := range slices.Backward(l.RegisterReadsOf(l.Write.Value)) {
-		if r.Answer < l.RevealedBy.Time {
-			return r, true
-		}
-	}
-	return records.RegisterRead{}, false
+// LastRead returns the last operation that found the value before its loss was revealed, or the zero value.
+func (l *RegisterLoss) LastRead() records.RegisterRead {
+	return search.Last(l.RegisterReadsOf(l.Write.Value), func(r records.RegisterRead) bool { return r.Answer < l.RevealedBy.Time })
 }
 
 // Rollback returns the start of the term after the writer's, if its leader provably went on without the

@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -70,16 +71,13 @@ func (v *View) keptLeadingUntilFault(end *evidence.LogEnd, until int64) bool {
 	if next == nil {
 		return false
 	}
-	grew := false
-	for _, o := range v.SamplesBetween(end.To, next.From) {
-		if o.Leader != "" && o.Leader != end.Leader {
-			return false
-		}
-		if log := o.Log(o.Leader); log != nil && log.End > end.Offset {
-			grew = true
-		}
+	samples := v.SamplesBetween(end.To, next.From)
+	hasOtherLeader := func(o histories.Observation) bool { return o.Leader != "" && o.Leader != end.Leader }
+	grew := func(o histories.Observation) bool {
+		log := o.Log(o.Leader)
+		return log != nil && log.End > end.Offset
 	}
-	return grew
+	return !slices.ContainsFunc(samples, hasOtherLeader) && slices.ContainsFunc(samples, grew)
 }
 
 // rollbackOffsets returns the offsets to which a rollback of s can have truncated the log by a
@@ -160,12 +158,8 @@ func (v *View) epochSeenBefore(epoch *int64, at int64) bool {
 	if epoch == nil {
 		return false
 	}
-	for _, o := range slices.Backward(v.SamplesBefore(at)) {
-		if o.Epoch != nil {
-			return *epoch <= *o.Epoch
-		}
-	}
-	return false
+	last := search.Last(v.SamplesBefore(at), func(o histories.Observation) bool { return o.Epoch != nil })
+	return last.Epoch != nil && *epoch <= *last.Epoch
 }
 
 // RollbackOf returns the most certain evidence of the first leader without a lost message, or nil.

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/exits"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/serverlog"
@@ -164,7 +165,7 @@ func damageTime(d *Member, o *occurrence) int64 {
 // remember records a placed anomaly as evidence for later ones.
 func (g *Grouping) remember(d *Member, o *occurrence, isConsequence bool) {
 	if o != nil {
-		g.byEvent[o.representative()] = records.AppendNew(g.byEvent[o.representative()], d.Incident)
+		g.byEvent[o.representative] = records.AppendNew(g.byEvent[o.representative], d.Incident)
 	} else if !isConsequence || RoleOf(d) == RoleViolation {
 		g.recurrences[g.recurrenceOf(d)] = d
 		if run, ok := g.lostRunOf(d); ok {
@@ -202,12 +203,7 @@ func (g *Grouping) byEventOf(d *Member, o *occurrence) *Incident {
 	if o == nil {
 		return nil
 	}
-	for _, inc := range g.byEvent[o.representative()] {
-		if d.Class.IsLoss() || inc.Ruling.Compare(d.Ruling) <= 0 {
-			return inc
-		}
-	}
-	return nil
+	return search.First(g.byEvent[o.representative], func(inc *Incident) bool { return d.Class.IsLoss() || inc.Ruling.Compare(d.Ruling) <= 0 })
 }
 
 // mayExplain reports whether the ruling of anchor, which may be nil, lets it explain d.
@@ -322,14 +318,11 @@ func (g *Grouping) DivergenceBefore(d *Member) *Member {
 	if stall == nil || stall.FirstBad.Node == "" {
 		return nil
 	}
-	for _, anchor := range g.divergences {
+	return search.First(g.divergences, func(anchor *Member) bool {
 		diverged := g.onsets.Of(anchor.Anomaly)
 		sameReplica := diverged != nil && diverged.FirstBad.Node == stall.FirstBad.Node && anchor.Incident.concerns(d.Part)
-		if sameReplica && diverged.LastGood.At <= stall.FirstBad.At {
-			return anchor
-		}
-	}
-	return nil
+		return sameReplica && diverged.LastGood.At <= stall.FirstBad.At
+	})
 }
 
 // recurring returns the incident in which the same anomaly occurred just before, or nil.

@@ -41,11 +41,9 @@ type occurrence struct {
 	// trigger is the fault that brought the event about, or nil. If an election was only sampled, it
 	// may also have been any later fault up to lastSuspect.
 	trigger, lastSuspect *histories.Strike
-	// same lists the occurrences that are one with this one. The first represents them all.
-	same *[]*occurrence
+	// representative is the first of the occurrences that are one with this one. It stands for them all.
+	representative *occurrence
 }
-
-func (o *occurrence) representative() *occurrence { return (*o.same)[0] }
 
 // occurrencesOf returns the occurrence of each known event.
 func (g *Grouping) occurrencesOf(all []Member) map[diagnosis.Origin]*occurrence {
@@ -104,7 +102,7 @@ func (g *Grouping) findTrigger(o *occurrence) {
 		later := func(fault *histories.Strike) bool { return fault.From > first.From }
 		o.followsOtherFault = faults.Any(timeline.Between(first.From, o.at), records.MayDepose, later)
 	}
-	o.trigger, o.lastSuspect = &g.Run.Events.Strikes[records.FaultIndex(g.Run, first)], &g.Run.Events.Strikes[records.FaultIndex(g.Run, last)]
+	o.trigger, o.lastSuspect = first, last
 }
 
 func (g *Grouping) dateElection(o *occurrence) {
@@ -161,29 +159,29 @@ func shareTriggerOfDecision(list []*occurrence) {
 	}
 }
 
-// mergeOccurrences sets occurrence.same in a list that is in order of time. Events are one if they have
-// the same trigger, or else if they deposed the same leader at the same time.
+// mergeOccurrences sets occurrence.representative in a list that is in order of time. Events are one if
+// they have the same trigger, or else if they deposed the same leader at the same time.
 func mergeOccurrences(list []*occurrence) {
 	type key struct {
 		trigger, lastSuspect *histories.Strike
 		deposed              string
 		inDoubt              bool
 	}
-	groups := make(map[key][]*[]*occurrence)
+	groups := make(map[key][][]*occurrence)
 	for _, o := range list {
 		k := key{trigger: o.trigger, lastSuspect: o.lastSuspect, inDoubt: o.InDoubt}
 		if o.trigger == nil {
 			k.deposed = o.deposed
 		}
-		i := slices.IndexFunc(groups[k], func(same *[]*occurrence) bool {
-			together := o.trigger != nil || o.deposed != "" && o.mayCoincideWith((*same)[0])
-			return together && !slices.ContainsFunc(*same, o.isAnotherFailover)
+		i := slices.IndexFunc(groups[k], func(same []*occurrence) bool {
+			together := o.trigger != nil || o.deposed != "" && o.mayCoincideWith(same[0])
+			return together && !slices.ContainsFunc(same, o.isAnotherFailover)
 		})
 		if i < 0 {
-			i, groups[k] = len(groups[k]), append(groups[k], new([]*occurrence))
+			i, groups[k] = len(groups[k]), append(groups[k], nil)
 		}
-		o.same = groups[k][i]
-		*o.same = append(*o.same, o)
+		groups[k][i] = append(groups[k][i], o)
+		o.representative = groups[k][i][0]
 	}
 }
 

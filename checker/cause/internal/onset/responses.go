@@ -81,7 +81,7 @@ func registerOnset(l *failover.RegisterLoss) *Onset {
 	if end := l.Rollback(); end != nil && end.To > w.Return && end.To < o.FirstBad.At {
 		o.FirstBad = Sightingf(end.To, end.Leader, "%s led without value %d of register %d", end.Leader, w.Value, w.Key)
 	}
-	if r, ok := l.LastRead(); ok && r.Call > o.LastGood.At && r.Call < o.FirstBad.At {
+	if r := l.LastRead(); r.Call > o.LastGood.At && r.Call < o.FirstBad.At {
 		o.Related = append(o.Related, sent)
 		o.LastGood = Sightingf(r.Call, r.Node, "%s still had value %d in register %d", recorded.OrSystem(r.Node), w.Value, w.Key)
 	}

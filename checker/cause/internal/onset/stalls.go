@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
 	"github.com/assay-project/assay/checker/internal/exits"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
@@ -270,10 +271,7 @@ func (f *Finder) stopBehind(a *checker.Anomaly, o *Onset) *exits.Stop {
 	span := f.WitnessSpan(a)
 	if recovery := f.Run.Events.Recovery(); recovery != nil && slices.Contains(a.Witnesses, recovery.Index) {
 		down := f.Stops.DownThroughout(recovery.Time, recovery.Time)
-		if i := slices.IndexFunc(down, func(s *exits.Stop) bool { return records.IsAway(f.Run.Events, s.Note.Node()) }); i >= 0 {
-			return down[i]
-		}
-		return nil
+		return search.First(down, func(s *exits.Stop) bool { return records.IsAway(f.Run.Events, s.Note.Node()) })
 	}
 	if o == nil || len(f.Groups) == 0 {
 		return nil

@@ -62,7 +62,7 @@ func (ix *Index) LastCrashOf(node string, before int64) int64 {
 	return 0
 }
 
-// FaultIndex returns the position of a fault in Events.Strikes. Timelines hold copies of the faults.
+// FaultIndex returns the position of a fault in Events.Strikes.
 func FaultIndex(run *recorded.Run, fault *histories.Strike) int {
 	all := run.Events.Strikes
 	return sort.Search(len(all), func(i int) bool { return all[i].Inject >= fault.Inject })

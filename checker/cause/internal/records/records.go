@@ -5,12 +5,14 @@ package records
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/exits"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
@@ -60,6 +62,11 @@ func (ix *Index) MembersOf(part int32) []string {
 	return ix.Groups[histories.GroupOf(part, len(ix.Groups))]
 }
 
+// AllMembers returns a new list of the members of all replication groups, in any order.
+func (ix *Index) AllMembers() []string {
+	return slices.Concat(slices.Collect(maps.Values(ix.Groups))...)
+}
+
 // HasCompleteTrace reports whether the run has event logs that lack no event.
 func (ix *Index) HasCompleteTrace() bool { return ix.Trace != nil && !ix.Trace.RealTime }
 
@@ -77,16 +84,9 @@ func (ix *Index) MayUseProof() bool {
 
 // MentionedNodes returns the cluster's nodes whose names occur in a checker's text, so that the report's
 // diagram has a row for each. It does not depend on the wording.
-func (ix *Index) MentionedNodes(s string) (nodes []string) {
+func (ix *Index) MentionedNodes(s string) []string {
 	phrase := strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;:'", r) })
-	for _, members := range ix.Groups {
-		for _, node := range members {
-			if slices.Contains(phrase, node) {
-				nodes = append(nodes, node)
-			}
-		}
-	}
-	return nodes
+	return slices.DeleteFunc(ix.AllMembers(), func(node string) bool { return !slices.Contains(phrase, node) })
 }
 
 // TopicGoneNote returns the history note which says that a partition's topic no longer exists. It
@@ -166,27 +166,17 @@ func (ix *Index) WitnessSpan(a *checker.Anomaly) timeline.Interval {
 }
 
 // AckOf returns the witness that acknowledged an anomaly's first value, or nil.
-func (ix *Index) AckOf(a *checker.Anomaly) (ack *histories.Op) {
-	for _, op := range ix.WitnessedOps(a) {
-		switch op.F {
-		case histories.Send, histories.Enqueue, histories.Put, histories.CAS, histories.Tombstone:
-			if op.Type == histories.OK && len(a.Values) > 0 && slices.Contains(op.Sent(), a.Values[0]) {
-				ack = op
-			}
-		}
-	}
-	return ack
+func (ix *Index) AckOf(a *checker.Anomaly) *histories.Op {
+	writes := []string{histories.Send, histories.Enqueue, histories.Put, histories.CAS, histories.Tombstone}
+	return search.Last(ix.WitnessedOps(a), func(op *histories.Op) bool {
+		return slices.Contains(writes, op.F) && op.Type == histories.OK && len(a.Values) > 0 && slices.Contains(op.Sent(), a.Values[0])
+	})
 }
 
 // LastResponse returns the last successful operation of one of the given kinds among an anomaly's
 // witnesses (the operations that prove it), or nil.
 func (ix *Index) LastResponse(a *checker.Anomaly, opKinds ...string) *histories.Op {
-	for _, op := range slices.Backward(ix.WitnessedOps(a)) {
-		if op.Type == histories.OK && slices.Contains(opKinds, op.F) {
-			return op
-		}
-	}
-	return nil
+	return search.Last(ix.WitnessedOps(a), func(op *histories.Op) bool { return op.Type == histories.OK && slices.Contains(opKinds, op.F) })
 }
 
 // SendOf returns the send of an anomaly's first message, or nil.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -97,12 +98,9 @@ func (r *StaleRead) missedMessage(a *checker.Anomaly) (last *recorded.Send) {
 func (r *StaleRead) missedValue(a *checker.Anomaly) *recorded.Send {
 	registers, found := r.indexRegisters(), r.Response.Value
 	older, witnesses := registers.writes[found], r.WitnessedOps(a)
-	for _, w := range slices.Backward(registers.byKey[r.Response.Key]) {
+	return search.Last(registers.byKey[r.Response.Key], func(w *recorded.Send) bool {
 		isNewer := found == histories.Unset || older != nil && w.Invoke > older.Done
 		isWitness := w != older && slices.ContainsFunc(witnesses, func(op *histories.Op) bool { return op.Value == w.Value })
-		if w.Return < r.Call && (isNewer || isWitness) {
-			return w
-		}
-	}
-	return nil
+		return w.Return < r.Call && (isNewer || isWitness)
+	})
 }

@@ -186,29 +186,22 @@ func (ix *Index) indexRegisters() *registerIndex {
 	if ix.registers != nil {
 		return ix.registers
 	}
-	ix.registers = new(registerIndex)
+	ix.registers = &registerIndex{
+		writes: make(map[int64]*recorded.Send), byKey: make(map[int64][]*recorded.Send), reads: make(map[int64][]RegisterRead),
+	}
 	if !ix.hasRegisterAnomaly() || !ix.MayUseProof() {
 		return ix.registers
 	}
-	x := &registerIndex{
-		writes: make(map[int64]*recorded.Send), byKey: make(map[int64][]*recorded.Send), reads: make(map[int64][]RegisterRead),
-	}
 	for inv, done := range ix.Run.Walk() {
 		if done != nil && done.Type == histories.OK {
-			x.add(inv, done)
+			ix.registers.add(inv, done)
 		}
 	}
-	ix.registers = x
-	return x
+	return ix.registers
 }
 
 func (ix *Index) hasRegisterAnomaly() bool {
-	for a := range ix.Judgement.Report.All() {
-		if a.Response > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Collect(ix.Judgement.Report.All()), func(a *checker.Anomaly) bool { return a.Response > 0 })
 }
 
 func (x *registerIndex) add(inv, done *histories.Op) {

@@ -65,14 +65,11 @@ func earliestStart(fault *histories.Strike) int64 {
 
 // nodesWithoutReplica returns the brokers that never had a replica of a partition. Auxiliary nodes,
 // such as controllers, are not among them, because they serve every partition.
-func (src *Source) nodesWithoutReplica(part int32) (nodes []string) {
+func (src *Source) nodesWithoutReplica(part int32) []string {
 	if part < 0 {
 		return nil
 	}
-	for _, members := range src.Groups {
-		nodes = append(nodes, members...)
-	}
-	return slices.DeleteFunc(nodes, func(node string) bool {
+	return slices.DeleteFunc(src.AllMembers(), func(node string) bool {
 		assigned := func(o histories.Observation) bool { return slices.Contains(o.Replicas, node) }
 		return slices.Contains(src.MembersOf(part), node) || slices.ContainsFunc(src.Run.Events.Observations[part], assigned)
 	})

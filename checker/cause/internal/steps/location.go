@@ -3,13 +3,14 @@
 package steps
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/diagnosis"
 	"github.com/assay-project/assay/checker/cause/internal/onset"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
 )
 
 // Locate sets the location of a cause from the timeline of an anomaly, unless that has no onset. An
@@ -27,11 +28,8 @@ func (src *Source) Locate(c *judge.Cause, a *checker.Anomaly) {
 	if len(l.Nodes) == 0 && o.FirstBad.Node != "" {
 		l.Nodes = append(l.Nodes, o.FirstBad.Node)
 	}
-	for _, fault := range slices.Backward(src.Run.Events.Struck()) {
-		if fault.From < o.FirstBad.At {
-			l.Episode = cmp.Or(l.Episode, fault.Episode)
-		}
-	}
+	isEarlierEpisode := func(fault histories.Strike) bool { return fault.From < o.FirstBad.At && fault.Episode != 0 }
+	l.Episode = search.Last(src.Run.Events.Struck(), isEarlierEpisode).Episode
 	var events []*step
 	for i := range b.steps {
 		switch s := &b.steps[i]; {

@@ -26,11 +26,7 @@ const decisiveUnusualLines = 3
 func (b *timelineBuilder) addDiskWrites() {
 	trace := disktrace.Of(b.Run.Whole())
 	for i, value := range b.subject.values {
-		sent := int64(0)
-		if n := b.Run.SendOf(value); n >= 0 {
-			sent = b.Run.Sends[n].Call
-		}
-		for _, c := range trace.Copies(value, sent) {
+		for _, c := range trace.Copies(value, b.Run.SentAt(value)) {
 			written := step{Sighting: onset.Sightingf(c.Written, c.Node, "%s wrote %d to %s", c.Node, value, c.Path), Kind: diskKind}
 			if c.Mapped {
 				written.Text = fmt.Sprintf("%s had written %d to the mapped file %s", c.Node, value, c.Path)
