@@ -16,6 +16,7 @@ package replay
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -233,10 +234,8 @@ func (g *Group) replica(node string) *Replica {
 // bootstrap handles a group that starts from scratch, and so reuses its epochs. If every replica is
 // empty, it forgets which node led and wrote in each epoch.
 func (g *Group) bootstrap() {
-	for _, r := range g.Replicas {
-		if r.End > 0 {
-			return
-		}
+	if slices.ContainsFunc(g.Replicas, func(r *Replica) bool { return r.End > 0 }) {
+		return
 	}
 	g.Bootstraps++
 	clear(g.leaders)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
@@ -188,12 +189,8 @@ func (h *History) WasElected(node string, at int64) bool {
 // MayBeUnfenced reports whether a former leader may not have known of its successor at some time: it
 // had not been seen in a later epoch, and the last sample found another leader but not this node.
 func (h *History) MayBeUnfenced(node string, at int64) bool {
-	for _, o := range slices.Backward(h.SamplesBefore(at)) {
-		if len(o.Logs) > 0 {
-			return o.Leader != node && o.Log(node) == nil && h.WasElected(node, at)
-		}
-	}
-	return false
+	last := search.Last(h.SamplesBefore(at), func(o histories.Observation) bool { return len(o.Logs) > 0 })
+	return len(last.Logs) > 0 && last.Leader != node && last.Log(node) == nil && h.WasElected(node, at)
 }
 
 // Leadership is the range of epochs from the first to the last in which a node may have acted as the

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -75,12 +76,7 @@ func findTerm(all []*Term, current *Term, o *histories.Observation) *Term {
 	if current == nil || current.Epoch == nil || o.Epoch == nil {
 		return current
 	}
-	for _, t := range slices.Backward(all) {
-		if t.Leader == o.Leader && t.Epoch != nil && *t.Epoch == *o.Epoch {
-			return t
-		}
-	}
-	return nil
+	return search.Last(all, func(t *Term) bool { return t.Leader == o.Leader && t.Epoch != nil && *t.Epoch == *o.Epoch })
 }
 
 // endsWith reports whether a sample that names a leader shows a later term.

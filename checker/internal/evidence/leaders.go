@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -102,10 +103,8 @@ func (p *Partition) Leaders() []*Leader { return p.leaders() }
 
 // Leader returns the evidence about one node, which is empty if it was never seen to lead.
 func (p *Partition) Leader(node string) *Leader {
-	for _, l := range p.leaders() {
-		if l.Node == node {
-			return l
-		}
+	if l := search.First(p.leaders(), func(l *Leader) bool { return l.Node == node }); l != nil {
+		return l
 	}
 	return &Leader{Node: node}
 }
@@ -166,14 +165,13 @@ func (p *Partition) indexLeaders() []*Leader {
 
 // add records a log end, and returns its leader.
 func (b *leaderBuilder) add(end *LogEnd) *Leader {
-	i := slices.IndexFunc(b.all, func(l *Leader) bool { return l.Node == end.Leader })
-	if i < 0 {
-		i = len(b.all)
-		b.all = append(b.all, &Leader{Node: end.Leader})
+	l := search.First(b.all, func(l *Leader) bool { return l.Node == end.Leader })
+	if l == nil {
+		l = &Leader{Node: end.Leader}
+		b.all = append(b.all, l)
 	}
 	end.position = b.ends
 	b.ends++
-	l := b.all[i]
 	l.Ends.all = append(l.Ends.all, end)
 	if end.survives {
 		l.SurvivingEnds.all = append(l.SurvivingEnds.all, end)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -90,12 +91,7 @@ func StopsOf(run *recorded.Run, logs serverlog.Logs) (all Stops) {
 
 // Among returns the first stop whose note is among an anomaly's witnesses, or nil.
 func (all Stops) Among(witnesses []int64) *Stop {
-	for _, s := range all {
-		if s.Kind != Silent && slices.Contains(witnesses, s.Note.Index) {
-			return s
-		}
-	}
-	return nil
+	return search.First(all, func(s *Stop) bool { return s.Kind != Silent && slices.Contains(witnesses, s.Note.Index) })
 }
 
 // DownThroughout returns the first stop of each node that was down between two times.
@@ -225,14 +221,9 @@ func lastLines(logs serverlog.Logs, node string, from, to int64) (lines []string
 // fatalError returns the error with which some lines end, or "". Only the lines of a shutdown may follow
 // it, because the process survived an error that precedes any other line.
 func fatalError(lines []string) string {
-	for _, line := range slices.Backward(lines) {
-		if shutdownPattern.MatchString(line) {
-			continue
-		}
-		if (serverlog.Entry{Line: serverlog.Line{Text: line}}).IsWarning() || strings.Contains(line, "Exception") {
-			return line
-		}
-		break
+	line := search.Last(lines, func(line string) bool { return !shutdownPattern.MatchString(line) })
+	if (serverlog.Entry{Line: serverlog.Line{Text: line}}).IsWarning() || strings.Contains(line, "Exception") {
+		return line
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -24,10 +25,8 @@ func (r response) checkRejection() error {
 
 func (r response) checkRejectedSend() error {
 	for _, value := range r.op.Sent() {
-		for _, x := range r.byValue.of(value) {
-			if x.Committed() {
-				return fmt.Errorf("rejected message %d, but it was committed in the batch at offset %d of partition %d", value, x.Offset, r.op.Part)
-			}
+		if x := search.First(r.byValue.of(value), (*batch).Committed); x != nil {
+			return fmt.Errorf("rejected message %d, but it was committed in the batch at offset %d of partition %d", value, x.Offset, r.op.Part)
 		}
 	}
 	return nil
