@@ -23,11 +23,8 @@ type Permission struct {
 // toPermit converts p to a Permit. The end time p.Until is kept for stalls, for lost, rolled-back
 // and duplicate messages, and if p.Ends is set. Any other permit lasts until the end of the run.
 func (p *Permission) toPermit() Permit {
-	out := Permits(p.Class, p.Reason, []Span{p.Span})[0]
+	out := Permits(p.Class, Exemption{Reason: p.Reason, Rows: p.Rows}.String(), []Span{p.Span})[0]
 	out.UpTo, out.limitsSeen = p.UpTo, p.Ends
-	if p.Rows != "" {
-		out.Reason += " (" + p.Rows + ")"
-	}
 	switch p.Class {
 	case checker.LostWrite, checker.RolledBackRead, checker.Duplicate, checker.Stall:
 	default:

@@ -78,12 +78,8 @@ func OnFailover(upTo Ack) Rule {
 // Anytime always allows the given anomaly classes, such as duplicates with at-least-once delivery.
 // Its permits have no name.
 func Anytime(reason string, classes ...checker.Class) Rule {
-	return func(Facts) (all []Permit) {
-		for _, class := range classes {
-			all = append(all, Permits(class, reason, Always())...)
-		}
-		return all
-	}
+	unnamed := Definition{Classes: classes, Reason: reason}
+	return func(Facts) []Permit { return unnamed.Permits(Always()) }
 }
 
 // lossOfAllCopies is lossWhenDamaged for as many nodes as an acknowledgement requires. Its permits

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
@@ -142,10 +143,7 @@ func (r *lossReason) outcome() outcome { return outcome{statusExempt, lossKinds[
 
 // String returns the reason in the form of checker.Loss.Why.
 func (r *lossReason) String() string {
-	if r.details == "" {
-		return r.text
-	}
-	return r.text + " [" + r.details + "]"
+	return contract.Exemption{Reason: r.text, Scope: r.details}.String()
 }
 
 // explainLoss returns why the leader of next may lack an entry that t committed, or nil.
