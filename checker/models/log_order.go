@@ -53,7 +53,7 @@ func (l *logCheck) checkConsumers(ops []*op) {
 			clear(c.position) // the client may have got further than the history shows
 		case !hasPollResult(o): // Maelstrom records its final polls this way
 			clear(c.position)
-			l.countNote(1, "successful polls with no recorded result, which may have returned any messages: %d")
+			l.countNote("successful polls with no recorded result, which may have returned any messages: %d")
 			l.markUnrecorded(c, o)
 		case l.checkPoll(c, o):
 			emptyPoll = o
@@ -147,7 +147,7 @@ func (l *logCheck) checkPoll(c *consumer, o *op) bool {
 		if hasFrom {
 			start, _ := o.More.Get("start").Int()
 			b.hasFetchOffsets, c.position[b.partition] = true, record{offset: max(from, start) - 1}
-			l.addFinalChunk(c, o, b)
+			l.addFinalChunk(c, o, b, from, start)
 		} else if showsEnd && len(b.records) == 0 && (c.assigned == nil || slices.Contains(c.assigned, b.partition)) {
 			b.emptyPoll = o
 		}
@@ -194,9 +194,7 @@ func (l *logCheck) checkConsecutive(p *partition, before, r record) {
 }
 
 // addFinalChunk adds a poll to the final read of its consumer, if it is a part of one.
-func (l *logCheck) addFinalChunk(c *consumer, o *op, b polledBatch) {
-	from, _ := o.More.Get("from").Int()
-	start, _ := o.More.Get("start").Int()
+func (l *logCheck) addFinalChunk(c *consumer, o *op, b polledBatch, from, start int64) {
 	next, _ := o.More.Get("next").Int() // past markers and aborted records
 	end, ok := o.More.Get("end").Int()
 	if !ok || o.More.Get("final?") != "true" {

@@ -94,22 +94,13 @@ func markAmbiguousCommits(ops []*op) (ambiguous []*op) {
 // committed.
 func (l *logCheck) isCommitted(o *op) bool { return isOK(o) || l.proofs[o] != nil }
 
-// firstObservedWrite returns a write of a transaction that was read, or nil.
-func (l *logCheck) firstObservedWrite(o *op) *write {
-	for i := range l.writes[o] {
-		if w := &l.writes[o][i]; len(w.reads) > 0 && w.send == o {
-			return w
-		}
-	}
-	return nil
-}
-
 // resolveCommits treats an indeterminate transaction as committed from the first read of one of its
 // messages. All its other messages must then be readable too.
 func (l *logCheck) resolveCommits(ops, ambiguous []*op) {
 	for _, o := range ops {
-		if w := l.firstObservedWrite(o); w != nil && o.Type == histories.Info {
-			l.proofs[o] = w.reads[0].by
+		wasRead := func(w write) bool { return len(w.reads) > 0 && w.send == o }
+		if i := slices.IndexFunc(l.writes[o], wasRead); i >= 0 && o.Type == histories.Info {
+			l.proofs[o] = l.writes[o][i].reads[0].by
 			o.Return = max(o.Call, l.proofs[o].Return)
 			for _, w := range l.writes[o] {
 				w.message.offset = w.offset
@@ -123,7 +114,7 @@ func (l *logCheck) resolveCommits(ops, ambiguous []*op) {
 		switch {
 		case !l.isCommitted(o):
 		case tried && isFencing(o.Error.Get("body-error")), !tried && ranEveryStep(o):
-			l.countNote(1, "fenced commits that took effect, treated as info because a retry may have been fenced "+
+			l.countNote("fenced commits that took effect, treated as info because a retry may have been fenced " +
 				"(Jepsen reports G1a): %d")
 		case tried:
 			l.addInconclusive("%s read a message of %s, whose commit and abort both failed: this is an aborted read "+
@@ -142,9 +133,9 @@ func (l *logCheck) checkAtomicity(ops []*op) {
 		if len(l.writes[o]) == 0 {
 			continue
 		}
-		l.countNote(1, map[histories.Type]string{
+		l.countNote(map[histories.Type]string{
 			histories.OK: "committed", histories.Fail: "aborted", histories.Info: "indeterminate",
-		}[o.Type]+" transactions with sends: %d")
+		}[o.Type] + " transactions with sends: %d")
 		l.checkOwnReads(o)
 		lost := slices.IndexFunc(l.writes[o], func(w write) bool { return w.lost })
 		kept := slices.IndexFunc(l.writes[o], func(w write) bool { return !w.lost && len(w.reads) > 0 })

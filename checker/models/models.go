@@ -235,7 +235,7 @@ func (cs *checkState) selectOps(h *jepsen.History, m *model) ([]*op, error) {
 			return nil, opErrorf(o, "the %s model has no function %s%s", m.name, o.F, modelHint(h))
 		default:
 			unknown = cmp.Or(unknown, o)
-			cs.countNote(1, "operations ignored because the model has no function "+strings.ReplaceAll(o.F, "%", "%%")+": %d")
+			cs.countNote("operations ignored because the model has no function " + strings.ReplaceAll(o.F, "%", "%%") + ": %d")
 		}
 	}
 	if unknown != nil && (len(ops) == 0 ||
@@ -277,7 +277,7 @@ func (cs *checkState) useCompletedValues(ops []*op) {
 		storesOut := o.F == "write" || o.F == "enqueue" || o.F == "add" || o.F == "cas" && isPair
 		if storesOut && isOK(o) && o.Out != jepsen.Nil && o.Out != o.In {
 			o.In = o.Out
-			cs.countNote(1, "writes that completed with another value than they were invoked with, which counts as stored, as in Knossos: %d")
+			cs.countNote("writes that completed with another value than they were invoked with, which counts as stored, as in Knossos: %d")
 		}
 	}
 }
@@ -338,16 +338,16 @@ func (cs *checkState) addInconclusive(format string, args ...any) {
 	if len(cs.res.Undecided) < maxListed {
 		cs.res.Undecided = append(cs.res.Undecided, cs.formatExplanation(format, args))
 	} else {
-		cs.countNote(1, "other inconclusive checks: %d")
+		cs.countNote("other inconclusive checks: %d")
 	}
 }
 
-// countNote adds n to the count in a note. Counts are summed over all keys.
-func (cs *checkState) countNote(n int, format string) {
+// countNote increments the count in a note. Counts are summed over all keys.
+func (cs *checkState) countNote(format string) {
 	if i := slices.IndexFunc(cs.counters, func(t noteCounter) bool { return t.format == format }); i >= 0 {
-		cs.counters[i].n += n
-	} else if n > 0 {
-		cs.counters = append(cs.counters, noteCounter{format, n})
+		cs.counters[i].n++
+	} else {
+		cs.counters = append(cs.counters, noteCounter{format, 1})
 	}
 }
 

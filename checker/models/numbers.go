@@ -78,7 +78,7 @@ func (cs *checkState) checkCounter(ops []*op) error {
 		cs.addInconclusive("the counter has no final read: no process ends with a successful read after the last add")
 		return nil
 	case first < 0:
-		cs.countNote(1, "counters that were never read, which pass as in Jepsen: %d")
+		cs.countNote("counters that were never read, which pass as in Jepsen: %d")
 	case ops[first].Out != "0":
 		cs.initialNote = "this verdict assumes that counters start at 0. State the initial value with --initial"
 	}
@@ -94,7 +94,7 @@ func (cs *checkState) checkCounter(ops []*op) error {
 		switch lower, upper := call.certain[0]+ret.possible[0], call.certain[1]+ret.possible[1]; {
 		case lower <= n && n <= upper:
 		case len(final) > 0 && !final[o]:
-			cs.countNote(1, "reads out of bounds that pass, because they are not final reads: %d")
+			cs.countNote("reads out of bounds that pass, because they are not final reads: %d")
 		default:
 			cs.report(OutOfBounds, o.Out, []*op{call.op, o}, "%s read %s, but the earlier and concurrent adds allow only %d to %d",
 				o, o.Out, lower, upper)

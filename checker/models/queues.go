@@ -300,7 +300,7 @@ func (cs *checkState) checkTotalQueue(ops []*op) error {
 				all = append(all, dequeued{o, v})
 			}
 		case o.Type == histories.Info:
-			cs.countNote(1, "indeterminate dequeues, which do not explain a loss, as in Jepsen: %d")
+			cs.countNote("indeterminate dequeues, which do not explain a loss, as in Jepsen: %d")
 		case isOK(o):
 			last = o
 		}
@@ -311,9 +311,9 @@ func (cs *checkState) checkTotalQueue(ops []*op) error {
 		case attempts[t.value] == 0:
 			cs.reportIfUnwritten(t.value, t.op, nil)
 		case failed[t.value] == attempts[t.value]:
-			cs.countNote(1, "deliveries of values whose enqueue failed, which total-queue allows and unordered-queue does not: %d")
+			cs.countNote("deliveries of values whose enqueue failed, which total-queue allows and unordered-queue does not: %d")
 		case taken[t.value] > attempts[t.value]:
-			cs.countNote(1, "duplicate deliveries, which total-queue allows and unordered-queue does not: %d")
+			cs.countNote("duplicate deliveries, which total-queue allows and unordered-queue does not: %d")
 		}
 	}
 	for _, o := range ops {

@@ -56,7 +56,7 @@ func (cs *checkState) checkRegister(all []*op) error {
 			firstWriteReturn = min(firstWriteReturn, o.Return)
 		case o.Out == jepsen.Nil && cs.initial != jepsen.Nil:
 			if firstWriteReturn < o.Call {
-				cs.countNote(1, "reads of nil after a write, which pass as in Knossos unless you give --initial nil: %d")
+				cs.countNote("reads of nil after a write, which pass as in Knossos unless you give --initial nil: %d")
 			}
 			continue
 		}

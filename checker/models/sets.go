@@ -99,7 +99,7 @@ func (sc *setCheck) checkSet() {
 	for _, e := range sc.elements {
 		switch {
 		case e.markedBy == final && e.add.Type == histories.Fail:
-			sc.countNote(1, failedAddsNote)
+			sc.countNote(failedAddsNote)
 		case e.markedBy == final || e.acked == nil:
 		case e.acked.Return < final.Call:
 			sc.report(checker.LostWrite, e.value, []*op{e.acked, final},
@@ -135,20 +135,20 @@ func (sc *setCheck) checkSetFull() {
 	stable := 0
 	for _, e := range sc.elements {
 		if e.present != nil && e.add.Type == histories.Fail {
-			sc.countNote(1, failedAddsNote)
+			sc.countNote(failedAddsNote)
 		}
 		missed := e.known != nil && e.absent != nil && e.known.Return < e.absent.Call
 		switch {
 		case e.present != nil && (e.absent == nil || e.absent.Call < e.present.Call):
 			stable++
 			if missed {
-				sc.countNote(1, "stale elements, which a read missed for a while and only linearizable-set forbids: %d")
+				sc.countNote("stale elements, which a read missed for a while and only linearizable-set forbids: %d")
 			}
 		case missed:
 			sc.report(checker.LostWrite, e.value, []*op{e.add, e.known, e.present, e.absent},
 				"%s was in the set by the end of %s, but is missing from the last read (%s)", e.value, e.known, e.absent)
 		case e.acked != nil:
-			sc.countNote(1, "acknowledged elements after which no read began: %d")
+			sc.countNote("acknowledged elements after which no read began: %d")
 		}
 	}
 	if stable == 0 && len(sc.res.Anomalies) == 0 {
