@@ -1,10 +1,12 @@
 package groups
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -93,12 +95,8 @@ func (o *ownership) checkClassicAssignment(a *operation, part int32) {
 		return
 	}
 	o.classicOwners[key] = append(earlier, a)
-	rival := earlier[0]
-	for _, previous := range earlier[1:] {
-		if previous.done.Node == a.done.Node && !isSameOwner(previous, a) {
-			rival = previous
-		}
-	}
+	conflictsAtSameNode := func(previous *operation) bool { return previous.done.Node == a.done.Node && !isSameOwner(previous, a) }
+	rival := cmp.Or(search.Last(earlier, conflictsAtSameNode), earlier[0])
 	if !isSameOwner(rival, a) {
 		o.reportTwoOwners(rival, a, part)
 	}

@@ -19,6 +19,7 @@
 package linear
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -70,9 +71,7 @@ var (
 
 // New returns the checker.
 func New(cfg Config) *Checker {
-	if cfg.PorcupineOps == 0 {
-		cfg.PorcupineOps = DefaultPorcupineOps
-	}
+	cfg.PorcupineOps = cmp.Or(cfg.PorcupineOps, DefaultPorcupineOps)
 	return &Checker{cfg: cfg}
 }
 

@@ -101,12 +101,7 @@ type model struct {
 // operations. It reuses the memory of buf.
 func (c *Checker) build(run *recorded.Run, p *recorded.Part, scope scope, buf []entry, actualOffsets map[int32]int64) *model {
 	m := &model{run: run, part: p, disabled: c.disabled, cfg: c.cfg, scope: scope, lost: make(map[int32]bool), actualOffsets: actualOffsets}
-	reads := make([]int32, 0, len(p.Reads))
-	for _, i := range p.Reads {
-		if m.shouldCheck(&run.Reads[i]) {
-			reads = append(reads, i)
-		}
-	}
+	reads := slices.DeleteFunc(slices.Clone(p.Reads), func(i int32) bool { return !m.shouldCheck(&run.Reads[i]) })
 	m.reads = len(reads)
 	if n := len(p.Sends) + len(reads); n > cap(buf) {
 		buf = make([]entry, 0, n+n/32) // the next partition is about as long

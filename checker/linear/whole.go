@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -73,18 +74,10 @@ func unchecked(reason string) checker.Linearizability {
 
 // countExempt returns the number of operations that the verdict omits or relaxes: reads that may be
 // stale, and sends that may be acknowledged before they are visible.
-func (m *model) countExempt() (n int) {
-	for _, i := range m.part.Reads {
-		if !m.isGuaranteedFresh(&m.run.Reads[i]) {
-			n++
-		}
-	}
-	for _, i := range m.part.Sends {
-		if s := &m.run.Sends[i]; s.Type == histories.OK && !s.Visible() {
-			n++
-		}
-	}
-	return n
+func (m *model) countExempt() int {
+	mayBeStale := func(i int32) bool { return !m.isGuaranteedFresh(&m.run.Reads[i]) }
+	isAckedEarly := func(i int32) bool { return m.run.Sends[i].Type == histories.OK && !m.run.Sends[i].Visible() }
+	return search.Count(m.part.Reads, mayBeStale) + search.Count(m.part.Sends, isAckedEarly)
 }
 
 // provenViolations returns the violations that do not rest on a poll that may have timed out.

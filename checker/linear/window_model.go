@@ -68,19 +68,14 @@ func (w *window) applyAppend(i int, log string) (bool, string) {
 
 // isLegalRead reports whether the result of a read is consistent with the log.
 func (w *window) isLegalRead(op *windowOp, log string) bool {
-	if op.illegal {
-		return false
-	}
-	for _, want := range op.constraints {
+	isViolated := func(want slotConstraint) bool {
 		writer := slotWriter(log, want.slot)
-		switch {
-		case (want.kind == wantEmpty) != (writer < 0):
-			return false
-		case want.kind == wantValue && w.valueOf(writer) != want.value:
-			return false
+		if writer < 0 {
+			return want.kind != wantEmpty
 		}
+		return want.kind == wantEmpty || want.kind == wantValue && w.valueOf(writer) != want.value
 	}
-	return true
+	return !op.illegal && !slices.ContainsFunc(op.constraints, isViolated)
 }
 
 // valueOf returns the value that the i-th operation sent.

@@ -228,16 +228,13 @@ func (bs *branchSearch) mayContinueRival(next, predecessor *branch, rivals []sig
 // a whole period.
 func (bs *branchSearch) wereSeparated(a, b string, during timeline.Interval) bool {
 	faults := bs.run.Timeline
-	for f := range faults.All(during) {
+	return faults.Any(during, func(f *histories.Strike) bool {
 		if f.Apart == nil {
-			continue
+			return false
 		}
 		handover := max(f.Apart.From+1, during.From)
-		if faults.Separated(a, b, timeline.Between(during.From, handover)) && faults.Separated(a, b, timeline.Between(handover, during.To)) {
-			return true
-		}
-	}
-	return false
+		return faults.Separated(a, b, timeline.Between(during.From, handover)) && faults.Separated(a, b, timeline.Between(handover, during.To))
+	})
 }
 
 // choose returns the sighting of the record that lasted longest, among all sightings at one offset,

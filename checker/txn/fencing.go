@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -29,12 +30,8 @@ func completedBy(inits []*recorded.Init, index int64) int {
 
 // initAfter returns the first initialization of an ID that was invoked after an op, or nil.
 func (k *checkState) initAfter(id string, index int64) *recorded.Init {
-	for _, in := range k.inits[id][completedBy(k.inits[id], index):] {
-		if in.Invoke > index {
-			return in
-		}
-	}
-	return nil
+	completedLater := k.inits[id][completedBy(k.inits[id], index):]
+	return search.First(completedLater, func(in *recorded.Init) bool { return in.Invoke > index })
 }
 
 // checkFencing reports commits by fenced producers. It uses real-time order instead of epochs,

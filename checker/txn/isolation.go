@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/recorded"
@@ -34,10 +35,7 @@ func (k *checkState) checkAbortedReads(t *transaction) {
 	read := slices.DeleteFunc(slices.Clone(t.Sends), func(s int32) bool { return k.firstRead(s) == nil })
 	slices.SortStableFunc(read, func(a, b int32) int { return cmp.Compare(part(a), part(b)) })
 	for len(read) > 0 {
-		n := 1
-		for n < len(read) && part(read[n]) == part(read[0]) {
-			n++
-		}
+		n := sort.Search(len(read), func(i int) bool { return part(read[i]) > part(read[0]) })
 		r := k.firstRead(read[0])
 		k.set.Addf(k.recordsAnomaly(checker.AbortedRead, t, read[:n], r), "%s %s, but %s returned its %s%s",
 			t, t.describeOutcome(), describeRead(r), k.describeRecord(read[0]), andMore(n-1))
