@@ -189,19 +189,23 @@ func TestExemptionsAreLimitedToTheirMechanism(t *testing.T) {
 
 // n1 acknowledges two concurrent sends in the opposite order of their offsets, and continues its log after a power loss.
 func TestSurvivorAfterATruncationIsNotOfTheLostTerm(t *testing.T) {
-	scenario := func(nextOffset int64, final ...int64) *lossScenario {
-		sc := newLossScenario().observe("n1", 1).ack("n1", 0, 1, 2).ack("n1", 3, 4).ack("n1", 2, 3)
+	restarted := func(higherOffset int64) *lossScenario {
+		sc := newLossScenario().observe("n1", 1).ack("n1", 0, 1, 2).ack("n1", higherOffset, 4).ack("n1", 2, 3)
 		early, late := sc.h[len(sc.h)-4:len(sc.h)-2], sc.h[len(sc.h)-2:]
 		early[1], late[0] = late[0], early[1]
 		early[1].Index, late[0].Index = late[0].Index, early[1].Index
 		sc.fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced})
 		clear(sc.pauses) // the node restarts at once
-		return sc.ack("n1", nextOffset, 5).finish("n1", final...)
+		return sc
 	}
-	tail := worstLoss(t, scenario(3, 1, 2, 3, 5).judge(contract.UnflushedData))
+	tail := worstLoss(t, restarted(3).ack("n1", 3, 5).finish("n1", 1, 2, 3, 5).judge(contract.UnflushedData))
 	require.True(t, tail.Permitted, tail.Explanation)
-	hole := worstLoss(t, scenario(4, 1, 0, 3, 4, 5).judge(contract.UnflushedData))
-	require.Contains(t, hole.Explanation, "same term survived")
+	for name, sc := range map[string]*lossScenario{
+		"a hole below them":           restarted(3).ack("n1", 4, 5).finish("n1", 1, 0, 3, 4, 5),
+		"a hole at the higher offset": restarted(4).ack("n1", 3, 5).ack("n1", 5, 6).finish("n1", 1, 2, 3, 5, 0, 6),
+	} {
+		require.Contains(t, worstLoss(t, sc.judge(contract.UnflushedData)).Explanation, "same term survived", name)
+	}
 }
 
 func TestAssumedSettingsPermitNothing(t *testing.T) {

@@ -1,6 +1,7 @@
 package losses
 
 import (
+	"math"
 	"sort"
 
 	"github.com/assay-project/assay/checker/internal/evidence"
@@ -54,6 +55,7 @@ func (e *logEvidence) findLaterSurvivors() []bool {
 	acks := e.Acks()
 	found := make([]bool, len(acks))
 	highest, latest := int64(-1), int64(-1) // offset and invocation of the survivors in the rest of the term
+	untruncatedUpTo := int64(math.MaxInt64) // a fault in the rest of the term may have truncated higher offsets
 	for i := len(acks) - 2; i >= 0; i-- {
 		a, next := &acks[i], &acks[i+1]
 		if next.Survived {
@@ -63,22 +65,21 @@ func (e *logEvidence) findLaterSurvivors() []bool {
 		sameLeader := a.Node == next.Node && next.Return-from <= maxSameTermGap && !e.LeaderChanged(a.Node, from, next.Return)
 		switch {
 		case sameLeader && a.Node != "" && e.isLeaderUndisturbed(a.Node, from, next.Return):
-		case sameLeader && e.continuesInFinalLog(a, next):
-			// Concurrent sends with higher offsets may have been acknowledged earlier, and truncated.
-			highest, latest = min(highest, a.Offset), -1
+		case sameLeader && next.Offset == a.Offset+1 && e.isUntruncated(a) && e.isUntruncated(next):
+			untruncatedUpTo = a.Offset // concurrent sends with higher offsets may have been acknowledged earlier
 		default:
-			highest, latest = -1, -1
+			highest, latest, untruncatedUpTo = -1, -1, math.MaxInt64
 		}
-		found[i] = highest >= a.Offset || latest > a.Done
+		mayBeTruncated := a.Offset > untruncatedUpTo && !e.isUntruncated(a)
+		found[i] = !mayBeTruncated && (highest >= a.Offset || latest > a.Done)
 	}
 	return found
 }
 
-// continuesInFinalLog reports whether b's offset follows a's, and neither was truncated or overwritten.
-func (e *logEvidence) continuesInFinalLog(a, b *evidence.Ack) bool {
+// isUntruncated reports whether the final log shows that an ack's offset was neither truncated nor overwritten.
+func (e *logEvidence) isUntruncated(a *evidence.Ack) bool {
 	holes := len(e.run.Txns) == 0 // otherwise an offset without a message may hold a new marker
-	untruncated := func(acked *evidence.Ack) bool { return acked.Survived || (holes && e.IsHole(acked.Offset)) }
-	return b.Offset == a.Offset+1 && untruncated(a) && untruncated(b)
+	return a.Survived || holes && e.IsHole(a.Offset)
 }
 
 // wasLeaderThroughout reports whether a node that was the leader at both ends of a period was also
