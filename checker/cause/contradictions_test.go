@@ -1,8 +1,10 @@
 package cause_test
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,8 +29,9 @@ import (
 
 // These match what a reader is told, so that the check shares nothing with the analysis.
 var (
-	neverHadClause  = regexp.MustCompile(`(n\d+), [^,]+, never had (?:it|them)\b`)
+	neverHadClause  = regexp.MustCompile(`(n\d+), [^,]+, never had`)
 	unflushedClause = regexp.MustCompile(`((?:n\d+, )*n\d+ and n\d+|n\d+)? ?lost power at ([\d.]+) s before (?:it was|they were) flushed`)
+	retryClause     = regexp.MustCompile(`a retry of it|retries of them`)
 	openingClause   = regexp.MustCompile(`(n\d+) acknowledged`)
 	nodeName        = regexp.MustCompile(`n\d+`)
 )
@@ -41,22 +44,32 @@ func contradictions(run *recorded.Run, anomalies []checker.Anomaly, c *judge.Cau
 	if i < 0 {
 		return nil
 	}
+	isWrite := regexp.MustCompile(fmt.Sprintf(`^n\d+ (wrote|had written) %d `, c.Values[0]))
+	writers, lastSync := make(map[string]string), make(map[string]cause.Step)
 	for _, step := range cause.NewTimelines(run, anomalies, cause.System{}).Of(&anomalies[i], c).Steps {
-		says := func(verb string) bool {
-			return strings.HasPrefix(step.Text, fmt.Sprint(step.Node, " ", verb, " ", c.Values[0]))
+		if isWrite.MatchString(step.Text) {
+			writers[step.Node] = step.Text
 		}
-		if m := neverHadClause.FindStringSubmatch(c.Text); m != nil && m[1] == step.Node && (says("wrote") || says("had written")) {
-			found = append(found, step.Text)
+		if step.Text == fmt.Sprint(step.Node, " synced ", c.Values[0]) {
+			lastSync[step.Node] = step
+		} else if strings.HasPrefix(step.Text, fmt.Sprint(step.Node, " wrote ", c.Values[0], " again")) {
+			delete(lastSync, step.Node)
 		}
-		for _, m := range unflushedClause.FindAllStringSubmatch(c.Text, -1) {
-			if m[1] == "" { // the sentence does not repeat its first subject
-				m[1] = openingClause.FindString(c.Text)
-			}
-			at, _ := strconv.ParseFloat(m[2], 64)
-			untilFault := timeline.Between(step.At, int64(seconds(at-0.05))) // the sentence rounds its times
-			hadSynced := says("synced") && step.At < untilFault.To && !run.Timeline.Any(untilFault, timeline.On(step.Node), erasesSyncedData)
-			if hadSynced && slices.Contains(nodeName.FindAllString(m[1], -1), step.Node) {
-				found = append(found, step.Text)
+	}
+	if m := neverHadClause.FindStringSubmatch(c.Text); m != nil && writers[m[1]] != "" {
+		found = append(found, writers[m[1]])
+	}
+	if c.Name == cause.NeverCopied && len(writers) > 1 && !retryClause.MatchString(c.Text) {
+		found = append(found, slices.Sorted(maps.Values(writers))...)
+	}
+	for _, m := range unflushedClause.FindAllStringSubmatch(c.Text, -1) {
+		subject := cmp.Or(m[1], openingClause.FindString(c.Text)) // the sentence does not repeat its first subject
+		at, _ := strconv.ParseFloat(m[2], 64)
+		for _, node := range nodeName.FindAllString(subject, -1) {
+			sync, ok := lastSync[node]
+			untilFault := timeline.Between(sync.At, int64(seconds(at-0.05))) // the sentence rounds its times
+			if ok && sync.At < untilFault.To && !run.Timeline.Any(untilFault, timeline.On(node), erasesSyncedData) {
+				found = append(found, sync.Text)
 			}
 		}
 	}

@@ -19,6 +19,7 @@ import (
 func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 	type records = []disktrace.Record
 	wrote := disktrace.Record{Time: 1e9, Kind: disktrace.KindWrite, Numbers: []int64{7}}
+	rewrote := disktrace.Record{Time: 12e8, Kind: disktrace.KindWrite, Numbers: []int64{7}}
 	other := disktrace.Record{Time: 5e9, Kind: disktrace.KindWrite, Numbers: []int64{8}}
 	synced := disktrace.Record{Time: 1e9, Kind: disktrace.KindSync}
 	renamed := disktrace.Record{Time: 15e8, Kind: disktrace.KindRename, Text: "segment"}
@@ -41,7 +42,9 @@ func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 		"a deletion":                   {kill, removed(disktrace.KindDelete), "deleted", cause.CutOff, "n2 deleted its file at 3.5 s"},
 		"an overwrite":                 {kill, removed(disktrace.KindOverwrite), "overwritten", cause.CutOff, "n2 overwrote it at 3.5 s"},
 		"no sync":                      {power, records{wrote}, "not-synced", cause.NeverFlushed, "before it was flushed"},
-		"another file lost its name":   {power, records{wrote, synced}, "intact", cause.NotKnown, "could not be determined"},
+		"no sync of a second write": {power, records{wrote, synced, {Time: 11e8, Kind: disktrace.KindTruncate, Numbers: []int64{7}}, rewrote},
+			"not-synced", cause.NeverFlushed, "before it was flushed"},
+		"another file lost its name": {power, records{wrote, synced}, "intact", cause.NotKnown, "could not be determined"},
 		"its file lost its name": {power, records{wrote, synced, renamed}, "name-lost", cause.NeverFlushed,
 			"n2 lost power at 2.0 s when it was synced but its file's directory entry was not"},
 		"a late wipe": {wipe, records{wrote, {Time: 23e8, Kind: disktrace.KindReset}}, "destroyed", cause.CutOff, "wiped at 2.3 s"},
@@ -71,9 +74,10 @@ func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 			require.Equal(t, map[string]string{"n1": "intact", "n2": c.fate}, got.Fates)
 
 			// The bad twins: earlier releases wrote these sentences whatever the disks showed.
+			keptSyncedCopy := slices.ContainsFunc(c.disk, is(synced)) && !slices.ContainsFunc(c.disk, is(rewrote))
 			for text, isFalse := range map[string]bool{
 				"n1 acknowledged it at 1.0 s, and n2, elected by 4.0 s, never had it.":       slices.ContainsFunc(c.disk, is(wrote)),
-				"n1 acknowledged it at 1.0 s, n2 lost power at 2.0 s before it was flushed.": slices.ContainsFunc(c.disk, is(synced)),
+				"n1 acknowledged it at 1.0 s, n2 lost power at 2.0 s before it was flushed.": keptSyncedCopy,
 				"n1 acknowledged it at 1.0 s, lost power at 2.0 s before it was flushed.":    true,
 			} {
 				got.Text = text
@@ -83,15 +87,17 @@ func TestCausesFollowTheFatesOfCopies(t *testing.T) {
 	}
 }
 
-// The event logs show only the acknowledged entry, which n1 alone stored. The disks also show the message's first attempt.
-func TestCauseOfARetriedMessageIsAboutOneEntry(t *testing.T) {
+// The event logs show only the acknowledged entry, which n1 alone stored at 1 s. The disks also show another attempt.
+func TestCauseOfARetriedMessageIsAboutOneAttempt(t *testing.T) {
+	const retry = "n1 acknowledged a retry of it with one copy at 1.0 s, lost power at 2.0 s before that retry was flushed, and n2"
 	for name, c := range map[string]struct {
-		firstAttemptOn []string
-		text           string
+		at   float64
+		on   []string
+		text string
 	}{
-		"no retry":         {nil, "before it was flushed, and n2, made leader at 3.0 s, never had it."},
-		"on the successor": {[]string{"n2"}, "n2, made leader at 3.0 s, never had that log entry."},
-		"on the writer":    {[]string{"n1"}, "lost power at 2.0 s before that log entry was flushed"},
+		"none":                      {0, nil, "before it was flushed, and n2, made leader at 3.0 s, never had it."},
+		"earlier, on the writer":    {0.95, []string{"n1"}, retry + ", made leader at 3.0 s, never had that retry."},
+		"earlier, on the successor": {0.95, []string{"n2"}, retry + " was made leader at 3.0 s without that retry."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenario()
@@ -102,12 +108,15 @@ func TestCauseOfARetriedMessageIsAboutOneEntry(t *testing.T) {
 			_, j := s.finishAndCheck(t)
 			run := recorded.Of(s.History()).WithNodes(s.events)
 			var disks raftRun
-			disks.store(0.95, 7, true, c.firstAttemptOn...)
+			disks.store(c.at, 7, true, c.on...)
 			disks.store(1, 7, false, "n1")
 			disktrace.Attach(run, disks.trace(t))
 			got := cause.Analyze(t.Context(), run, j, cause.System{}).Incidents[0].Cause
 			require.Empty(t, contradictions(run, anomaliesOf(j), &got), got.Text)
 			require.Contains(t, got.Text, c.text)
+
+			got.Text = "n1 acknowledged it at 1.0 s, lost power at 2.0 s before it was flushed." // the bad twin omits the retry
+			require.Equal(t, c.on != nil, len(contradictions(run, anomaliesOf(j), &got)) > 0)
 		})
 	}
 }

@@ -111,6 +111,21 @@ func (t *Trace) Copies(value, sent int64) (all []Copy) {
 	return all
 }
 
+// Rewrites returns the copies of a message that nodes stored after they had removed their first one.
+func (t *Trace) Rewrites(value int64) (all []Copy) {
+	for _, d := range t.Disks {
+		sightings := d.Sightings(value)
+		if len(sightings) == 0 {
+			continue
+		}
+		removal, removed := d.RemovalOf(sightings[0])
+		if c, ok := d.Copy(value, removal.At); removed && ok {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
 // Copy returns the disk's copy of a message, from the writes since a time.
 func (d *Disk) Copy(value, since int64) (c Copy, ok bool) {
 	for _, s := range d.Sightings(value) {

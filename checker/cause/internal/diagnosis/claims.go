@@ -1,11 +1,15 @@
 package diagnosis
 
 import (
+	"slices"
+
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // This file maps the messages of an anomaly to entries in the nodes' replayed event logs (the
@@ -95,16 +99,30 @@ func (dg *diagnoser) explainLossFromTrace(a *checker.Anomaly) *Explanation {
 		l.majorityAcks = len(l.group.Assignments) == 0
 		l.From, l.ackLogged = dg.claimTime(c, entry)
 		if l.explain(a.Class == checker.LostWrite && !dg.ByRetention[a]) && !l.mayLackEvents() {
+			l.Opening.Retried = dg.hasEarlierAttempt(c.send, entry.Time, entry.Writer.Node)
 			return l.Explanation
 		}
 	}
 	return nil
 }
 
+// hasEarlierAttempt reports whether a disk had stored a message before a time in ns, apart from one write by
+// the given node, which may be empty. Event logs cannot show that, because they have no message values.
+func (dg *diagnoser) hasEarlierAttempt(s *recorded.Send, before int64, writer string) bool {
+	trace := disktrace.Of(dg.Run.Whole())
+	return slices.ContainsFunc(trace.Disks, func(d *disktrace.Disk) bool {
+		writes := search.Count(d.Sightings(s.Value), func(seen disktrace.Sighting) bool {
+			return d.Writes[seen.Write].At >= s.Call && d.Writes[seen.Write].At <= before-trace.ClockError
+		})
+		return writes > 1 || writes == 1 && d.Node != writer
+	})
+}
+
 // explainUnwrittenAck explains a message that a node acknowledged at an offset where it never wrote
 // the message. It returns nil if the event log has neither that offset nor that acknowledgement.
 func (dg *diagnoser) explainUnwrittenAck(c offsetClaim) *Explanation {
 	ex := LossOf(AnsweredBeforeStored, acknowledgedBy(c.Node), c.To)
+	ex.Opening.Retried = dg.hasEarlierAttempt(c.send, c.To, "")
 	for _, entry := range dg.Trace.Batches(c.send.Part, c.Offset) {
 		if nodeCopy := dg.Trace.CopyOn(c.Node, entry, c.To); nodeCopy != nil &&
 			(nodeCopy.During(c.From, c.To) || nodeCopy.Ending == replay.Removed) {

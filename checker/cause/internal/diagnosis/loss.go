@@ -7,10 +7,10 @@ import (
 
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/cause/internal/records"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // claimedLoss is what both analyses of a loss start from, and what selects the settings that apply to it. The claim
@@ -65,18 +65,7 @@ func (l *lossAnalysis) explain(knownLost bool) bool {
 	default:
 		return false
 	}
-	l.Opening.OneEntry = l.hasOtherEntry()
 	return true
-}
-
-// hasOtherEntry reports whether a disk shows more of the message than the event logs show of its entry. A retry
-// can store a message twice, and the event logs do not say which entries have the same message.
-func (l *lossAnalysis) hasOtherEntry() bool {
-	onDisks := disktrace.Of(l.Run.Whole()).Copies(l.claim.send.Value, l.claim.send.Call)
-	return slices.ContainsFunc(onDisks, func(onDisk disktrace.Copy) bool {
-		i := slices.IndexFunc(l.fates, func(f copyFate) bool { return f.Node() == onDisk.Node })
-		return i < 0 || l.fates[i].lostUnflushed() && onDisk.Synced < l.fates[i].lostAt()
-	})
 }
 
 // explainLeaderChange explains the loss of an entry that a later leader lacked.
@@ -146,8 +135,9 @@ func (l *lossAnalysis) explainLeaderLostTail(leaderFate *copyFate, election fact
 // takeover completes the fact of the next leader's election. neverHad means that it never had the entry.
 func (l *lossAnalysis) takeover(election fact.Fact, neverHad bool) fact.Fact {
 	ordinary := election.Election == fact.Elected || election.Election == fact.Appointed
+	onDisk := fates.Of(l.Run, l.claim.send, histories.Never)[l.nextTerm.Leader.Node] // it may have stored another attempt
 	switch {
-	case neverHad:
+	case neverHad && !onDisk.Fate.WasWritten():
 		election.Kind = fact.LeaderNeverHad
 	case ordinary && l.nextTerm.Leader.Node == l.entry.Writer.Node:
 		election.Kind = fact.LedAgainWithout

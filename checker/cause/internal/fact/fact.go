@@ -32,7 +32,7 @@ type Fact struct {
 	OneCopy  bool         // no other node had the messages yet
 	Deposed  bool         // another node already led
 	Sampled  bool         // At is the time of a sample, and so only an upper bound
-	OneEntry bool         // the account is about one log entry, because the disks show another with the same message
+	Retried  bool         // a disk had stored an earlier attempt, and the account is about the retry alone
 	Early    checker.Kind // how a response was proven to be an early-ack, if it is one
 	At       int64
 	Nodes    Nodes

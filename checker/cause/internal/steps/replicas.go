@@ -22,13 +22,16 @@ import (
 // decisiveUnusualLines is the number of unusual log lines that are decisive if the cause is unknown.
 const decisiveUnusualLines = 3
 
-// addDiskWrites adds the first write and sync of the subject's messages on each disk.
+// addDiskWrites adds the first write and sync of the subject's messages on each disk, and those after a removal.
 func (b *timelineBuilder) addDiskWrites() {
 	trace := disktrace.Of(b.Run.Whole())
 	for i, value := range b.subject.values {
-		for _, c := range trace.Copies(value, b.Run.SentAt(value)) {
+		first := trace.Copies(value, b.Run.SentAt(value))
+		for n, c := range append(first, trace.Rewrites(value)...) {
 			written := step{Sighting: onset.Sightingf(c.Written, c.Node, "%s wrote %d to %s", c.Node, value, c.Path), Kind: diskKind}
-			if c.Mapped {
+			if n >= len(first) {
+				written.Text = fmt.Sprintf("%s wrote %d again to %s, after removing it", c.Node, value, c.Path)
+			} else if c.Mapped {
 				written.Text = fmt.Sprintf("%s had written %d to the mapped file %s", c.Node, value, c.Path)
 			}
 			isLostCopy := b.anomaly.Class == checker.LostWrite && slices.Contains(b.affected, c.Node)

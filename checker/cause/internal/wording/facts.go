@@ -23,12 +23,12 @@ func pronounsFor(singular bool) pronouns {
 	return pronouns{them: "them", their: "their", theyWere: "they were"}
 }
 
-// entryPronouns refer to the log entries of a sentence's opening, instead of their messages.
-func entryPronouns(singular bool) pronouns {
+// retryPronouns refer to the retries of the messages: first in a sentence's opening, and then after it.
+func retryPronouns(singular bool) (first, later pronouns) {
 	if singular {
-		return pronouns{them: "that log entry", their: "its", theyWere: "that log entry was"}
+		return pronouns{them: "a retry of it"}, pronouns{them: "that retry", their: "its", theyWere: "that retry was"}
 	}
-	return pronouns{them: "those log entries", their: "their", theyWere: "those log entries were"}
+	return pronouns{them: "retries of them"}, pronouns{them: "those retries", their: "their", theyWere: "those retries were"}
 }
 
 // clause states one fact. Its subject is kept apart, so that a sentence need not repeat it.

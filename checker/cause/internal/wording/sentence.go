@@ -57,15 +57,16 @@ func (e *Explained) Sentence() string {
 	singular := counted && e.Examples == 1
 	p := pronounsFor(singular)
 	p.register = e.Account.Register
-	opening := p.state(&e.Account.Opening)
+	first := p
+	if e.Account.Opening.Retried {
+		first, p = retryPronouns(singular)
+	}
+	opening := first.state(&e.Account.Opening)
 	start, ending, _ := strings.Cut(opening.String(), "{when}")
 	earlier, later := e.splitAtOpening(p)
 	s := subject + ": " + earlier + start + " " + Interval(e.From, e.To)
 	if e.Read > 0 {
 		s += ", consumers read " + onlyIf(e.Read < e.Examples, fmt.Sprint(e.Read, " of ")) + p.them
-	}
-	if e.Account.Opening.OneEntry {
-		p = entryPronouns(singular)
 	}
 	s += p.events(later, opening.subject) + ending
 	for i := range e.Account.Outcome {
