@@ -17,7 +17,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
@@ -343,5 +342,11 @@ func (v *Run) SentAfter(value int64, p *Part) bool {
 
 // Count returns the number of sends with the outcome t.
 func (v *Run) Count(t histories.Type) int {
-	return search.Count(v.Sends, func(s Send) bool { return s.Type == t })
+	n := 0
+	for i := range v.Sends {
+		if v.Sends[i].Type == t {
+			n++
+		}
+	}
+	return n
 }
