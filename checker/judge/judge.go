@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/checker/stepdown"
 	"github.com/assay-project/assay/histories"
@@ -239,7 +240,7 @@ func Judge(ctx context.Context, in Input) Judgement {
 		run = run.Compacted()
 	}
 	if r := in.Promise.Retention; r.Removes {
-		run = run.Retained()
+		run = run.RetainedWith(replay.KeptRecords(run))
 		rules.Checkers = append(slices.Clip(rules.Checkers), retention.New(run, r, in.Promise.Groups))
 	}
 	if run.NodeLog() != nil && (in.NodeEvents != nil || run.Nodes == nil) && in.Promise.Invariants != nil {

@@ -57,6 +57,7 @@ type contest struct {
 type branchSearch struct {
 	*lastLog
 	epochs        *epochs.History
+	wasKept       KeptRecord           // may be nil
 	byNode        map[string][]*branch // in order of time
 	byFirstOffset map[int64][]*branch
 	strays        Grid[bool]  // by history index; see dropStray
@@ -65,8 +66,8 @@ type branchSearch struct {
 
 // followSurvivingBranch selects the occupant of each offset from the lowest contested one on, and
 // finds the doubtful offsets.
-func (l *lastLog) followSurvivingBranch(firstContested int64) {
-	bs := &branchSearch{lastLog: l, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
+func (l *lastLog) followSurvivingBranch(firstContested int64, wasKept KeptRecord) {
+	bs := &branchSearch{lastLog: l, wasKept: wasKept, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
 	bs.epochs = epochs.Of(l.run.Events.Observations[l.part.ID], l.run.Timeline)
 	bs.findBranches()
 	var all []sighting
@@ -241,8 +242,11 @@ func (bs *branchSearch) wereSeparated(a, b string, during timeline.Interval) boo
 // and passes its lifetime on to lower offsets. It stores each record's lifetime in rivals.
 func (bs *branchSearch) choose(rivals []sighting) sighting {
 	bySend := make(map[int32]int64)
+	kept := bs.keptSends(rivals)
 	for _, s := range rivals {
-		bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s, rivals))
+		if isReplaced := len(kept) > 0 && !kept[s.send] && !bs.isFromFinalLog(s.occupant); !isReplaced {
+			bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s, rivals))
+		}
 	}
 	for i := range rivals {
 		rivals[i].lastsUntil = bySend[rivals[i].send]
@@ -265,6 +269,25 @@ func (bs *branchSearch) choose(rivals []sighting) sighting {
 		}
 	}
 	return winner
+}
+
+// keptSends returns the rivals that are known to have kept a contested offset, by occupant.send.
+func (bs *branchSearch) keptSends(rivals []sighting) map[int32]bool {
+	isContested := slices.ContainsFunc(rivals, func(s sighting) bool { return s.send != rivals[0].send })
+	if bs.wasKept == nil || !isContested {
+		return nil
+	}
+	kept := make(map[int32]bool)
+	for _, s := range rivals {
+		var read *Read
+		if s.read != 0 {
+			read = &bs.run.Reads[s.read-1]
+		}
+		if bs.wasKept(&bs.run.Sends[s.send-1], s.offset, read) {
+			kept[s.send] = true
+		}
+	}
+	return kept
 }
 
 // defeatedBranch returns the branch that acknowledged s, if another branch won its offset.

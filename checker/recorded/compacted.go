@@ -16,7 +16,7 @@ func (v *Run) Compacted() *Run {
 	}
 	view := v.newView()
 	view.hasCompaction = true
-	view.markRemoved()
+	view.markRemoved(nil)
 	view.visibility = slices.Clone(v.visibility)
 	for i, state := range view.visibility {
 		if state == Gone && view.Compactable(int32(i)) {

@@ -33,7 +33,7 @@ type lastLog struct {
 
 // markRemoved decides, for each message that a view's final log may lack, whether it was removed or
 // lost.
-func (v *Run) markRemoved() {
+func (v *Run) markRemoved(wasKept KeptRecord) {
 	hasRemovals := func(p *Part) bool { return p.Start > 0 || v.hasCompaction }
 	if !slices.ContainsFunc(v.Parts, hasRemovals) {
 		return
@@ -41,13 +41,13 @@ func (v *Run) markRemoved() {
 	v.Sends, v.presence = slices.Clone(v.original.Sends), slices.Clone(v.original.presence)
 	for _, p := range v.Parts {
 		if hasRemovals(p) {
-			p.last = newLastLog(v, p)
+			p.last = newLastLog(v, p, wasKept)
 			p.last.markSends()
 		}
 	}
 }
 
-func newLastLog(v *Run, p *Part) *lastLog {
+func newLastLog(v *Run, p *Part, wasKept KeptRecord) *lastLog {
 	l := &lastLog{run: v, part: p, start: p.Start, end: Never, skippedBy: make(map[int64]int32), doubtful: make(map[int64]bool)}
 	if p.Truth.Known {
 		l.start, l.end = 0, 0
@@ -65,7 +65,7 @@ func newLastLog(v *Run, p *Part) *lastLog {
 		*known = seen
 	}
 	if firstContested != Never {
-		l.followSurvivingBranch(firstContested)
+		l.followSurvivingBranch(firstContested, wasKept)
 	}
 	l.findSkipped(l.occupants.Keys())
 	return l

@@ -15,7 +15,15 @@ import (
 // final log start offset is marked Removed and is not Lost, unless responses show that it had
 // already lost its offset (see Replacement). Each read begins at the log start offset that it
 // reported. Package retention checks whether the removal was allowed.
-func (v *Run) Retained() *Run {
+func (v *Run) Retained() *Run { return v.RetainedWith(nil) }
+
+// KeptRecord reports whether other evidence than the history shows that a message kept an offset until its
+// removal, or until the end of the run. The read returned it there, or is nil for its acknowledgement.
+type KeptRecord func(s *Send, offset int64, r *Read) bool
+
+// RetainedWith is like Retained. If responses show several messages at one removed offset, it asks wasKept,
+// which may be nil, before it infers the last of them from the history.
+func (v *Run) RetainedWith(wasKept KeptRecord) *Run {
 	view := v.newView()
 	view.hasRetention = true
 	if slices.ContainsFunc(v.Reads, func(r Read) bool { return r.Start > r.From }) {
@@ -28,7 +36,7 @@ func (v *Run) Retained() *Run {
 		p.Start = v.StartOf(p)
 		p.maxStart = v.highestStart(p)
 	}
-	view.markRemoved()
+	view.markRemoved(wasKept)
 	return view
 }
 
