@@ -125,7 +125,7 @@ type Reuse struct {
 	Forgotten // the first grant, which was lost by the time of the second
 	Earlier   *recorded.Send
 	Offset    int64 // of Earlier, or histories.Unset
-	Survived  bool  // a read after the later send returned Earlier
+	Survived  bool  // a read after the later send returned Earlier, or event logs show that it kept its offset
 }
 
 // Forgotten describes state that a coordinator lost. Stored is the period in which the state was
@@ -262,7 +262,9 @@ func (x *Index) findReuse(s *recorded.Send) (best Reuse, found bool) {
 			if other.Type == histories.Info {
 				r.Offset = read.offset
 			}
-			r.Survived = read.invoke > s.Invoke && read.offset == r.Offset
+			wasReadLater := read.invoke > s.Invoke && read.offset == r.Offset
+			keptUntilRemoval := x.run.CompleteNodeLog().Len() > 0 && x.run.Survived(i) // without event logs, that is a guess
+			r.Survived = wasReadLater || keptUntilRemoval
 			sameOffset := other.Part == s.Part && r.Offset == s.Offset && other.Call <= s.Return
 			if sameOffset && x.batchOf(&g, other).mayEqual(x.batchOf(own, s)) && (!found || r.outranks(best)) {
 				best, found = r, true

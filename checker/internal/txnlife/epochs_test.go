@@ -1,0 +1,49 @@
+package txnlife_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/internal/nodelogs/nodelogstest"
+	"github.com/assay-project/assay/checker/internal/txnlife"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/histories"
+)
+
+// Two producers with one epoch get offset 0 for their first sends, and retention removes it before any read.
+func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) {
+	for name, c := range map[string]struct{ hasEventLogs, isReplaced, survived bool }{
+		"the second send is not stored":      {hasEventLogs: true, survived: true},
+		"the second send replaces the first": {hasEventLogs: true, isReplaced: true},
+		"no event logs":                      {},
+	} {
+		cluster := nodelogstest.New()
+		send := func(txn int64, instance, node string, isStored bool) {
+			producer := histories.Transactor{ID: "id", Name: instance, ProducerID: nodelogstest.Producer, Epoch: 8}
+			cluster.InitTxn(int(txn), producer).Granted(producer)
+			pending := cluster.Txn(int(txn), txn).By(producer).Send(0, 10*txn).On(node)
+			if isStored {
+				cluster.Append(node, nodelogstest.Messages, histories.BatchContents{Values: []int64{10 * txn}, Transactional: true})
+			}
+			pending.OK(0)
+		}
+		send(1, "first", "n1", true)
+		if c.isReplaced {
+			send(2, "second", "n2", true)
+			cluster.Replicate("n2", "n1")
+		} else {
+			send(2, "second", "n1", false)
+		}
+		cluster.Recovered("")
+		cluster.Final(5, 0, 0).From(1).OK(1)
+		run := recorded.Of(cluster.History())
+		if c.hasEventLogs {
+			run = run.WithNodes(cluster.Events)
+		}
+		reuse, ok := txnlife.New(run.RetainedWith(replay.KeptRecords(run))).Deduplicated(20)
+		require.True(t, ok, name)
+		require.Equal(t, c.survived, reuse.Survived, name)
+	}
+}
