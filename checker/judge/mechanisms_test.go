@@ -1,6 +1,7 @@
 package judge_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -189,11 +190,15 @@ func TestExemptionsAreLimitedToTheirMechanism(t *testing.T) {
 
 // n1 acknowledges two concurrent sends in the opposite order of their offsets, and continues its log after a power loss.
 func TestSurvivorAfterATruncationIsNotOfTheLostTerm(t *testing.T) {
-	restarted := func(higherOffset int64) *lossScenario {
-		sc := newLossScenario().observe("n1", 1).ack("n1", 0, 1, 2).ack("n1", higherOffset, 4).ack("n1", 2, 3)
-		early, late := sc.h[len(sc.h)-4:len(sc.h)-2], sc.h[len(sc.h)-2:]
-		early[1], late[0] = late[0], early[1]
-		early[1].Index, late[0].Index = late[0].Index, early[1].Index
+	restarted := func(higherOffset int64, following ...int64) *lossScenario {
+		sc := newLossScenario().observe("n1", 1).ack("n1", 0, 1, 2)
+		first := len(sc.h)
+		sc.ack("n1", higherOffset, 4).ack("n1", higherOffset+1, following...).ack("n1", 2, 3)
+		request := len(sc.h) - 2 // of message 3, which was sent before the others
+		sc.h = slices.Concat(sc.h[:first], sc.h[request:request+1], sc.h[first:request], sc.h[request+1:])
+		for i := range sc.h {
+			sc.h[i].Index = int64(i)
+		}
 		sc.fault("power", "n1", histories.Event{Harm: histories.HarmUnsynced})
 		clear(sc.pauses) // the node restarts at once
 		return sc
@@ -201,8 +206,9 @@ func TestSurvivorAfterATruncationIsNotOfTheLostTerm(t *testing.T) {
 	tail := worstLoss(t, restarted(3).ack("n1", 3, 5).finish("n1", 1, 2, 3, 5).judge(contract.UnflushedData))
 	require.True(t, tail.Permitted, tail.Explanation)
 	for name, sc := range map[string]*lossScenario{
-		"a hole below them":           restarted(3).ack("n1", 4, 5).finish("n1", 1, 0, 3, 4, 5),
-		"a hole at the higher offset": restarted(4).ack("n1", 3, 5).ack("n1", 5, 6).finish("n1", 1, 2, 3, 5, 0, 6),
+		"a survivor from before the fault": restarted(3, 6).ack("n1", 3, 5).finish("n1", 1, 2, 3, 5, 6),
+		"a hole below them":                restarted(3).ack("n1", 4, 5).finish("n1", 1, 0, 3, 4, 5),
+		"a hole at the higher offset":      restarted(4).ack("n1", 3, 5).ack("n1", 5, 6).finish("n1", 1, 2, 3, 5, 0, 6),
 	} {
 		require.Contains(t, worstLoss(t, sc.judge(contract.UnflushedData)).Explanation, "same term survived", name)
 	}

@@ -51,27 +51,38 @@ func (e *logEvidence) hasLaterSurvivor(send int32) bool {
 	return i < len(acks) && acks[i].Index == send && e.laterSurvived[i]
 }
 
+// survivors has the highest offset and the latest invocation of some acks that survived.
+type survivors struct{ offset, invoke int64 }
+
+var noSurvivors = survivors{-1, -1}
+
+func (s survivors) with(a *evidence.Ack) survivors {
+	return survivors{max(s.offset, a.Offset), max(s.invoke, a.Invoke)}
+}
+
+func (s survivors) follow(a *evidence.Ack) bool { return s.offset >= a.Offset || s.invoke > a.Done }
+
 func (e *logEvidence) findLaterSurvivors() []bool {
 	acks := e.Acks()
 	found := make([]bool, len(acks))
-	highest, latest := int64(-1), int64(-1) // offset and invocation of the survivors in the rest of the term
-	untruncatedUpTo := int64(math.MaxInt64) // a fault in the rest of the term may have truncated higher offsets
+	inTerm, beforeFault := noSurvivors, noSurvivors // in the rest of the term, and in its part before the next fault
+	untruncatedUpTo := int64(math.MaxInt64)         // that fault may have truncated higher offsets
 	for i := len(acks) - 2; i >= 0; i-- {
 		a, next := &acks[i], &acks[i+1]
 		if next.Survived {
-			highest, latest = max(highest, next.Offset), max(latest, next.Invoke)
+			inTerm, beforeFault = inTerm.with(next), beforeFault.with(next)
 		}
 		from := min(a.Call, next.Call)
 		sameLeader := a.Node == next.Node && next.Return-from <= maxSameTermGap && !e.LeaderChanged(a.Node, from, next.Return)
 		switch {
 		case sameLeader && a.Node != "" && e.isLeaderUndisturbed(a.Node, from, next.Return):
 		case sameLeader && next.Offset == a.Offset+1 && e.isUntruncated(a) && e.isUntruncated(next):
-			untruncatedUpTo = a.Offset // concurrent sends with higher offsets may have been acknowledged earlier
+			beforeFault, untruncatedUpTo = noSurvivors, a.Offset // concurrent sends with higher offsets may have been acknowledged earlier
 		default:
-			highest, latest, untruncatedUpTo = -1, -1, math.MaxInt64
+			inTerm, beforeFault, untruncatedUpTo = noSurvivors, noSurvivors, math.MaxInt64
 		}
 		mayBeTruncated := a.Offset > untruncatedUpTo && !e.isUntruncated(a)
-		found[i] = !mayBeTruncated && (highest >= a.Offset || latest > a.Done)
+		found[i] = beforeFault.follow(a) || !mayBeTruncated && inTerm.follow(a)
 	}
 	return found
 }
