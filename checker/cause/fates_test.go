@@ -121,6 +121,19 @@ func TestCauseOfARetriedMessageIsAboutOneAttempt(t *testing.T) {
 	}
 }
 
+func TestWrongOffsetIsNoUnwrittenMessage(t *testing.T) {
+	s := newScenario()
+	s.appendMessage(0.5, "n1") // an older message has the offset
+	s.acknowledge()
+	_, j := s.finishAndCheck(t)
+	run := recorded.Of(s.History()).WithNodes(s.events)
+	var disks raftRun
+	disks.store(0.95, 7, false, "n1")
+	disktrace.Attach(run, disks.trace(t))
+	got := cause.Analyze(t.Context(), run, j, cause.System{}).Incidents[0].Cause
+	require.Contains(t, got.Text, "n1 acknowledged it at 1.0 s, but gave the producer the offsets of older messages.")
+}
+
 func anomaliesOf(j *judge.Judgement) (all []checker.Anomaly) {
 	for a := range j.Report.All() {
 		all = append(all, *a)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
@@ -13,7 +14,7 @@ import (
 )
 
 // This file maps the messages of an anomaly to entries in the nodes' replayed event logs (the
-// trace). Event logs have no message values, so the link is an offset that a node reported to a
+// trace). Its entries have no message values, so the link is an offset that a node reported to a
 // client.
 
 // offsetClaim is a response in which a node stated that a message is at an offset.
@@ -107,7 +108,7 @@ func (dg *diagnoser) explainLossFromTrace(a *checker.Anomaly) *Explanation {
 }
 
 // hasEarlierAttempt reports whether a disk had stored a message before a time in ns, apart from one write by
-// the given node, which may be empty. Event logs cannot show that, because they have no message values.
+// the given node.
 func (dg *diagnoser) hasEarlierAttempt(s *recorded.Send, before int64, writer string) bool {
 	trace := disktrace.Of(dg.Run.Whole())
 	return slices.ContainsFunc(trace.Disks, func(d *disktrace.Disk) bool {
@@ -122,11 +123,13 @@ func (dg *diagnoser) hasEarlierAttempt(s *recorded.Send, before int64, writer st
 // the message. It returns nil if the event log has neither that offset nor that acknowledgement.
 func (dg *diagnoser) explainUnwrittenAck(c offsetClaim) *Explanation {
 	ex := LossOf(AnsweredBeforeStored, acknowledgedBy(c.Node), c.To)
-	ex.Opening.Retried = dg.hasEarlierAttempt(c.send, c.To, "")
 	for _, entry := range dg.Trace.Batches(c.send.Part, c.Offset) {
 		if nodeCopy := dg.Trace.CopyOn(c.Node, entry, c.To); nodeCopy != nil &&
 			(nodeCopy.During(c.From, c.To) || nodeCopy.Ending == replay.Removed) {
 			ex.Outcome = []fact.Fact{{Kind: fact.GaveOlderOffsets}}
+			if fates.Of(dg.Run, c.send, histories.Never)[c.Node].Fate.WasWritten() {
+				ex.Outcome[0].Kind = fact.GaveWrongOffsets
+			}
 			return ex
 		}
 	}

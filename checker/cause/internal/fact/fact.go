@@ -103,6 +103,7 @@ const (
 const (
 	HadTruncated      Kind = iota + ElectedWhileBehind + 1 // At: before the acknowledgement
 	GaveOlderOffsets                                       // it never wrote the messages
+	GaveWrongOffsets                                       // it wrote the messages, but at other offsets
 	HadNoEntry                                             // at the acknowledged position
 	TookForRetry                                           // of another producer with the same epoch
 	StoredRetry                                            // Nodes, Reason: it had no sequence number

@@ -113,6 +113,7 @@ func (p pronouns) template(f *fact.Fact) string {
 
 		fact.HadTruncated:      ", although it had truncated {them} {at}",
 		fact.GaveOlderOffsets:  " without writing {them}, and gave the producer the offsets of older messages",
+		fact.GaveWrongOffsets:  ", but gave the producer the offsets of older messages",
 		fact.HadNoEntry:        ", when its log had no entry at that position",
 		fact.StoredRetry:       storedRetry + "with no sequence number for deduplication{reason}",
 		fact.IgnoredSequence:   storedRetry + "although it had the same sequence number",
