@@ -279,11 +279,7 @@ func (bs *branchSearch) keptSends(rivals []sighting) map[int32]bool {
 	}
 	kept := make(map[int32]bool)
 	for _, s := range rivals {
-		var read *Read
-		if s.read != 0 {
-			read = &bs.run.Reads[s.read-1]
-		}
-		if bs.wasKept(&bs.run.Sends[s.send-1], s.offset, read) {
+		if !kept[s.send] && bs.wasKept(&bs.run.Sends[s.send-1], s.offset) {
 			kept[s.send] = true
 		}
 	}

@@ -18,8 +18,8 @@ import (
 func (v *Run) Retained() *Run { return v.RetainedWith(nil) }
 
 // KeptRecord reports whether other evidence than the history shows that a message kept an offset until its
-// removal, or until the end of the run. The read returned it there, or is nil for its acknowledgement.
-type KeptRecord func(s *Send, offset int64, r *Read) bool
+// removal, or until the end of the run.
+type KeptRecord func(s *Send, offset int64) bool
 
 // RetainedWith is like Retained. If responses show several messages at one removed offset, it asks wasKept,
 // which may be nil, before it infers the last of them from the history.

@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
@@ -131,22 +130,6 @@ type Response struct {
 // AckOf returns the response to a send that has an offset.
 func AckOf(s *recorded.Send) Response {
 	return Response{Node: s.Node, Part: s.Part, Offset: s.Offset, From: s.Call, To: s.Return, Sent: s.Call}
-}
-
-// KeptRecords answers from a run's event log, which it replays on first use. It returns nil unless that log is complete.
-func KeptRecords(run *recorded.Run) recorded.KeptRecord {
-	if run.CompleteNodeLog().Len() == 0 {
-		return nil
-	}
-	trace := sync.OnceValue(func() *Trace { return TraceOf(run) })
-	return func(s *recorded.Send, offset int64, r *recorded.Read) bool {
-		response := AckOf(s)
-		if r != nil {
-			response = Response{Node: r.Node, Part: s.Part, Offset: offset, From: r.Call, To: r.Return, Sent: s.Call, Read: true}
-		}
-		entry := trace().EntryOf(response)
-		return entry != nil && slices.ContainsFunc(trace().Copies(entry), func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed })
-	}
 }
 
 // allowForClockError widens the times of a response, so that they can be compared with events.

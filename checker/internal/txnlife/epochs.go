@@ -262,11 +262,13 @@ func (x *Index) findReuse(s *recorded.Send) (best Reuse, found bool) {
 			if other.Type == histories.Info {
 				r.Offset = read.offset
 			}
-			wasReadLater := read.invoke > s.Invoke && read.offset == r.Offset
-			keptUntilRemoval := x.run.CompleteNodeLog().Len() > 0 && x.run.Survived(i) // without event logs, that is a guess
-			r.Survived = wasReadLater || keptUntilRemoval
 			sameOffset := other.Part == s.Part && r.Offset == s.Offset && other.Call <= s.Return
-			if sameOffset && x.batchOf(&g, other).mayEqual(x.batchOf(own, s)) && (!found || r.outranks(best)) {
+			if !sameOffset || !x.batchOf(&g, other).mayEqual(x.batchOf(own, s)) {
+				continue
+			}
+			wasReadLater := read.invoke > s.Invoke && read.offset == r.Offset
+			r.Survived = wasReadLater || x.wasKept != nil && x.wasKept(other, r.Offset) && !x.wasKept(s, s.Offset)
+			if !found || r.outranks(best) {
 				best, found = r, true
 			}
 		}

@@ -8,15 +8,16 @@ import (
 	"github.com/assay-project/assay/checker/internal/nodelogs/nodelogstest"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
-// Two producers with one epoch get offset 0 for their first sends, and retention removes it before any read.
+// Two producers with one epoch get offset 0 for their first sends, and retention removes it before any later read.
 func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) {
-	for name, c := range map[string]struct{ hasEventLogs, isReplaced, survived bool }{
+	for name, c := range map[string]struct{ hasEventLogs, isReplaced, isIndeterminate, survived bool }{
 		"the second send is not stored":      {hasEventLogs: true, survived: true},
 		"the second send replaces the first": {hasEventLogs: true, isReplaced: true},
+		"the first send is indeterminate":    {hasEventLogs: true, isIndeterminate: true, survived: true},
 		"no event logs":                      {},
 	} {
 		cluster := nodelogstest.New()
@@ -27,7 +28,12 @@ func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) 
 			if isStored {
 				cluster.Append(node, nodelogstest.Messages, histories.BatchContents{Values: []int64{10 * txn}, Transactional: true})
 			}
-			pending.OK(0)
+			if txn == 1 && c.isIndeterminate {
+				pending.Info()
+				cluster.Poll(3, 0, 0).On(node).OK(1, histtest.Msgs(0, 10)...)
+			} else {
+				pending.OK(0)
+			}
 		}
 		send(1, "first", "n1", true)
 		if c.isReplaced {
@@ -42,7 +48,7 @@ func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) 
 		if c.hasEventLogs {
 			run = run.WithNodes(cluster.Events)
 		}
-		reuse, ok := txnlife.New(run.RetainedWith(replay.KeptRecords(run))).Deduplicated(20)
+		reuse, ok := txnlife.New(run).Deduplicated(20)
 		require.True(t, ok, name)
 		require.Equal(t, c.survived, reuse.Survived, name)
 	}

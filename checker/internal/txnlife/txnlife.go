@@ -12,6 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -31,6 +32,7 @@ type Index struct {
 	late       map[string][]Late          // by transactional ID: the delayed requests that were not rejected
 	reused     func() reusedEpochs
 	firstReads func() map[int64]int64
+	wasKept    recorded.KeptRecord // nil without a complete event log
 }
 
 // ackedWork is a successful initialization, or a transaction whose end was acknowledged.
@@ -41,6 +43,7 @@ func New(run *recorded.Run) *Index {
 	x := &Index{run: run, acked: make(map[string][]ackedWork), commits: make(map[string][]*recorded.Txn)}
 	x.reused = sync.OnceValue(func() reusedEpochs { return findReused(run.Whole()) })
 	x.firstReads = sync.OnceValue(func() map[int64]int64 { return firstReads(run.Whole()) })
+	x.wasKept = replay.KeptRecords(run)
 	x.late = acceptedLateRequests(run.Events)
 	for i := range run.Inits {
 		if in := &run.Inits[i]; in.Type == histories.OK {

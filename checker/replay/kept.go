@@ -1,0 +1,42 @@
+package replay
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// KeptRecords answers from a run's event log, which it replays on first use. It returns nil unless that
+// log is complete. A log without the contents of its batches shows no record as kept.
+func KeptRecords(run *recorded.Run) recorded.KeptRecord {
+	if run.CompleteNodeLog().Len() == 0 {
+		return nil
+	}
+	index := sync.OnceValues(func() (*Trace, map[entryKey]string) { return TraceOf(run), contentsOf(run.NodeLog()) })
+	return func(s *recorded.Send, offset int64) bool {
+		trace, contents := index()
+		return slices.ContainsFunc(trace.Batches(s.Part, offset), func(x *Entry) bool {
+			batch, err := histories.ParseBatchContents(contents[entryKey{x.Chain, x.End}])
+			hasMessage := err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset)
+			return hasMessage && slices.ContainsFunc(trace.Copies(x), func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed })
+		})
+	}
+}
+
+// entryKey identifies an entry by the hash of its log, and its end.
+type entryKey struct {
+	chain uint64
+	end   int64
+}
+
+func contentsOf(log *recorded.NodeLog) map[entryKey]string {
+	all := make(map[entryKey]string)
+	for _, e := range log.All(histories.NodeAppended, histories.NodeFound) {
+		if e.Contents != "" {
+			all[entryKey{e.Chain, e.End}] = e.Contents
+		}
+	}
+	return all
+}
