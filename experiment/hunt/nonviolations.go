@@ -33,7 +33,7 @@ func (h *hunter) addGateFailures(run *completedRun) error {
 	}
 	for _, kind := range h.Spec.Gate.FailOn {
 		for _, f := range gateFailures(run.Result, kind) {
-			a := h.assignWithPrefix("gate", &f)
+			a := h.result.assignWithPrefix("gate", &f)
 			g := a.group
 			if slices.Contains(run.groupIDs(), g.ID) { // two kinds cover it
 				continue
@@ -78,7 +78,7 @@ func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) error {
 		return nil
 	}
 	for _, f := range nonViolations(run.Result, func(checker.Class) bool { return true }) {
-		a := h.assignWithPrefix(string(f.ruling()), &f)
+		a := h.result.assignWithPrefix(string(f.ruling()), &f)
 		if a.opens && len(h.result.Inconclusive) >= maxInconclusiveGroups {
 			continue
 		}
@@ -124,8 +124,8 @@ func nonViolations(res *experiment.Result, selects func(checker.Class) bool) (al
 
 // assignWithPrefix assigns a failure to the group of its symptom. The prefix distinguishes its ID from that of
 // a violation with the same symptom.
-func (h *hunter) assignWithPrefix(prefix string, f *failure) *assignment {
+func (r *Result) assignWithPrefix(prefix string, f *failure) *assignment {
 	own := &Group{ID: prefix + "-" + f.id(), Symptom: f.Symptom, Seeds: []uint64{}}
-	existing := find(h.result.reported(), func(g *Group) bool { return g.ID == own.ID })
+	existing := find(r.reported(), func(g *Group) bool { return g.ID == own.ID })
 	return &assignment{group: cmp.Or(existing, own), opens: existing == nil, failures: []*failure{f}, members: chain{f}}
 }

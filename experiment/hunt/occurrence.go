@@ -93,7 +93,7 @@ func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all
 	}
 	for _, a := range all {
 		g := a.group
-		if err := cmp.Or(h.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g)); err != nil {
+		if err := cmp.Or(h.result.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g)); err != nil {
 			return err
 		}
 		if a.opens {

@@ -82,11 +82,11 @@ func savedPlan(spec *experiment.Spec, s Symptom) *memory.Plan {
 
 // addSighting counts a search run or a rerun of a saved plan. Other runs only repeat those, so they
 // count only if they open a group.
-func (h *hunter) addSighting(a *assignment, run *completedRun) error {
+func (r *Result) addSighting(a *assignment, run *completedRun) error {
 	if !a.group.isViolation() || !a.opens && run.repeatsAGroup() {
 		return nil
 	}
-	o := &h.result.Observation
+	o := &r.Observation
 	origin, related := a.origin(run.Result)
 	s := newSighting(origin, a.group)
 	if run.problem != nil && a.repeats(origin, run.problem.Plan.Symptom) {
