@@ -103,7 +103,10 @@ func (c *Cluster) syncRules(ctx context.Context, e *engine, n *node) error {
 			n.markUnexpectedExit(container.State{ExitCode: int(code)}) // its rules disappeared with it
 			return nil
 		}
-		return err
+		// The runtime can briefly report a container that has just started as stopped. This one is running.
+		if report, err = e.installRules(ctx, n.name, set); err != nil {
+			return err
+		}
 	}
 	n.appliedRules = rules
 	c.rules.AddCounts(report)
