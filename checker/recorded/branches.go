@@ -242,9 +242,9 @@ func (bs *branchSearch) wereSeparated(a, b string, during timeline.Interval) boo
 // and passes its lifetime on to lower offsets. It stores each record's lifetime in rivals.
 func (bs *branchSearch) choose(rivals []sighting) sighting {
 	bySend := make(map[int32]int64)
-	kept := bs.keptSends(rivals)
+	replaced := bs.replacedSends(rivals)
 	for _, s := range rivals {
-		if isReplaced := len(kept) > 0 && !kept[s.send] && !bs.isFromFinalLog(s.occupant); !isReplaced {
+		if !replaced[s.send] || bs.isFromFinalLog(s.occupant) {
 			bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s, rivals))
 		}
 	}
@@ -271,19 +271,21 @@ func (bs *branchSearch) choose(rivals []sighting) sighting {
 	return winner
 }
 
-// keptSends returns the rivals that are known to have kept a contested offset, by occupant.send.
-func (bs *branchSearch) keptSends(rivals []sighting) map[int32]bool {
+// replacedSends returns the rivals that are known to have lost a contested offset to another, by occupant.send.
+func (bs *branchSearch) replacedSends(rivals []sighting) map[int32]bool {
 	isContested := slices.ContainsFunc(rivals, func(s sighting) bool { return s.send != rivals[0].send })
 	if bs.wasKept == nil || !isContested {
 		return nil
 	}
-	kept := make(map[int32]bool)
+	replaced, hasSurvivor := make(map[int32]bool), false
 	for _, s := range rivals {
-		if !kept[s.send] && bs.wasKept(&bs.run.Sends[s.send-1], s.offset) {
-			kept[s.send] = true
-		}
+		isStored, isKept := bs.wasKept(&bs.run.Sends[s.send-1], s.offset)
+		replaced[s.send], hasSurvivor = isStored && !isKept, hasSurvivor || isKept
 	}
-	return kept
+	if !hasSurvivor {
+		return nil
+	}
+	return replaced
 }
 
 // defeatedBranch returns the branch that acknowledged s, if another branch won its offset.

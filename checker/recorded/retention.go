@@ -17,9 +17,9 @@ import (
 // reported. Package retention checks whether the removal was allowed.
 func (v *Run) Retained() *Run { return v.RetainedWith(nil) }
 
-// KeptRecord reports whether other evidence than the history shows that a message kept an offset until its
-// removal, or until the end of the run.
-type KeptRecord func(s *Send, offset int64) bool
+// KeptRecord reports whether other evidence than the history shows that a message was stored at an offset,
+// and that it kept that offset until its removal or the end of the run.
+type KeptRecord func(s *Send, offset int64) (isStored, isKept bool)
 
 // RetainedWith is like Retained. If responses show several messages at one removed offset, it asks wasKept,
 // which may be nil, before it infers the last of them from the history.

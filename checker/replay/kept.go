@@ -15,13 +15,16 @@ func KeptRecords(run *recorded.Run) recorded.KeptRecord {
 		return nil
 	}
 	index := sync.OnceValues(func() (*Trace, map[entryKey]string) { return TraceOf(run), contentsOf(run.NodeLog()) })
-	return func(s *recorded.Send, offset int64) bool {
+	lasted := func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed }
+	return func(s *recorded.Send, offset int64) (isStored, isKept bool) {
 		trace, contents := index()
-		return slices.ContainsFunc(trace.Batches(s.Part, offset), func(x *Entry) bool {
+		for _, x := range trace.Batches(s.Part, offset) {
 			batch, err := histories.ParseBatchContents(contents[entryKey{x.Chain, x.End}])
-			hasMessage := err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset)
-			return hasMessage && slices.ContainsFunc(trace.Copies(x), func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed })
-		})
+			if err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset) {
+				isStored, isKept = true, isKept || slices.ContainsFunc(trace.Copies(x), lasted)
+			}
+		}
+		return isStored, isKept
 	}
 }
 

@@ -267,13 +267,22 @@ func (x *Index) findReuse(s *recorded.Send) (best Reuse, found bool) {
 				continue
 			}
 			wasReadLater := read.invoke > s.Invoke && read.offset == r.Offset
-			r.Survived = wasReadLater || x.wasKept != nil && x.wasKept(other, r.Offset) && !x.wasKept(s, s.Offset)
+			r.Survived = wasReadLater || x.keptOffset(other, r.Offset) && !x.keptOffset(s, s.Offset)
 			if !found || r.outranks(best) {
 				best, found = r, true
 			}
 		}
 	}
 	return best, found
+}
+
+// keptOffset reports whether event logs show that a message kept an offset until its removal.
+func (x *Index) keptOffset(s *recorded.Send, offset int64) bool {
+	if x.wasKept == nil {
+		return false
+	}
+	_, isKept := x.wasKept(s, offset)
+	return isKept
 }
 
 // outranks reports whether r.Earlier is more likely than other.Earlier to be the send that was
