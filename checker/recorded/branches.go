@@ -280,7 +280,9 @@ func (bs *branchSearch) replacedSends(rivals []sighting) map[int32]bool {
 	replaced, hasSurvivor := make(map[int32]bool), false
 	for _, s := range rivals {
 		isStored, isKept := bs.wasKept(&bs.run.Sends[s.send-1], s.offset)
-		replaced[s.send], hasSurvivor = isStored && !isKept, hasSurvivor || isKept
+		wasRead := slices.ContainsFunc(rivals, func(other sighting) bool { return other.send == s.send && other.read != 0 })
+		isFalseRead := wasRead && !isStored // the responses must show that anomaly as they would without event logs
+		replaced[s.send], hasSurvivor = !isKept && !isFalseRead, hasSurvivor || isKept
 	}
 	if !hasSurvivor {
 		return nil
