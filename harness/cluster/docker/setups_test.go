@@ -138,6 +138,25 @@ func TestSetupWithKernelThatRejectsRules(t *testing.T) {
 	require.NoError(t, f.cluster.Start(t.Context()))
 }
 
+// A runtime can refuse a command in a container that keeps running.
+func TestSetupWithEngineThatRefusesOneCommand(t *testing.T) {
+	dockertest.RequireDocker(t)
+	var refuseNext atomic.Bool
+	t.Setenv(client.EnvOverrideHost, startEngineProxy(t, func(r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/exec") && refuseNext.Swap(false) {
+			r.URL.Path += "-refused"
+		}
+	}))
+	f := startFixtureFor(t, probeTarget{}, 2)
+	undo := f.applyRules(twoWayRules("n1", "n2", drop)...)
+	require.False(t, f.canReach("n2", "n1"))
+
+	refuseNext.Store(true)
+	f.heal(undo)
+	require.False(t, refuseNext.Load(), "no command was refused")
+	require.True(t, f.canReach("n2", "n1"))
+}
+
 // startEngineProxy returns the address of a proxy for the engine, which edits each request.
 func startEngineProxy(t *testing.T, edit func(*http.Request)) string {
 	e, err := connect(t.Context())
