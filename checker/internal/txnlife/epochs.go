@@ -125,7 +125,7 @@ type Reuse struct {
 	Forgotten // the first grant, which was lost by the time of the second
 	Earlier   *recorded.Send
 	Offset    int64 // of Earlier, or histories.Unset
-	Survived  bool  // a read after the later send returned Earlier, or event logs show that it kept its offset
+	Survived  bool  // a later read or event logs show that Earlier kept its offset, and no event log has the later send
 }
 
 // Forgotten describes state that a coordinator lost. Stored is the period in which the state was
@@ -267,7 +267,9 @@ func (x *Index) findReuse(s *recorded.Send) (best Reuse, found bool) {
 				continue
 			}
 			wasReadLater := read.invoke > s.Invoke && read.offset == r.Offset
-			r.Survived = wasReadLater || x.keptOffset(other, r.Offset) && !x.keptOffset(s, s.Offset)
+			_, isEarlierKept := x.logged(other, r.Offset)
+			isStored, _ := x.logged(s, s.Offset)
+			r.Survived = (wasReadLater || isEarlierKept) && !isStored
 			if !found || r.outranks(best) {
 				best, found = r, true
 			}
@@ -276,13 +278,12 @@ func (x *Index) findReuse(s *recorded.Send) (best Reuse, found bool) {
 	return best, found
 }
 
-// keptOffset reports whether event logs show that a message kept an offset until its removal.
-func (x *Index) keptOffset(s *recorded.Send, offset int64) bool {
+// logged is a recorded.KeptRecord that shows nothing without event logs.
+func (x *Index) logged(s *recorded.Send, offset int64) (isStored, isKept bool) {
 	if x.wasKept == nil {
-		return false
+		return false, false
 	}
-	_, isKept := x.wasKept(s, offset)
-	return isKept
+	return x.wasKept(s, offset)
 }
 
 // outranks reports whether r.Earlier is more likely than other.Earlier to be the send that was

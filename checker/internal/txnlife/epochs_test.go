@@ -14,11 +14,15 @@ import (
 
 // Two producers with one epoch get offset 0 for their first sends, and retention removes it before any later read.
 func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) {
-	for name, c := range map[string]struct{ hasEventLogs, isReplaced, isIndeterminate, survived bool }{
-		"the second send is not stored":      {hasEventLogs: true, survived: true},
-		"the second send replaces the first": {hasEventLogs: true, isReplaced: true},
-		"the first send is indeterminate":    {hasEventLogs: true, isIndeterminate: true, survived: true},
-		"no event logs":                      {},
+	for name, c := range map[string]struct {
+		hasEventLogs, isIndeterminate, survived bool
+		leader, deposed                         string // if both nodes store a record
+	}{
+		"the second send is not stored":       {hasEventLogs: true, survived: true},
+		"the second send replaces the first":  {hasEventLogs: true, leader: "n2", deposed: "n1"},
+		"the second send is stored, and lost": {hasEventLogs: true, leader: "n1", deposed: "n2"},
+		"the first send is indeterminate":     {hasEventLogs: true, isIndeterminate: true, survived: true},
+		"no event logs":                       {},
 	} {
 		cluster := nodelogstest.New()
 		send := func(txn int64, instance, node string, isStored bool) {
@@ -36,9 +40,9 @@ func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) 
 			}
 		}
 		send(1, "first", "n1", true)
-		if c.isReplaced {
+		if c.leader != "" {
 			send(2, "second", "n2", true)
-			cluster.Replicate("n2", "n1")
+			cluster.Replicate(c.leader, c.deposed)
 		} else {
 			send(2, "second", "n1", false)
 		}
