@@ -49,8 +49,9 @@ type sighting struct {
 
 // contest holds all sightings at one offset.
 type contest struct {
-	rivals []sighting
-	winner sighting
+	rivals   []sighting
+	replaced map[int32]bool // the rivals that event logs show to have lost, by occupant.send
+	winner   sighting
 }
 
 // branchSearch is the state of followSurvivingBranch.
@@ -60,7 +61,7 @@ type branchSearch struct {
 	wasKept       KeptRecord           // may be nil
 	byNode        map[string][]*branch // in order of time
 	byFirstOffset map[int64][]*branch
-	strays        Grid[bool]  // by history index; see dropStray
+	strays        Grid[bool]  // by history index: acknowledgements of false retries, which belong to no branch
 	readLifetimes Grid[int64] // like branch.lastsUntil, by occupant.read
 }
 
@@ -69,7 +70,6 @@ type branchSearch struct {
 func (l *lastLog) followSurvivingBranch(firstContested int64, wasKept KeptRecord) {
 	bs := &branchSearch{lastLog: l, wasKept: wasKept, byNode: make(map[string][]*branch), byFirstOffset: make(map[int64][]*branch)}
 	bs.epochs = epochs.Of(l.run.Events.Observations[l.part.ID], l.run.Timeline)
-	bs.findBranches()
 	var all []sighting
 	for offset, o := range l.sightings() {
 		if offset >= firstContested {
@@ -80,8 +80,11 @@ func (l *lastLog) followSurvivingBranch(firstContested int64, wasKept KeptRecord
 	var contests []contest
 	for len(all) > 0 {
 		n := sort.Search(len(all), func(i int) bool { return all[i].offset < all[0].offset })
-		winner := bs.choose(all[:n])
-		contests, all = append(contests, contest{all[:n], winner}), all[n:]
+		contests, all = append(contests, bs.newContest(all[:n])), all[n:]
+	}
+	bs.findBranches()
+	for i, c := range contests {
+		contests[i].winner = bs.choose(c)
 	}
 	slices.Reverse(contests)
 	bs.settle(contests)
@@ -91,7 +94,7 @@ func (bs *branchSearch) findBranches() {
 	previous := int64(0)
 	for _, i := range bs.part.Sends {
 		s := &bs.run.Sends[i]
-		if s.Offset == histories.Unset {
+		if s.Offset == histories.Unset || bs.strays.Get(s.Done) {
 			continue
 		}
 		if resumed := bs.dropStray(s); resumed != nil {
@@ -239,12 +242,11 @@ func (bs *branchSearch) wereSeparated(a, b string, during timeline.Interval) boo
 }
 
 // choose returns the sighting of the record that lasted longest, among all sightings at one offset,
-// and passes its lifetime on to lower offsets. It stores each record's lifetime in rivals.
-func (bs *branchSearch) choose(rivals []sighting) sighting {
-	bySend := make(map[int32]int64)
-	replaced := bs.replacedSends(rivals)
+// and passes its lifetime on to lower offsets. It stores each record's lifetime in c.rivals.
+func (bs *branchSearch) choose(c contest) sighting {
+	rivals, bySend := c.rivals, make(map[int32]int64)
 	for _, s := range rivals {
-		if !replaced[s.send] || bs.isFromFinalLog(s.occupant) {
+		if !c.replaced[s.send] || bs.isFromFinalLog(s.occupant) {
 			bySend[s.send] = max(bySend[s.send], bs.lifetimeOf(s, rivals))
 		}
 	}
@@ -271,23 +273,30 @@ func (bs *branchSearch) choose(rivals []sighting) sighting {
 	return winner
 }
 
-// replacedSends returns the rivals that are known to have lost a contested offset to another, by occupant.send.
-func (bs *branchSearch) replacedSends(rivals []sighting) map[int32]bool {
+// newContest returns the contest of the sightings at one offset. If event logs show that one record
+// kept it, the others are replaced, and an acknowledgement of one that no node stored is a stray.
+func (bs *branchSearch) newContest(rivals []sighting) contest {
+	c := contest{rivals: rivals}
 	isContested := slices.ContainsFunc(rivals, func(s sighting) bool { return s.send != rivals[0].send })
 	if bs.wasKept == nil || !isContested {
-		return nil
+		return c
 	}
-	replaced, hasSurvivor := make(map[int32]bool), false
+	ask := func(s sighting) (isStored, isKept bool) { return bs.wasKept(&bs.run.Sends[s.send-1], s.offset) }
+	if !slices.ContainsFunc(rivals, func(s sighting) bool { _, isKept := ask(s); return isKept }) {
+		return c
+	}
+	c.replaced = make(map[int32]bool)
 	for _, s := range rivals {
-		isStored, isKept := bs.wasKept(&bs.run.Sends[s.send-1], s.offset)
+		isStored, isKept := ask(s)
 		wasRead := slices.ContainsFunc(rivals, func(other sighting) bool { return other.send == s.send && other.read != 0 })
-		isFalseRead := wasRead && !isStored // the responses must show that anomaly as they would without event logs
-		replaced[s.send], hasSurvivor = !isKept && !isFalseRead, hasSurvivor || isKept
+		switch {
+		case isStored:
+			c.replaced[s.send] = !isKept
+		case !wasRead: // the responses must show a false read as they would without event logs
+			c.replaced[s.send], *bs.strays.At(bs.run.Sends[s.send-1].Done) = true, true
+		}
 	}
-	if !hasSurvivor {
-		return nil
-	}
-	return replaced
+	return c
 }
 
 // defeatedBranch returns the branch that acknowledged s, if another branch won its offset.
@@ -342,7 +351,7 @@ func (bs *branchSearch) reconsider(c contest) sighting {
 	}
 	survivor := bs.originOf(*chosen.lostTo)
 	for _, s := range c.rivals {
-		if survivor != nil && bs.originOf(s) == survivor {
+		if survivor != nil && bs.originOf(s) == survivor && !c.replaced[s.send] {
 			return s
 		}
 	}

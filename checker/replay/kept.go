@@ -15,17 +15,27 @@ func KeptRecords(run *recorded.Run) recorded.KeptRecord {
 		return nil
 	}
 	index := sync.OnceValues(func() (*Trace, map[entryKey]string) { return TraceOf(run), contentsOf(run.NodeLog()) })
-	lasted := func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed }
 	return func(s *recorded.Send, offset int64) (isStored, isKept bool) {
 		trace, contents := index()
 		for _, x := range trace.Batches(s.Part, offset) {
 			batch, err := histories.ParseBatchContents(contents[entryKey{x.Chain, x.End}])
 			if err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset) {
-				isStored, isKept = true, isKept || slices.ContainsFunc(trace.Copies(x), lasted)
+				isStored, isKept = true, isKept || trace.lasted(x, run.Part(s.Part).Truth.Chains)
 			}
 		}
 		return isStored, isKept
 	}
+}
+
+// lasted reports whether a replica had an entry until its removal or the end of the run. The copy of a
+// replica that never rejoined does not count if the nodes of the final log lack it.
+func (t *Trace) lasted(x *Entry, finalLog []recorded.Chain) bool {
+	mayCover := func(read recorded.Chain) bool {
+		r := x.Writer.Group.Replica(read.Node)
+		return r == nil || r.Covers(x)
+	}
+	hasLastingCopy := slices.ContainsFunc(t.Copies(x), func(c *Copy) bool { return c.Ending == Kept || c.Ending == Removed })
+	return hasLastingCopy && (len(finalLog) == 0 || slices.ContainsFunc(finalLog, mayCover))
 }
 
 // entryKey identifies an entry by the hash of its log, and its end.
