@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,7 @@ import (
 var deterministicPackages = []string{"broker/replication/masterslave/protocol"}
 
 // nondeterministicImports lists the packages that introduce I/O, concurrency or randomness.
-var nondeterministicImports = []string{"net", "os", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", module + "/broker/peer", module + "/internal/vfs"}
+var nondeterministicImports = []string{"net", "os", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", module + "/broker/peer", module + "/internal/simulation/vfs"}
 
 // clockFuncs lists the functions of packages time and context that read the clock or wait.
 var clockFuncs = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "WithTimeout", "WithDeadline"}
@@ -48,6 +49,11 @@ func (p *parsedPackage) nondeterminismSources() []string {
 
 func TestStateMachinePackagesAreDeterministic(t *testing.T) {
 	all := parsePackages(t)
+	for _, path := range nondeterministicImports {
+		if dir, isOwn := strings.CutPrefix(path, module+"/"); isOwn {
+			require.NotNil(t, all[dir], "%s has moved, so the rule no longer rejects it", dir)
+		}
+	}
 	for _, pkg := range deterministicPackages {
 		require.Contains(t, all, pkg)
 		require.Empty(t, all[pkg].nondeterminismSources())
