@@ -31,11 +31,12 @@ func TestEventLogsDecideWhichRemovedRecordWasLost(t *testing.T) {
 
 // The leader takes a new send for a retry, and acknowledges it with the offset of the stored record.
 func TestSendThatWasNeverStoredLosesRemovedOffset(t *testing.T) {
-	cluster := nodelogstest.New()
-	cluster.Produce("n1", 10)
-	cluster.Replicate("n1", "n2")
-	cluster.Send(1, 0, 20).On("n1").Stamped(20).OK(0)
-	require.Equal(t, []int64{20}, lostBelow(1, "n1", cluster))
+	for _, lastLeader := range []string{"n1", "n2"} { // n2 never gets the stored record
+		cluster := nodelogstest.New()
+		cluster.Produce("n1", 10)
+		cluster.Send(1, 0, 20).On("n1").Stamped(20).OK(0)
+		require.Equal(t, []int64{20}, lostBelow(1, lastLeader, cluster), "if %s leads last", lastLeader)
+	}
 }
 
 // A read passes over message 40, which the leader acknowledged after a false retry.

@@ -273,27 +273,28 @@ func (bs *branchSearch) choose(c contest) sighting {
 	return winner
 }
 
-// newContest returns the contest of the sightings at one offset. If event logs show that one record
-// kept it, the others are replaced, and an acknowledgement of one that no node stored is a stray.
+// newContest returns the contest of the sightings at one offset. By the event logs, a stored record is
+// replaced if another one kept the offset, and a false retry, which is a stray, if another one was stored.
 func (bs *branchSearch) newContest(rivals []sighting) contest {
 	c := contest{rivals: rivals}
 	isContested := slices.ContainsFunc(rivals, func(s sighting) bool { return s.send != rivals[0].send })
 	if bs.wasKept == nil || !isContested {
 		return c
 	}
-	ask := func(s sighting) (isStored, isKept bool) { return bs.wasKept(&bs.run.Sends[s.send-1], s.offset) }
-	if !slices.ContainsFunc(rivals, func(s sighting) bool { _, isKept := ask(s); return isKept }) {
-		return c
+	stored, kept, read := make(map[int32]bool), make(map[int32]bool), make(map[int32]bool)
+	anyStored, anyKept := false, false
+	for _, s := range rivals {
+		stored[s.send], kept[s.send] = bs.wasKept(&bs.run.Sends[s.send-1], s.offset)
+		read[s.send] = read[s.send] || s.read != 0
+		anyStored, anyKept = anyStored || stored[s.send], anyKept || kept[s.send]
 	}
 	c.replaced = make(map[int32]bool)
-	for _, s := range rivals {
-		isStored, isKept := ask(s)
-		wasRead := slices.ContainsFunc(rivals, func(other sighting) bool { return other.send == s.send && other.read != 0 })
+	for send, isStored := range stored {
 		switch {
 		case isStored:
-			c.replaced[s.send] = !isKept
-		case !wasRead: // the responses must show a false read as they would without event logs
-			c.replaced[s.send], *bs.strays.At(bs.run.Sends[s.send-1].Done) = true, true
+			c.replaced[send] = anyKept && !kept[send]
+		case anyStored && !read[send]: // the responses must show a false read as they would without event logs
+			c.replaced[send], *bs.strays.At(bs.run.Sends[send-1].Done) = true, true
 		}
 	}
 	return c

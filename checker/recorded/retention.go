@@ -18,7 +18,8 @@ import (
 func (v *Run) Retained() *Run { return v.RetainedWith(nil) }
 
 // KeptRecord reports whether other evidence than the history shows that a message was stored at an offset,
-// and that it kept that offset until its removal or the end of the run.
+// and that it kept that offset until its removal or the end of the run. An earlier attempt that was lost
+// does not count as stored if the node that acknowledged the message there never had it.
 type KeptRecord func(s *Send, offset int64) (isStored, isKept bool)
 
 // RetainedWith is like Retained. If responses show several messages at one removed offset, it asks wasKept,

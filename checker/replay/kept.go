@@ -20,7 +20,9 @@ func KeptRecords(run *recorded.Run) recorded.KeptRecord {
 		for _, x := range trace.Batches(s.Part, offset) {
 			batch, err := histories.ParseBatchContents(contents[entryKey{x.Chain, x.End}])
 			if err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset) {
-				isStored, isKept = true, isKept || trace.lasted(x, run.Part(s.Part).Truth.Chains)
+				isAckedWithoutCopy := s.Offset == offset && s.Node != "" && trace.CopyOn(s.Node, x, histories.Never) == nil
+				isKept = isKept || trace.lasted(x, run.Part(s.Part).Truth.Chains)
+				isStored = isStored || isKept || !isAckedWithoutCopy
 			}
 		}
 		return isStored, isKept

@@ -125,7 +125,7 @@ type Reuse struct {
 	Forgotten // the first grant, which was lost by the time of the second
 	Earlier   *recorded.Send
 	Offset    int64 // of Earlier, or histories.Unset
-	Survived  bool  // a later read or event logs show that Earlier kept its offset, and no event log has the later send
+	Survived  bool  // a later read or event logs show that Earlier kept its offset, and they do not show the later send as stored
 }
 
 // Forgotten describes state that a coordinator lost. Stored is the period in which the state was

@@ -15,14 +15,15 @@ import (
 // Two producers with one epoch get offset 0 for their first sends, and retention removes it before any later read.
 func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) {
 	for name, c := range map[string]struct {
-		hasEventLogs, isIndeterminate, survived bool
-		leader, deposed                         string // if both nodes store a record
+		hasEventLogs, isIndeterminate, isRetried, survived bool
+		leader, deposed                                    string // if both nodes store a record
 	}{
-		"the second send is not stored":       {hasEventLogs: true, survived: true},
-		"the second send replaces the first":  {hasEventLogs: true, leader: "n2", deposed: "n1"},
-		"the second send is stored, and lost": {hasEventLogs: true, leader: "n1", deposed: "n2"},
-		"the first send is indeterminate":     {hasEventLogs: true, isIndeterminate: true, survived: true},
-		"no event logs":                       {},
+		"the second send is not stored":                {hasEventLogs: true, survived: true},
+		"the second send replaces the first":           {hasEventLogs: true, leader: "n2", deposed: "n1"},
+		"the second send is stored, and lost":          {hasEventLogs: true, leader: "n1", deposed: "n2"},
+		"the first send is indeterminate":              {hasEventLogs: true, isIndeterminate: true, survived: true},
+		"only a deposed leader stores the second send": {hasEventLogs: true, isRetried: true, survived: true},
+		"no event logs":                                {},
 	} {
 		cluster := nodelogstest.New()
 		send := func(txn int64, instance, node string, isStored bool) {
@@ -31,6 +32,10 @@ func TestOnlyEventLogsShowThatARemovedRecordSurvivedItsFalseRetry(t *testing.T) 
 			pending := cluster.Txn(int(txn), txn).By(producer).Send(0, 10*txn).On(node)
 			if isStored {
 				cluster.Append(node, nodelogstest.Messages, histories.BatchContents{Values: []int64{10 * txn}, Transactional: true})
+			}
+			if txn == 2 && c.isRetried {
+				cluster.Append("n2", nodelogstest.Messages, histories.BatchContents{Values: []int64{20}, Transactional: true})
+				cluster.Replicate("n1", "n2")
 			}
 			if txn == 1 && c.isIndeterminate {
 				pending.Info()
