@@ -1,6 +1,7 @@
 package externaltest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net"
 	"slices"
@@ -19,17 +20,18 @@ import (
 type proxy struct {
 	ports map[string]int32 // by broker address: the port of the listener in front of it
 
-	mu         sync.Mutex // guards the fields below
-	acked      int        // the number of acknowledged Produce requests
-	nextOffset int64      // the offset after the last acknowledged batch
-	leader     string     // the address of the broker that acknowledged that batch
+	mu          sync.Mutex      // guards the fields below
+	acked       int             // the number of acknowledged Produce requests
+	nextOffset  int64           // the offset after the last acknowledged batch
+	firstLeader string          // the address of the broker that acknowledged the first batch
+	seen        map[string]bool // the records of each batch so far
 	proxyFaults
 }
 
 // proxyFaults selects the bugs that a proxy simulates. The zero value simulates none.
 type proxyFaults struct {
 	dropAll         bool              // acknowledge all batches without forwarding them
-	dropAtNewLeader bool              // acknowledge and drop the first batch after a leader change
+	dropAtNewLeader bool              // acknowledge and drop the first new batch after a leader change
 	logStartOffset  int64             // report this log start offset
 	unreadableBelow int64             // fail fetches below this offset with CORRUPT_MESSAGE
 	throttledPolls  int               // throttle this many fetches, as if a quota were exceeded
@@ -45,7 +47,7 @@ type proxyFaults struct {
 
 // startProxy returns a proxy and its bootstrap addresses.
 func startProxy(t *testing.T, brokers []string, faults proxyFaults) (p *proxy, addrs []string) {
-	p = &proxy{ports: make(map[string]int32), proxyFaults: faults}
+	p = &proxy{ports: make(map[string]int32), seen: make(map[string]bool), proxyFaults: faults}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, broker := range brokers {
@@ -115,9 +117,17 @@ func (p *proxy) intercept(req kmsg.Request, resp kmsg.Response, broker string) b
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	produce, ok := req.(*kmsg.ProduceRequest)
-	const codecAt = 22 // in a record batch
-	rejects := ok && p.rejectCodecs && produce.Topics[0].Partitions[0].Records[codecAt]&7 != 0
-	if drops := p.dropAll || p.dropAtNewLeader && p.leader != "" && p.leader != broker; !ok || !drops && !rejects {
+	if !ok {
+		return false
+	}
+	const codecAt, recordsAt = 22, 61 // in a record batch
+	batch := produce.Topics[0].Partitions[0].Records
+	isRetry := p.seen[string(batch[recordsAt:])] // the old leader may have replicated it, and then dropping it loses nothing
+	p.seen[string(batch[recordsAt:])] = true
+	isNewLeader := p.firstLeader != "" && p.firstLeader != broker
+	drops := p.dropAll || p.dropAtNewLeader && isNewLeader && !isRetry
+	rejects := p.rejectCodecs && batch[codecAt]&7 != 0
+	if !drops && !rejects {
 		return false
 	}
 	topic, ack := produce.Topics[0], kmsg.NewProduceResponseTopicPartition()
@@ -157,7 +167,8 @@ func (p *proxy) rewriteResponse(req kmsg.Request, resp kmsg.Response, broker str
 		}
 	case *kmsg.ProduceResponse:
 		if ack := resp.Topics[0].Partitions[0]; ack.ErrorCode == 0 {
-			p.nextOffset, p.leader = max(p.nextOffset, ack.BaseOffset+recordCount(req.(*kmsg.ProduceRequest))), broker
+			p.nextOffset = max(p.nextOffset, ack.BaseOffset+recordCount(req.(*kmsg.ProduceRequest)))
+			p.firstLeader = cmp.Or(p.firstLeader, broker)
 			p.acked++
 		}
 	case *kmsg.FetchResponse:
