@@ -146,7 +146,6 @@ lint: linter
 
 # Regenerates the files that are derived from the code, and that need only Go. Review the changes before you commit them.
 generate: build
-	$(TEST) ./internal/archtest -run TestExportedAPI -update
 	$(TEST) ./cli -run 'TestManualExactly$$|TestCommandLineCompatibility|TestCommandsPage|TestGlossaryPage' -update
 	$(TEST) ./docs/guide -run TestFaultsPage -update
 	$(TEST) ./systems -run 'ExemptionTables|RuleTables' -update

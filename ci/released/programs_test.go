@@ -20,8 +20,7 @@ const module = "github.com/assay-project/assay"
 const apiUserCommit = "52452cd"
 
 // TestProgramsCompile checks that a program with a custom target, workload and faults, written for
-// an older release, compiles against this tree. The docs/api.txt tests cover more names, but do not
-// check that they still work together.
+// an older release, compiles against this tree.
 func TestProgramsCompile(t *testing.T) {
 	trials.Integration(t, "builds an older release from git")
 	outside := filepath.Join(checkout(t, apiUserCommit), "ci", "outside")

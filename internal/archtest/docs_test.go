@@ -1,7 +1,6 @@
 package archtest
 
 import (
-	"flag"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 )
-
-var update = flag.Bool("update", false, "add new exported names to docs/api.txt")
 
 var architectureFile = filepath.Join("..", "..", "docs", "architecture.md")
 
