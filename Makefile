@@ -77,13 +77,13 @@ packages-except = $$($(GO) list ./... | grep -vE "^$$($(GO) list -m)/($(1))(/|$$
 
 # The race detector makes tests eight times slower. So this pass runs the fast suite, without the packages whose
 # goroutines share little memory. `make race` runs everything.
-PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/cluster/docker|internal/archtest|internal/testing/forge|report|systems$$|userlog
+PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/env/docker|internal/archtest|internal/testing/forge|report|systems$$|userlog
 integration-race:
 	$(RACE) $(JOBS) $(call packages-except,$(PLAIN)|broker/replication/masterslave/protocol)
 
 # Every package that has no pass of its own, with containers and namespaces. The LONG packages start first.
-LONG = ./cli ./experiment ./harness/cluster/docker ./systems/internal/externaltest ./ci/mutants ./ci/released \
-	./experiment/service ./harness/cluster/linux ./systems
+LONG = ./cli ./experiment ./harness/env/docker ./systems/internal/externaltest ./ci/mutants ./ci/released \
+	./cli/internal/service ./harness/env/linux ./systems
 integration-harness:
 	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside)
 
@@ -150,7 +150,7 @@ generate: build
 	$(TEST) ./docs/guide -run TestFaultsPage -update
 	$(TEST) ./systems -run 'ExemptionTables|RuleTables' -update
 	$(TEST) ./checker/invariants ./checker/judge -run Manual -update
-	$(TEST) ./experiment/findings ./experiment/matrix ./experiment/table -run Page -update
+	$(TEST) ./experiment/findings ./experiment/matrix ./cli/internal/table -run Page -update
 	$(TEST) ./harness/target/reference/promise ./report -update
 
 # ci/e2e imports the main module, so run this after changing a dependency.
@@ -166,7 +166,7 @@ matrix: build
 table: build
 	rm -rf bin/table
 	bin/assay matrix --target kafka,rocketmq,reference --store bin/table; status=$$?; \
-		cp bin/table/table-1of1.json ci/results && $(GO) test ./experiment/table -run Pages -update && exit $$status
+		cp bin/table/table-1of1.json ci/results && $(GO) test ./cli/internal/table -run Pages -update && exit $$status
 
 # Runs the bad and the fixed side of every finding ten times.
 # It needs --env linux, Java, Maven, micromamba, Redis and RabbitMQ.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/docker"
+	"github.com/assay-project/assay/harness/env/docker"
 	"github.com/assay-project/assay/internal/process/owner"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/dockertest"
 	"github.com/assay-project/assay/internal/testing/trials"

@@ -19,7 +19,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/docker"
+	"github.com/assay-project/assay/harness/env/docker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/dockertest"
 	"github.com/assay-project/assay/internal/testing/trials"

@@ -23,7 +23,7 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/trials"
 )

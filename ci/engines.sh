@@ -7,7 +7,7 @@
 #   vpn       Docker on a host in 10.0.0.0/8, with a VPN's routes into the engine's pools
 #
 # Each engine runs as the user nobody, with its own data and its own network, mount and PID
-# namespaces. It ends with them. TESTS selects other tests of harness/cluster/docker.
+# namespaces. It ends with them. TESTS selects other tests of harness/env/docker.
 set -euo pipefail
 self=$(realpath "$0")
 cd "$(dirname "$self")/../harness/cluster/docker"

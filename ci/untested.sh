@@ -25,7 +25,7 @@ if [ "${1-}" = commit ]; then
 fi
 
 # With CI=true, a test whose tool is missing has already failed.
-docker info >/dev/null 2>&1 || untested "everything in containers (harness/cluster/docker): Docker is unavailable"
+docker info >/dev/null 2>&1 || untested "everything in containers (harness/env/docker): Docker is unavailable"
 bin/assay version --env | grep -qx "linux: yes" || untested "everything in --env linux, and so the real systems: bin/assay version --env says why"
 command -v iptables-save >/dev/null || untested "that the host's firewall is unchanged: iptables-save is not installed"
 [ "$(id -u)" = 0 ] || untested "that nodes are built from a checkout of another user (internal/process/program): it needs root"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/userlog"
+	"github.com/assay-project/assay/cli/internal/userlog"
 )
 
 func writeFiles(t *testing.T, files map[string]string) {

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/cli/internal/service"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/matrix"
-	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/nemesis/plans"
 	"github.com/assay-project/assay/nemesis/scenarios"
 )

@@ -22,7 +22,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/docker"
+	"github.com/assay-project/assay/harness/env/docker"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/dockertest"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cli/internal/userlog"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/report"
-	"github.com/assay-project/assay/userlog"
 )
 
 // gateFlags are --junit and the flags of the gate. The gate is the user's own pass conditions

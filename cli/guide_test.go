@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/harness/cluster/linux"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/linux"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/process/program/programtest"
 	"github.com/assay-project/assay/internal/testing/dockertest"
 	"github.com/assay-project/assay/internal/testing/trials"

@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/hunt"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/internal/process/program/programtest"
 	"github.com/assay-project/assay/internal/testing/trials"
 )

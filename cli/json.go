@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cli/internal/service"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/hunt"
-	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/harness/target"
 )
 

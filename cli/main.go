@@ -26,7 +26,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
 )

@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cli/internal/table"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/experiment/table"
 )
 
 // tableRows is a set of test cases for `assay matrix --target`, one per row of the result table. A

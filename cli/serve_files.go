@@ -14,7 +14,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/experiment/service"
+	"github.com/assay-project/assay/cli/internal/service"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
 )

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/cli/internal/service"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
-	"github.com/assay-project/assay/experiment/service"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )

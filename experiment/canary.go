@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment/internal/canary"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 )

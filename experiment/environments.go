@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/docker"
-	"github.com/assay-project/assay/harness/cluster/local"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/docker"
+	"github.com/assay-project/assay/harness/env/local"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/output/usage"
 )
 

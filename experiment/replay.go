@@ -9,7 +9,7 @@ import (
 
 	"github.com/assay-project/assay/experiment/internal/replay"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
 )

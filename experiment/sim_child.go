@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
 )
 

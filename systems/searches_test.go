@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/cli/internal/table"
 	"github.com/assay-project/assay/experiment/matrix"
-	"github.com/assay-project/assay/experiment/table"
 	"github.com/assay-project/assay/internal/trends/stats"
 	"github.com/assay-project/assay/systems"
 )

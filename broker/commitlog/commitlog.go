@@ -30,7 +30,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/assay-project/assay/broker/wall"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

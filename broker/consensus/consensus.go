@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/assay-project/assay/broker/commitlog"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/broker/peer"
-	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/broker/commitlog"
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

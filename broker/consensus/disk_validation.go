@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/commitlog"
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

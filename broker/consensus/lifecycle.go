@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/assay-project/assay/broker/commitlog"
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 )
 
 // raftInstance is one hashicorp/raft instance, from start to shutdown.

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"

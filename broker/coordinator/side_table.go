@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 )
 
 // SideFile is the name of the file in which a SideStore keeps its table.

@@ -14,9 +14,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/broker/records"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/broker/wall"
 )
 
 // ErrServerClosed is returned by Serve when it is called after Close.

@@ -7,8 +7,8 @@ import (
 	"net"
 
 	"github.com/assay-project/assay/broker/events"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/broker/replication"
-	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

@@ -28,9 +28,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/assay-project/assay/broker/events"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"
-	"github.com/assay-project/assay/broker/wall"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"github.com/assay-project/assay/broker/coordinator"
 	"github.com/assay-project/assay/broker/internal/task"
+	"github.com/assay-project/assay/broker/internal/wall"
 	"github.com/assay-project/assay/broker/peer"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/options"
-	"github.com/assay-project/assay/broker/wall"
 )
 
 // Topic is the internal topic that stores transaction state. It is read-only for clients.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/cli/internal/userlog"
 	"github.com/assay-project/assay/internal/testing/trials"
-	"github.com/assay-project/assay/userlog"
 )
 
 // snippetTemplates wrap the snippets of docs/logs.md in complete programs. Each program takes the

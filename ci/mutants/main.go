@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 )
 
 // standardSeedCount is the default size of the standard seed set, which starts at seed 1.

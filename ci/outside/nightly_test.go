@@ -17,8 +17,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cli/internal/table"
 	"github.com/assay-project/assay/experiment/findings"
-	"github.com/assay-project/assay/experiment/table"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/report"
 )

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/kafka/kafkaproxy"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/trials"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/harness/cluster/sim"
+	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/report"
 )

@@ -56,7 +56,7 @@ func isErrorOrLogFunc(name string) bool {
 
 func TestErrorsNameNoPackages(t *testing.T) {
 	for dir, p := range parsePackages(t) {
-		require.Empty(t, p.leakedGoNames(dir == "harness/cluster/sim"), "name the failed operation, its object and the remedy, not Go packages or types")
+		require.Empty(t, p.leakedGoNames(dir == "harness/env/sim"), "name the failed operation, its object and the remedy, not Go packages or types")
 	}
 }
 

@@ -40,7 +40,7 @@ var layers = []layer{
 	{root: "checker/cause", allowed: []string{"=checker", "checker/cause/internal", "checker/contract", "checker/internal", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "a cause is derived from records, after the verdict", thirdParty: true},
 	{root: "checker/internal", allowed: []string{"internal/testing/trials", "=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
 	{root: "checker", allowed: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
-	{root: "userlog", allowed: []string{"checker/judge", "internal/files/extsort"}, reason: "it depends only on files and exit codes", thirdParty: true},
+	{root: "userlog", allowed: []string{"checker/judge", "cli/internal/userlog/internal/extsort"}, reason: "it depends only on files and exit codes", thirdParty: true},
 	{root: "report", allowed: []string{"checker", "histories", "=userlog"}, reason: "reports only present results", thirdParty: true},
 
 	{root: "broker/replication/internal/conformance", allowed: []string{"broker", "internal/simulation/vfs", "internal/kafka/kafkaproxy", "internal/simulation/netsim", "internal/testing/trials"}, reason: "it is for tests", thirdParty: true},
@@ -67,20 +67,20 @@ var layers = []layer{
 	{root: "=harness/target", allowed: []string{"=harness", "checker/contract", "histories", "internal/simulation/vfs"}, reason: "the target interface must not depend on an implementation", thirdParty: true},
 	{root: "harness/target/reference/promise", allowed: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "checker/replay", "checker/timeline", "harness/target/internal/exempt", "histories"}, reason: "guarantees must not import the system that they describe", thirdParty: true},
 	{root: "harness/target/internal/exempt", allowed: []string{"=checker", "checker/contract", "histories"}, reason: "shared exemptions import no code of any system", thirdParty: true},
-	{root: "harness/target/internal/realtest", allowed: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/cluster/linux", "internal/testing/trials"}, reason: "it is for tests", thirdParty: true},
+	{root: "harness/target/internal/realtest", allowed: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/env/linux", "internal/testing/trials"}, reason: "it is for tests", thirdParty: true},
 	{root: "harness/target", allowed: []string{"=harness", "harness/internal/extraops", "harness/internal/pinned", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/records/eventlog", "internal/files/filelock", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/nodes/ownadmin", "internal/files/usertemplate", "internal/nodes/wallclock"}, reason: "a target must not depend on an environment", thirdParty: true},
-	{root: "harness/cluster", allowed: []string{"=harness", "=harness/target", "histories", "internal"}, reason: "an environment must not depend on a target", thirdParty: true},
+	{root: "harness/env", allowed: []string{"=harness", "=harness/target", "histories", "internal"}, reason: "an environment must not depend on a target", thirdParty: true},
 	{root: "workloads/internal", allowed: []string{"=harness", "checker", "histories"}, reason: "shared workload code must not depend on a workload", thirdParty: true},
 	{root: "workloads", allowed: []string{"=harness", "checker", "histories"}, reason: "a workload sees the system through harness interfaces", thirdParty: true},
 	{root: "nemesis", allowed: []string{"=harness", "histories"}, reason: "a fault sees the system through harness interfaces", thirdParty: true},
 
-	{root: "cluster/testcluster", allowed: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/cluster/sim", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/simulation/netsim"}, reason: "it must stay light: users' tests import it", thirdParty: true},
+	{root: "cluster/testcluster", allowed: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/env/sim", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/simulation/netsim"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 	{root: "cluster", allowed: []string{"internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 
-	{root: "experiment/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "internal/process/proctree", "internal/files/usertemplate"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
+	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "cli/internal/service/internal/proctree", "internal/files/usertemplate"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/files/atomicfile"}, reason: "its callers decide what to run"},
 	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
-	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/cluster/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/process/owner", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
+	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/process/owner", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
 	{root: "systems/internal/ownclient", allowed: []string{"checker/contract", "=harness", "=harness/target", "harness/target/targetfile", "histories", "internal/nodes/ownadmin"}, reason: "a target must not depend on an environment"},
 	{root: "systems", allowed: []string{"=experiment", "=harness", "harness/target", "internal/nodes/ownadmin", "workloads"}, reason: "it only lists targets and workloads", thirdParty: true},
@@ -89,7 +89,7 @@ var layers = []layer{
 	{root: "ci/bench/internal/losses", allowed: nil, reason: "it has tests only"},
 	{root: "ci/bench/peers", allowed: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions", "internal/process/program"}, reason: "it starts systems as a run does", thirdParty: true},
 	{root: "ci/night", allowed: []string{"internal/files/filelock", "internal/trends/memory", "internal/process/owner", "=histories", "=harness/target", "=experiment", "experiment/hunt", "experiment/coverage", "experiment/series", "=checker", "checker/invariants", "checker/judge", "=report", "=systems"}, reason: "it runs assay as a subprocess, and identifies its failures as a hunt does", thirdParty: true},
-	{root: "ci/mutants", allowed: []string{"=experiment", "experiment/hunt", "experiment/series", "harness/cluster/sim", "checker", "histories"}, reason: "it runs assay as a subprocess, and checks the stored runs again", thirdParty: true},
+	{root: "ci/mutants", allowed: []string{"=experiment", "experiment/hunt", "experiment/series", "harness/env/sim", "checker", "histories"}, reason: "it runs assay as a subprocess, and checks the stored runs again", thirdParty: true},
 	{root: "ci", allowed: []string{"internal/process/launch"}, reason: "it tests from outside", thirdParty: true},
 	{root: "docs", allowed: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, reason: "examples use only public packages", thirdParty: true},
 	{root: "examples", allowed: nil, reason: "it has tests only"},
@@ -117,7 +117,7 @@ var folderOrder = []string{
 var orderExceptions = []string{"harness/assaytest", "harness/experiment", "harness/target/internal/realtest"}
 
 // siblingRoots lists the folders whose direct subfolders must not import each other.
-var siblingRoots = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/cluster"}
+var siblingRoots = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/env"}
 
 // sharedSiblings lists the subfolders of siblingRoots that are exempt from that rule.
 var sharedSiblings = []string{"checker/contract", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options"}
@@ -246,7 +246,7 @@ func TestCheckersAreIndependent(t *testing.T) {
 			if !ok {
 				continue
 			}
-			for _, forbidden := range []string{"broker", "=harness", "harness/cluster", "harness/fakecluster", "nemesis", "workloads", "experiment"} {
+			for _, forbidden := range []string{"broker", "=harness", "harness/env", "harness/fakecluster", "nemesis", "workloads", "experiment"} {
 				require.False(t, isUnder(local, forbidden), "%s needs %s", pkg, local)
 			}
 		}
@@ -291,8 +291,8 @@ func TestImportRulesCanFail(t *testing.T) {
 		"harness/target/reference":         module + "/harness/cluster/sim",
 		"harness/target/reference/promise": module + "/broker/node",
 		"harness/target/kafka":             module + "/harness/target/reference",
-		"harness/cluster/sim":              module + "/harness/target/reference",
-		"harness/cluster/docker":           module + "/harness/cluster/sim",
+		"harness/env/sim":                  module + "/harness/target/reference",
+		"harness/env/docker":               module + "/harness/cluster/sim",
 		"workloads/internal/partitions":    module + "/workloads/log",
 		"internal/testing/dockertest":      module + "/experiment",
 		"internal/records/payload":         "github.com/stretchr/testify",

@@ -193,7 +193,7 @@ func TestNoLockIsHeldAcrossAWait(t *testing.T) {
 	for _, dir := range bubbleDirs {
 		err := filepath.WalkDir(filepath.Join("..", "..", filepath.FromSlash(dir)), func(p string, d fs.DirEntry, err error) error {
 			rel := filepath.ToSlash(strings.TrimPrefix(p, filepath.Join("..", "..")+string(filepath.Separator)))
-			if err != nil || d.IsDir() || !strings.HasSuffix(p, ".go") || strings.HasSuffix(p, "_test.go") || exemptFiles[rel] || strings.HasPrefix(rel, "harness/cluster/docker/") {
+			if err != nil || d.IsDir() || !strings.HasSuffix(p, ".go") || strings.HasSuffix(p, "_test.go") || exemptFiles[rel] || strings.HasPrefix(rel, "harness/env/docker/") {
 				return err
 			}
 			f, err := parser.ParseFile(fset, p, nil, 0)

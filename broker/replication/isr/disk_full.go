@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/controller"
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/replication/internal/kafkaerr"
 	"github.com/assay-project/assay/broker/replication/internal/produce"

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/assay-project/assay/broker/commitlog"
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/broker/internal/task"
 	"github.com/assay-project/assay/broker/partitions"
 	"github.com/assay-project/assay/broker/peer"

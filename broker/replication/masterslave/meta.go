@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/assay-project/assay/broker/durable"
+	"github.com/assay-project/assay/broker/internal/durable"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/harness/target"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 )
 
 const (

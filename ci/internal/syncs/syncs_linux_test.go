@@ -16,7 +16,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/systems"
 )

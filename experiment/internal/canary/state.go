@@ -14,7 +14,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/internal/live"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/workloads/log"

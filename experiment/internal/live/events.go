@@ -7,7 +7,7 @@ package live
 import (
 	"slices"
 
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/histories"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/histories"
 )
 

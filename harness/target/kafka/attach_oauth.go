@@ -23,7 +23,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target/internal/userfile"
+	"github.com/assay-project/assay/internal/files/userfile"
 )
 
 // This file gets OAUTHBEARER tokens with the client credentials grant (KIP-768). It does not use

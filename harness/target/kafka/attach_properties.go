@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
-	"github.com/assay-project/assay/harness/target/internal/userfile"
+	"github.com/assay-project/assay/internal/files/userfile"
 )
 
 // This file reads a client.properties file in the format of the Java client or of librdkafka. The

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/assay-project/assay/harness/target/internal/userfile"
+	"github.com/assay-project/assay/internal/files/userfile"
 )
 
 // This file resolves the variables of Kafka's configuration providers (KIP-297, KIP-421).

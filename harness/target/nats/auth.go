@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/userfile"
+	"github.com/assay-project/assay/internal/files/userfile"
 )
 
 // authConfig holds the credentials and TLS settings for a cluster. The zero value has no

@@ -2,7 +2,7 @@ package reference
 
 import (
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/harness/target/internal/atomicity"
+	"github.com/assay-project/assay/harness/target/atomicity"
 )
 
 // assessTransactions reports which transaction anomalies the --set flags leave possible, for

@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/server"
-	"github.com/assay-project/assay/harness/target/internal/userfile"
+	"github.com/assay-project/assay/internal/files/userfile"
 	"github.com/assay-project/assay/internal/files/yamlfile"
 )
 

@@ -2,7 +2,7 @@
 // there: partitions and packet loss with nftables, and delays with NFQUEUE. It starts the node
 // after the initial rules are active.
 //
-// harness/cluster/docker decides which nodes are partitioned, and runs the agent with `docker
+// harness/env/docker decides which nodes are partitioned, and runs the agent with `docker
 // exec`. The agent knows only the rules of its own container. It changes no other network, and
 // refuses to run outside a container. internal/nodes/sandbox applies the same rules to its nodes through
 // a Shaper. The agent can also run the node on a fault-injecting disk (see Disk). Rules and disks

@@ -4,7 +4,7 @@
 // (internal/nodes/machine). The sandbox cannot reach any other network.
 //
 // The supervisor exits when its socket to the caller closes, and the kernel then destroys the
-// sandbox, so nothing is left if either process dies. Package harness/cluster/linux decides which
+// sandbox, so nothing is left if either process dies. Package harness/env/linux decides which
 // programs to start and which faults to inject.
 //
 //	10.66.0.1 to .250   the nodes

@@ -18,7 +18,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"
 )
 

@@ -1,4 +1,4 @@
-// Package externaltest tests runs against existing clusters (harness/cluster/external) from end to
+// Package externaltest tests runs against existing clusters (harness/env/external) from end to
 // end. Next to that package's own tests, these would make Go compile all its importers again.
 //
 // Tests with a fakeCluster use virtual time. Each sets its own state directory, so they run in series.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cluster"
-	"github.com/assay-project/assay/harness/cluster/external"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/kafka"
 	"github.com/assay-project/assay/internal/testing/trials"

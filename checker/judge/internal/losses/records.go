@@ -12,8 +12,8 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/internal/retention"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/retention"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )

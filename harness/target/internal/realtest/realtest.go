@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/harness/cluster/linux"
+	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/internal/trends/stats"

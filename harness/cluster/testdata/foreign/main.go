@@ -1,7 +1,0 @@
-// Command foreign is a node of a system that knows nothing of assay: a process of the environment
-// local, or the program of an image made by others.
-package main
-
-import "github.com/assay-project/assay/harness/cluster/testdata/probe"
-
-func main() { probe.Main() }

@@ -1,0 +1,37 @@
+package fleet_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/env/internal/fleet"
+)
+
+func TestExitKeepsItsLastMessages(t *testing.T) {
+	for output, want := range map[string]string{
+		"":                         "",
+		"1\n2\n3\n4\n\x1b[0m5\r\n": "2\n3\n4\n[0m5",
+		"IOException: no snapshot\n" + strings.Repeat("\tat Main.run\n", 9): "IOException: no snapshot",
+		strings.Repeat("é", 999): strings.Repeat("é", 400),
+	} {
+		var exits fleet.Exits
+		var got []string
+		exits.OnExit(func(e harness.Exit) { got = append(got, strings.Join(e.LastLines, "\n")) })
+		exits.Report(harness.Exit{}, output)
+		require.Equal(t, []string{want}, got)
+	}
+}
+
+// A disk fault may explain the first panic, so that one must not hide the others.
+func TestEveryDistinctPanicIsFound(t *testing.T) {
+	const trace = "\n\ngoroutine 1 [running]:\nmain.f(...)\n\t/a/main.go:7 +0x1\n\n"
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(fleet.LogPath(dir, "n1"), []byte("panic: a"+trace+"panic: a"+trace+"panic: b"+trace), 0o600))
+	require.Equal(t, []harness.Panic{
+		{Node: "n1", Words: "panic: a, in main.f (main.go:7)"}, {Node: "n1", Words: "panic: b, in main.f (main.go:7)"},
+	}, fleet.Panics(dir, []harness.NodeID{"n1", "n2"}))
+}

@@ -1,0 +1,88 @@
+// Starting and signaling nodes for fleet.Processes, and the power loss fault. Each node runs on a
+// machine (internal/nodes/machine): a set of Linux namespaces with an emulated disk.
+
+package linux
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/internal/nodes/machine"
+)
+
+// The paths at which a node finds its server logs, its clock file and the clock shim. Its user may have
+// no access to the run's directory.
+const (
+	logsDir   = machine.NodeDir + "/logs"
+	clockFile = machine.NodeDir + "/clock"
+	shimDir   = machine.NodeDir + "/lib"
+)
+
+// sendRequest sends a request to a node's machine. It ignores cancellation, because the request
+// must complete before the next one, and the run must record its effect.
+func (c *Cluster) sendRequest(ctx context.Context, id harness.NodeID, req machine.Request) (machine.Reply, error) {
+	n, err := fleet.Find(c.Members, id)
+	if err = cmp.Or(err, c.Life.Usable()); err != nil {
+		return machine.Reply{}, err
+	}
+	r, err := c.sandbox.Load().Do(context.WithoutCancel(ctx), n.Number, req)
+	if err == nil && req.Op == machine.OpWipe {
+		c.disks.SetCorrupted(id, false)
+	}
+	return r, err
+}
+
+// spawn starts a program on the machine of a node.
+func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec, p *fleet.Process) error {
+	// The node does not inherit assay's variables, which configure this process only. It also has
+	// its own temporary and working directories.
+	isExcluded := func(envVar string) bool {
+		return strings.HasPrefix(envVar, "ASSAY_") || strings.HasPrefix(envVar, "TMPDIR=") || strings.HasPrefix(envVar, "PWD=")
+	}
+	inherited := slices.DeleteFunc(os.Environ(), isExcluded)
+	if spec.User != nil {
+		inherited = append(inherited, spec.User.Env()...)
+	}
+	spec.Env, spec.Binds = append(inherited, spec.Env...), map[string]string{}
+	links := map[string]string{}
+	for name, dir := range spec.Links { // at most one: target.Process.Logs
+		links[name], spec.Binds[logsDir] = logsDir, dir
+	}
+	spec.Links = links
+	spec.Program, spec.UID, spec.GID = cmp.Or(spec.Program, c.assayPath), os.Geteuid(), os.Getegid()
+	if err := c.clocks.attach(n.ID, &spec); err != nil {
+		return err
+	}
+	start, err := c.sendRequest(ctx, n.ID, machine.Request{Op: machine.OpStart, Spec: spec})
+	if err != nil {
+		return err
+	}
+	// Blind says why the program's sync(2) calls cannot be intercepted. It is empty if they can.
+	p.Blind = start.Blind
+	go func() {
+		defer p.End()
+		end, err := c.sendRequest(ctx, n.ID, machine.Request{Op: machine.OpWait})
+		p.Exit, p.Lost, p.Cause = end.Exit, err, c.disks.ExitCause(n.ID, start.Counters, end.Counters)
+	}()
+	return nil
+}
+
+// CutPower simulates a power loss, which kills a node and drops unsynced data. The node stops
+// responding without closing its connections, so its peers are not notified. It has no effect on a
+// node that is down. It implements harness.PowerCutter.
+func (c *Cluster) CutPower(ctx context.Context, id harness.NodeID) (harness.Effect, error) {
+	return fleet.WithNode(ctx, c.Life, c.Members, id, func(ctx context.Context, n *fleet.Member) (harness.Effect, error) {
+		p := n.Running()
+		if p == nil {
+			return harness.Effect{}, nil
+		}
+		r, err := c.Strike(ctx, n, c.disks.NextPowerLossRequest(id, c.cfg.Seed, n.Number))
+		r.Blind = p.Blind
+		return c.disks.PowerLossEffect(id, r, c.sys), err
+	})
+}
