@@ -209,10 +209,10 @@ type Loss struct {
 	// Transactions means that the partition belongs to the transaction coordinator's state log.
 	Transactions bool
 	// Reason is the exemption that allows the loss. It names no nodes or times, so it is the same in
-	// every run. If it is empty, the part of Why before the square brackets is used.
+	// every run.
 	Reason string
-	// Why is a human-readable sentence: the reason, then the nodes and times in square brackets.
-	Why string
+	// Scope names the nodes and times. It may be empty.
+	Scope string
 	// Name identifies the exemption, and Source is the document that it rests on. Both may be empty.
 	Name, Source string
 }

@@ -182,23 +182,23 @@ func TestDamageInEveryGroup(t *testing.T) {
 }
 
 func TestGuaranteeDependsOnFacts(t *testing.T) {
-	lost := contract.Permission{Span: contract.Always()[0], Class: "lost-write", Rows: "X-1", Reason: "manual leader change"}
+	lost := contract.Permits("lost-write", "manual leader change (X-1)", contract.Always())
 	p := contract.Promise{
 		Copies: 3, NoAcks: true,
 		LinearReads: func(f contract.Facts) bool { return !f.Operated },
-		Permits: func(f contract.Facts) []contract.Permission {
+		Permitted: func(f contract.Facts) []contract.Permit {
 			if f.Operated {
-				return []contract.Permission{lost}
+				return lost
 			}
 			return nil
 		},
 	}
 	k, terms := p.After(contract.Facts{})
 	require.Equal(t, contract.Terms{Copies: 3, NoAcks: true, LinearReads: true}, terms)
-	require.Empty(t, k.Permissions())
+	require.Empty(t, k.List())
 	k, terms = p.After(contract.Facts{Operated: true})
 	require.Equal(t, contract.Terms{Copies: 3, NoAcks: true}, terms)
-	require.Equal(t, []contract.Permission{lost}, k.Permissions())
+	require.Equal(t, lost, k.List())
 	ok, why := k.Permits("lost-write")
 	require.True(t, ok)
 	require.Equal(t, "manual leader change (X-1)", why)

@@ -77,7 +77,8 @@ func TestOutageEndsWhenCorruptDiskIsReplaced(t *testing.T) {
 	require.Equal(t, [][2]int{{10, 24}, {20, 24}}, spanSeconds(contract.Promise{}.Silence(events)(0)))
 	facts := contract.FactsOf(events)
 	require.Equal(t, int64(22e9), facts.Damages[0].Bad())
-	stalls := facts.StallSpans(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits }, "corrupt", true, func(*contract.Damage) bool { return true })
+	stalls := facts.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits },
+		contract.Excuse{Cause: histories.CauseCorrupt, Lasts: true}, func(*contract.Damage) bool { return true })
 	require.Equal(t, [][2]int{{10, 24}}, spanSeconds(stalls))
 
 	b.inject("corrupt:all", histories.HarmBits, 30, 31, "n1", "n2")

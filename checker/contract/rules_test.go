@@ -44,25 +44,3 @@ func TestBuiltinRulesAllowLossOnlyAfterEnoughDamage(t *testing.T) {
 		require.False(t, ok, "%s: sent when all had caught up", c.name)
 	}
 }
-
-// A legacy Permission keeps its class, group and period. Its log positions (Floor, Tail) have no
-// effect.
-func TestLegacyPermissions(t *testing.T) {
-	span := contract.Span{Group: 1, From: 10, Until: 20, Floor: map[int32]int64{1: 50}, Tail: true}
-	bounded := span
-	bounded.Ends = true
-	k, _ := contract.Promise{Permits: func(contract.Facts) []contract.Permission {
-		return []contract.Permission{
-			{Span: span, Class: checker.LostWrite, Rows: "X-1", Reason: "one copy"}, {Span: span, Class: checker.Unseen}, {Span: bounded, Class: checker.StaleRead},
-		}
-	}}.After(contract.Facts{})
-	ok, why := k.Covers(checker.LostWrite, contract.Case{Group: 1, Part: 1, Seen: 30, Gone: &contract.Gone{Offset: 3, Sent: 20}})
-	require.True(t, ok)
-	require.Equal(t, "one copy (X-1) [group 1, 0.0s to 0.0s]", why)
-	ok, _ = k.Covers(checker.LostWrite, contract.Case{Group: 1, Seen: 30, Gone: &contract.Gone{Sent: 21}})
-	require.False(t, ok)
-	for class, want := range map[checker.Class]bool{checker.Unseen: true, checker.StaleRead: false} {
-		ok, _ = k.Covers(class, contract.Case{Group: 1, Seen: 30})
-		require.Equal(t, want, ok, class)
-	}
-}

@@ -141,7 +141,7 @@ func (k lossKind) withElection(n *node, at int64) *lossReason {
 
 func (r *lossReason) outcome() outcome { return outcome{statusExempt, lossKinds[r.kind].name} }
 
-// String returns the reason in the form of checker.Loss.Why.
+// String returns the reason with its nodes and times in square brackets.
 func (r *lossReason) String() string {
 	return contract.Exemption{Reason: r.text, Scope: r.details}.String()
 }

@@ -31,7 +31,7 @@ func (a allowedLosses) add(g *group, x *replay.Entry, reason *lossReason, at int
 	l, ok := a[key]
 	if !ok {
 		l = checker.Loss{Group: int(g.id), First: x.Offset, From: x.Time, At: at}
-		l.Reason, l.Why = reason.text, reason.String()
+		l.Reason, l.Scope = reason.text, reason.details
 		exemption := reason.kind.definition()
 		l.Name, l.Source = exemption.Name, exemption.Source
 	}
@@ -52,7 +52,7 @@ func (a allowedLosses) list(run *recorded.Run, topics replay.Topics) []checker.L
 	slices.SortFunc(losses, func(a, b checker.Loss) int {
 		return cmp.Or(
 			cmp.Compare(a.From, b.From), cmp.Compare(a.First, b.First),
-			cmp.Compare(a.Why, b.Why), slices.Compare(a.Parts, b.Parts))
+			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Scope, b.Scope), slices.Compare(a.Parts, b.Parts))
 	})
 	return losses
 }

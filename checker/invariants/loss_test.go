@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness/target/reference/promise"
@@ -30,7 +31,7 @@ func (want expectation) require(t *testing.T, r checker.Result) {
 		return
 	}
 	require.NotEmpty(t, r.Losses)
-	require.Contains(t, r.Losses[0].Why, want.allowed)
+	require.Contains(t, contract.Exemption{Reason: r.Losses[0].Reason, Scope: r.Losses[0].Scope}.String(), want.allowed)
 }
 
 // noteForcedPromotion records a forced promotion, with the nodes that responded to it.
@@ -77,7 +78,7 @@ func TestLossOfUnreplicatedEntries(t *testing.T) {
 			require.Len(t, got, 1)
 			require.Equal(t, checker.Loss{
 				First: 2, Last: 3, At: b.now, From: from, Until: from + 1e6, Full: full[0],
-				Reason: got[0].Why, Why: got[0].Why, Name: "event-log/never-replicated", Source: got[0].Source,
+				Reason: got[0].Reason, Name: "event-log/never-replicated", Source: got[0].Source,
 			}, got[0])
 		}
 	}

@@ -20,7 +20,7 @@ func rulingWithLogs(t *testing.T, c *nodelogstest.Cluster, a checker.Anomaly, lo
 	found := stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}, Losses: []checker.Loss{}}
 	for _, e := range lost {
 		found.Losses = append(found.Losses, checker.Loss{
-			First: e.Offset, Last: e.Last, From: e.Time, Until: e.Time, Full: true, Why: "allowed",
+			First: e.Offset, Last: e.Last, From: e.Time, Until: e.Time, Full: true, Reason: "allowed",
 			Offsets: e.Topic == nodelogstest.Offsets, Transactions: e.Topic == nodelogstest.Transactions,
 		})
 	}
@@ -129,7 +129,7 @@ func TestSkipOfARestoredRecordIsUnspecifiedWithoutEventLogs(t *testing.T) {
 		b.At(time.Second).Send(2, 0, 21).On("n2").OK(1)
 		b.Poll(3, 0, 0).On("n2").OK(2, histtest.Msgs(1, returned)...)
 		b.At(time.Minute).Whole(0, 10, 11)
-		lost := checker.Loss{First: 1, Last: 1, From: 1e9, Until: 1.1e9, At: 5e9, Full: true, Why: "allowed"}
+		lost := checker.Loss{First: 1, Last: 1, From: 1e9, Until: 1.1e9, At: 5e9, Full: true, Reason: "allowed"}
 		j := judgeWith(judge.Input{History: b.History(), NoScans: true}, order.New(), stubChecker{Verdict: checker.Valid, Losses: []checker.Loss{lost}})
 		assert.Equal(t, want, rulingOn(t, j, checker.PollSkip), returned)
 	}

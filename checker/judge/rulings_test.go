@@ -84,7 +84,7 @@ func TestShortReplica(t *testing.T) {
 // the guarantee. Their consequences are allowed at the lost offsets.
 func TestEventLogLossesOverrideTheGuarantee(t *testing.T) {
 	const ms = int64(1e6)
-	loss := checker.Loss{First: 3, Last: 5, From: 7 * ms, Until: 12 * ms, Full: true, Why: "no disk has it"}
+	loss := checker.Loss{First: 3, Last: 5, From: 7 * ms, Until: 12 * ms, Full: true, Reason: "no disk has it"}
 	unreplicated, otherGroup, otherPartition, later := loss, loss, loss, loss
 	unreplicated.Full, otherGroup.Group, otherPartition.Parts, later.At = false, 1, []int32{1}, 20*ms
 	staleRead := newAnomaly(checker.StaleRead, nil, []int64{4})
@@ -160,15 +160,6 @@ func TestConsequencesOfAnAllowedLoss(t *testing.T) {
 		require.Equal(t, c.withoutRetries, isPermitted(retriedHistory().h, asyncConfig(), c.a), "%+v", c.a)
 		require.Equal(t, c.withRetries, isPermitted(retriedHistory().h, resends, c.a), "with retries: %+v", c.a)
 	}
-}
-
-// A guarantee with legacy permissions cannot state whether producers retry, so retries are assumed.
-func TestLegacyGuaranteeAssumesRetries(t *testing.T) {
-	p := contract.Promise{Permits: func(contract.Facts) []contract.Permission { //nolint:staticcheck // tests the deprecated API
-		return []contract.Permission{{Span: contract.Always()[0], Class: checker.LostWrite}} //nolint:staticcheck // tests the deprecated API
-	}}
-	got := judgeWith(judge.Input{History: retriedHistory().h, Promise: p}, stubChecker{Anomalies: []checker.Anomaly{newAnomaly(checker.Duplicate, []int64{15}, []int64{5, 9})}})
-	require.True(t, got.Anomalies[0].Permitted)
 }
 
 func TestInvariantIsNeverPermitted(t *testing.T) {

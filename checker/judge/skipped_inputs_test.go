@@ -14,7 +14,7 @@ import (
 
 // rulingAfterLostTail rules on an anomaly in a run that was allowed to lose its first ten offsets.
 func rulingAfterLostTail(t *testing.T, b *histtest.Builder, p contract.Promise, a checker.Anomaly) string {
-	lost := checker.Loss{Last: 9, Until: 1e9, Full: true, Why: "allowed"}
+	lost := checker.Loss{Last: 9, Until: 1e9, Full: true, Reason: "allowed"}
 	found := stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}, Losses: []checker.Loss{lost}}
 	return rulingOn(t, judgeWith(judge.Input{History: b.History(), Promise: p, NoScans: true}, found), a.Class)
 }

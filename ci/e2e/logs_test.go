@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/cli/internal/userlog"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
 
@@ -73,7 +72,7 @@ func TestSnippetsWriteLogs(t *testing.T) {
 			sent := commandOutput(t, slices.Concat(command, []string{source, c.brokers[0], language, "order-1", "order-2", strings.Repeat("x", 2000), "order-3"})...)
 			read := commandOutput(t, "kcat", "-b", c.brokers[0], "-C", "-e", "-J", "-t", language)
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "sent"), []byte(sent), 0o600))
-			check := func(read string) (r userlog.Result) {
+			check := func(read string) (r logResult) {
 				cmd := exec.Command(c.bin, "check", "--json", "--sent", filepath.Join(dir, "sent"), "--read", "-")
 				cmd.Stdin = strings.NewReader(read)
 				out, _ := cmd.Output() // the JSON result includes the exit code
@@ -118,4 +117,17 @@ func commandOutput(t *testing.T, command ...string) string {
 	out, err := cmd.Output()
 	require.NoError(t, err, "%s", &stderr)
 	return string(out)
+}
+
+// logResult has the fields of `assay check --sent --json` that the tests read.
+type logResult struct {
+	Verdict      string `json:"verdict"`
+	Sent         int64  `json:"sent"`
+	Acknowledged int64  `json:"acknowledged"`
+	InDoubt      struct {
+		Count int64 `json:"count"`
+	} `json:"in_doubt"`
+	Lost struct {
+		IDs []string `json:"ids"`
+	} `json:"lost"`
 }

@@ -213,7 +213,12 @@ func TestShardsAndMerge(t *testing.T) {
 // TestPages checks the Markdown, HTML and JUnit reports of a run with several kinds of outcome.
 func TestPages(t *testing.T) {
 	dir := store(t.TempDir())
-	_, done := failureWithReruns(series.Fail, series.Pass)
+	failure := outcome{
+		ID: "swarm-isr-log-00000.3", Name: "seed 3", Mode: "isr", Kind: series.Fail, Classes: []string{"lost-write"},
+		RerunArgs: strings.Fields("run --mode isr --seed 3"), Rate: "1 of 2 attempts (95 % interval: 9 to 91 %)",
+	}
+	item := workItem{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: failure.RerunArgs}
+	done := results{item.ID: {Item: item, Outcomes: []outcome{failure}}}
 	run := dir.path("runs", "swarm-isr-log-00000", "a run")
 	require.NoError(t, os.MkdirAll(run, 0o755))
 	r := done["swarm-isr-log-00000"]

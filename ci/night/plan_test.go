@@ -109,38 +109,6 @@ func TestShardsPartitionWorkItems(t *testing.T) {
 	}
 }
 
-// failureWithReruns returns results in which one seed violated a guarantee, with one rerun for each
-// given outcome kind.
-func failureWithReruns(kinds ...series.Outcome) (*outcome, results) {
-	o := outcome{ID: "swarm-isr-log-00000.3", Name: "seed 3", Mode: "isr", Kind: series.Fail, Classes: []string{"lost-write"}, RerunArgs: strings.Fields("run --mode isr --seed 3")}
-	done := results{"swarm-isr-log-00000": {Item: workItem{ID: "swarm-isr-log-00000", Stage: stageSwarm, Args: o.RerunArgs}, Outcomes: []outcome{o}}}
-	for i, k := range kinds {
-		id := rerunID(o.ID, i)
-		done[id] = result{Item: workItem{ID: id, Stage: stageLegacyRerun, Args: o.RerunArgs}, Outcomes: []outcome{{Kind: k, Classes: o.Classes}}}
-	}
-	return &o, done
-}
-
-// A failed seed still fails the nightly run, even if all its reruns pass.
-func TestLegacyRerunsDoNotChangeVerdict(t *testing.T) {
-	o, done := failureWithReruns()
-	p := &plan{Budget: time.Hour, Shard: 1, Shards: 1, Finished: true}
-	require.Empty(t, done.legacyRecurrence(o))
-	_, done = failureWithReruns(slices.Repeat([]series.Outcome{series.Pass}, legacyRerunCount)...)
-	s := summarize(p, done)
-	require.Equal(t, 3, s.Exit())
-	require.Equal(t, "0 of 10 attempts (95 % interval: 0 to 28 %)", s.Problems[0].Rate)
-
-	_, done = failureWithReruns(series.Fail, series.Pass, series.Permitted, series.Fail, series.Error, series.Inconclusive)
-	s = summarize(p, done)
-	require.Equal(t, 3, s.Exit(), "a harness error in a rerun must not hide the violation")
-	require.Equal(t, "2 of 4 attempts (95 % interval: 15 to 85 %)", s.Problems[0].Rate, "reruns without a verdict do not count")
-
-	o, done = failureWithReruns(series.Fail, series.Fail)
-	done[rerunID(o.ID, 1)].Outcomes[0].Classes = []string{"stall"}
-	require.Equal(t, "1 of 2 attempts (95 % interval: 9 to 91 %); 1 had a different result", done.legacyRecurrence(o))
-}
-
 // The intervals are those of Table 1 in R. G. Newcombe, "Two-sided confidence intervals for the
 // single proportion", 1998, method 3.
 func TestWilson(t *testing.T) {

@@ -198,9 +198,10 @@ func TestAnotherFateIsAnotherSymptom(t *testing.T) {
 			require.NoError(t, err)
 			return known.newGroup(runs[fate], f).Accepted
 		}
-		released := f.asReleased().id()
-		require.True(t, accepts(released), fate)
-		require.True(t, f.isRecurrenceOf(released), fate)
+		withoutFate := f.Symptom
+		withoutFate.Fate = ""
+		require.False(t, accepts(withoutFate.id()), fate)
+		require.False(t, f.isRecurrenceOf(withoutFate.id()), fate)
 		for _, other := range losses {
 			isSame := other.Fate == f.Fate
 			require.Equal(t, isSame, accepts(other.id()), "%s accepts %s", other.Fate, f.Fate)

@@ -38,10 +38,10 @@ var layers = []layer{
 	{root: "checker/contract", allowed: []string{"checker/internal/intervals", "=checker", "checker/internal/search", "checker/recorded", "checker/timeline", "histories"}, reason: "a guarantee is data about anomalies and events", thirdParty: true},
 	{root: "checker/judge", allowed: []string{"checker", "histories"}, reason: "verdicts are pure: they depend only on histories, checkers and contracts", thirdParty: true},
 	{root: "checker/cause", allowed: []string{"=checker", "checker/cause/internal", "checker/contract", "checker/internal", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "a cause is derived from records, after the verdict", thirdParty: true},
+	{root: "checker/internal/retention", allowed: []string{"=checker", "checker/contract", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "it checks a guarantee's retention rules"},
 	{root: "checker/internal", allowed: []string{"internal/testing/trials", "=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
 	{root: "checker", allowed: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
-	{root: "userlog", allowed: []string{"checker/judge", "cli/internal/userlog/internal/extsort"}, reason: "it depends only on files and exit codes", thirdParty: true},
-	{root: "report", allowed: []string{"checker", "histories", "=userlog"}, reason: "reports only present results", thirdParty: true},
+	{root: "report", allowed: []string{"checker", "histories"}, reason: "reports only present results", thirdParty: true},
 
 	{root: "broker/replication/internal/conformance", allowed: []string{"broker", "internal/simulation/vfs", "internal/kafka/kafkaproxy", "internal/simulation/netsim", "internal/testing/trials"}, reason: "it is for tests", thirdParty: true},
 	{root: "broker/bench", allowed: []string{"broker", "internal/process/exactproc", "internal/process/launch", "internal/process/osproc"}, reason: "it measures the broker, and checks nothing", thirdParty: true},
@@ -58,8 +58,6 @@ var layers = []layer{
 	{root: "internal/testing", allowed: []string{"internal"}, reason: "it helps tests", thirdParty: true},
 	{root: "internal/archtest", allowed: nil, reason: "it has tests only", thirdParty: true},
 
-	{root: "harness/assaytest", allowed: []string{"=assaytest", "=experiment"}, reason: "it forwards to the package that took its place", thirdParty: true},
-	{root: "harness/experiment", allowed: []string{"=experiment", "checker/judge", "=harness", "histories", "=report"}, reason: "it forwards to the package that took its place", thirdParty: true},
 	{root: "harness/internal/extraops", allowed: []string{"histories"}, reason: "both the harness and its clients use it"},
 	{root: "harness/internal/pinned", allowed: nil, reason: "both the harness and its clients use it"},
 	{root: "=harness", allowed: []string{"checker", "harness/internal/extraops", "harness/internal/pinned", "histories"}, reason: "the harness must not depend on an environment or a target", thirdParty: true},
@@ -68,7 +66,7 @@ var layers = []layer{
 	{root: "harness/target/reference/promise", allowed: []string{"=checker", "checker/contract", "checker/invariants", "checker/recorded", "checker/replay", "checker/timeline", "harness/target/internal/exempt", "histories"}, reason: "guarantees must not import the system that they describe", thirdParty: true},
 	{root: "harness/target/internal/exempt", allowed: []string{"=checker", "checker/contract", "histories"}, reason: "shared exemptions import no code of any system", thirdParty: true},
 	{root: "harness/target/internal/realtest", allowed: []string{"=assaytest", "=experiment", "checker", "=harness/target", "harness/env/linux", "internal/testing/trials"}, reason: "it is for tests", thirdParty: true},
-	{root: "harness/target", allowed: []string{"=harness", "harness/internal/extraops", "harness/internal/pinned", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/records/eventlog", "internal/files/filelock", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/nodes/ownadmin", "internal/files/usertemplate", "internal/nodes/wallclock"}, reason: "a target must not depend on an environment", thirdParty: true},
+	{root: "harness/target", allowed: []string{"=harness", "harness/internal/extraops", "harness/internal/pinned", "=harness/target", "=checker", "checker/contract", "checker/timeline", "histories", "broker", "internal/records/eventlog", "internal/files/filelock", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/nodes/ownadmin", "internal/files/userfile", "internal/files/usertemplate", "internal/nodes/wallclock"}, reason: "a target must not depend on an environment", thirdParty: true},
 	{root: "harness/env", allowed: []string{"=harness", "=harness/target", "histories", "internal"}, reason: "an environment must not depend on a target", thirdParty: true},
 	{root: "workloads/internal", allowed: []string{"=harness", "checker", "histories"}, reason: "shared workload code must not depend on a workload", thirdParty: true},
 	{root: "workloads", allowed: []string{"=harness", "checker", "histories"}, reason: "a workload sees the system through harness interfaces", thirdParty: true},
@@ -77,11 +75,15 @@ var layers = []layer{
 	{root: "cluster/testcluster", allowed: []string{"=harness", "=harness/target", "=harness/target/reference", "harness/env/sim", "internal/kafka/kafkacodec", "internal/kafka/kafkaproxy", "internal/simulation/netsim"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 	{root: "cluster", allowed: []string{"internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 
-	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "cli/internal/service/internal/proctree", "internal/files/usertemplate"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/files/atomicfile"}, reason: "its callers decide what to run"},
 	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
 	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/process/owner", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
-	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "userlog", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
+	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},
+	{root: "cli/internal/userlog", allowed: []string{"checker/judge", "internal/files"}, reason: "it depends only on files and exit codes", thirdParty: true},
+	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "internal/files", "internal/process/osproc"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
+	{root: "cli/internal/assess", allowed: []string{"checker/contract", "=experiment", "experiment/findings", "experiment/risks", "=harness", "harness/target", "internal/files"}, reason: "it evaluates guarantees, and runs no experiment", thirdParty: true},
+	{root: "cli/internal/table", allowed: []string{"checker", "=cli/internal/assess", "experiment", "=harness", "=harness/target/reference", "histories", "=report", "internal/files"}, reason: "it is built on experiment", thirdParty: true},
+	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
 	{root: "systems/internal/ownclient", allowed: []string{"checker/contract", "=harness", "=harness/target", "harness/target/targetfile", "histories", "internal/nodes/ownadmin"}, reason: "a target must not depend on an environment"},
 	{root: "systems", allowed: []string{"=experiment", "=harness", "harness/target", "internal/nodes/ownadmin", "workloads"}, reason: "it only lists targets and workloads", thirdParty: true},
 	{root: "cmd", allowed: []string{"cli", "systems"}, reason: "a main package only calls cli", thirdParty: true},
@@ -108,19 +110,19 @@ func isUtility(pkg string) bool {
 // folderOrder lists the top-level folders, lowest first. No entry of layers may allow an import
 // from a higher folder: a package that needs one is in the wrong folder.
 var folderOrder = []string{
-	"internal", "histories", "checker", "userlog", "report", "broker", "harness", "workloads", "nemesis",
+	"internal", "histories", "checker", "report", "broker", "harness", "workloads", "nemesis",
 	"cluster", "experiment", "assaytest", "systems", "cli", "cmd", "ci", "docs", "examples",
 }
 
-// orderExceptions are the packages that import from a higher folder: two deprecated import paths
-// and a test helper. They cause no inversion, because only tests may import them.
-var orderExceptions = []string{"harness/assaytest", "harness/experiment", "harness/target/internal/realtest"}
+// orderExceptions are the packages that import from a higher folder: a test helper. It causes
+// no inversion, because only tests may import it.
+var orderExceptions = []string{"harness/target/internal/realtest"}
 
 // siblingRoots lists the folders whose direct subfolders must not import each other.
 var siblingRoots = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/env"}
 
 // sharedSiblings lists the subfolders of siblingRoots that are exempt from that rule.
-var sharedSiblings = []string{"checker/contract", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options"}
+var sharedSiblings = []string{"checker/contract", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options", "harness/target/atomicity"}
 
 func isUnder(pkg, prefix string) bool {
 	if exact, ok := strings.CutPrefix(prefix, "="); ok {

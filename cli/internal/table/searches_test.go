@@ -1,4 +1,4 @@
-package systems_test
+package table_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package report
+package view
 
 import (
 	"encoding/json"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/records/serverlog"
+	"github.com/assay-project/assay/report"
 )
 
 // lossRecording returns a run that loses m-7. Its log grows by one chunk every 10 ms, from 10 ms on.
@@ -41,7 +42,7 @@ func lossRecording(t *testing.T, chunks ...string) *ServiceRecording {
 
 func renderService(t *testing.T, r *ServiceRecording) (plain, page, junit string) {
 	var out [3]strings.Builder
-	require.NoError(t, r.Result.Text(&out[0], Terminal{}))
+	require.NoError(t, r.Result.Text(&out[0], report.Terminal{}))
 	require.NoError(t, r.HTML(t.Context(), &out[1]))
 	require.NoError(t, r.Result.JUnit(&out[2]))
 	return out[0].String(), out[1].String(), out[2].String()
@@ -50,7 +51,7 @@ func renderService(t *testing.T, r *ServiceRecording) (plain, page, junit string
 func TestServiceWindowIsInTimeOrder(t *testing.T) {
 	r := lossRecording(t, "one\nsp", "lit\nERROR <script>\xff\a\n\tat frame\n", "last words")
 	texts := func(fromMS, toMS int64) (all []string) {
-		w, err := r.Window(t.Context(), WindowQuery{FromMS: fromMS, ToMS: toMS})
+		w, err := r.Window(t.Context(), report.WindowQuery{FromMS: fromMS, ToMS: toMS})
 		require.NoError(t, err)
 		require.Len(t, w.Notes, 1)
 		for _, e := range w.Entries {
@@ -72,7 +73,7 @@ func TestServiceIncidentKeepsTheRelevantLinesOfAHugeLog(t *testing.T) {
 	}
 	chunks[300] = "skipping m-7\n"
 	r := lossRecording(t, chunks...)
-	in, err := r.Incident(t.Context(), &r.Result.Anomalies[0], WindowQuery{ToMS: 8000, Limit: 8})
+	in, err := r.Incident(t.Context(), &r.Result.Anomalies[0], report.WindowQuery{ToMS: 8000, Limit: 8})
 	require.NoError(t, err)
 	require.Len(t, in.Entries, 8)
 	for _, want := range []string{"skipping m-7", "at 4990 ms", "at 5010 ms", "m-7: committed", "only 4 MiB"} {

@@ -1,4 +1,4 @@
-package systems_test
+package assess_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/cli/internal/assess"
+	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/systems"
 )
 
@@ -24,15 +25,7 @@ func risksOf(t *testing.T, texts string) (*assess.Risks, error) {
 		files = append(files, filepath.Join(t.TempDir(), "file"))
 		require.NoError(t, os.WriteFile(files[len(files)-1], []byte(text), 0o644))
 	}
-	spec, notes, err := assess.ReadSettings(c, c.Default(), files)
-	if err != nil {
-		return nil, err
-	}
-	r, err := assess.Risks(c, spec)
-	if err == nil {
-		r.Notes = notes
-	}
-	return r, err
+	return assess.Contract(c, c.Default(), files)
 }
 
 // want holds the target, the mode, and one letter per failure scenario (see lossLetters).
@@ -97,7 +90,7 @@ func TestRisksOfEveryTarget(t *testing.T) {
 		for _, mode := range target.Modes {
 			s := c.Default()
 			s.Target, s.Mode = target.Name, mode.Name
-			r, err := assess.Risks(c, s)
+			r, err := assess.Of(c, s)
 			require.NoError(t, err, "%s, %s", target.Name, mode.Name)
 			require.Len(t, r.Risks, 5)
 			for _, risk := range r.Risks {
@@ -119,4 +112,30 @@ func TestSuggestedCommandCapsMinISRToPlanSize(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, r.Risks[2].Command, "min.insync.replicas=3")
 	require.Contains(t, r.Risks[1].Command, "min.insync.replicas=4")
+}
+
+func TestContractIgnoresFaultNames(t *testing.T) {
+	// Each fault gets the name of the next one.
+	renamed, builtin := systems.Catalog(), nemesis.Stock()
+	renamed.Faults = nemesis.Stock()
+	names := make(map[string]string)
+	for i := range builtin {
+		renamed.Faults[i].Name = builtin[(i+1)%len(builtin)].Name
+		names[builtin[i].Name] = renamed.Faults[i].Name
+	}
+	for _, system := range renamed.Targets {
+		spec := renamed.Default()
+		spec.Target, spec.Mode = system.Name, system.Modes[0].Name
+		want, err := assess.Of(systems.Catalog(), spec)
+		require.NoError(t, err)
+		for i, r := range want.Risks {
+			want.Risks[i].Command = strings.Replace(r.Command, "--nemesis power", "--nemesis "+names["power"], 1)
+			for j, fault := range r.Spec.Nemesis {
+				r.Spec.Nemesis[j] = strings.Replace(fault, "power", names["power"], 1)
+			}
+		}
+		got, err := assess.Of(renamed, spec)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
 }

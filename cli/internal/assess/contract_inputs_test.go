@@ -1,4 +1,4 @@
-package systems_test
+package assess_test
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package systems_test
+package assess_test
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func combinations(space string) []string {
 // lossSizes returns the size of the predicted loss in all five failure scenarios. For a single
 // node, it fills in the two missing scenarios from their equivalents.
 func lossSizes(t *testing.T, c experiment.Catalog, s experiment.Spec) map[string]contract.Size {
-	r, err := assess.Risks(c, s)
+	r, err := assess.Of(c, s)
 	require.NoError(t, err)
 	sizes := make(map[string]contract.Size)
 	for _, risk := range r.Risks {
@@ -230,4 +230,11 @@ func TestFlushIntervalDoesNotBoundTheLossOfARedisFailover(t *testing.T) {
 			require.NotEmpty(t, r.Command)
 		}
 	}
+}
+
+func targetNamed(t *testing.T, name string) *target.Target {
+	t.Helper()
+	system, err := systems.Catalog().Target(name)
+	require.NoError(t, err)
+	return system
 }

@@ -1,4 +1,4 @@
-package systems_test
+package assess_test
 
 import (
 	"maps"
@@ -69,7 +69,7 @@ func TestEveryChangeIsTestedOrOnlyATargetSetting(t *testing.T) {
 		"redis": {"redis-cli ", "changes_test.go", "TestAdvisedCommandsOnRealRedis"},
 	}
 	for name, tested := range testedCommands {
-		source, err := os.ReadFile("../harness/target/" + name + "/" + tested.file)
+		source, err := os.ReadFile("../../../harness/target/" + name + "/" + tested.file)
 		require.NoError(t, err)
 		require.Contains(t, string(source), "func "+tested.test+"(")
 	}
