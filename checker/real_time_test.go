@@ -129,7 +129,7 @@ func delayEvents(events []histories.NodeEvent, rng *rand.Rand) []histories.NodeE
 func (s *simulated) forgeLoss() bool {
 	run := recorded.Of(s.history)
 	for i, send := range slices.Backward(run.Sends) {
-		if !send.Full() || send.Txn != 0 || send.Done > run.LoadOver || !run.InTruth(int32(i)) {
+		if !send.Full() || send.Txn != 0 || send.Done > run.LoadOver || !run.InFinalLog(int32(i)) {
 			continue
 		}
 		s.history = slices.Clone(s.history)

@@ -186,7 +186,7 @@ func firstLosses(audit target.Audit) (all []string) {
 			names = append(names, t.Name)
 		}
 		r := g.Risks[slices.IndexFunc(g.Risks, func(r target.AuditRisk) bool { return r.Loses != "" })]
-		all = append(all, fmt.Sprint(names, " ", r.Accident, " ", r.Change))
+		all = append(all, fmt.Sprint(names, " ", r.Scenario, " ", r.Change))
 	}
 	return all
 }

@@ -60,7 +60,7 @@ func TestSavedDecisivePlanStillScansASimulation(t *testing.T) {
 	plan, _, err := catalog.Forecast(experiment.Spec{Mode: "dledger", Seed: 1, Nemesis: []string{nemesis.SwarmDecisive}})
 	require.NoError(t, err)
 	require.True(t, plan.Scans)
-	faults, err := nemesis.NewSet(nemesis.Stock()...)
+	faults, err := nemesis.NewSet(nemesis.Builtin()...)
 	require.NoError(t, err)
 	saved, err := faults.ReadPlan(bytes.NewReader(planfile.Marshal(plan)), time.Minute)
 	require.NoError(t, err)

@@ -83,7 +83,7 @@ func TestNoScenarioOrEpisodeCopiesKnownBugPlan(t *testing.T) {
 
 // A 30-minute Kafka hunt has about 15 runs, and each has time for only a few episodes.
 func TestEarlyKafkaEpisodesReachRareStatesWithinTheGuarantee(t *testing.T) {
-	set, err := nemesis.NewSet(nemesis.Stock()...)
+	set, err := nemesis.NewSet(nemesis.Builtin()...)
 	require.NoError(t, err)
 	for _, flush := range []string{"1", "9223372036854775807"} {
 		counts := make(map[string]int)

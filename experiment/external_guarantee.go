@@ -131,7 +131,7 @@ func allowOutages(f contract.Facts) []contract.Permit {
 	spans := contract.Always()
 	for _, n := range f.Members[0] {
 		down := spans[0]
-		down.Excuse = contract.Excuse{Node: n, Lasts: true}
+		down.StallReason = contract.StallReason{Node: n, Lasts: true}
 		spans = append(spans, down)
 	}
 	return unobservedOutage.Permits(spans)

@@ -38,7 +38,7 @@ func classifyLoss(rule contract.Rule, f contract.Facts) string {
 	if ok, _ := exemptions.Covers(checker.LostWrite, c); ok {
 		return "allowed"
 	}
-	if ok, _ := exemptions.Doubts().Covers(checker.LostWrite, c); ok {
+	if ok, _ := exemptions.Unspecified().Covers(checker.LostWrite, c); ok {
 		return "unspecified"
 	}
 	return "forbidden"

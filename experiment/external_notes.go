@@ -58,7 +58,7 @@ const settingReplacedTmpfs = "tmpfs-as-volume"
 func (r *Result) addTmpfsRisk() {
 	if mounts, ok := r.run.Events.Settings[settingReplacedTmpfs]; ok {
 		r.Summary.NotPromised = slices.Insert(r.Summary.NotPromised, 0, judge.NotPromised{
-			Accident: "tmpfs-emptied",
+			Scenario: "tmpfs-emptied",
 			When:     "a container stops with its data on tmpfs (" + mounts.Value + "), which this run replaced with a volume",
 		})
 	}

@@ -52,7 +52,7 @@ func (c Catalog) rulesForRun(m *harness.Manifest, assume map[string]string, run 
 func hasUnreadableOffset(run *recorded.Run) bool {
 	return run.Recovered() && slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool {
 		damaged := run.Damaged(p, histories.HarmDisk) && !keepsDisks(run.Events)
-		if p.Truth.Known || damaged || run.Timeline.Any(timeline.Since(p.Asked.From)) {
+		if p.FinalLog.Known || damaged || run.Timeline.Any(timeline.Since(p.Asked.From)) {
 			return false
 		}
 		served := slices.ContainsFunc(p.Reads, func(i int32) bool {

@@ -113,8 +113,8 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		}
 		res.Summary = summaryOf(m)
 		res.Settings = settingsOf(m)
-		if len(m.Drawn) > 0 {
-			res.Drawn = describeRandomSettings(m)
+		if len(m.Randomized) > 0 {
+			res.Randomized = describeRandomSettings(m)
 		}
 	}
 	input.Timeout, input.Together = cmp.Or(in.Timeout, checkTimeout(input.Timeout, run.Len())), c.Packed

@@ -73,7 +73,7 @@ func (c Catalog) newShrinker(ctx context.Context, path string, opts ShrinkOption
 		return nil, fmt.Errorf("the experiment of %s cannot be run here: %w", path, err)
 	}
 	failing := &shrink.FailingRun{History: h, Witnesses: witnessesOf(verdict, s.failure)}
-	s.search = shrink.New(s.searchConfig(m.Drawn, location), shrinkable(s.original), failing)
+	s.search = shrink.New(s.searchConfig(m.Randomized, location), shrinkable(s.original), failing)
 	return s, nil
 }
 

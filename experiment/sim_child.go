@@ -80,11 +80,11 @@ func (p *resolvedSpec) runChild(ctx context.Context, run *histories.Run, debug d
 	// The child gets the seed's random choices as explicit settings, so that a rerun with this
 	// run's plan executes identically.
 	spec := explicitSpec(p.requested, &harness.Manifest{
-		Nodes:   p.Nodes,
-		Options: p.options,
-		Drawn:   p.randomized,
-		Plan:    p.plan,
-		Load:    p.loadProfile(),
+		Nodes:      p.Nodes,
+		Options:    p.options,
+		Randomized: p.randomized,
+		Plan:       p.plan,
+		Load:       p.loadProfile(),
 	})
 	spec.Store, spec.Keep = ".", KeepAlways // the child ignores these, and they vary between runs
 	body, err := json.Marshal(childRequest{Spec: spec, View: debug})

@@ -22,7 +22,7 @@ func Standard() Catalog {
 	return Catalog{
 		Targets:      []*target.Target{reference.Target()},
 		Workloads:    []Workload{logWorkload(), keyedWorkload(), groupWorkload(), txnWorkload()},
-		Faults:       nemesis.Stock(),
+		Faults:       nemesis.Builtin(),
 		Environments: []Environment{simEnvironment(), dockerEnvironment(), localEnvironment(), linuxEnvironment(), externalEnvironment()},
 		Exemptions: slices.Concat(invariants.LossDefinitions(),
 			judge.Exemptions(), contract.Exemptions(), externalExemptions()),

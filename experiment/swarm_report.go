@@ -18,7 +18,7 @@ import (
 func coverageOf(m *harness.Manifest, run *recorded.Run) *judge.Covered {
 	c := &judge.Covered{Settings: []string{}, Faults: []string{}, States: coverage.Reached(run)}
 	for _, s := range settingsOf(m) {
-		if slices.Contains(m.Drawn, s.Name) {
+		if slices.Contains(m.Randomized, s.Name) {
 			c.Settings = append(c.Settings, s.Name+"="+s.Value)
 		}
 	}
@@ -39,7 +39,7 @@ func coverageOf(m *harness.Manifest, run *recorded.Run) *judge.Covered {
 func describeRandomSettings(m *harness.Manifest) string {
 	var parts []string
 	for _, s := range settingsOf(m) {
-		if slices.Contains(m.Drawn, s.Name) {
+		if slices.Contains(m.Randomized, s.Name) {
 			parts = append(parts, s.Name+" "+s.Value)
 		}
 	}

@@ -41,5 +41,5 @@ func (p *resolvedSpec) topicIsEvidence(res *Result) bool {
 
 // wholeTopicGone reports whether nothing is left of a run's topic that could serve as evidence.
 func wholeTopicGone(run *recorded.Run) bool {
-	return len(run.Parts) > 0 && !slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return !p.Truth.Gone })
+	return len(run.Parts) > 0 && !slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return !p.FinalLog.Gone })
 }

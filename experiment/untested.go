@@ -56,7 +56,7 @@ func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *con
 		return powerLoss
 	case judge.PromiseWrite:
 		crashMayLose := slices.ContainsFunc(guarantee.Risks(m.Nodes), func(r contract.Risk) bool {
-			return r.Accident == contract.LeaderDies && r.Size != contract.SizeNone
+			return r.Scenario == contract.LeaderDies && r.Size != contract.SizeNone
 		})
 		if crashMayLose {
 			return measure

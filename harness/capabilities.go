@@ -40,10 +40,10 @@ func GroupsOf(c Cluster) [][]NodeID {
 	return [][]NodeID{slices.DeleteFunc(c.Nodes(), func(n NodeID) bool { return slices.Contains(auxiliary, n) })}
 }
 
-// Helped is a cluster with auxiliary nodes (helpers), such as name servers, which store no messages
-// and belong to no replication group. A fault affects one only if it is selected explicitly, as in
-// "kill:helper".
-type Helped interface {
+// AuxiliaryNodes is a cluster with auxiliary nodes (helpers), such as name servers, which store no
+// messages and belong to no replication group. A fault affects one only if it is selected
+// explicitly, as in "kill:helper".
+type AuxiliaryNodes interface {
 	Helpers() []NodeID
 }
 
@@ -55,7 +55,7 @@ type NonVoting interface {
 
 // HelpersOf returns the auxiliary nodes of a cluster, if any.
 func HelpersOf(c Cluster) []NodeID {
-	if h, ok := Can[Helped](c); ok {
+	if h, ok := Can[AuxiliaryNodes](c); ok {
 		return h.Helpers()
 	}
 	return nil
@@ -100,7 +100,7 @@ const (
 	FeatureUnflushed     Feature = "unflushed"      // replicas acknowledge writes before flushing them
 )
 
-// Featured is a cluster that reports the features of its configuration.
-type Featured interface {
+// FeatureReporter is a cluster that reports the features of its configuration.
+type FeatureReporter interface {
 	Features() []Feature
 }

@@ -11,13 +11,13 @@ import (
 // This file keeps the limitations and failures of the test environment from being blamed on the
 // system under test.
 
-// Doubter is an environment that reports caveats: its faults may have destroyed more data than
-// intended.
-type Doubter interface {
-	// Doubts returns the caveats, and is called after Cluster.Stop. Each explains how the
+// CaveatReporter is an environment that reports caveats: its faults may have destroyed more data
+// than intended.
+type CaveatReporter interface {
+	// Caveats returns the caveats, and is called after Cluster.Stop. Each explains how the
 	// environment itself may have caused data loss. If there is any, lost messages make the verdict
 	// unknown instead of invalid.
-	Doubts() []string
+	Caveats() []string
 }
 
 // Watcher is an environment that detects its own failure.
@@ -31,8 +31,8 @@ type Watcher interface {
 // recordCaveats records the environment's caveats in the history.
 func (r *run) recordCaveats() (err error) {
 	defer Guard("collecting the cluster's caveats", &err)
-	if d, ok := Can[Doubter](r.test.Cluster); ok {
-		for _, caveat := range d.Doubts() {
+	if d, ok := Can[CaveatReporter](r.test.Cluster); ok {
+		for _, caveat := range d.Caveats() {
 			op := histories.NewNote(histories.NoteDoubt)
 			op.Err = caveat
 			err = errors.Join(err, r.recordNote(op))

@@ -26,7 +26,7 @@ func (c withCapability) Parts() []any { return []any{c.capability, c.Cluster} }
 
 type caveats []string
 
-func (d caveats) Doubts() []string { return d }
+func (d caveats) Caveats() []string { return d }
 
 // failsAfter is an environment that fails after the given time.
 type failsAfter time.Duration

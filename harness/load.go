@@ -208,8 +208,8 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 		op.Type, op.Process = histories.Invoke, process
 		t := &l.workers[slot].task
 		*t = task{op: op, timeout: l.chooseTimeout(op.F)}
-		if h, ok := l.gen.(Hurried); ok && h.Hurry(process) > 0 {
-			t.timeout = min(t.timeout, h.Hurry(process))
+		if h, ok := l.gen.(ShortTimeouts); ok && h.ShortTimeout(process) > 0 {
+			t.timeout = min(t.timeout, h.ShortTimeout(process))
 		}
 		if op.F == histories.Send && op.Acks != histories.AcksNone && l.r.test.Owed != nil {
 			l.outages.onSend(op.Part)
@@ -232,11 +232,11 @@ const (
 	maxCrashDelay = 64 * time.Millisecond
 )
 
-// Hurried is a Generator in which some processes have a shorter timeout. They switch to a new
+// ShortTimeouts is a Generator in which some processes have a shorter timeout. They switch to a new
 // leader while the others still wait for the old one.
-type Hurried interface {
-	// Hurry returns the timeout of a process's ops under load. 0 means Test.OpTimeout.
-	Hurry(process int) time.Duration
+type ShortTimeouts interface {
+	// ShortTimeout returns the timeout of a process's ops under load. 0 means Test.OpTimeout.
+	ShortTimeout(process int) time.Duration
 }
 
 // chooseTimeout returns the timeout for an op of function f. A very short timeout simulates a

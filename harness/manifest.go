@@ -27,12 +27,12 @@ type Manifest struct {
 	// Options are the effective options, including defaults. The "version" option holds the version
 	// that actually ran.
 	Options map[string]string `json:"options"`
-	// Drawn lists the values chosen at random by --nemesis swarm: options, and the settings nodes,
-	// rate, clients and interval.
-	Drawn     []string `json:"drawn,omitempty"`
-	Plan      Plan     `json:"plan"`
-	Command   []string `json:"command"`   // the command line of the run
-	Reproduce string   `json:"reproduce"` // the command that runs the same experiment again
+	// Randomized lists the values chosen at random by --nemesis swarm: options, and the settings
+	// nodes, rate, clients and interval.
+	Randomized []string `json:"drawn,omitempty"`
+	Plan       Plan     `json:"plan"`
+	Command    []string `json:"command"`   // the command line of the run
+	Reproduce  string   `json:"reproduce"` // the command that runs the same experiment again
 	// Reachable lists the combinations of cluster state and fault that --nemesis swarm can attempt
 	// in this run.
 	Reachable []string `json:"reachable,omitempty"`

@@ -62,8 +62,8 @@ type Stage struct {
 	SuspendWrites func() (resume func())
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64
-	// Rush starts a burst of ops derived from seed. It does not wait for them.
-	Rush func(seed uint64)
+	// Burst starts a burst of ops derived from seed. It does not wait for them.
+	Burst func(seed uint64)
 	// Observe asks the harness to record each partition's leader, ISR and offsets, and does not
 	// wait for that. returning lists the stopped nodes that are about to respond again. nil: the
 	// cluster is not observed.

@@ -23,7 +23,7 @@ func (l *loadDriver) startNemesis(ctx context.Context) {
 		l.r.writeSuspensions.Add(1)
 		return func() { l.r.writeSuspensions.Add(-1) }
 	}
-	stage.Rush = func(seed uint64) {
+	stage.Burst = func(seed uint64) {
 		select {
 		case l.bursts <- seed:
 		default: // a burst is already pending, or the load is over

@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-func TestLastWordsExtractsPanicMessage(t *testing.T) {
+func TestPanicMessageExtractsPanicMessage(t *testing.T) {
 	const stack = "\n\ngoroutine 7 [running]:\nsync.(*WaitGroup).Go.func1.1()\n\t/go/sync/waitgroup.go:251 +0x4\npanic({0x1, 0x2})\n\t/go/runtime/panic.go:860 +0x1\n" +
 		"runtime.panicmem(...)\n\t/go/runtime/panic.go:3\nexample.com/log.(*Log).Cut(0xc0, {0x1})\n\t/src/log/cut.go:12 +0x2a\nmain.main()\n\t/src/main.go:5 +0x1\n"
 	const location = ", in example.com/log.(*Log).Cut (cut.go:12)"
@@ -23,7 +23,7 @@ func TestLastWordsExtractsPanicMessage(t *testing.T) {
 		"{\"msg\":\"panic: while decoding\"}" + stack:                      "",
 		"panic: is only a word here\n":                                     "",
 	} {
-		require.Equal(t, want, LastWords(output), output)
+		require.Equal(t, want, PanicMessage(output), output)
 	}
 }
 

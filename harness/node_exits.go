@@ -33,7 +33,7 @@ type Exit struct {
 	Listened  bool            // the process had accepted a connection
 	Cause     histories.Cause // the state of its disk; empty: intact, and it returned no errors
 	LastLines []string
-	Panic     string // see LastWords
+	Panic     string // see PanicMessage
 }
 
 // exitLog is the state of a run's exits.

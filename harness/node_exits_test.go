@@ -52,7 +52,7 @@ func (s *supervised) Boot(ctx context.Context, n harness.NodeID) error {
 }
 
 func (s *supervised) Panics() []harness.Panic {
-	return []harness.Panic{{Node: "n1", Words: "panic: first"}, {Node: "n1", Words: "panic: second"}}
+	return []harness.Panic{{Node: "n1", Message: "panic: first"}, {Node: "n1", Message: "panic: second"}}
 }
 
 func (s *supervised) Open(ctx context.Context, process int) (harness.Client, error) {

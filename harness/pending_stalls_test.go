@@ -129,7 +129,7 @@ func TestPatientPlanRepairsLeaderlessGroup(t *testing.T) {
 func TestBurstIsInFlightDuringInjection(t *testing.T) {
 	for burstLead, want := range map[time.Duration]int{0: 0, time.Millisecond: 6} {
 		synctest.Test(t, func(t *testing.T) {
-			n, err := builtinFaults(t).New(harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill", At: time.Second, For: time.Second, Rush: burstLead}}})
+			n, err := builtinFaults(t).New(harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill", At: time.Second, For: time.Second, Burst: burstLead}}})
 			require.NoError(t, err)
 			r := run(t.Context(), t, fakecluster.New(fakecluster.Options{Latency: 5 * time.Millisecond}, 3), "none", func(x *harness.Test) {
 				x.Nemesis, x.Rate, x.Clients = n, 1, 9

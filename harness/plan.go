@@ -22,9 +22,9 @@ type Strike struct {
 	// Calm means that the injection follows a quiet period, so the cluster should have recovered
 	// from earlier faults. See Plan.Patient.
 	Calm bool `json:"calm,omitempty"`
-	// Rush is the time between a burst of ops and the injection, so that the fault hits requests in
-	// flight. The injection is delayed by that time. 0: no burst.
-	Rush time.Duration `json:"rush_ns,omitempty"`
+	// Burst is the time between a burst of ops and the injection, so that the fault hits requests
+	// in flight. The injection is delayed by that time. 0: no burst.
+	Burst time.Duration `json:"rush_ns,omitempty"`
 	// The following fields are for hand-written plans; see docs/plans.md.
 
 	// Nodes are the affected nodes, regardless of their role. Empty: the fault selects them.

@@ -37,7 +37,7 @@ func ms(ns int64) int64 { return ns / 1e6 }
 // builtinFaults returns assay's built-in faults.
 func builtinFaults(t *testing.T) *nemesis.Set {
 	t.Helper()
-	set, err := nemesis.NewSet(nemesis.Stock()...)
+	set, err := nemesis.NewSet(nemesis.Builtin()...)
 	require.NoError(t, err)
 	return set
 }

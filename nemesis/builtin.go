@@ -7,12 +7,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Stock returns the built-in faults. The caller owns the slice.
+// Builtin returns the built-in faults. The caller owns the slice.
 //
 // In each definition, Roles are the ways to select nodes ("kill:leader"), Shapes are the variants
 // ("partition/ring"), and Moments are the node events that can trigger the fault ("kill@led"). Harm
 // is the data that the fault may destroy, and Traits describe how it acts.
-func Stock() []Kind {
+func Builtin() []Kind {
 	return slices.Concat(processKinds(), diskKinds(), networkKinds(), messageKinds(), []Kind{clockKind()}, operatorKinds())
 }
 

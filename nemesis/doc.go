@@ -4,10 +4,10 @@
 //
 // A fault is written name[:role][/variant] or name@trigger, as on the command line. In the API, a
 // variant is a Shape, a trigger is a Moment, and one injection is a Strike. A Set holds the known
-// fault types, and Stock returns the built-in ones. Callers can add a Kind whose Build returns a
+// fault types, and Builtin returns the built-in ones. Callers can add a Kind whose Build returns a
 // harness.Fault:
 //
-//	set, err := nemesis.NewSet(append(nemesis.Stock(), myKind)...)
+//	set, err := nemesis.NewSet(append(nemesis.Builtin(), myKind)...)
 //
 // Custom faults can reuse Victims (name, role validation and node selection), Each and InjectEach
 // (act on all affected nodes concurrently and combine the effects), Boot (restart nodes), Random

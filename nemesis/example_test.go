@@ -48,7 +48,7 @@ func ExampleNewSet() {
 			return napFault{nemesis.Victims{Spec: s, Nodes: n}}
 		},
 	}
-	set, err := nemesis.NewSet(append(nemesis.Stock(), kind)...)
+	set, err := nemesis.NewSet(append(nemesis.Builtin(), kind)...)
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -74,7 +74,7 @@ func ExampleNewSet() {
 
 // ParseList parses faults in the command-line syntax, and explains any error.
 func ExampleSet_ParseList() {
-	set, err := nemesis.NewSet(nemesis.Stock()...)
+	set, err := nemesis.NewSet(nemesis.Builtin()...)
 	if err != nil {
 		fmt.Println(err)
 		return

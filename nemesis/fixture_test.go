@@ -19,7 +19,7 @@ import (
 
 // builtinSet returns a set of the built-in faults and the extra ones.
 func builtinSet(t require.TestingT, extra ...nemesis.Kind) *nemesis.Set {
-	set, err := nemesis.NewSet(append(nemesis.Stock(), extra...)...)
+	set, err := nemesis.NewSet(append(nemesis.Builtin(), extra...)...)
 	require.NoError(t, err)
 	return set
 }

@@ -54,9 +54,9 @@ func (inj *injection) run(ctx context.Context) (err error) {
 		inj.replicaStates = inj.nemesis.nodes.queryReplicaStates(ctx, inj.stage.Cluster, inj.nodes)
 	}
 	// Start a request burst, so that the fault hits requests in flight.
-	if inj.planned.Rush > 0 && inj.triggerNode == "" && inj.stage.Rush != nil {
-		inj.stage.Rush(inj.planned.Pick + uint64(inj.planned.ID))
-		harness.Sleep(ctx, inj.planned.Rush)
+	if inj.planned.Burst > 0 && inj.triggerNode == "" && inj.stage.Burst != nil {
+		inj.stage.Burst(inj.planned.Pick + uint64(inj.planned.ID))
+		harness.Sleep(ctx, inj.planned.Burst)
 	}
 	before := time.Now()
 	recorded, err := inj.stage.Record(inj.injectOp())

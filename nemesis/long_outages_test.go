@@ -12,7 +12,7 @@ import (
 )
 
 func TestListedFaultsOutlastAnElection(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	for fault, extended := range map[string]bool{"partition": true, "kill:leader": true, "kill:all": false} {
 		cfg := PlanConfig{Faults: []string{fault}, Time: time.Minute, Interval: 10 * time.Second, Election: 9 * time.Second}
@@ -30,7 +30,7 @@ func TestListedFaultsOutlastAnElection(t *testing.T) {
 
 func TestSwarmStartsWithLongOutages(t *testing.T) {
 	const election = 9 * time.Second
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	c := fakecluster.New(fakecluster.Options{}, 3)
 	for seed := range uint64(12) {

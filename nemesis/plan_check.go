@@ -118,8 +118,8 @@ func (s *Set) checkInjection(all []harness.Strike, i int) error {
 		// forced.
 	case len(planned.Nodes) > 0 && (spec.Moment != "" || strings.Contains(planned.Fault, ":")):
 		return fmt.Errorf("both the fault %s and the nodes key select nodes (want only one)", planned.Fault)
-	case planned.Rush < 0 || planned.Rush > time.Second: // the request burst delays the injection, which the load's duration ignores
-		return fmt.Errorf("rush is %v (want 0 to 1s)", planned.Rush)
+	case planned.Burst < 0 || planned.Burst > time.Second: // the request burst delays the injection, which the load's duration ignores
+		return fmt.Errorf("rush is %v (want 0 to 1s)", planned.Burst)
 	}
 	if err := cmp.Or(checkTo(k, spec, planned), s.checkStep(all, i)); err != nil || planned.Episode != 0 {
 		return err

@@ -28,7 +28,7 @@ type opaqueCluster struct {
 	harness.Cluster
 	harness.Killer
 	harness.Network
-	harness.Helped
+	harness.AuxiliaryNodes
 }
 
 func TestAuxiliaryNodesAreSelectedOnlyExplicitly(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRequestFaults(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	for _, c := range []struct {
 		fault, role, variant   string

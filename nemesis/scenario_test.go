@@ -14,7 +14,7 @@ import (
 // The fake cluster cannot transfer leadership, like NATS and RocketMQ. Only its timeout says that
 // it elects leaders.
 func TestSwarmWaitsForSlowElections(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	outages := func(election time.Duration) (all []time.Duration) {
 		for seed := range uint64(2 * seedBlockSize) {

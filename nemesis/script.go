@@ -102,8 +102,8 @@ func (d *Director) InjectLinks(ctx context.Context, fault string, nodes []harnes
 		s.healed.await(ctx)
 	}
 	if s.kind.Restarts || s.kind.Harm == histories.HarmLeadership {
-		if e.stage.Rush != nil { // checkers count a fault only if operations were attempted during it
-			e.stage.Rush(s.planned.Pick)
+		if e.stage.Burst != nil { // checkers count a fault only if operations were attempted during it
+			e.stage.Burst(s.planned.Pick)
 		}
 		harness.Sleep(ctx, oneShotDuration)
 		heal()

@@ -38,7 +38,7 @@ type serveFault struct {
 
 // requireOwnProcesses rejects simulations, and clusters that assay has not started.
 func requireOwnProcesses(c harness.Cluster, s Spec) error {
-	if hasCapability[harness.Simulator](c) || hasCapability[harness.Witness](c) {
+	if hasCapability[harness.Simulator](c) || hasCapability[harness.FaultDetector](c) {
 		return fmt.Errorf("fault %s: it needs real processes that assay starts: %w", s, harness.ErrUnsupported)
 	}
 	return nil

@@ -50,7 +50,7 @@ func (deletingCluster) CanDeleteRecords() bool { return true }
 
 type existingCluster struct{ deletingCluster }
 
-func (existingCluster) Witness(func(histories.Op) (histories.Op, error)) {}
+func (existingCluster) DetectFaults(func(histories.Op) (histories.Op, error)) {}
 
 func TestServeAndTrimRejectAnExistingCluster(t *testing.T) {
 	faults, err := builtinSet(t).Faults("serve", "trim")

@@ -55,10 +55,10 @@ func TestNewSetRejectsInvalidKinds(t *testing.T) {
 	} {
 		k := noopKind("idle")
 		change(&k)
-		_, err := nemesis.NewSet(append(nemesis.Stock(), k)...)
+		_, err := nemesis.NewSet(append(nemesis.Builtin(), k)...)
 		require.ErrorContains(t, err, wantErr)
 	}
-	_, err := nemesis.NewSet(append(nemesis.Stock(), noopKind("idle"))...)
+	_, err := nemesis.NewSet(append(nemesis.Builtin(), noopKind("idle"))...)
 	require.NoError(t, err)
 }
 

@@ -98,7 +98,7 @@ func FuzzParseList(f *testing.F) {
 
 func TestEveryListedFaultParses(t *testing.T) {
 	infos := builtinSet(t).Infos()
-	require.Len(t, infos, len(nemesis.Stock()))
+	require.Len(t, infos, len(nemesis.Builtin()))
 	for _, info := range infos {
 		_, err := builtinSet(t).Parse(info.Name)
 		require.NoError(t, err)

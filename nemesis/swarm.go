@@ -93,7 +93,7 @@ func (s *Set) SwarmPlan(cfg SwarmConfig) (harness.Plan, error) {
 	for i := range plan.Strikes {
 		plan.Strikes[i].ID = i + 1
 		if h := plan.Hardware; h != nil && b.variation.Float64() < burstShare {
-			plan.Strikes[i].Rush = harness.LogUniform(b.variation, h.LinkMin, 3*h.LinkMax+burstSyncTime)
+			plan.Strikes[i].Burst = harness.LogUniform(b.variation, h.LinkMin, 3*h.LinkMax+burstSyncTime)
 		}
 	}
 	return plan, nil

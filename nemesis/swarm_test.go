@@ -21,7 +21,7 @@ func (simulatedCluster) Equip(harness.Hardware) error { return nil }
 
 func swarmPlans(t *testing.T, n int, c harness.Cluster) []harness.Plan {
 	t.Helper()
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	plans := make([]harness.Plan, n)
 	for i := range plans {
@@ -153,7 +153,7 @@ func TestSwarmRandomizesSimulatedHardware(t *testing.T) {
 func TestSwarmScalesDiskSpeedToLoad(t *testing.T) {
 	maxSyncTime := func(rate int) time.Duration {
 		c := simulatedCluster{fakecluster.New(fakecluster.Options{}, 3)}
-		set, err := NewSet(Stock()...)
+		set, err := NewSet(Builtin()...)
 		require.NoError(t, err)
 		p, err := set.SwarmPlan(SwarmConfig{Seed: 1, Cluster: c, Time: time.Minute, Rate: rate})
 		require.NoError(t, err)
@@ -164,7 +164,7 @@ func TestSwarmScalesDiskSpeedToLoad(t *testing.T) {
 }
 
 func TestSwarmNeedsEnoughTimeAndFaults(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	c := fakecluster.New(fakecluster.Options{}, 3)
 	_, err = set.SwarmPlan(SwarmConfig{Cluster: c, Time: time.Second})
@@ -185,7 +185,7 @@ func TestSwarmNeedsEnoughTimeAndFaults(t *testing.T) {
 }
 
 func TestBuiltInScenariosAreValid(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	for _, f := range scenarios.All() {
 		require.NoError(t, set.Check(f.Plan(harness.Timeouts{}), time.Minute), f.Name)
@@ -202,7 +202,7 @@ type coordinatorCluster struct{ *fakecluster.Cluster }
 func (coordinatorCluster) Coordinator(context.Context) (harness.NodeID, error) { return "n2", nil }
 
 func TestSwarmTargetsCoordinatorOnlyWithConsumers(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	c := coordinatorCluster{fakecluster.New(fakecluster.Options{}, 3)}
 	seeds := make(map[bool]int)

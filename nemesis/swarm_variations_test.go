@@ -14,7 +14,7 @@ import (
 
 // newVariationBuilder returns a swarm builder that avoids power-loss faults.
 func newVariationBuilder(t *testing.T) *swarmBuilder {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	avoids := func(impact histories.Harm, _ bool) bool { return impact == histories.HarmUnsynced }
 	return &swarmBuilder{

@@ -11,14 +11,14 @@ import (
 
 // A run must get the same verdict whether it was recorded before or after format 4.
 func TestBuiltInTraitsMatchOldHistories(t *testing.T) {
-	set, err := NewSet(Stock()...)
+	set, err := NewSet(Builtin()...)
 	require.NoError(t, err)
 	check := func(fault string, traits histories.Traits) {
 		old := histories.EventsOf(histories.History{histories.NewInject(fault, histories.Event{})})
 		require.Equal(t, old.Strikes[0].Traits.String(), traits.String(), fault)
 	}
 	check(repairKind().Name, repairKind().traits(Spec{}))
-	for _, k := range Stock() {
+	for _, k := range Builtin() {
 		if k.Name == Upgrade || k.Name == serveKind().Name || k.Name == trimKind().Name || k.Traits.Has(histories.ShiftsClock) {
 			continue // these faults never appear in histories before format 4
 		}

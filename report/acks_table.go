@@ -9,17 +9,17 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// acksRows returns a table of message outcomes by the producer's acks setting (s.Ladder), with a
+// acksRows returns a table of message outcomes by the producer's acks setting (s.AckLevels), with a
 // header row. It returns nil if all producers used the same setting. leaderOnlyLabel labels the
 // acks=all writes that the leader acknowledged without any follower.
 func acksRows(s *judge.Summary, leaderOnlyLabel string) [][]string {
-	if len(s.Ladder) == 0 {
+	if len(s.AckLevels) == 0 {
 		return nil
 	}
 	rows := [][]string{{"By acks", "sent", "acked", "lost", "rejected", "unacked lost", "p50", "p99"}}
 	names := map[string]string{histories.AcksAlone: leaderOnlyLabel}
-	for i := range s.Ladder {
-		r := &s.Ladder[i]
+	for i := range s.AckLevels {
+		r := &s.AckLevels[i]
 		row := []string{cmp.Or(names[r.Acks], "acks="+r.Acks), text.Thousands(r.Sent), text.Thousands(r.Acknowledged),
 			text.Thousands(r.Lost), text.Thousands(r.Refused), text.Thousands(r.Gone), "-", "-"}
 		if r.Acknowledged > 0 {

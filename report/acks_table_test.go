@@ -12,7 +12,7 @@ import (
 // If producers use different acks settings, the report shows the outcomes for each setting.
 func TestAcksTable(t *testing.T) {
 	d := permittedDocument()
-	d.Summary.Ladder = []judge.Rung{
+	d.Summary.AckLevels = []judge.AckLevel{
 		{Acks: "all", Sent: 1200, Acknowledged: 1100, Refused: 60, Gone: 1, P50US: 850, P99US: 300_000},
 		{Acks: "alone", Sent: 7, Acknowledged: 7, Lost: 7, P50US: 300, P99US: 900},
 		{Acks: "0", Sent: 1454, Gone: 6},

@@ -27,9 +27,9 @@ type Document struct {
 	Checkers []CheckerNote `json:"checkers"`
 	// Settings is the effective configuration, in display order.
 	Settings []Setting `json:"settings"`
-	// Drawn describes the settings that were chosen at random from the seed. It is empty if only
-	// the faults and the load were random.
-	Drawn string `json:"drawn,omitempty"`
+	// Randomized describes the settings that were chosen at random from the seed. It is empty if
+	// only the faults and the load were random.
+	Randomized string `json:"drawn,omitempty"`
 	// Warnings are further notes for the reader, such as a torn last line of the history.
 	Warnings []string `json:"warnings,omitempty"`
 	// Removed is true if the run directory was deleted after checking, because the run was valid.

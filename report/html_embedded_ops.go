@@ -219,9 +219,9 @@ func finalStateText(run *recorded.Run, value int64) string {
 	if i < 0 {
 		return ""
 	}
-	source := run.Part(run.Sends[i].Part).Truth.Source
+	source := run.Part(run.Sends[i].Part).FinalLog.Source
 	switch {
-	case run.InTruth(i):
+	case run.InFinalLog(i):
 		return source + " has it"
 	case run.Lost(i):
 		return source + " does not have it"

@@ -34,9 +34,9 @@ func TestQueueTotalsCountOnlyEnqueues(t *testing.T) {
 
 func TestAcksTableAddsUpToTotal(t *testing.T) {
 	d := permittedDocument()
-	d.Summary.Ladder = []judge.Rung{{Acks: histories.AcksLeader, Sent: 2}}
+	d.Summary.AckLevels = []judge.AckLevel{{Acks: histories.AcksLeader, Sent: 2}}
 	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "and 1 sent after the load")
-	d.Summary.Ladder[0].Sent++
+	d.Summary.AckLevels[0].Sent++
 	require.NotContains(t, renderSummary(t, d, smallHistory(), Terminal{}), "after the load")
 }
 

@@ -104,8 +104,8 @@ func TestTextFitsTheTerminal(t *testing.T) {
 	d := permittedDocument()
 	long := strings.Repeat("word ", 60)
 	d.Summary.Faults[0].Effect, d.Summary.Faults[0].Target = long+"forced", "minority/alone/with-clients"
-	d.Summary.Inexact, d.Drawn, d.Warnings = long, long, []string{long}
-	d.Summary.Ladder = []judge.Rung{{Acks: "alone", Sent: 1e9, Acknowledged: 1e9, Lost: 1e9, Refused: 1e9}}
+	d.Summary.Inexact, d.Randomized, d.Warnings = long, long, []string{long}
+	d.Summary.AckLevels = []judge.AckLevel{{Acks: "alone", Sent: 1e9, Acknowledged: 1e9, Lost: 1e9, Refused: 1e9}}
 	for _, class := range []checker.Class{checker.InconsistentOffsets, checker.NonmonotonicSend, checker.ReplicaDivergence} {
 		d.Summary.Anomalies = append(d.Summary.Anomalies, judge.AnomalySummary{Class: class, Count: 1e6, Explanation: long, Follows: checker.InconsistentOffsets})
 	}

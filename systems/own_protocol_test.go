@@ -215,7 +215,7 @@ func TestFailedStepLeavesOnlyItsOwnStallUnspecified(t *testing.T) {
 	for i, failed := range [][]string{{"n2"}, {"n2", "n3"}} {
 		permit := p.Permitted(contract.Facts{FailedSteps: failed})[0]
 		require.True(t, permit.Doubtful)
-		require.Equal(t, contract.Excuse{Node: "n2", Cause: histories.CauseOperator, Needed: i == 1}, permit.Excuse)
+		require.Equal(t, contract.StallReason{Node: "n2", Cause: histories.CauseOperator, Needed: i == 1}, permit.StallReason)
 	}
 }
 

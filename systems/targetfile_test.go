@@ -204,7 +204,7 @@ func TestTargetFileCountsCopies(t *testing.T) {
 		exemptions, _ := guarantee.After(facts)
 		mayLose, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
 		require.Equal(t, c.mayLose, mayLose, "%+v", c)
-		mayStall := slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.Excuse.Needed && p.Until > 60e9 })
+		mayStall := slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.StallReason.Needed && p.Until > 60e9 })
 		require.Equal(t, c.mayStall, mayStall, "%+v", c)
 	}
 	_, err := countedGuarantee(t, "5-flushed", "")

@@ -32,17 +32,17 @@ func (s Span) interval() intervals.Interval { return intervals.Between(s.From, s
 // Config says how long a system may be unavailable.
 type Config struct {
 	// Budget is the longest allowed outage: the time without an acknowledgement from a partition,
-	// not counting the periods in Excused.
+	// not counting the periods in Exempt.
 	Budget time.Duration
 	// Follower and Leader are tighter outage limits for a fault on a single node. Follower is how
 	// long a leader may keep sends waiting while the fault affects a follower. Leader is the
 	// failover timeout: how long new sends may fail while the leader is stopped. Unless both are
 	// set, only Budget applies.
 	Follower, Leader time.Duration
-	// Excused returns the exempt periods, in which faults allow a partition to be unavailable. They
+	// Exempt returns the exempt periods, in which faults allow a partition to be unavailable. They
 	// may overlap. If it is nil, each fault is exempt while it is active, and for one Budget
 	// afterwards.
-	Excused func(part int32) []Span
+	Exempt func(part int32) []Span
 	// Serves requires a node that fully acknowledges sends to serve polls too. If it rejects them
 	// for longer than Budget, that is a stall.
 	Serves bool
@@ -72,7 +72,7 @@ func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result 
 	if ctx.Err() != nil {
 		return checker.Result{Reason: "timed out while reading the history"}
 	}
-	cs := &checkState{run: run, cfg: &c.cfg, budget: int64(c.cfg.Budget), exemptions: c.cfg.Excused}
+	cs := &checkState{run: run, cfg: &c.cfg, budget: int64(c.cfg.Budget), exemptions: c.cfg.Exempt}
 	if cs.exemptions == nil {
 		cs.exemptions = cs.defaultExemptions
 	}

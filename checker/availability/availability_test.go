@@ -176,7 +176,7 @@ func TestStall(t *testing.T) {
 	}
 }
 
-// If Config.Excused is set, only its periods exempt an outage, whichever faults were active.
+// If Config.Exempt is set, only its periods exempt an outage, whichever faults were active.
 func TestExemptPeriods(t *testing.T) {
 	b := histtest.New()
 	addSends(b, 0, 10*sec, histories.OK)
@@ -197,7 +197,7 @@ func TestExemptPeriods(t *testing.T) {
 			return []availability.Span{{From: 0, Until: int64(part) * int64(30*sec)}}
 		}, 1},
 	} {
-		res := availability.New(availability.Config{Budget: 5 * sec, Excused: c.excused}).Check(t.Context(), b.History())
+		res := availability.New(availability.Config{Budget: 5 * sec, Exempt: c.excused}).Check(t.Context(), b.History())
 		require.Len(t, res.Anomalies, c.want, name)
 	}
 }
@@ -338,7 +338,7 @@ func TestSendsToStaleLeaderProveNoStall(t *testing.T) {
 		heal := histories.NewHeal(c.fault, 1, c.faultNode)
 		heal.Effect, heal.Event.Apart = "seen", &histories.Apart{From: int64(10 * sec), To: int64(30 * sec)}
 		b.At(30 * sec).Did(heal)
-		cfg := availability.Config{Budget: 5 * sec, Excused: func(int32) []availability.Span { return nil }}
+		cfg := availability.Config{Budget: 5 * sec, Exempt: func(int32) []availability.Span { return nil }}
 		require.Len(t, availability.New(cfg).Check(t.Context(), b.History()).Anomalies, c.stalls, name)
 	}
 }

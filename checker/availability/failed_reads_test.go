@@ -77,7 +77,7 @@ func TestFailedPollsAreAStall(t *testing.T) {
 	} {
 		b := histtest.New()
 		c.build(b)
-		cfg := availability.Config{Budget: 5 * sec, Excused: func(int32) []availability.Span { return []availability.Span{{Until: histories.Never}} }}
+		cfg := availability.Config{Budget: 5 * sec, Exempt: func(int32) []availability.Span { return []availability.Span{{Until: histories.Never}} }}
 		require.Empty(t, availability.New(cfg).Check(t.Context(), b.History()).Anomalies, c.name)
 		cfg.Serves = true
 		got := availability.New(cfg).Check(t.Context(), b.History()).Anomalies

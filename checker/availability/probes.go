@@ -52,7 +52,7 @@ func (cs *checkState) checkProbes(p *partition, anyAcked bool) {
 // outage (Config.Budget), or that no read ever returned.
 func (cs *checkState) checkProbeWasRead(p *partition, probe *recorded.Send) {
 	// Other checkers report the messages that are missing from a complete final read.
-	read, until := p.Truth.Known && p.Truth.Client, probe.Return
+	read, until := p.FinalLog.Known && p.FinalLog.Client, probe.Return
 	for _, i := range p.Reads {
 		r := &cs.run.Reads[i]
 		if r.Invoke < probe.Done {

@@ -50,7 +50,7 @@ func TestOutageEndsAtLastFailedSend(t *testing.T) {
 		b.Heal("full:follower", "n1")
 		for limit, cfg := range limits {
 			t.Run(tt.name+"/"+limit, func(t *testing.T) {
-				cfg.Excused = func(int32) []availability.Span { return nil }
+				cfg.Exempt = func(int32) []availability.Span { return nil }
 				require.Len(t, availability.New(cfg).Check(t.Context(), b.History()).Anomalies, tt.stalls)
 			})
 		}

@@ -14,7 +14,7 @@ var _ map[contract.Permit]bool // extensions may compare permits
 
 func permitNames(rule contract.Rule, envWarnings ...string) (names []string) {
 	k, _ := contract.Promise{Permitted: rule}.After(contract.Facts{
-		Strikes: []contract.Strike{{}}, Damages: []contract.Damage{{Harm: histories.HarmDisk}}, Doubts: envWarnings,
+		Strikes: []contract.Strike{{}}, Damages: []contract.Damage{{Harm: histories.HarmDisk}}, Caveats: envWarnings,
 	})
 	for _, p := range k.List() {
 		names = append(names, p.Exemption().Name)

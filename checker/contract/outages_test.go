@@ -78,7 +78,7 @@ func TestOutageEndsWhenCorruptDiskIsReplaced(t *testing.T) {
 	facts := contract.FactsOf(events)
 	require.Equal(t, int64(22e9), facts.Damages[0].Bad())
 	stalls := facts.Stalls(func(d *contract.Damage) bool { return d.Harm == histories.HarmBits },
-		contract.Excuse{Cause: histories.CauseCorrupt, Lasts: true}, func(*contract.Damage) bool { return true })
+		contract.StallReason{Cause: histories.CauseCorrupt, Lasts: true}, func(*contract.Damage) bool { return true })
 	require.Equal(t, [][2]int{{10, 24}}, spanSeconds(stalls))
 
 	b.inject("corrupt:all", histories.HarmBits, 30, 31, "n1", "n2")

@@ -21,7 +21,7 @@ const (
 
 // Risk says whether a configuration may lose acknowledged messages in a failure scenario.
 type Risk struct {
-	Accident string `json:"accident"` // the scenario's name, such as AllLosePower
+	Scenario string `json:"accident"` // the scenario's name, such as AllLosePower
 	When     string `json:"when"`     // a description of the scenario
 	// Loses describes the data that may be lost, and is empty if there is none. Why is the reason.
 	Loses string `json:"loses"`
@@ -52,7 +52,7 @@ func (r Risk) With(other Risk) Risk {
 	if other.Severity() > r.Severity() {
 		larger, smaller = other, r
 	}
-	larger.Accident, larger.When = r.Accident, r.When
+	larger.Scenario, larger.When = r.Scenario, r.When
 	if smaller.Allowed > larger.Allowed {
 		larger.Allowed = smaller.Allowed
 		if !strings.Contains(larger.Reason, smaller.Reason) {
@@ -81,7 +81,7 @@ func (p Promise) Risks(brokers int) []Risk {
 	leader, followers := group[:1], group[1:]
 	var all []Risk
 	evaluate := func(id, when string, s *scenario) {
-		all = append(all, Risk{Accident: id, When: when}.With(p.riskWithManualFailover(s)))
+		all = append(all, Risk{Scenario: id, When: when}.With(p.riskWithManualFailover(s)))
 	}
 	evaluate(LeaderDies, "one broker crashes", newScenario(group).inject(histories.HarmNone, 10, 16, leader))
 	evaluate(LeaderLosesDisk, "the leader loses its disk", newScenario(group).inject(histories.HarmDisk, 10, 16, leader))

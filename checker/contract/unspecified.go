@@ -9,8 +9,8 @@ func Doubtful(rule Rule) Rule {
 	return func(f Facts) []Permit { return edited(rule(f), func(p *Permit) { p.Doubtful = true }) }
 }
 
-// Doubts returns a contract that allows only the anomalies that k leaves unspecified.
-func (k Contract) Doubts() (unspecified Contract) {
+// Unspecified returns a contract that allows only the anomalies that k leaves unspecified.
+func (k Contract) Unspecified() (unspecified Contract) {
 	for _, p := range k.permits {
 		if p.Doubtful {
 			p.Doubtful = false
@@ -24,9 +24,9 @@ func (k Contract) Doubts() (unspecified Contract) {
 // destroyed durable data. Messages may then be lost, and a node that lost power may stay down.
 func unreliableEnvironmentPermits(f Facts) (all []Permit) {
 	unsynced := (*Damage).LostUnflushed
-	for _, reason := range f.Doubts {
+	for _, reason := range f.Caveats {
 		all = append(all, Permits(checker.LostWrite, reason, Always())...)
-		all = append(all, Permits(checker.Stall, reason, f.Stalls(unsynced, Excuse{Lasts: true}, unsynced))...)
+		all = append(all, Permits(checker.Stall, reason, f.Stalls(unsynced, StallReason{Lasts: true}, unsynced))...)
 	}
 	// The environment's own reason is more specific than the definition's.
 	return edited(all, func(p *Permit) { p.Name, p.Source = unreliableEnvironment.Name, unreliableEnvironment.Source })

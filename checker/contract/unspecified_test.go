@@ -17,7 +17,7 @@ func rulingUnder(rule contract.Rule, f contract.Facts, class checker.Class, c co
 	if ok, _ := k.Covers(class, c); ok {
 		return "permitted"
 	}
-	if ok, _ := k.Doubts().Covers(class, c); ok {
+	if ok, _ := k.Unspecified().Covers(class, c); ok {
 		return "unspecified"
 	}
 	return "forbidden"
@@ -30,7 +30,7 @@ func TestUnspecifiedExemptions(t *testing.T) {
 	require.Equal(t, "permitted", rulingUnder(contract.All(contract.Doubtful(duplicates), duplicates), contract.Facts{}, checker.Duplicate, contract.Case{}))
 	require.Equal(t, "forbidden", rulingUnder(contract.Doubtful(duplicates), contract.Facts{}, checker.LostWrite, contract.Case{}))
 
-	unreliableEnv := contract.Facts{Doubts: []string{"blind"}, Damages: []contract.Damage{{Harm: histories.HarmUnsynced, Node: "n1"}}}
+	unreliableEnv := contract.Facts{Caveats: []string{"blind"}, Damages: []contract.Damage{{Harm: histories.HarmUnsynced, Node: "n1"}}}
 	nodeDown := func(node string) contract.Case { return contract.Case{Stall: true, Down: &contract.Down{Node: node}} }
 	require.Equal(t, "unspecified", rulingUnder(nil, unreliableEnv, checker.LostWrite, contract.Case{Ack: contract.AckFull}))
 	require.Equal(t, "unspecified", rulingUnder(nil, unreliableEnv, checker.Stall, nodeDown("n1")))

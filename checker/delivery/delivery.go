@@ -48,7 +48,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // partition with acknowledged messages has neither a complete final read nor a complete scan of its
 // leader.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}

@@ -38,20 +38,20 @@ func (cs *checkState) retainedAfter(p *recorded.Part) int64 {
 
 func (cs *checkState) fateOf(p *recorded.Part, s int32, retainedAfter int64) checker.Fate {
 	send, whole := &cs.run.Sends[s], cs.run.Whole()
-	inFinalLog, state := whole.InTruth(s), whole.Visibility(s)
+	inFinalLog, state := whole.InFinalLog(s), whole.Visibility(s)
 	// An acknowledged message is reported as a lost-write even if it has no offset.
 	mayHaveExpired := send.Type != histories.OK && send.Offset == histories.Unset && send.Invoke < retainedAfter
 	isUnseen := slices.Contains(cs.holders[s], p.Leader)
 	switch {
-	case !p.Truth.Known:
+	case !p.FinalLog.Known:
 		return checker.Undetermined
-	case inFinalLog && !p.Truth.Client: // the leader has it, but no client could read the partition
+	case inFinalLog && !p.FinalLog.Client: // the leader has it, but no client could read the partition
 		return checker.Undetermined
 	case inFinalLog:
 		return cs.fateInFinalLog(send, state)
 	case state == recorded.Gone && cs.run.Compactable(s):
 		return cs.fateIfOmitted(send, checker.Undetermined)
-	case cs.run.InTruth(s):
+	case cs.run.InFinalLog(s):
 		return checker.Removed
 	case !cs.run.Lost(s), isUnseen, mayHaveExpired:
 		return checker.Undetermined

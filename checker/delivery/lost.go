@@ -12,12 +12,12 @@ import (
 )
 
 // checkLost reports acknowledged messages that are missing from the final log: the contents of
-// their partition as read after the faults (Part.Truth). Such a message is unseen if a direct scan
-// of the leader's log has it, and lost otherwise.
+// their partition as read after the faults (Part.FinalLog). Such a message is unseen if a direct
+// scan of the leader's log has it, and lost otherwise.
 func (cs *checkState) checkLost() {
 	var lostSends []int32
 	for _, p := range cs.run.Parts {
-		if !p.Truth.Known {
+		if !p.FinalLog.Known {
 			cs.noteUnknownFinalLog(p)
 			continue
 		}
@@ -59,9 +59,9 @@ func (cs *checkState) findHolders(p *recorded.Part) {
 }
 
 func (cs *checkState) reportUnseen(p *recorded.Part, s int32) {
-	a := finding.AnomalyForSend(checker.Unseen, &cs.run.Sends[s], p.Truth.Done)
+	a := finding.AnomalyForSend(checker.Unseen, &cs.run.Sends[s], p.FinalLog.Done)
 	cs.findings.Addf(a, "%s and is in the log of the leader %s, but %s completed without returning it",
-		describeAck(&cs.run.Sends[s]), p.Leader, p.Truth.Source)
+		describeAck(&cs.run.Sends[s]), p.Leader, p.FinalLog.Source)
 }
 
 // reportLostWrites reports the lost sends, each with the last read that returned it.
@@ -90,7 +90,7 @@ func (cs *checkState) reportLostWrites(lost []int32) {
 
 func (cs *checkState) reportLostWrite(p *recorded.Part, s, last int32) {
 	send := &cs.run.Sends[s]
-	witnesses := append(make([]int64, 0, 5+min(len(cs.run.Strikes), maxFaults)), p.Truth.Done)
+	witnesses := append(make([]int64, 0, 5+min(len(cs.run.Strikes), maxFaults)), p.FinalLog.Done)
 	replacement := cs.run.Replacement(p, histories.Message{Offset: send.Offset, Value: send.Value})
 	if replacement.Op != 0 {
 		witnesses = append(witnesses, replacement.Op)
@@ -115,7 +115,7 @@ func (cs *checkState) reportLostWrite(p *recorded.Part, s, last int32) {
 	if t := cs.run.Txn(send.Txn); t != nil && t.Outcome == histories.Fail {
 		b.WriteString(" (its transaction did not commit, so only read_uncommitted consumers are affected)")
 	}
-	faults := cs.faults.between(since, p.Truth.At)
+	faults := cs.faults.between(since, p.FinalLog.At)
 	a.Witnesses = append(a.Witnesses, faults.injections...)
 	a.Explanation = b.String() + faults.text
 	cs.findings.Add(a)

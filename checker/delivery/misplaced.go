@@ -134,7 +134,7 @@ func (cs *checkState) reportMoved(s int32, at observation) {
 	}
 	r := cs.readOf(at)
 	witnesses := []int64{send.Invoke, send.Done, r.Invoke, r.Done}
-	if t := &cs.run.Part(send.Part).Truth; t.Known {
+	if t := &cs.run.Part(send.Part).FinalLog; t.Known {
 		// A retry may have stored it at both offsets. Only the final log shows that one copy is gone.
 		witnesses = append(witnesses, t.Done)
 	}
@@ -159,7 +159,7 @@ func (cs *checkState) wasAckOffsetRead(send *recorded.Send) bool {
 	if send.Removed { // reads need not return it, unless they show that it lost the offset
 		return cs.run.Moved(cs.run.SendOf(send.Value))
 	}
-	return p.Truth.Known || slices.ContainsFunc(p.Reads, coversOffset) ||
+	return p.FinalLog.Known || slices.ContainsFunc(p.Reads, coversOffset) ||
 		slices.ContainsFunc(p.Scans, func(c recorded.Chain) bool {
 			return (c.Node == p.Leader || c.Node == cs.run.StandIn(p)) && slices.ContainsFunc(c.Reads, coversOffset)
 		})

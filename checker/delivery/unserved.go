@@ -18,7 +18,7 @@ const finalReadTimeout = int64(20e9)
 // recovered. It reports their unread acknowledged messages as unseen, unless they are lost.
 func (cs *checkState) checkUnserved() {
 	for _, p := range cs.run.Parts {
-		if p.Asked.Last == 0 || p.Truth.Known && p.Truth.Client {
+		if p.Asked.Last == 0 || p.FinalLog.Known && p.FinalLog.Client {
 			continue // no final read was attempted, or one completed
 		}
 		returned := make(map[int32]bool)

@@ -95,7 +95,7 @@ type partition struct {
 
 // Check implements checker.Checker. The verdict is Unknown if no partition was ever reassigned.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}

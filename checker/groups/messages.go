@@ -100,7 +100,7 @@ func (cs *checkState) checkUnprocessed(p *partition, processCount map[int64]int,
 		processCount[m.Value] = 1 // check each message only once
 	}
 	cs.run.EachRemoved(part, check)
-	for _, chain := range part.Truth.Chains {
+	for _, chain := range part.FinalLog.Chains {
 		cs.run.Each(chain, check)
 	}
 	if len(backlog) > 0 && !cs.run.Unwell() && !cs.run.Events.Interrupted() { // otherwise the backlog is expected
@@ -133,7 +133,7 @@ func (cs *checkState) reportSkipped(s *recorded.Send, offset int64, by *operatio
 	a := finding.AnomalyForSend(checker.SkippedMessage, s, witnesses(by)...)
 	a.Offsets = []int64{offset}
 	if s.Type != histories.OK { // it may have been stored long after its send
-		a.Witnesses = append(a.Witnesses, cs.run.Part(by.inv.Part).Truth.Done)
+		a.Witnesses = append(a.Witnesses, cs.run.Part(by.inv.Part).FinalLog.Done)
 	}
 	evidence := fmt.Sprintf("%s committed %d for %s at %s", by.node(), by.done.Offset, by.memberName(), by.doneTime())
 	if by.inv.F == histories.Committed {
@@ -160,14 +160,14 @@ func (cs *checkState) reportLag(part *recorded.Part, backlog []*recorded.Send) {
 			last = a
 		}
 	}
-	if last == nil || last.done.Time-part.Truth.At < int64(CatchUpTime(time.Duration(session)*time.Millisecond)) {
+	if last == nil || last.done.Time-part.FinalLog.At < int64(CatchUpTime(time.Duration(session)*time.Millisecond)) {
 		cs.findings.AddInconclusive(fmt.Sprintf("the consumer group had no time to process %d messages of partition %d",
 			len(backlog), part.ID))
 		return
 	}
 	// The anomaly lists no Values. If it did, package judge would excuse it by any fault since
 	// those messages were sent.
-	cs.findings.Addf(checker.Anomaly{Class: checker.StuckGroup, Part: part.ID, Witnesses: append(witnesses(last), part.Truth.Done)},
+	cs.findings.Addf(checker.Anomaly{Class: checker.StuckGroup, Part: part.ID, Witnesses: append(witnesses(last), part.FinalLog.Done)},
 		"the consumer group did not catch up in partition %d: %d messages from message %d on were not processed by %s, although a client read them at %s, after the faults",
-		part.ID, len(backlog), backlog[0].Value, last.doneTime(), histories.Seconds(part.Truth.At))
+		part.ID, len(backlog), backlog[0].Value, last.doneTime(), histories.Seconds(part.FinalLog.At))
 }

@@ -38,7 +38,7 @@ func (cs *checkState) survivedFullAck(i int32) bool {
 // OUT_OF_ORDER_SEQUENCE_NUMBER. If the log has the batch, the leader had to recognize the retry,
 // unless it lacked the producer's previous batch, or the batch had left the deduplication window.
 func (cs *checkState) checkRejectedRetry(i int32) {
-	if i < 0 || !cs.run.Whole().InTruth(i) { // its neighbors must be known
+	if i < 0 || !cs.run.Whole().InFinalLog(i) { // its neighbors must be known
 		return
 	}
 	s := &cs.run.Sends[i]
@@ -87,7 +87,7 @@ func (cs *checkState) checkSequenceGap(i int32) {
 func (cs *checkState) producerNeighbors(s *recorded.Send) (before int32, after int) {
 	before = -1
 	found, batch := false, s.Invoke
-	cs.run.Each(cs.run.Part(s.Part).Truth.Chains[0], func(m histories.Message, _ *recorded.Read) {
+	cs.run.Each(cs.run.Part(s.Part).FinalLog.Chains[0], func(m histories.Message, _ *recorded.Read) {
 		i := cs.run.SendOf(m.Value)
 		if i < 0 {
 			return

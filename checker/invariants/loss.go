@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
@@ -140,11 +139,6 @@ func (k lossKind) withElection(n *node, at int64) *lossReason {
 }
 
 func (r *lossReason) outcome() outcome { return outcome{statusExempt, lossKinds[r.kind].name} }
-
-// String returns the reason with its nodes and times in square brackets.
-func (r *lossReason) String() string {
-	return contract.Exemption{Reason: r.text, Scope: r.details}.String()
-}
 
 // explainLoss returns why the leader of next may lack an entry that t committed, or nil.
 func (s *state) explainLoss(t, next *term, x *replay.Entry, now int64) *lossReason {

@@ -8,9 +8,9 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Rung holds the send statistics for one acknowledgement level (acks setting). It is one row of
-// Summary.Ladder.
-type Rung struct {
+// AckLevel holds the send statistics for one acknowledgement level (acks setting). It is one row of
+// Summary.AckLevels.
+type AckLevel struct {
 	Acks         string `json:"acks"` // histories.AcksAll, ...
 	Sent         int64  `json:"sent"`
 	Acknowledged int64  `json:"acknowledged"` // at the requested level
@@ -26,18 +26,18 @@ type Rung struct {
 // statsByAckLevel returns the statistics of each acknowledgement level, strongest first. It returns
 // nil unless producers requested different levels, or leaders acknowledged at a weaker level than
 // requested.
-func statsByAckLevel(run *recorded.Run) []Rung {
+func statsByAckLevel(run *recorded.Run) []AckLevel {
 	if !slices.ContainsFunc(run.Sends, func(s recorded.Send) bool { return s.Acks != "" && s.Invoke <= run.LoadOver }) {
 		return nil
 	}
-	levels := []Rung{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
+	levels := []AckLevel{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
 	latencies := make([][]int64, len(levels))
 	for i := range run.Sends {
 		s := &run.Sends[i]
 		if s.Invoke > run.LoadOver {
 			continue
 		}
-		level := max(0, slices.IndexFunc(levels, func(r Rung) bool { return r.Acks == s.Acks }))
+		level := max(0, slices.IndexFunc(levels, func(r AckLevel) bool { return r.Acks == s.Acks }))
 		r := &levels[level]
 		r.Sent++
 		lost := run.Lost(int32(i))
@@ -60,5 +60,5 @@ func statsByAckLevel(run *recorded.Run) []Rung {
 			levels[i].P50US, levels[i].P99US = latencies[i][n/2]/int64(time.Microsecond), latencies[i][n*99/100]/int64(time.Microsecond)
 		}
 	}
-	return slices.DeleteFunc(levels, func(r Rung) bool { return r.Sent == 0 })
+	return slices.DeleteFunc(levels, func(r AckLevel) bool { return r.Sent == 0 })
 }

@@ -37,11 +37,11 @@ func TestStatsByAckLevel(t *testing.T) {
 		}
 	}
 	got := judgeWith(judge.Input{History: b.h}, delivery.New())
-	require.Equal(t, []judge.Rung{
+	require.Equal(t, []judge.AckLevel{
 		{Acks: "all", Sent: 2, Acknowledged: 2, Lost: 1, P50US: 1000, P99US: 1000},
 		{Acks: "alone", Sent: 1, Acknowledged: 1, Lost: 1, P50US: 1000, P99US: 1000},
 		{Acks: "1", Sent: 1, Acknowledged: 1, Lost: 1, P50US: 1000, P99US: 1000},
 		{Acks: "0", Sent: 1, Gone: 1},
-	}, got.Ladder)
-	require.Nil(t, judgeWith(judge.Input{History: validHistory().h}, delivery.New()).Ladder, "all producers use the same acks setting")
+	}, got.AckLevels)
+	require.Nil(t, judgeWith(judge.Input{History: validHistory().h}, delivery.New()).AckLevels, "all producers use the same acks setting")
 }

@@ -61,7 +61,7 @@ var consequences = []consequence{
 		"No final read covers both messages, and an offset between them was lost.",
 		func(a anomaly) ruling {
 			part := a.run.Part(a.Part)
-			return onlyIf(part == nil || !part.Truth.Known || slices.ContainsFunc(a.Values, a.isRemoved), a.rulingFromLostOffsets())
+			return onlyIf(part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved), a.rulingFromLostOffsets())
 		},
 	},
 	{

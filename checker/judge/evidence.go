@@ -138,7 +138,7 @@ func (ev *evidence) reasonForPartitions(format string, match func(p *recorded.Pa
 // a final read nor a scan of the leader reached. An interrupted run has no final reads by design.
 func (ev *evidence) checkFinalReads(interrupted bool) []string {
 	return ev.reasonForPartitions("no final read of partition %s", func(p *recorded.Part) bool {
-		return !interrupted && ev.ackedByPart[p.ID] > 0 && !p.Truth.Known && !p.Over.Is() && !ev.run.Elsewhere(p)
+		return !interrupted && ev.ackedByPart[p.ID] > 0 && !p.FinalLog.Known && !p.Over.Is() && !ev.run.Elsewhere(p)
 	})
 }
 
@@ -146,7 +146,7 @@ func (ev *evidence) checkFinalReads(interrupted bool) []string {
 // conclusive.
 func (ev *evidence) checkCoverage(in *Input, interrupted bool) []string {
 	unread := ev.reasonForPartitions("no final read by a client of partition %s, only the scan of its leader", func(p *recorded.Part) bool {
-		return ev.ackedByPart[p.ID] > 0 && p.Truth.Known && !p.Truth.Client
+		return ev.ackedByPart[p.ID] > 0 && p.FinalLog.Known && !p.FinalLog.Client
 	})
 	reasons := append(ev.withCode(ReasonTooLittleLoad, ev.checkActivity()...), ev.withCode(ReasonMissingEvidence, unread...)...)
 	if !interrupted && in.Expected != nil {

@@ -65,7 +65,7 @@ func (ev *evidence) checkAgainstPlan(in *Input) []string {
 func (ev *evidence) checkUnackedPartitionsRead(e *Expected) []string {
 	return ev.reasonForPartitions("no client read partition %s to its end", func(p *recorded.Part) bool {
 		return int(p.ID) < e.Partitions && ev.sendsByPart[p.ID] != nil && ev.ackedByPart[p.ID] == 0 &&
-			!p.Truth.Known && !p.Over.Is()
+			!p.FinalLog.Known && !p.Over.Is()
 	})
 }
 

@@ -30,11 +30,11 @@ func FateOf(h histories.Reader, part int32, value int64) Fate {
 	if p == nil {
 		return Fate{}
 	}
-	f := Fate{ByClient: p.Truth.Known && p.Truth.Client, Leader: p.Leader}
-	for _, c := range p.Truth.Chains {
+	f := Fate{ByClient: p.FinalLog.Known && p.FinalLog.Client, Leader: p.Leader}
+	for _, c := range p.FinalLog.Chains {
 		run.Each(c, func(m histories.Message, _ *recorded.Read) { f.Held = f.Held || m.Value == value })
 	}
-	f.Known = f.Held || p.Truth.Known && !run.SentAfter(value, p)
+	f.Known = f.Held || p.FinalLog.Known && !run.SentAfter(value, p)
 	return f
 }
 

@@ -107,7 +107,7 @@ func (a anomaly) rulingFromLossAt(offset, value int64) ruling {
 	if a.nodeLogs() != nil {
 		return a.rulingFromLostCopy(offset, value)
 	}
-	if s == nil || loss == nil && a.run.Part(s.Part).Truth.Known && offset >= a.run.Part(s.Part).Start && !a.isRemoved(value) {
+	if s == nil || loss == nil && a.run.Part(s.Part).FinalLog.Known && offset >= a.run.Part(s.Part).Start && !a.isRemoved(value) {
 		return ruling{}
 	}
 	// An earlier loss may have removed the record from one replica. Any record that no final read

@@ -166,7 +166,7 @@ func (a anomaly) directExemption() ruling {
 	idempotent := (a.Class == checker.Duplicate || a.Class == checker.NonmonotonicSend) &&
 		slices.ContainsFunc(a.Values, a.inTransaction)
 	return a.losses.Messages.Decide(a.Class, c, func(p *contract.Permit) bool {
-		return (!idempotent || p.From > 0) && !a.predatesFault(p.From, p.Excuse.Node)
+		return (!idempotent || p.From > 0) && !a.predatesFault(p.From, p.StallReason.Node)
 	})
 }
 

@@ -121,7 +121,7 @@ func TestEventLogLossesOverrideTheGuarantee(t *testing.T) {
 			got := judgeWith(judge.Input{History: lostTailHistory().h, Promise: p}, stubChecker{Anomalies: []checker.Anomaly{c.a}}, stubChecker{Verdict: checker.Valid, Losses: c.losses})
 			require.Equal(t, c.want, got.Anomalies[0].Permitted, c.name)
 			if c.want {
-				require.Contains(t, got.Anomalies[0].Why, loss.Why)
+				require.Contains(t, got.Anomalies[0].Why, loss.Reason)
 			}
 		}
 	}

@@ -61,7 +61,7 @@ func (a anomaly) divergedBefore(part *recorded.Part, offset, faultTime int64, da
 				atOffset = append(atOffset, s)
 				written = max(written, s.Return)
 			case m.Offset > offset && m.Offset == s.Offset && s.Return < faultTime:
-				later = later || a.run.InTruth(a.run.SendOf(m.Value))
+				later = later || a.run.InFinalLog(a.run.SendOf(m.Value))
 			}
 		})
 		if later {
@@ -134,7 +134,7 @@ func (f *runFacts) inFinalLog(part int32, offset, value int64) bool {
 func (f *runFacts) finalOffsets(id int32, value int64) []int64 {
 	if part := f.run.Part(id); part != nil && f.finalOffsetCache[id] == nil {
 		final := make(map[int64][]int64)
-		for _, c := range part.Truth.Chains {
+		for _, c := range part.FinalLog.Chains {
 			f.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 				if !slices.Contains(final[m.Value], m.Offset) {
 					final[m.Value] = append(final[m.Value], m.Offset)

@@ -85,7 +85,7 @@ func (f *runFacts) countSends(s *writeTally, lost *recorded.Grid[bool]) {
 				continue
 			}
 			a.Part, a.Values[0], a.Offsets[0] = m.Part, m.Value, m.Offset
-			f.countWrite(s, part.Truth.Known && m.Done < part.Truth.Began, &a, f.lossCase(m))
+			f.countWrite(s, part.FinalLog.Known && m.Done < part.FinalLog.Began, &a, f.lossCase(m))
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (f *runFacts) countSends(s *writeTally, lost *recorded.Grid[bool]) {
 func (f *runFacts) lossCase(m *recorded.Send) contract.Case {
 	part := f.run.Part(m.Part)
 	return contract.Case{
-		Group: f.losses.Group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks), Seen: max(part.Asked.To, part.Truth.At),
+		Group: f.losses.Group(m.Part), Began: m.Call, Acked: m.Return, Ack: contract.AckOf(m.Acks), Seen: max(part.Asked.To, part.FinalLog.At),
 	}
 }
 

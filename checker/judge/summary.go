@@ -141,7 +141,7 @@ type Strength struct {
 // NotPromised is a common failure scenario in which the configuration may lose acknowledged
 // messages.
 type NotPromised struct {
-	Accident string `json:"accident"` // the scenario's name; see contract.Risk
+	Scenario string `json:"accident"` // the scenario's name; see contract.Risk
 	When     string `json:"when"`
 	Try      string `json:"try"` // the `assay run` flag that triggers the scenario
 }
@@ -179,7 +179,7 @@ type Summary struct {
 	Ops         histories.OpCounts  `json:"ops"`
 	Protected   *float64            `json:"protected,omitempty"` // share of acknowledged writes, 0 to 1; nil without any
 	Strength    Strength            `json:"strength,omitzero"`   // the counts behind Protected
-	Ladder      []Rung              `json:"ladder,omitempty"`    // message outcomes by acks setting, if producers used several
+	AckLevels   []AckLevel          `json:"ladder,omitempty"`    // message outcomes by acks setting, if producers used several
 	Faults      []FaultRecord       `json:"faults"`
 	Versions    []NodeVersion       `json:"versions,omitempty"` // in order of time; all nodes start with Version
 	Covered     *Covered            `json:"covered,omitempty"`  // only with --nemesis swarm

@@ -154,7 +154,7 @@ func witnessOf(run *recorded.Run, t *recorded.Txn) *TxnWitness {
 	for _, i := range t.Sends {
 		s := &run.Sends[i]
 		r := TxnRecord{Value: s.Value, TxnOffset: TxnOffset{s.Part, s.Offset}, State: states[run.Visibility(i)]}
-		if s.Type == histories.Fail && !run.InTruth(i) {
+		if s.Type == histories.Fail && !run.InFinalLog(i) {
 			r.State = "rejected"
 		}
 		w.Records = append(w.Records, r)

@@ -50,7 +50,7 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		return nil, nil
 	}
 	copies, acked := in.Promise.WhenAcked(members)
-	survives := survivedAccidents(&in.Promise, members)
+	survives := survivedScenarios(&in.Promise, members)
 	faults := attacks{runFacts: j.facts, members: members, copies: copies, acked: acked, unverified: in.UnverifiedFaults}
 	// Rules that allow no loss in an accident imply copies, although they give none to hold against an
 	// acknowledgement. Only a measurement or a loss can test those.
@@ -121,10 +121,10 @@ func confirmedCopies(a checker.Acknowledgements) int {
 }
 
 // survivedAccidents returns the names of the failure scenarios in which no message may be lost.
-func survivedAccidents(p *contract.Promise, members []string) map[string]bool {
+func survivedScenarios(p *contract.Promise, members []string) map[string]bool {
 	survives := make(map[string]bool)
 	for _, r := range p.Risks(len(members) * max(1, p.Groups)) {
-		survives[r.Accident] = r.Size == contract.SizeNone
+		survives[r.Scenario] = r.Size == contract.SizeNone
 	}
 	return survives
 }

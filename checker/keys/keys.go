@@ -38,7 +38,7 @@ func (*Checker) Name() string { return "keys" }
 // Check implements checker.Checker. The verdict is Unknown if no keyed message was acknowledged, or
 // if no poll succeeded.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -128,7 +128,7 @@ func (cs *checkState) findPositions() {
 			}
 		}
 		cs.run.EachRemoved(p, locate)
-		for _, c := range p.Truth.Chains {
+		for _, c := range p.FinalLog.Chains {
 			cs.run.Each(c, locate)
 		}
 	}

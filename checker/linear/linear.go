@@ -89,7 +89,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // replicas have every message. A Porcupine search that reaches its step limit does not change the
 // verdict.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return checker.Result{Reason: err.Error(), Linearizability: unchecked(err.Error())}
 	}
@@ -203,7 +203,7 @@ func (m *model) anomaly(viol *violation) checker.Anomaly {
 // Without a violation, it shows the whole partition if that is short enough, and otherwise returns
 // an error.
 func (c *Checker) Visualize(ctx context.Context, h histories.Reader, part int32, w io.Writer) error {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return fmt.Errorf("drawing partition %d: %w", part, err)
 	}

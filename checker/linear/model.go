@@ -136,7 +136,7 @@ func (m *model) isGuaranteedFresh(r *recorded.Read) bool {
 	}
 	final, call := r.F == histories.Final, r.Call
 	if n := len(m.run.Strikes); n > 0 && m.run.Unwell() {
-		final, call = final && m.part.Truth.Client, min(call, m.run.Strikes[n-1].From)
+		final, call = final && m.part.FinalLog.Client, min(call, m.run.Strikes[n-1].From)
 	}
 	return final || m.cfg.ReadsUnderLoad && (m.cfg.Counts == nil || m.cfg.Counts(r.Part, call, r.Return))
 }
@@ -147,7 +147,7 @@ func (m *model) enabled(r rules) bool { return m.disabled&r == 0 }
 // one violation, and is then excluded from the model so that it does not make all later operations
 // look wrong.
 func (m *model) findLost(reads []int32) {
-	t := &m.part.Truth
+	t := &m.part.FinalLog
 	if !t.Known || !t.Client || !m.enabled(ruleLost) {
 		return
 	}
@@ -169,7 +169,7 @@ func (m *model) findLost(reads []int32) {
 		}
 		for _, msg := range r.Msgs {
 			s := m.run.SendOf(msg.Value)
-			if s >= 0 && !m.run.InTruth(s) && m.mayBeStored(s) && !m.lost[s] {
+			if s >= 0 && !m.run.InFinalLog(s) && m.mayBeStored(s) && !m.lost[s] {
 				m.lost[s] = true
 				m.reportLost(placement{s, msg.Offset}, i)
 			}
@@ -186,7 +186,7 @@ func (m *model) mayBeStored(s int32) bool {
 // reportLost reports that the final read lacks the message at p. i is the index of a read that
 // returned the message, or negative.
 func (m *model) reportLost(p placement, i int32) {
-	send, t := &m.run.Sends[p.send], &m.part.Truth
+	send, t := &m.run.Sends[p.send], &m.part.FinalLog
 	viol := violation{
 		class: checker.Nonlinearizable, values: []int64{send.Value}, ops: []int64{send.Invoke, send.Done, t.Done},
 		placements: []placement{p}, usesFinalRead: true,
@@ -259,7 +259,7 @@ func (m *model) placeSends(reads []int32) {
 	for _, inFinalLog := range []bool{true, false} {
 		for _, s := range m.part.Sends {
 			send := &m.run.Sends[s]
-			if send.Type != histories.OK || send.Offset == histories.Unset || m.lost[s] || m.run.InTruth(s) != inFinalLog {
+			if send.Type != histories.OK || send.Offset == histories.Unset || m.lost[s] || m.run.InFinalLog(s) != inFinalLog {
 				continue
 			}
 			if at, ok := m.actualOffsets[s]; ok {
@@ -285,7 +285,7 @@ func (m *model) placeSends(reads []int32) {
 // findMovedSends returns the actual offsets of the sends that were acknowledged before the final
 // read began, and that it returned only at another offset.
 func findMovedSends(run *recorded.Run, p *recorded.Part) map[int32]int64 {
-	t := &p.Truth
+	t := &p.FinalLog
 	if !t.Known || !t.Client {
 		return nil
 	}
@@ -309,7 +309,7 @@ func (m *model) reportMoved(s int32, at int64) {
 	send := &m.run.Sends[s]
 	m.violations = append(m.violations, violation{
 		class: checker.Nonlinearizable, values: []int64{send.Value}, offsets: []int64{send.Offset, at},
-		ops: []int64{send.Invoke, send.Done, m.part.Truth.Done}, placements: []placement{{s, send.Offset}}, usesFinalRead: true,
+		ops: []int64{send.Invoke, send.Done, m.part.FinalLog.Done}, placements: []placement{{s, send.Offset}}, usesFinalRead: true,
 		text: fmt.Sprintf("message %d was acknowledged at offset %d of partition %d, but the final read returns it from offset %d",
 			send.Value, send.Offset, m.part.ID, at),
 	})

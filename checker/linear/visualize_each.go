@@ -18,7 +18,7 @@ func VisualizeEach(ctx context.Context, h histories.Reader, anomalies []checker.
 		return nil
 	}
 	pages := make([][]byte, len(anomalies))
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return pages
 	}

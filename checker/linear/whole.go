@@ -42,7 +42,7 @@ func (cs *checkState) checkAllOperations(ctx context.Context, parts []*recorded.
 func (cs *checkState) addWholeResult(m *model, decided int) {
 	result := checker.Linearizability{Result: checker.Linearizable}
 	proven := m.provenViolations()
-	wasReadToEnd := m.part.Truth.Known && m.part.Truth.Client
+	wasReadToEnd := m.part.FinalLog.Known && m.part.FinalLog.Client
 	switch {
 	case len(proven) > 0:
 		result = checker.Linearizability{

@@ -114,7 +114,7 @@ func (m *model) contextWindow(viol *violation) *window {
 			w.addSend(placement{s, o}, true)
 		}
 	}
-	if len(viol.offsets) > 0 && m.part.Truth.Client {
+	if len(viol.offsets) > 0 && m.part.FinalLog.Client {
 		w.addRead(true, m.lastFinalRead()...)
 	}
 	w.addNeighbors()
@@ -285,10 +285,10 @@ func (w *window) addNeighbors() {
 // lastFinalRead returns the chunks of the final read that began last, or nil if the final log does
 // not come from a client's read.
 func (m *model) lastFinalRead() []int32 {
-	if !m.part.Truth.Known || !m.part.Truth.Client {
+	if !m.part.FinalLog.Known || !m.part.FinalLog.Client {
 		return nil
 	}
-	return slices.MaxFunc(m.part.Truth.Chains, func(a, b recorded.Chain) int {
+	return slices.MaxFunc(m.part.FinalLog.Chains, func(a, b recorded.Chain) int {
 		return cmp.Compare(m.run.Reads[a.Reads[0]].Invoke, m.run.Reads[b.Reads[0]].Invoke)
 	}).Reads
 }

@@ -69,7 +69,7 @@ func (*Checker) FollowsLoss() []checker.Class { return []checker.Class{checker.W
 
 // Check implements checker.Checker. Without lookups the verdict is Valid.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -108,7 +108,7 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 	slices.SortFunc(lookups, func(a, b int32) int { return cmp.Compare(cs.run.Lists[a].Invoke, cs.run.Lists[b].Invoke) })
 	var first, end *recorded.Send // first is the lowest message in the final log
 	for _, s := range all {
-		if cs.run.InTruth(cs.run.SendOf(s.Value)) && !cs.isRemovable(s) && (first == nil || s.Offset < first.Offset) {
+		if cs.run.InFinalLog(cs.run.SendOf(s.Value)) && !cs.isRemovable(s) && (first == nil || s.Offset < first.Offset) {
 			first = s
 		}
 	}

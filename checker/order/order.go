@@ -47,7 +47,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 // Check implements checker.Checker. The verdict is Unknown if no message was acknowledged, or if no
 // read succeeded.
 func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}

@@ -11,7 +11,7 @@ func (cs *checkState) measureStaleness(p *recorded.Part) {
 	all := make([]*recorded.Send, 0, len(p.Sends))
 	for _, s := range p.Sends {
 		if send := &cs.run.Sends[s]; send.Type == histories.OK && send.Offset != histories.Unset &&
-			cs.run.InTruth(s) && !cs.run.Moved(s) {
+			cs.run.InFinalLog(s) && !cs.run.Moved(s) {
 			all = append(all, send)
 		}
 	}

@@ -188,7 +188,7 @@ func (bs *branchSearch) lifetimeOf(s sighting, rivals []sighting) int64 {
 	if bs.isFromFinalLog(s.occupant) {
 		return Never
 	}
-	if bs.part.Truth.Known && !bs.isRemovable(s.send-1, s.offset) {
+	if bs.part.FinalLog.Known && !bs.isRemovable(s.send-1, s.offset) {
 		return 0 // only the final log can show that it survived
 	}
 	until := max(bs.lastSeen(s.occupant), bs.readLifetimes.Get(int64(s.read)))

@@ -49,7 +49,7 @@ func (v *Run) Unreadable(p *Part) (leader string) {
 	if lead == "" {
 		lead = v.Events.LeaderAt(histories.GroupOf(p.ID, len(v.Events.Groups())), Never)
 	}
-	if p.Truth.Known || !v.Flipped(lead) {
+	if p.FinalLog.Known || !v.Flipped(lead) {
 		return ""
 	}
 	return lead

@@ -80,7 +80,7 @@ const (
 	atAckedOffset
 )
 
-// findFinalLog sets p.Truth, the final contents of p: the union of the complete final reads, or
+// findFinalLog sets p.FinalLog, the final contents of p: the union of the complete final reads, or
 // else the complete scan of the leader. For a deleted topic, it uses the read just before the
 // deletion.
 //
@@ -89,7 +89,7 @@ const (
 // one (KIP-966), and a fetch response cannot indicate that: only offset lookups are rejected
 // (KIP-207).
 func (v indexer) findFinalLog(p *Part) {
-	t := &p.Truth
+	t := &p.FinalLog
 	t.Chains = completeChains(p.Finals)
 	t.Source, t.Client = "the final read", true
 	if len(t.Chains) > 0 && t.Chains[0].End == 0 && v.Events.TopicGone(p.ID) {

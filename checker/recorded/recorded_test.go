@@ -105,7 +105,7 @@ func TestOfReadsHistoryOnce(t *testing.T) {
 	v := Of(countingReader{h, &reads})
 	require.Same(t, v, Of(v))
 	require.Equal(t, Of(h), v)
-	_, err := Sound(t.Context(), v)
+	_, err := Validated(t.Context(), v)
 	require.ErrorContains(t, err, "value 10 was sent twice")
 
 	require.Equal(t, slices.Collect(h.Ops()), slices.Collect(v.Ops()))
@@ -131,10 +131,10 @@ func TestFinalLogUsesOnlyCompleteReads(t *testing.T) {
 	b.Final(5, 0, 0).OK(3, histtest.Msgs(0, 10, 11)...) // this read never reaches the high watermark
 	b.Final(6, 0, 0).OK(1, histtest.Msgs(0, 10)...)
 	v := Of(b.History())
-	finalLog := v.Parts[0].Truth
+	finalLog := v.Parts[0].FinalLog
 	require.True(t, finalLog.Known)
 	require.Len(t, finalLog.Chains, 1)
-	require.Equal(t, []bool{true, false, false}, []bool{v.InTruth(0), v.InTruth(1), v.InTruth(2)})
+	require.Equal(t, []bool{true, false, false}, []bool{v.InFinalLog(0), v.InFinalLog(1), v.InFinalLog(2)})
 	require.Equal(t, []bool{false, true, true}, []bool{v.Lost(0), v.Lost(1), v.Lost(2)})
 	require.EqualValues(t, 1e6, v.SentAt(12))
 	require.Zero(t, v.SentAt(99))

@@ -49,9 +49,9 @@ func (v *Run) markRemoved(wasKept KeptRecord) {
 
 func newLastLog(v *Run, p *Part, wasKept KeptRecord) *lastLog {
 	l := &lastLog{run: v, part: p, start: p.Start, end: Never, skippedBy: make(map[int64]int32), doubtful: make(map[int64]bool)}
-	if p.Truth.Known {
+	if p.FinalLog.Known {
 		l.start, l.end = 0, 0
-		for _, c := range p.Truth.Chains {
+		for _, c := range p.FinalLog.Chains {
 			l.start, l.end = max(l.start, v.startOfReads(c.Reads)), max(l.end, c.End)
 		}
 		l.start = min(l.start, p.Start)
@@ -82,7 +82,7 @@ func (l *lastLog) sightings() iter.Seq2[int64, occupant] {
 			}
 		}
 		reads := l.part.Reads
-		if t := &l.part.Truth; t.Known && !t.Client {
+		if t := &l.part.FinalLog; t.Known && !t.Client {
 			reads = slices.Concat(reads, t.Chains[0].Reads)
 		}
 		for _, r := range reads {
@@ -192,7 +192,7 @@ func (l *lastLog) markSends() {
 		if isUncontested && l.isRemovable(i, s.Offset) {
 			v.presence[i] = atAckedOffset
 		}
-		s.Removed = v.InTruth(i) && (hasOffset && s.Offset < l.part.Start || v.Compactable(i))
+		s.Removed = v.InFinalLog(i) && (hasOffset && s.Offset < l.part.Start || v.Compactable(i))
 	}
 }
 
@@ -234,7 +234,7 @@ func (v *Run) HeldUntilRemoved(p *Part, m histories.Message) bool {
 
 // isFromFinalLog reports whether a read that defines the final log returned an occupant.
 func (l *lastLog) isFromFinalLog(o occupant) bool {
-	return slices.ContainsFunc(l.part.Truth.Chains, func(c Chain) bool {
+	return slices.ContainsFunc(l.part.FinalLog.Chains, func(c Chain) bool {
 		_, found := slices.BinarySearch(c.Reads, o.read-1)
 		return found
 	})

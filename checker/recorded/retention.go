@@ -86,7 +86,7 @@ func (v *Run) highestStart(p *Part) int64 {
 			highest = max(highest, l.Offset)
 		}
 	}
-	if !p.Truth.Known || highest > p.Start {
+	if !p.FinalLog.Known || highest > p.Start {
 		return Never
 	}
 	return p.Start

@@ -130,8 +130,8 @@ type Part struct {
 	// Scans or Tried.
 	Interim []Read
 	// Leader is the last recorded leader of the partition, or empty if it is unknown.
-	Leader string
-	Truth  Truth
+	Leader   string
+	FinalLog FinalLog
 	// Committed is the last complete read_committed final read; zero if there is none.
 	Committed Chain
 	// Over is the topic's deletion: the first Delete that was not rejected, or zero if there was
@@ -161,10 +161,11 @@ type Asked struct {
 	To    int64 // time of Last, ns
 }
 
-// Truth is the final log contents of a partition. They come from the complete final reads, or else
-// from the complete scan of the leader. For a deleted topic, they come from the read-back before
-// the deletion, whose reads are polls. They include the records of aborted and open transactions.
-type Truth struct {
+// FinalLog is the final log contents of a partition. They come from the complete final reads, or
+// else from the complete scan of the leader. For a deleted topic, they come from the read-back
+// before the deletion, whose reads are polls. They include the records of aborted and open
+// transactions.
+type FinalLog struct {
 	Known  bool
 	Source string // a description for explanations, e.g. "the final read"
 	Began  int64  // op index at which the latest chain began; later sends may be missing
@@ -239,9 +240,9 @@ type Run struct {
 	hasCompaction  bool // the run is Compacted
 }
 
-// Sound is like Of, but validates the run for checkers that need unique message values. It fails if
-// the run has a Problem, or if ctx has ended.
-func Sound(ctx context.Context, h histories.Reader) (*Run, error) {
+// Validated is like Of, but validates the run for checkers that need unique message values. It
+// fails if the run has a Problem, or if ctx has ended.
+func Validated(ctx context.Context, h histories.Reader) (*Run, error) {
 	v := Of(h)
 	if v.Problem != "" {
 		return nil, errors.New(v.Problem)
@@ -315,18 +316,18 @@ func (v *Run) SentAt(value int64) int64 {
 	return 0
 }
 
-// InTruth reports whether the final log contains the i-th Send. It is false if the final log is
+// InFinalLog reports whether the final log contains the i-th Send. It is false if the final log is
 // unknown. In a Retained or Compacted view, it is also true for a removed message.
-func (v *Run) InTruth(i int32) bool { return v.presence[i] != absent }
+func (v *Run) InFinalLog(i int32) bool { return v.presence[i] != absent }
 
 // Lost reports whether the i-th Send is missing from a known final log that was read after the send
 // completed. A send without a completion counts as completed.
 func (v *Run) Lost(i int32) bool {
 	s := &v.Sends[i]
-	if v.InTruth(i) {
+	if v.InFinalLog(i) {
 		return false
 	}
-	t := &v.parts[s.Part].Truth
+	t := &v.parts[s.Part].FinalLog
 	return t.Known && s.Done < t.Began
 }
 
@@ -337,7 +338,7 @@ func (v *Run) Moved(i int32) bool { return v.presence[i] == atOtherOffset }
 // its absence proves nothing. It is false for a send without a completion.
 func (v *Run) SentAfter(value int64, p *Part) bool {
 	i := v.SendOf(value)
-	return i >= 0 && v.Sends[i].Part == p.ID && p.Truth.Known && v.Sends[i].Done >= p.Truth.Began
+	return i >= 0 && v.Sends[i].Part == p.ID && p.FinalLog.Known && v.Sends[i].Done >= p.FinalLog.Began
 }
 
 // Count returns the number of sends with the outcome t.

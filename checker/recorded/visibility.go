@@ -63,7 +63,7 @@ func (v indexer) findVisibility(p *Part) {
 			v.visibility[i] = max(v.visibility[i], to)
 		}
 	}
-	for _, c := range p.Truth.Chains {
+	for _, c := range p.FinalLog.Chains {
 		v.Each(c, func(m histories.Message, _ *Read) {
 			if m.Offset < p.Committed.End {
 				raise(m, Hidden)

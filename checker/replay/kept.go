@@ -21,7 +21,7 @@ func KeptRecords(run *recorded.Run) recorded.KeptRecord {
 			batch, err := histories.ParseBatchContents(contents[entryKey{x.Chain, x.End}])
 			if err == nil && slices.Index(batch.Values, s.Value) == int(offset-x.Offset) {
 				isAckedWithoutCopy := s.Offset == offset && s.Node != "" && trace.CopyOn(s.Node, x, histories.Never) == nil
-				isKept = isKept || trace.lasted(x, run.Part(s.Part).Truth.Chains)
+				isKept = isKept || trace.lasted(x, run.Part(s.Part).FinalLog.Chains)
 				isStored = isStored || isKept || !isAckedWithoutCopy
 			}
 		}

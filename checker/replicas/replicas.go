@@ -66,7 +66,7 @@ func (*Checker) NeedsScans() []checker.Class {
 // Check implements checker.Checker. The verdict is Unknown without an acknowledged message, or if a
 // partition with messages has no complete final read, and fewer than two complete scans.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -92,7 +92,7 @@ type checkState struct {
 func (cs *checkState) checkPartition(p *recorded.Part) {
 	complete := p.CompleteScans()
 	cs.scanned += complete
-	if !p.Truth.Known && !p.Over.Is() && complete < 2 && len(p.Sends) > 0 && !cs.run.Elsewhere(p) {
+	if !p.FinalLog.Known && !p.Over.Is() && complete < 2 && len(p.Sends) > 0 && !cs.run.Elsewhere(p) {
 		cs.findings.AddInconclusive(fmt.Sprintf("partition %d has unknown final log contents and fewer than two complete scans", p.ID))
 	}
 	cs.checkRolledBackReads(p)
@@ -105,7 +105,7 @@ func (cs *checkState) checkPartition(p *recorded.Part) {
 // checkRolledBackReads reports messages that a client read, but that are missing from the final
 // log. Values that were never sent are phantoms, which package delivery reports.
 func (cs *checkState) checkRolledBackReads(p *recorded.Part) {
-	if !p.Truth.Known {
+	if !p.FinalLog.Known {
 		return
 	}
 	reported := make(map[int32]bool)
@@ -113,8 +113,8 @@ func (cs *checkState) checkRolledBackReads(p *recorded.Part) {
 		r := &cs.run.Reads[i]
 		for _, m := range r.Msgs {
 			s := cs.run.SendOf(m.Value)
-			isMissing := s >= 0 && cs.run.Sends[s].Part == p.ID && !cs.run.InTruth(s)
-			precedesFinalRead := r.Done <= p.Truth.Began
+			isMissing := s >= 0 && cs.run.Sends[s].Part == p.ID && !cs.run.InFinalLog(s)
+			precedesFinalRead := r.Done <= p.FinalLog.Began
 			if !isMissing || !precedesFinalRead || reported[s] || cs.run.HeldUntilRemoved(p, m) {
 				continue
 			}
@@ -122,7 +122,7 @@ func (cs *checkState) checkRolledBackReads(p *recorded.Part) {
 			send := &cs.run.Sends[s]
 			cs.findings.Add(checker.Anomaly{
 				Class: checker.RolledBackRead, Part: p.ID, Values: []int64{m.Value}, Offsets: []int64{m.Offset},
-				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.Truth.Done},
+				Witnesses: []int64{send.Invoke, send.Done, r.Invoke, r.Done, p.FinalLog.Done},
 				Explanation: fmt.Sprintf("message %d (%s) was read by process %d from %s at offset %d of partition %d at %s, but %s",
 					m.Value, describeOutcome(send), r.Proc, recorded.OrSystem(r.Node),
 					m.Offset, p.ID, histories.Seconds(r.Return), finding.DescribeLoss(p, cs.run.Replacement(p, m))),

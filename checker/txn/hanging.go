@@ -142,7 +142,7 @@ func (k *checkState) blockingSends(p *recorded.Part, stalls []lsoStall) map[int6
 	for _, stall := range stalls {
 		sends[stall.last.LSO] = nil
 	}
-	for _, c := range p.Truth.Chains {
+	for _, c := range p.FinalLog.Chains {
 		k.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 			if _, wanted := sends[m.Offset]; wanted && k.run.SendOf(m.Value) >= 0 {
 				sends[m.Offset] = &k.run.Sends[k.run.SendOf(m.Value)]

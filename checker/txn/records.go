@@ -86,7 +86,7 @@ func (k *checkState) findMissing(p *recorded.Part) {
 			r.missedBy = k.run.Reads[p.Committed.Reads[len(p.Committed.Reads)-1]].Done
 		case send.Type == histories.Weak: // a weak acknowledgement does not guarantee durability
 		case state == recorded.Gone:
-			r.missedBy = p.Truth.Done
+			r.missedBy = p.FinalLog.Done
 		case state == recorded.Undetermined && send.Offset != histories.Unset:
 			sends = append(sends, s)
 		}

@@ -43,7 +43,7 @@ func (*Checker) Name() string { return "txn" }
 // Check implements checker.Checker. The verdict is Unknown if no transaction committed a record, or
 // if the final state of a partition or of its consumer offset is unknown.
 func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
@@ -178,7 +178,7 @@ func (k *checkState) requireFinalReads() {
 		case p.Over.Is(), !slices.ContainsFunc(p.Sends, transactional):
 		case !p.Committed.Complete:
 			k.set.AddInconclusive(fmt.Sprintf("partition %d has no complete read_committed final read", p.ID))
-		case !p.Truth.Known:
+		case !p.FinalLog.Known:
 			k.set.AddInconclusive(fmt.Sprintf("partition %d has no complete read_uncommitted final read", p.ID))
 		}
 	}

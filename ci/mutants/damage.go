@@ -115,7 +115,7 @@ func electedAt(t *replay.Term) int64 {
 // replica and the time at which the logs came to conflict, or nil if there is no such replica.
 func findDivergence(run *recorded.Run, trace *replay.Trace, s *recorded.Send, x *replay.Entry) *damage {
 	d := findLoss(trace, x, s)
-	if d == nil || run.InTruth(run.SendOf(s.Value)) {
+	if d == nil || run.InFinalLog(run.SendOf(s.Value)) {
 		return nil
 	}
 	for _, other := range trace.Batches(s.Part, x.Offset) {

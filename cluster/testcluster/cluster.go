@@ -218,7 +218,7 @@ func (c *Cluster) Stop() error {
 		c.memoryNet.Close()
 	}
 	for _, p := range c.sim.Panics() {
-		err = errors.Join(err, fmt.Errorf("broker %s has panicked: %s", p.Node, p.Words))
+		err = errors.Join(err, fmt.Errorf("broker %s has panicked: %s", p.Node, p.Message))
 	}
 	return err
 }

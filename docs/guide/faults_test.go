@@ -41,7 +41,7 @@ func TestFaultsPageMatchesCatalog(t *testing.T) {
 	head, rest, _ := strings.Cut(string(b), begin)
 	got, foot, found := strings.Cut(rest, end)
 	require.True(t, found, "the page has no table of support")
-	for _, k := range nemesis.Stock() {
+	for _, k := range nemesis.Builtin() {
 		require.NotNil(t, findTableRow(head, k.Name), "no description of the fault %q", k.Name)
 		require.NotNil(t, findTableRow(foot, string(k.Harm)), "no description of the impact %q", k.Harm)
 	}
@@ -58,7 +58,7 @@ func faultSupportTable(t *testing.T) string {
 	entries, err := systems.Catalog().FaultEntries()
 	require.NoError(t, err)
 	impacts := make(map[string]string)
-	for _, k := range nemesis.Stock() {
+	for _, k := range nemesis.Builtin() {
 		impacts[k.Name] = string(k.Harm)
 	}
 	envs := []string{experiment.EnvSim, experiment.EnvLinux, experiment.EnvDocker, experiment.EnvLocal}

@@ -13,5 +13,5 @@ import (
 func shiftsClocks(plan *yaml.Node) bool {
 	name, _, _ := histories.SplitFault(plan.Value)
 	shifts := func(k nemesis.Kind) bool { return k.Name == name && k.Traits.Has(histories.ShiftsClock) }
-	return slices.ContainsFunc(nemesis.Stock(), shifts) || slices.ContainsFunc(plan.Content, shiftsClocks)
+	return slices.ContainsFunc(nemesis.Builtin(), shifts) || slices.ContainsFunc(plan.Content, shiftsClocks)
 }

@@ -100,7 +100,7 @@ func (f *failure) mayFollowUnreportedLoss(res *experiment.Result) bool {
 		return false
 	}
 	part := res.Recorded().Part(f.anomaly.Part)
-	return f.hasPartition(res) && part != nil && !part.Truth.Known
+	return f.hasPartition(res) && part != nil && !part.FinalLog.Known
 }
 
 // hasPartition reports whether f concerns one partition. Without sends, as in the register workload, an

@@ -27,9 +27,9 @@ func (p *Resolved) RiskSet(exposures []target.Exposure) RiskSet {
 			r = r.With(loss(contract.SizeInFlight, "producers do not wait for an acknowledgement"))
 		}
 		for _, e := range exposures {
-			if slices.Contains(e.Scenarios, r.Accident) && p.isExposed(e) && e.Size > contract.SizeNone {
+			if slices.Contains(e.Scenarios, r.Scenario) && p.isExposed(e) && e.Size > contract.SizeNone {
 				exposed := loss(e.Size, e.Reason)
-				exposed.Accident, exposed.When = r.Accident, r.When
+				exposed.Scenario, exposed.When = r.Scenario, r.When
 				r = exposed.With(r)
 				if e.Size == contract.SizeUnreplicated && r.Size > e.Size && r.Size < contract.SizeWholeLog {
 					// A replica can lag by any amount, so the flush interval does not bound the loss.
@@ -52,7 +52,7 @@ func (p *Resolved) isExposed(e target.Exposure) bool {
 // forScenario returns the risk in a failure scenario. A single replica has fewer scenarios: it is
 // always the only in-sync replica, and its power loss is that of all replicas.
 func (rs RiskSet) ForScenario(scenario string) contract.Risk {
-	if i := slices.IndexFunc(rs, func(r contract.Risk) bool { return r.Accident == scenario }); i >= 0 {
+	if i := slices.IndexFunc(rs, func(r contract.Risk) bool { return r.Scenario == scenario }); i >= 0 {
 		return rs[i]
 	}
 	if scenario == contract.LeaderAlone {
@@ -62,7 +62,7 @@ func (rs RiskSet) ForScenario(scenario string) contract.Risk {
 }
 
 func (rs RiskSet) Differs(other RiskSet) bool {
-	return slices.ContainsFunc(rs, func(r contract.Risk) bool { return r.Severity() != other.ForScenario(r.Accident).Severity() })
+	return slices.ContainsFunc(rs, func(r contract.Risk) bool { return r.Severity() != other.ForScenario(r.Scenario).Severity() })
 }
 
 func (rs RiskSet) WeakerThan(other RiskSet) bool {
@@ -79,7 +79,7 @@ func withWipedDisks(all RiskSet, exposures []target.Exposure) RiskSet {
 	disk := all.ForScenario(contract.LeaderLosesDisk)
 	for _, e := range exposures {
 		for i, r := range all {
-			if e.WipesDisk && slices.Contains(e.Scenarios, r.Accident) {
+			if e.WipesDisk && slices.Contains(e.Scenarios, r.Scenario) {
 				wiped := disk
 				wiped.Why, wiped.Reason = e.Reason, e.Reason
 				all[i] = r.With(wiped)

@@ -63,7 +63,7 @@ func (w notifyingWiper) Wipe(ctx context.Context, n harness.NodeID) (harness.Eff
 }
 
 // auxiliaryNodes lists the nodes that store no messages, such as name servers. It implements
-// harness.Helped.
+// harness.AuxiliaryNodes.
 type auxiliaryNodes []harness.NodeID
 
 func (a auxiliaryNodes) Helpers() []harness.NodeID { return slices.Clone(a) }

@@ -7,7 +7,7 @@ import (
 )
 
 // Features that follow from a cluster's size and capabilities. A target states the others through
-// harness.Featured.
+// harness.FeatureReporter.
 const (
 	ThreeNodes harness.Feature = "three-nodes" // a replication group has at least three nodes
 	Elections  harness.Feature = "elections"   // leaders are elected
@@ -30,7 +30,7 @@ func knownFeatures() []harness.Feature {
 
 // FeaturesOf returns the features of a cluster whose target states the given timeouts.
 func FeaturesOf(c harness.Cluster, t harness.Timeouts) (all []harness.Feature) {
-	if f, ok := harness.Can[harness.Featured](c); ok {
+	if f, ok := harness.Can[harness.FeatureReporter](c); ok {
 		all = slices.Clone(f.Features())
 	}
 	if slices.ContainsFunc(harness.GroupsOf(c), func(g []harness.NodeID) bool { return len(g) >= 3 }) {

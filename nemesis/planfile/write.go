@@ -53,7 +53,7 @@ func injectionKeys(s *harness.Strike) (keys []string) {
 	add("reads_first", s.ReadsFirst != 0, s.ReadsFirst)
 	add("scenario", s.Scenario != "", inlineJSON(s.Scenario))
 	add("calm", s.Calm, true)
-	add("rush_ns", s.Rush != 0, int64(s.Rush))
+	add("rush_ns", s.Burst != 0, int64(s.Burst))
 	add("pick", s.Pick != 0, s.Pick)
 	return keys
 }

@@ -68,7 +68,7 @@ type partition struct {
 // Check implements checker.Checker.
 func (compactionChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	// Index and validate the history.
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return checker.Result{Reason: err.Error()}
 	}

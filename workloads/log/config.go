@@ -68,10 +68,10 @@ type Config struct {
 	Closed bool
 	// Deaths is the fraction of sends during which the client crashes: see harness.Function.Dies.
 	Deaths float64
-	// Hurry is a shorter request timeout for half of the producers. Setting it also reserves a
-	// quarter of the clients for reads, and keeps a topic in use while it is being deleted. 0
+	// ShortTimeout is a shorter request timeout for half of the producers. Setting it also reserves
+	// a quarter of the clients for reads, and keeps a topic in use while it is being deleted. 0
 	// disables all three.
-	Hurry time.Duration
+	ShortTimeout time.Duration
 	// Idle stops writes to the last partition of the first topic once it has some messages, because
 	// a later write masks many bugs. Reads continue. It has no effect with fewer than three
 	// partitions.
@@ -194,7 +194,7 @@ func ParseConfig(options map[string]string) (Config, error) {
 		p.parseInt(OptPartitions, maxPartitions, &cfg.Partitions),
 		p.parseInt(OptTopics, maxTopics, &cfg.Topics), p.parseInt(OptInFlight, maxInFlight, &cfg.InFlight),
 		p.parseRange(OptBatch, maxBatch, &cfg.Batch), p.parseRange(OptSize, maxValueSize, &cfg.Size),
-		p.parseDuration(OptRemake, &cfg.Remake), p.parseDuration(OptHurry, &cfg.Hurry),
+		p.parseDuration(OptRemake, &cfg.Remake), p.parseDuration(OptHurry, &cfg.ShortTimeout),
 		p.parseFraction(OptDeaths, &cfg.Deaths),
 	)
 	if err != nil {

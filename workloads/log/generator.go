@@ -80,10 +80,10 @@ type partitionState struct {
 }
 
 var (
-	_ harness.Generator  = (*generator)(nil)
-	_ harness.Prober     = (*generator)(nil)
-	_ harness.ClosedLoop = (*generator)(nil)
-	_ harness.Hurried    = (*generator)(nil)
+	_ harness.Generator     = (*generator)(nil)
+	_ harness.Prober        = (*generator)(nil)
+	_ harness.ClosedLoop    = (*generator)(nil)
+	_ harness.ShortTimeouts = (*generator)(nil)
 )
 
 func newGenerator(cfg *Config, t *topicSet, groups [][]harness.NodeID, seed uint64) *generator {
@@ -140,14 +140,14 @@ func (g *generator) opsInFlight(t harness.Topic) int {
 // completion of its previous one, instead of by a fixed schedule.
 func (g *generator) ClosedLoop() bool { return g.cfg.Closed }
 
-// Hurry implements harness.Hurried. It returns the shortened request timeout of a process (logical
-// client), or 0 for the default. A timeout closes the connection, so processes that share a
-// producer have the same timeout.
-func (g *generator) Hurry(process int) time.Duration {
-	if g.cfg.Hurry == 0 {
+// ShortTimeout implements harness.ShortTimeouts. It returns the shortened request timeout of a
+// process (logical client), or 0 for the default. A timeout closes the connection, so processes
+// that share a producer have the same timeout.
+func (g *generator) ShortTimeout(process int) time.Duration {
+	if g.cfg.ShortTimeout == 0 {
 		return 0
 	}
-	return g.cfg.Hurry * time.Duration(g.producers.producerIndex(g.producers.slotOf(process))%2)
+	return g.cfg.ShortTimeout * time.Duration(g.producers.producerIndex(g.producers.slotOf(process))%2)
 }
 
 // Next implements harness.Generator.

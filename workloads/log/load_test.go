@@ -73,10 +73,10 @@ func TestTopicIsRecreated(t *testing.T) {
 	require.Equal(t, judge.ExitValid, verdict.Exit, "%v %v", verdict.Unknown, verdict.Anomalies)
 }
 
-// With Config.Hurry, a topic gets sends until its Delete completes, and none afterwards.
+// With Config.ShortTimeout, a topic gets sends until its Delete completes, and none afterwards.
 func TestTopicIsDeletedInUse(t *testing.T) {
 	cfg := fullConfig()
-	cfg.Hurry = time.Second
+	cfg.ShortTimeout = time.Second
 	h, _ := run(t, cfg, fakecluster.Options{Latency: 20 * time.Millisecond})
 	deletes := make(map[int32]int64) // first partition -> history index of the Delete's completion
 	concurrentSends := 0
@@ -265,10 +265,10 @@ func TestProducersUseMixedAcks(t *testing.T) {
 	}
 }
 
-// Clients with the short timeout of Config.Hurry time out early, and share no producer with the
-// other clients.
+// Clients with the short timeout of Config.ShortTimeout time out early, and share no producer with
+// the other clients.
 func TestSomeProducersHaveShortTimeouts(t *testing.T) {
-	h, _ := run(t, log.Config{InFlight: 2, Hurry: 200 * time.Millisecond}, fakecluster.Options{Latency: 300 * time.Millisecond})
+	h, _ := run(t, log.Config{InFlight: 2, ShortTimeout: 200 * time.Millisecond}, fakecluster.Options{Latency: 300 * time.Millisecond})
 	outcomes := make(map[int]histories.Type) // by producer
 	count := make(map[histories.Type]int)
 	for inv, done := range histories.Pairs(h) {
@@ -304,7 +304,7 @@ func TestIdlePartition(t *testing.T) {
 // When sends hang but reads succeed, a quarter of the clients keep reading at a low rate.
 func TestReservedClientsOnlyRead(t *testing.T) {
 	for timeout, want := range map[time.Duration]struct{ hang, reads int }{0: {8, 0}, time.Second: {6, 20}} {
-		w := newWorkload(t, log.Config{Hurry: timeout, Seek: true})
+		w := newWorkload(t, log.Config{ShortTimeout: timeout, Seek: true})
 		require.NoError(t, w.Setup(t.Context(), fakecluster.New(fakecluster.Options{}, 2, 2)))
 		g, hang, reads := w.Generator(1), make(map[int]bool), 0
 		for i := range 2000 {
@@ -330,7 +330,7 @@ func TestReservedClientsOnlyRead(t *testing.T) {
 // Ops that the reserved clients skip count as starved, so a run that mostly hung stays
 // inconclusive.
 func TestReserveCountsAsStarved(t *testing.T) {
-	h, _ := run(t, log.Config{Hurry: time.Minute}, fakecluster.Options{Latency: 2 * time.Second})
+	h, _ := run(t, log.Config{ShortTimeout: time.Minute}, fakecluster.Options{Latency: 2 * time.Second})
 	notes := histories.EventsOf(h).Notes
 	i := slices.IndexFunc(notes, func(n histories.Noted) bool { return n.Load != nil })
 	require.EqualValues(t, 30*200, notes[i].Load.Invoked+notes[i].Load.Starved)

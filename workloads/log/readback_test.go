@@ -45,7 +45,7 @@ func requireOneLostWrite(t *testing.T, h histories.History) {
 func TestDeletedTopicsAreChecked(t *testing.T) {
 	for _, timeout := range []time.Duration{0, time.Second} {
 		cfg := fullConfig()
-		cfg.Hurry = timeout
+		cfg.ShortTimeout = timeout
 		h, _ := run(t, cfg, fakecluster.Options{Latency: 10 * time.Millisecond, Mangle: func(op histories.Op, err error) (histories.Op, error) {
 			if op.IsReadBack() { // so that it takes several polls
 				op.Msgs = op.Msgs[:min(len(op.Msgs), 50)]

@@ -8,7 +8,7 @@ import (
 
 // When a leader hangs, all clients soon block on it. Reads would then stop just when they are most
 // likely to expose bugs: while messages are uncommitted or the leader is being replaced. So with
-// Config.Hurry, the last idle clients form a reserve that only reads, at a low rate.
+// Config.ShortTimeout, the last idle clients form a reserve that only reads, at a low rate.
 
 const (
 	// The reserve is 1/reserveDivisor of the clients.
@@ -25,7 +25,7 @@ type readReserve struct {
 
 // onlyReserveIdle reports whether only the reserve is idle.
 func (g *generator) onlyReserveIdle(clients int) bool {
-	if g.cfg.Hurry == 0 || clients < reserveDivisor {
+	if g.cfg.ShortTimeout == 0 || clients < reserveDivisor {
 		return false
 	}
 	busy := -len(g.reserve.reading)

@@ -178,7 +178,7 @@ func (r *topicRecreator) stepReadBack(g *generator, now time.Duration) (op histo
 	}
 	if complete {
 		r.stage, r.dueAt, r.rejections, r.indeterminate = deleting, now, 0, false
-		if g.cfg.Hurry > 0 {
+		if g.cfg.ShortTimeout > 0 {
 			g.activateTopic(r.topic) // so that requests race with the deletion
 		}
 	}

@@ -44,7 +44,7 @@ type analysis struct {
 // Check implements checker.Checker.
 func (deliveryChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	// Index and validate the history.
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return checker.Result{Reason: err.Error()}
 	}

@@ -113,7 +113,7 @@ type register struct {
 // Check implements checker.Checker. If the configuration exempts some reads, it checks the history
 // again with all of them, for Result.Linearizability.
 func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	run, err := recorded.Sound(ctx, h)
+	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return checker.Result{Reason: err.Error()}
 	}

@@ -71,10 +71,10 @@ func (b *Broker) fetchCatchUpChunk(ctx context.Context, conn *peer.Conn, epoch i
 }
 
 // handleCandidateFetch serves a candidate's catch-up request (protocol.OpRest).
-func (b *Broker) handleCandidateFetch(req protocol.Request) protocol.Shipment {
+func (b *Broker) handleCandidateFetch(req protocol.Request) protocol.FetchResponse {
 	v := b.currentView()
 	if len(req.Boundaries) != 1 {
-		return protocol.Shipment{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}
+		return protocol.FetchResponse{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}
 	}
 	return b.protoCfg.Rest(&v.View, req.Epoch, req.Boundaries[0], func(from, end int64) ([]byte, error) {
 		raw, _, err := b.log.ReadRaw(from, end, fetchMaxBytes)

@@ -14,8 +14,8 @@
 //   - Start: broker.go recovers the log, and meta.go the epoch and role. status_poll.go polls the
 //     peers.
 //   - Produce: append.go writes a batch to the leader's log, and flush.go makes it durable.
-//   - Replicate: follower.go sends fetch requests (protocol.Pull), fetch_server.go sends the
-//     responses (protocol.Shipment), and wire.go encodes both.
+//   - Replicate: follower.go sends fetch requests, fetch_server.go sends the
+//     responses, and wire.go encodes both.
 //   - Advance the high watermark: AppendTxn, afterFlush, serveFetch and handleFlushReport all lead
 //     to [protocol.State.Advance]. replica.go exposes the result to consumers.
 //   - Elect a leader: [Promote] in promote.go runs the election, control.go handles its requests on

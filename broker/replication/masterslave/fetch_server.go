@@ -22,17 +22,17 @@ const (
 func (b *Broker) maxPeerConns() int { return connsPerPeer*len(b.protoCfg.Group) + adminConns }
 
 // peerConn is an inbound connection. servePeer reads from it, and handles control requests and
-// flush reports. The first fetch request (protocol.Pull) starts respondLoop on a second goroutine,
+// flush reports. The first fetch request starts respondLoop on a second goroutine,
 // because flush reports keep arriving during a long poll.
 type peerConn struct {
 	b             *Broker
 	conn          *peer.Conn
-	followerID    int32              // 0 before the first fetch request; used only by servePeer
-	session       atomic.Uint64      // the follower's session ID, or 0; set by respondLoop
-	reportedFlush atomic.Int64       // flushed position reported since the last fetch; set by servePeer, possibly before respondLoop sees that fetch
-	requests      chan protocol.Pull // to respondLoop; capacity 1; nil before the first fetch; closed by endSession
-	responderDone chan struct{}      // closed when respondLoop has returned
-	readBuf       []byte             // reused by respondLoop for the frames of each response
+	followerID    int32                      // 0 before the first fetch request; used only by servePeer
+	session       atomic.Uint64              // the follower's session ID, or 0; set by respondLoop
+	reportedFlush atomic.Int64               // flushed position reported since the last fetch; set by servePeer, possibly before respondLoop sees that fetch
+	requests      chan protocol.FetchRequest // to respondLoop; capacity 1; nil before the first fetch; closed by endSession
+	responderDone chan struct{}              // closed when respondLoop has returned
+	readBuf       []byte                     // reused by respondLoop for the frames of each response
 }
 
 // servePeer serves a connection until it is closed or the peer violates the protocol.
@@ -44,7 +44,7 @@ func (b *Broker) servePeer(conn *peer.Conn) error {
 			switch typ {
 			case peer.Request:
 				return peer.MaxJSON
-			case MsgPull, MsgFlushed:
+			case MsgFetch, MsgFlushed:
 				return maxFetchRequestBytes
 			}
 			return 0
@@ -55,7 +55,7 @@ func (b *Broker) servePeer(conn *peer.Conn) error {
 		switch typ {
 		case peer.Request:
 			err = c.serveControlMessage(body)
-		case MsgPull:
+		case MsgFetch:
 			err = c.enqueueFetch(body)
 		case MsgFlushed:
 			err = c.handleFlushReport(body)
@@ -95,7 +95,7 @@ func (c *peerConn) enqueueFetch(body []byte) error {
 			peer.ErrProtocol, req.Node)
 	}
 	if c.requests == nil {
-		c.followerID, c.requests, c.responderDone = req.Node, make(chan protocol.Pull, 1), make(chan struct{})
+		c.followerID, c.requests, c.responderDone = req.Node, make(chan protocol.FetchRequest, 1), make(chan struct{})
 		go c.respondLoop()
 	}
 	c.reportedFlush.Store(0) // the follower may have truncated its log since that report
@@ -124,13 +124,13 @@ func (c *peerConn) respondLoop() {
 
 // serveFetch serves one fetch request: it compares the logs, records the follower's progress, waits
 // for new frames, and responds.
-func (c *peerConn) serveFetch(req protocol.Pull) error {
-	var resp protocol.Shipment
+func (c *peerConn) serveFetch(req protocol.FetchRequest) error {
+	var resp protocol.FetchResponse
 	var stale bool
 	session := c.session.Load()
 	v := c.b.currentView()
 	match := c.b.protoCfg.Match(&v.View, req)
-	if err := c.b.withState(c.b.ctx, func() { resp, stale = c.b.state.TakePull(req, match, session, time.Now()) }); err != nil {
+	if err := c.b.withState(c.b.ctx, func() { resp, stale = c.b.state.HandleFetchRequest(req, match, session, time.Now()) }); err != nil {
 		return err
 	}
 	if stale {
@@ -155,13 +155,13 @@ func (c *peerConn) serveFetch(req protocol.Pull) error {
 	return c.sendFetchResponse(resp)
 }
 
-func (c *peerConn) sendFetchResponse(resp protocol.Shipment) error {
+func (c *peerConn) sendFetchResponse(resp protocol.FetchResponse) error {
 	return c.conn.Send(MsgFrames, appendFetchResponseHeader(nil, resp), resp.Frames)
 }
 
 // awaitFrames is the long poll. It waits up to fetchMaxWait for new frames or, with follower reads,
 // for a new high watermark, and then fills in the response. A session's first fetch does not wait.
-func (c *peerConn) awaitFrames(req protocol.Pull, resp protocol.Shipment, firstFetch bool) (protocol.Shipment, error) {
+func (c *peerConn) awaitFrames(req protocol.FetchRequest, resp protocol.FetchResponse, firstFetch bool) (protocol.FetchResponse, error) {
 	timer := time.NewTimer(fetchMaxWait)
 	defer timer.Stop()
 	for waiting := !firstFetch; ; {
@@ -191,7 +191,7 @@ func (c *peerConn) awaitFrames(req protocol.Pull, resp protocol.Shipment, firstF
 		// unchanged.
 		v = c.b.currentView()
 		if v.Epoch != req.Epoch || !v.Leading {
-			return protocol.Shipment{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}, nil
+			return protocol.FetchResponse{Verdict: protocol.VerdictEpoch, Epoch: v.Epoch}, nil
 		}
 		resp.End, resp.Committed, resp.Serving = v.End, v.Committed, v.Readable
 		return resp, nil

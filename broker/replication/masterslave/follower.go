@@ -115,8 +115,8 @@ func (b *Broker) fetchFromLeader(leader replication.Member, epoch int32) (respon
 	return f.leaderResponded, err
 }
 
-// fetcher is a follower's connection to its leader. fetchLoop sends fetch requests (protocol.Pull)
-// and handles the responses (protocol.Shipment). flushReportLoop runs on a second goroutine, so
+// fetcher is a follower's connection to its leader. fetchLoop sends fetch requests
+// and handles the responses. flushReportLoop runs on a second goroutine, so
 // that flush reports do not wait for a long poll.
 type fetcher struct {
 	b               *Broker
@@ -161,11 +161,11 @@ func (f *fetcher) sendFlushReport() error {
 	return f.conn.Send(MsgFlushed, appendFlushReport(nil, protocol.Flushed{Session: f.sentSession, Position: f.b.log.Flushed()}))
 }
 
-func (f *fetcher) sendFetch(req protocol.Pull) error {
+func (f *fetcher) sendFetch(req protocol.FetchRequest) error {
 	f.sendLock <- struct{}{}
 	defer func() { <-f.sendLock }()
 	f.sentSession = req.Session
-	return f.conn.Send(MsgPull, appendFetchRequest(make([]byte, 0, fetchRequestSize), req))
+	return f.conn.Send(MsgFetch, appendFetchRequest(make([]byte, 0, fetchRequestSize), req))
 }
 
 func (f *fetcher) fetchLoop() error {
@@ -192,14 +192,14 @@ func (f *fetcher) fetchLoop() error {
 
 // nextRequest runs prepare and builds the next fetch request, without releasing the state lock in
 // between.
-func (f *fetcher) nextRequest(prepare func() error) (req protocol.Pull, err error) {
+func (f *fetcher) nextRequest(prepare func() error) (req protocol.FetchRequest, err error) {
 	ok := false
 	if lockErr := f.b.withState(f.epochCtx, func() {
 		if err = prepare(); err == nil {
-			req, ok = f.b.state.NextPull(f.epoch, f.session)
+			req, ok = f.b.state.NextFetchRequest(f.epoch, f.session)
 		}
 	}); lockErr != nil {
-		return protocol.Pull{}, errors.Join(protocol.ErrElsewhere, lockErr)
+		return protocol.FetchRequest{}, errors.Join(protocol.ErrElsewhere, lockErr)
 	}
 	if err == nil && !ok {
 		err = protocol.ErrElsewhere
@@ -208,31 +208,31 @@ func (f *fetcher) nextRequest(prepare func() error) (req protocol.Pull, err erro
 }
 
 // handleResponse handles a fetch response, and returns the next request.
-func (f *fetcher) handleResponse(req protocol.Pull, resp protocol.Shipment) (protocol.Pull, error) {
+func (f *fetcher) handleResponse(req protocol.FetchRequest, resp protocol.FetchResponse) (protocol.FetchRequest, error) {
 	switch {
 	case resp.Verdict == protocol.VerdictEpoch:
 		// Adopt the responder's epoch if it is higher.
 		_ = f.b.withState(f.epochCtx, func() { f.b.state.Hear(resp.Epoch) })
-		return protocol.Pull{}, fmt.Errorf("%w: node %d reports epoch %d", protocol.ErrElsewhere, f.leader.ID, resp.Epoch)
+		return protocol.FetchRequest{}, fmt.Errorf("%w: node %d reports epoch %d", protocol.ErrElsewhere, f.leader.ID, resp.Epoch)
 	case resp.Verdict == protocol.VerdictBusy || resp.Epoch != f.epoch:
-		return protocol.Pull{}, fmt.Errorf("%w: node %d is not ready", protocol.ErrElsewhere, f.leader.ID)
+		return protocol.FetchRequest{}, fmt.Errorf("%w: node %d is not ready", protocol.ErrElsewhere, f.leader.ID)
 	case resp.Verdict == protocol.VerdictBehind:
 		f.leaderResponded = true
 		if err := f.b.resetToLeaderLogStart(f.epochCtx, f.leader, f.epoch); err != nil {
-			return protocol.Pull{}, err
+			return protocol.FetchRequest{}, err
 		}
 		return f.nextRequest(func() error { return nil })
 	case resp.Verdict == protocol.VerdictOK:
 		// Do not append while the disk is low on space.
 		if err := vfs.Room(f.b.rawFS); err != nil && len(resp.Frames) > 0 {
-			return protocol.Pull{}, fmt.Errorf("%w: %w", commitlog.ErrRefused, err)
+			return protocol.FetchRequest{}, fmt.Errorf("%w: %w", commitlog.ErrRefused, err)
 		}
 		f.leaderResponded = true
 		return f.nextRequest(func() error { return f.b.appendFetchedFrames(f.epoch, resp) })
 	}
 	f.leaderResponded = true
 	if err := f.handleDivergence(req, resp); err != nil {
-		return protocol.Pull{}, err
+		return protocol.FetchRequest{}, err
 	}
 	return f.nextRequest(func() error { return nil })
 }
@@ -240,7 +240,7 @@ func (f *fetcher) handleResponse(req protocol.Pull, resp protocol.Shipment) (pro
 // handleDivergence handles a response that reports this log as ahead of the leader's, or diverged
 // from it. A log that ends in an older epoch is truncated. Otherwise the follower keeps its log,
 // and stays rejected. The caller may fetch again if the result is nil.
-func (f *fetcher) handleDivergence(req protocol.Pull, resp protocol.Shipment) error {
+func (f *fetcher) handleDivergence(req protocol.FetchRequest, resp protocol.FetchResponse) error {
 	if req.LastEpoch < f.epoch {
 		return f.b.truncateToCommonPrefix(f.epochCtx, f.leader, f.epoch)
 	}
@@ -251,8 +251,8 @@ func (f *fetcher) handleDivergence(req protocol.Pull, resp protocol.Shipment) er
 }
 
 // appendFetchedFrames appends the frames of a fetch response. The caller holds the state lock.
-func (b *Broker) appendFetchedFrames(epoch int32, resp protocol.Shipment) error {
-	if err := b.state.TakeShipment(epoch, resp); err != nil {
+func (b *Broker) appendFetchedFrames(epoch int32, resp protocol.FetchResponse) error {
+	if err := b.state.HandleFetchResponse(epoch, resp); err != nil {
 		return err
 	}
 	if len(resp.Frames) > 0 {

@@ -118,13 +118,13 @@ func TestSafetyNoReplicationAcrossEpochs(t *testing.T) {
 			raw, _, err = leader.log.ReadRaw(followerEnd, leader.log.End(), 1<<20)
 			require.NoError(t, err)
 		}))
-		resp, err := (&peerConn{b: leader}).awaitFrames(protocol.Pull{Node: 2, Epoch: 2, From: followerEnd}, protocol.Shipment{Verdict: protocol.VerdictOK, Epoch: 2}, false)
+		resp, err := (&peerConn{b: leader}).awaitFrames(protocol.FetchRequest{Node: 2, Epoch: 2, From: followerEnd}, protocol.FetchResponse{Verdict: protocol.VerdictOK, Epoch: 2}, false)
 		require.NoError(t, err)
 		require.Equal(t, protocol.VerdictEpoch, resp.Verdict)
 		require.Empty(t, resp.Frames)
 
 		require.NoError(t, follower.withState(context.Background(), func() {
-			require.ErrorContains(t, follower.appendFetchedFrames(2, protocol.Shipment{Verdict: protocol.VerdictOK, Epoch: 2, End: 1 << 20, Frames: raw}), "frame of epoch 3")
+			require.ErrorContains(t, follower.appendFetchedFrames(2, protocol.FetchResponse{Verdict: protocol.VerdictOK, Epoch: 2, End: 1 << 20, Frames: raw}), "frame of epoch 3")
 			require.NotEmpty(t, follower.state.Failed())
 		}))
 	})

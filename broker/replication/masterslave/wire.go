@@ -12,8 +12,8 @@ import (
 // Replication message types, in addition to those of package peer. Integers are big-endian. A
 // connection carries either control requests, or one follower's fetch requests and flush reports.
 const (
-	MsgPull    = peer.Protocol     // fetch request (protocol.Pull), which also acknowledges the follower's log end
-	MsgFrames  = peer.Protocol + 1 // fetch response (protocol.Shipment)
+	MsgFetch   = peer.Protocol     // fetch request, which also acknowledges the follower's log end
+	MsgFrames  = peer.Protocol + 1 // fetch response
 	MsgFlushed = peer.Protocol + 2 // flush report (protocol.Flushed); has no response
 
 	maxFetchRequestBytes = 256
@@ -29,7 +29,7 @@ const (
 
 const fetchRequestSize = 4 + 4 + 8 + 8 + 4 + 8 + 8 + 4 + 8 + 1
 
-func appendFetchRequest(dst []byte, req protocol.Pull) []byte {
+func appendFetchRequest(dst []byte, req protocol.FetchRequest) []byte {
 	be := binary.BigEndian
 	dst = be.AppendUint32(dst, uint32(req.Group))
 	dst = be.AppendUint32(dst, uint32(req.Node))
@@ -46,25 +46,25 @@ func appendFetchRequest(dst []byte, req protocol.Pull) []byte {
 	return append(dst, 0)
 }
 
-func decodeFetchRequest(b []byte) (protocol.Pull, error) {
+func decodeFetchRequest(b []byte) (protocol.FetchRequest, error) {
 	if len(b) != fetchRequestSize {
-		return protocol.Pull{}, fmt.Errorf("%w: fetch request of %d bytes", peer.ErrProtocol, len(b))
+		return protocol.FetchRequest{}, fmt.Errorf("%w: fetch request of %d bytes", peer.ErrProtocol, len(b))
 	}
 	be := binary.BigEndian
-	req := protocol.Pull{
+	req := protocol.FetchRequest{
 		Group: int32(be.Uint32(b)), Node: int32(be.Uint32(b[4:])), Config: be.Uint64(b[8:]),
 		Session: be.Uint64(b[16:]), Epoch: int32(be.Uint32(b[24:])), From: int64(be.Uint64(b[28:])), Chain: be.Uint64(b[36:]),
 		LastEpoch: int32(be.Uint32(b[44:])), Flushed: int64(be.Uint64(b[48:])), Joining: b[56] == 1,
 	}
 	if req.Epoch < 1 || req.From < 0 || req.Flushed < 0 || b[56] > 1 {
-		return protocol.Pull{}, fmt.Errorf("%w: invalid fetch request %+v", peer.ErrProtocol, req)
+		return protocol.FetchRequest{}, fmt.Errorf("%w: invalid fetch request %+v", peer.ErrProtocol, req)
 	}
 	return req, nil
 }
 
 const fetchResponseHeaderSize = 1 + 4 + 8 + 8 + 8 + 1
 
-func appendFetchResponseHeader(dst []byte, resp protocol.Shipment) []byte {
+func appendFetchResponseHeader(dst []byte, resp protocol.FetchResponse) []byte {
 	be := binary.BigEndian
 	dst = append(dst, byte(resp.Verdict))
 	dst = be.AppendUint32(dst, uint32(resp.Epoch))
@@ -77,23 +77,23 @@ func appendFetchResponseHeader(dst []byte, resp protocol.Shipment) []byte {
 	return append(dst, 0)
 }
 
-func decodeFetchResponse(b []byte) (protocol.Shipment, error) {
+func decodeFetchResponse(b []byte) (protocol.FetchResponse, error) {
 	if len(b) < fetchResponseHeaderSize {
-		return protocol.Shipment{}, fmt.Errorf("%w: fetch response of %d bytes", peer.ErrProtocol, len(b))
+		return protocol.FetchResponse{}, fmt.Errorf("%w: fetch response of %d bytes", peer.ErrProtocol, len(b))
 	}
 	be := binary.BigEndian
-	resp := protocol.Shipment{
+	resp := protocol.FetchResponse{
 		Verdict: protocol.Verdict(b[0]), Epoch: int32(be.Uint32(b[1:])), Session: be.Uint64(b[5:]),
 		End: int64(be.Uint64(b[13:])), Committed: int64(be.Uint64(b[21:])),
 		Serving: b[29] == 1, Frames: b[fetchResponseHeaderSize:],
 	}
 	if resp.Verdict == protocol.VerdictNone || resp.Verdict > protocol.VerdictMax || resp.End < 0 || resp.Committed < 0 ||
 		resp.Committed > resp.End || b[29] > 1 {
-		return protocol.Shipment{}, fmt.Errorf("%w: fetch response with verdict %d, end %d, committed %d",
+		return protocol.FetchResponse{}, fmt.Errorf("%w: fetch response with verdict %d, end %d, committed %d",
 			peer.ErrProtocol, resp.Verdict, resp.End, resp.Committed)
 	}
 	if resp.Verdict != protocol.VerdictOK && len(resp.Frames) > 0 {
-		return protocol.Shipment{}, fmt.Errorf("%w: error response with %d bytes of frames", peer.ErrProtocol, len(resp.Frames))
+		return protocol.FetchResponse{}, fmt.Errorf("%w: error response with %d bytes of frames", peer.ErrProtocol, len(resp.Frames))
 	}
 	return resp, nil
 }

@@ -13,11 +13,11 @@ import (
 )
 
 func TestWireRoundTrip(t *testing.T) {
-	p := protocol.Pull{Group: 1, Node: 2, Config: 10, Session: 4, Epoch: 5, From: 6, Chain: 7, LastEpoch: 8, Flushed: 9, Joining: true}
+	p := protocol.FetchRequest{Group: 1, Node: 2, Config: 10, Session: 4, Epoch: 5, From: 6, Chain: 7, LastEpoch: 8, Flushed: 9, Joining: true}
 	got, err := decodeFetchRequest(appendFetchRequest(nil, p))
 	require.NoError(t, err)
 	require.Equal(t, p, got)
-	s := protocol.Shipment{Verdict: protocol.VerdictOK, Epoch: 1, Session: 2, End: 4, Committed: 3, Serving: true, Frames: []byte{1}}
+	s := protocol.FetchResponse{Verdict: protocol.VerdictOK, Epoch: 1, Session: 2, End: 4, Committed: 3, Serving: true, Frames: []byte{1}}
 	gotResp, err := decodeFetchResponse(append(appendFetchResponseHeader(nil, s), s.Frames...))
 	require.NoError(t, err)
 	require.Equal(t, s, gotResp)
@@ -29,14 +29,14 @@ func TestWireRoundTrip(t *testing.T) {
 
 // A message body is either rejected, or re-encodes to the same bytes.
 func FuzzWire(f *testing.F) {
-	f.Add(MsgPull, appendFetchRequest(nil, protocol.Pull{Epoch: 1}))
-	f.Add(MsgFrames, append(appendFetchResponseHeader(nil, protocol.Shipment{Verdict: protocol.VerdictOK, End: 1}), 1, 2, 3))
+	f.Add(MsgFetch, appendFetchRequest(nil, protocol.FetchRequest{Epoch: 1}))
+	f.Add(MsgFrames, append(appendFetchResponseHeader(nil, protocol.FetchResponse{Verdict: protocol.VerdictOK, End: 1}), 1, 2, 3))
 	f.Add(MsgFlushed, appendFlushReport(nil, protocol.Flushed{Session: 1}))
 	f.Fuzz(func(t *testing.T, typ byte, body []byte) {
 		var roundTripped []byte
 		var err error
 		switch typ {
-		case MsgPull:
+		case MsgFetch:
 			p, e := decodeFetchRequest(body)
 			roundTripped, err = appendFetchRequest(nil, p), e
 		case MsgFrames:
@@ -65,14 +65,14 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 			typ  byte
 			body []byte
 		}{
-			"unsolicited response":      {MsgFrames, appendFetchResponseHeader(nil, protocol.Shipment{Verdict: protocol.VerdictOK})},
+			"unsolicited response":      {MsgFrames, appendFetchResponseHeader(nil, protocol.FetchResponse{Verdict: protocol.VerdictOK})},
 			"bad JSON":                  {peer.Request, []byte("{")},
-			"short fetch request":       {MsgPull, nil},
-			"fetch from unknown node":   {MsgPull, appendFetchRequest(nil, protocol.Pull{Node: 99, Config: fingerprint, Epoch: 3})},
-			"fetch from the leader":     {MsgPull, appendFetchRequest(nil, protocol.Pull{Node: 1, Config: fingerprint, Epoch: 3})},
+			"short fetch request":       {MsgFetch, nil},
+			"fetch from unknown node":   {MsgFetch, appendFetchRequest(nil, protocol.FetchRequest{Node: 99, Config: fingerprint, Epoch: 3})},
+			"fetch from the leader":     {MsgFetch, appendFetchRequest(nil, protocol.FetchRequest{Node: 1, Config: fingerprint, Epoch: 3})},
 			"flush report before fetch": {MsgFlushed, appendFlushReport(nil, protocol.Flushed{Session: 1})},
-			"configuration mismatch":    {MsgPull, appendFetchRequest(nil, protocol.Pull{Node: 2, Config: fingerprint + 1, Epoch: 3})},
-			"concurrent fetches":        {MsgPull, appendFetchRequest(nil, protocol.Pull{Node: 2, Config: fingerprint, Epoch: 3})},
+			"configuration mismatch":    {MsgFetch, appendFetchRequest(nil, protocol.FetchRequest{Node: 2, Config: fingerprint + 1, Epoch: 3})},
+			"concurrent fetches":        {MsgFetch, appendFetchRequest(nil, protocol.FetchRequest{Node: 2, Config: fingerprint, Epoch: 3})},
 		} {
 			conn, err := peer.Remote{Addr: "n1:9093", Dial: cl.Admin.Dial, Hello: peer.Hello{To: 1}}.Open(context.Background())
 			require.NoError(t, err)

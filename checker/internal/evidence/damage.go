@@ -44,7 +44,7 @@ func (p *Partition) classifyDamage() *Damage {
 		switch {
 		case s.Type != histories.OK:
 			continue
-		case p.run.InTruth(i):
+		case p.run.InFinalLog(i):
 			firstSurvivorAck = min(firstSurvivorAck, s.Done)
 			continue
 		case d.IsDisplaced(s.Offset):

@@ -150,7 +150,7 @@ func (p *Partition) indexLeaders() []*Leader {
 	var b leaderBuilder
 	b.addSamples(p.Samples)
 	b.addAcks(p)
-	for _, c := range p.part.Truth.Chains {
+	for _, c := range p.part.FinalLog.Chains {
 		r := &p.run.Reads[c.Reads[0]]
 		if leader := cmp.Or(p.part.Leader, r.Node); leader != "" {
 			b.add(&LogEnd{Leader: leader, Offset: c.End, From: r.Call, To: r.Return, survives: true})
@@ -241,7 +241,7 @@ func (b *leaderBuilder) addAcks(p *Partition) {
 // unackedOffsets returns the offsets at which the final log has an unacknowledged message, or may
 // have a marker.
 func (p *Partition) unackedOffsets(hasMarkers bool) (unacked recorded.Grid[bool]) {
-	for _, c := range p.part.Truth.Chains {
+	for _, c := range p.part.FinalLog.Chains {
 		next := int64(histories.Never)
 		p.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 			for o := max(next, m.Offset-maxMarkerRun); hasMarkers && o < m.Offset; o++ {

@@ -20,7 +20,7 @@ type readIndex struct {
 
 func (p *Partition) indexReads() *readIndex {
 	x := &readIndex{lastServed: make(map[string]*recorded.Grid[int32])}
-	for _, c := range p.part.Truth.Chains {
+	for _, c := range p.part.FinalLog.Chains {
 		p.run.Each(c, func(m histories.Message, _ *recorded.Read) {
 			*x.occupied.At(m.Offset) = true
 			x.finalEnd = max(x.finalEnd, m.Offset+1)

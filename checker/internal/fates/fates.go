@@ -145,7 +145,7 @@ func (q *query) wouldShowIt() bool {
 	}
 	showsAll := q.run.Derived(key{q.disk.Node, q.message.Part}, func() any {
 		for i := range q.run.Sends {
-			if s := &q.run.Sends[i]; s.Part == q.message.Part && q.run.InTruth(int32(i)) && len(q.disk.Sightings(s.Value)) == 0 {
+			if s := &q.run.Sends[i]; s.Part == q.message.Part && q.run.InFinalLog(int32(i)) && len(q.disk.Sightings(s.Value)) == 0 {
 				return false
 			}
 		}

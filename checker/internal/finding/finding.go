@@ -136,7 +136,7 @@ func AnomalyForSend(class checker.Class, s *recorded.Send, witnesses ...int64) c
 func DescribeLoss(p *recorded.Part, replacement recorded.Claim) string {
 	switch {
 	case replacement.Op == 0:
-		return "is missing from " + p.Truth.Source
+		return "is missing from " + p.FinalLog.Source
 	case replacement.Value == histories.Unset:
 		return fmt.Sprintf("is missing from a later read (op %d), made before that offset was removed", replacement.Op)
 	}

@@ -83,7 +83,7 @@ func (c *retentionChecker) survivalPredicate() func(send *histories.Op) bool {
 	starts := make(map[int32]int64)
 	return func(send *histories.Op) bool {
 		i := c.run.SendOf(send.Sent()[0])
-		if i < 0 || c.run.InTruth(i) {
+		if i < 0 || c.run.InFinalLog(i) {
 			return i >= 0
 		}
 		s := &c.run.Sends[i]

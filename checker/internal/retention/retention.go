@@ -127,7 +127,7 @@ func (c *retentionChecker) checkLogStart(set *finding.Set, l *logGrowth, resp re
 		switch {
 		case s.Type != histories.OK || s.Offset == histories.Unset || s.Offset >= resp.start || s.Done > resp.inv.Index:
 			continue
-		case s.Offset < deletedBelow, f == histories.Poll && s.Offset < resp.inv.From, f == histories.Scan && !c.run.InTruth(i):
+		case s.Offset < deletedBelow, f == histories.Poll && s.Offset < resp.inv.From, f == histories.Scan && !c.run.InFinalLog(i):
 			continue
 		case (f == histories.Poll || f == histories.List || f == histories.Trim) && s.Node != "" && s.Node != resp.done.Node:
 			continue

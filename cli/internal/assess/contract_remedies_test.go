@@ -39,7 +39,7 @@ func lossSizes(t *testing.T, c experiment.Catalog, s experiment.Spec) map[string
 	require.NoError(t, err)
 	sizes := make(map[string]contract.Size)
 	for _, risk := range r.Risks {
-		sizes[risk.Accident] = risk.Size
+		sizes[risk.Scenario] = risk.Size
 	}
 	if r.Nodes == 1 {
 		sizes[contract.LeaderAlone], sizes[contract.LeaderLosesPower] = sizes[contract.LeaderLosesDisk], sizes[contract.AllLosePower]
@@ -94,7 +94,7 @@ func TestRemedyStepsNeverIncreaseLoss(t *testing.T) {
 				if risk.Remedy != nil && len(risk.Remedy.Changes) > 0 {
 					sizes, increases := applyRemedy(t, c, s, risk.Remedy.Changes)
 					require.Empty(t, increases, flags)
-					require.Equal(t, risk.Remedy.Remains, sizes[risk.Accident], flags)
+					require.Equal(t, risk.Remedy.Remains, sizes[risk.Scenario], flags)
 					all = append(all, risk.Remedy.Changes...)
 					remedies++
 				}
@@ -203,7 +203,7 @@ func TestLostMetadataLosesTheOffsetsOfAllBrokers(t *testing.T) {
 	} {
 		offsets := predictionFor(t, input).Offsets
 		powerLoss := offsets[len(offsets)-1]
-		require.Equal(t, contract.AllLosePower, powerLoss.Accident)
+		require.Equal(t, contract.AllLosePower, powerLoss.Scenario)
 		require.Contains(t, powerLoss.Loses, "all committed offsets")
 		require.Contains(t, powerLoss.Reason, component+" the metadata of all topics")
 	}
@@ -224,7 +224,7 @@ func TestRestartOfACustomTargetHasAHazard(t *testing.T) {
 func TestFlushIntervalDoesNotBoundTheLossOfARedisFailover(t *testing.T) {
 	require.Contains(t, predictionFor(t, "redis.conf: appendonly yes").Risks[0].Loses, "about the last 2 s")
 	for _, r := range predictionFor(t, "redis.conf: appendonly yes\ncluster-enabled yes").Risks {
-		if r.Accident == contract.LeaderDies || r.Accident == contract.LeaderLosesPower {
+		if r.Scenario == contract.LeaderDies || r.Scenario == contract.LeaderLosesPower {
 			require.NotContains(t, r.Loses, "about the last")
 			require.Contains(t, r.Reason, "promote a replica that may lack")
 			require.NotEmpty(t, r.Command)

@@ -116,8 +116,8 @@ func TestSuggestedCommandCapsMinISRToPlanSize(t *testing.T) {
 
 func TestContractIgnoresFaultNames(t *testing.T) {
 	// Each fault gets the name of the next one.
-	renamed, builtin := systems.Catalog(), nemesis.Stock()
-	renamed.Faults = nemesis.Stock()
+	renamed, builtin := systems.Catalog(), nemesis.Builtin()
+	renamed.Faults = nemesis.Builtin()
 	names := make(map[string]string)
 	for i := range builtin {
 		renamed.Faults[i].Name = builtin[(i+1)%len(builtin)].Name

@@ -186,7 +186,7 @@ func TestContractWarnsOfStatefulComponents(t *testing.T) {
 		var got string
 		for _, risk := range r.Risks {
 			switch {
-			case risk.Accident == contract.LeaderAlone:
+			case risk.Scenario == contract.LeaderAlone:
 			case risk.Loses != "":
 				got += "L"
 			case risk.Warnings != nil && risk.Warnings.NotEvaluated != nil:
@@ -249,7 +249,7 @@ func TestContractOffersNoSettingAgainstRocketMQAcksAlone(t *testing.T) {
 
 	r, err = evaluateContract(t, controller)
 	require.NoError(t, err)
-	alone := slices.IndexFunc(r.Risks, func(risk assess.Risk) bool { return risk.Accident == contract.LeaderAlone })
+	alone := slices.IndexFunc(r.Risks, func(risk assess.Risk) bool { return risk.Scenario == contract.LeaderAlone })
 	advice := ""
 	for _, change := range r.Risks[alone].Remedy.Changes {
 		for _, step := range change.Steps {

@@ -66,7 +66,7 @@ func Of(c experiment.Catalog, s experiment.Spec) (*Risks, error) {
 	}
 	r := risksHeader(p.RiskConfig(), s.Options)
 	for _, risk := range p.Risks() {
-		spec, command := p.Reproduction(risk.Accident, s.Env)
+		spec, command := p.Reproduction(risk.Scenario, s.Env)
 		r.Risks = append(r.Risks, Risk{Risk: risk, Command: command, Spec: spec})
 	}
 	return r, nil

@@ -61,7 +61,7 @@ func (r *prediction) measureLoss(run *recorded.Run) (Service, Figures, error) {
 	hasDurableSend := false
 	for i := range run.Sends {
 		s := &run.Sends[i]
-		if s.Type != histories.OK || !run.Part(s.Part).Truth.Known {
+		if s.Type != histories.OK || !run.Part(s.Part).FinalLog.Known {
 			continue
 		}
 		hasDurableSend = hasDurableSend || s.Return < first-int64(age)
@@ -71,7 +71,7 @@ func (r *prediction) measureLoss(run *recorded.Run) (Service, Figures, error) {
 			f.LostAfterMS = max(f.LostAfterMS, (s.Call-healed)/1e6)
 		}
 	}
-	unread := func(p *recorded.Part) bool { return !p.Truth.Known && !p.Over.Is() && len(p.Sends) > 0 }
+	unread := func(p *recorded.Part) bool { return !p.FinalLog.Known && !p.Over.Is() && len(p.Sends) > 0 }
 	switch {
 	case err != nil:
 	case len(injections) < len(r.spec.Plan.Plan.Strikes):

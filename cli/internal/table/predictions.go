@@ -113,7 +113,7 @@ func (p *Predictions) addBaseline(s experiment.Spec, name string, withSafe bool)
 	var all []assess.RemedyChange
 	for i := range risks.Risks {
 		r := &risks.Risks[i]
-		id := s.Target + "-" + name + "-" + r.Accident
+		id := s.Target + "-" + name + "-" + r.Scenario
 		err = cmp.Or(err, p.addRow(id, s, nil, r))
 		if r.Remedy != nil && len(r.Remedy.Changes) > 0 {
 			err = cmp.Or(err, p.addRow(id+"-remedy", s, r.Remedy.Changes, r))
@@ -122,7 +122,7 @@ func (p *Predictions) addBaseline(s experiment.Spec, name string, withSafe bool)
 	}
 	if withSafe {
 		for i := range risks.Risks {
-			err = cmp.Or(err, p.addRow(s.Target+"-safe-"+risks.Risks[i].Accident, s, all, &risks.Risks[i]))
+			err = cmp.Or(err, p.addRow(s.Target+"-safe-"+risks.Risks[i].Scenario, s, all, &risks.Risks[i]))
 		}
 	}
 	return err
@@ -137,7 +137,7 @@ func (p *Predictions) addRow(id string, s experiment.Spec, changes []assess.Reme
 	if err != nil {
 		return err
 	}
-	r := &risks.Risks[slices.IndexFunc(risks.Risks, func(r assess.Risk) bool { return r.Accident == before.Accident })]
+	r := &risks.Risks[slices.IndexFunc(risks.Risks, func(r assess.Risk) bool { return r.Scenario == before.Scenario })]
 	spec, err := p.delayedSpec(r)
 	p.rows = append(p.rows, prediction{id: id, risk: r.Risk, sizeBeforeRemedy: before.Size, spec: spec})
 	return err

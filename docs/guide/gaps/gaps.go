@@ -60,9 +60,9 @@ func Catalog() experiment.Catalog {
 	c := experiment.Standard()
 	for i := range c.Workloads {
 		if w := &c.Workloads[i]; w.Name == "log" {
-			stock := w.Judging
+			builtin := w.Judging
 			w.Judging = func(t contract.Terms) judge.Rules {
-				rules := stock(t)
+				rules := builtin(t)
 				rules.Checkers = append(rules.Checkers, Checker{})
 				return rules
 			}

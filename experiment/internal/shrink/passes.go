@@ -222,10 +222,10 @@ func (s *Search) simplerConfigVariants() []Spec {
 		variants = append([]Spec{withPlan(current, resetHardware)}, variants...)
 		combined = withPlan(combined, resetHardware)
 	}
-	if slices.ContainsFunc(current.Plan.Strikes, func(injection harness.Strike) bool { return injection.Rush > 0 }) {
+	if slices.ContainsFunc(current.Plan.Strikes, func(injection harness.Strike) bool { return injection.Burst > 0 }) {
 		variants = append(variants, withPlan(current, func(p *harness.Plan) {
 			for i := range p.Strikes {
-				p.Strikes[i].Rush = 0
+				p.Strikes[i].Burst = 0
 			}
 		}))
 	}

@@ -76,10 +76,10 @@ func TestUnsyncedDataSurvivesKillButNotPowerLoss(t *testing.T) {
 	f.boot()
 	require.Empty(t, f.readLog())
 
-	require.Empty(t, f.cluster.disks.Doubts())
+	require.Empty(t, f.cluster.disks.Caveats())
 	_, err = f.cluster.engine.api.ContainerKill(ctx, f.cluster.nodes[0].name, client.ContainerKillOptions{Signal: "SIGKILL"})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return len(f.cluster.disks.Doubts()) == 1 }, 20*time.Second, 20*time.Millisecond, "killing the agent leaves the disk state uncertain")
+	require.Eventually(t, func() bool { return len(f.cluster.disks.Caveats()) == 1 }, 20*time.Second, 20*time.Millisecond, "killing the agent leaves the disk state uncertain")
 }
 
 func TestDiskFaultsOutliveTheContainer(t *testing.T) {

@@ -40,7 +40,7 @@ func TestPowerLossDropsOnlyUnsyncedData(t *testing.T) {
 			require.Equal(t, durable, lost == 0, "%d of 3 were lost: %s", lost, text)
 			usesGlobalSync := syncMethod == "sync" || syncMethod == "syncfs" || syncMethod == "mapped"
 			require.Equal(t, usesGlobalSync, strings.Contains(text, "it relies on sync or syncfs"), text)
-			require.Empty(t, tc.disks.Doubts())
+			require.Empty(t, tc.disks.Caveats())
 		})
 	}
 }
@@ -49,9 +49,9 @@ func TestPowerLossWithoutSyncInterceptionAddsCaveat(t *testing.T) {
 	tc := startTestCluster(t, 2)
 	tc.Members[1].Running().Blind = "no listener"
 	tc.powerCycle("n1")
-	require.Empty(t, tc.disks.Doubts())
+	require.Empty(t, tc.disks.Caveats())
 	tc.powerCycle("n2")
-	require.Equal(t, []string{"n2 lost power, but sync and syncfs calls cannot be intercepted on this machine (no listener)"}, tc.disks.Doubts())
+	require.Equal(t, []string{"n2 lost power, but sync and syncfs calls cannot be intercepted on this machine (no listener)"}, tc.disks.Caveats())
 }
 
 func TestFullSlowAndFailingDisk(t *testing.T) {

@@ -69,7 +69,7 @@ func TestInboundAndOutboundDelaysAddUp(t *testing.T) {
 // them are affected is 2 in 2^60.
 func TestPacketLossAffectsFractionOfConnections(t *testing.T) {
 	tc := startTestCluster(t, 2)
-	faults, err := nemesis.NewSet(nemesis.Stock()...)
+	faults, err := nemesis.NewSet(nemesis.Builtin()...)
 	require.NoError(t, err)
 	fault, err := faults.Faults("loss/connections")
 	require.NoError(t, err)

@@ -147,7 +147,7 @@ func TestLogTailIsAvailableWithoutLogDir(t *testing.T) {
 	tc := newTestCluster(t, newProbeSystem(1), func(c *Config) { c.LogDir = "" })
 	require.NoError(t, tc.cluster.Start(t.Context()))
 	tc.triggerExit("n1", 3)
-	require.Contains(t, tc.process("n1").Log.LastWords(), "I have had enough")
+	require.Contains(t, tc.process("n1").Log.LastLines(), "I have had enough")
 }
 
 func TestNodeIsDownBeforeStart(t *testing.T) {
@@ -170,5 +170,5 @@ func TestPanicIsReportedAfterRestart(t *testing.T) {
 	require.True(t, ok)
 	require.Len(t, p.Panics(), 1)
 	require.Equal(t, harness.NodeID("n2"), p.Panics()[0].Node)
-	require.Contains(t, p.Panics()[0].Words, "panic: I cannot go on, in github.com/assay-project/assay/harness/env/testdata/probe.")
+	require.Contains(t, p.Panics()[0].Message, "panic: I cannot go on, in github.com/assay-project/assay/harness/env/testdata/probe.")
 }

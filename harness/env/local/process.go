@@ -162,7 +162,7 @@ func (s *starter) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 // annotatePortConflict marks an unexpected exit with errPortInUse if one of the node's ports is or
 // was in use.
 func (c *Cluster) annotatePortConflict(n *node, p *process, exitErr error) error {
-	logTail := p.Log.LastWords()
+	logTail := p.Log.LastLines()
 	if err := checkPortsFree(c.endpoints(n)); errors.Is(err, errPortInUse) {
 		return fmt.Errorf("node %s: %w, and it exited with %s: %s", n.ID, err, p.Exit, logTail)
 	}

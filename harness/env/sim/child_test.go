@@ -227,7 +227,7 @@ func TestNodeBusyLoopIsReportedAsPanic(t *testing.T) {
 	require.True(t, ok, "%v", err)
 	require.NotErrorIs(t, err, ErrChild)
 	require.EqualValues(t, "n2", node.Node)
-	require.Regexp(t, `the node loops without waiting, in .*child_test.go:\d+`, node.Words)
+	require.Regexp(t, `the node loops without waiting, in .*child_test.go:\d+`, node.Message)
 }
 
 func TestPreemptedBusyLoopIsDetected(t *testing.T) {
@@ -235,7 +235,7 @@ func TestPreemptedBusyLoopIsDetected(t *testing.T) {
 	const frame = "example.org/broker.spin()\n\texample.org/broker/spin.go:7 +0x1\n"
 	got := findNodeBusyLoop(head + "runtime.asyncPreempt2()\n\truntime/preempt.go:1 +0x1\nruntime.asyncPreempt()\n\truntime/preempt.s:1 +0x1\n" + frame)
 	require.NotNil(t, got)
-	require.Contains(t, got.Words, "spin.go:7")
+	require.Contains(t, got.Message, "spin.go:7")
 	require.Nil(t, findNodeBusyLoop(head+frame), "a goroutine that is merely runnable is not looping")
 }
 

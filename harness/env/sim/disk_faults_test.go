@@ -317,6 +317,6 @@ func TestUnsyncedLogAfterShutdownIsReported(t *testing.T) {
 		require.NoError(tc, err)
 		_, err = tc.Shutdown(tc.Context(), "n1")
 		require.NoError(tc, err)
-		require.Equal(tc, []harness.Panic{{Node: "n1", Words: "shut down, and left 3 bytes of stray.seg unsynced"}}, tc.Panics())
+		require.Equal(tc, []harness.Panic{{Node: "n1", Message: "shut down, and left 3 bytes of stray.seg unsynced"}}, tc.Panics())
 	})
 }

@@ -22,19 +22,19 @@ const (
 )
 
 // PanicError is returned (wrapped) by Spawn when a node's panic terminated the simulation's child
-// process, or when a node's busy loop kept virtual time from advancing. Its Words field is the
+// process, or when a node's busy loop kept virtual time from advancing. Its Message field is the
 // panic summary: the message and the function in which it occurred.
 type PanicError struct{ harness.Panic }
 
 // Error implements error.
-func (e *PanicError) Error() string { return fmt.Sprintf("node %s: %s", e.Node, e.Words) }
+func (e *PanicError) Error() string { return fmt.Sprintf("node %s: %s", e.Node, e.Message) }
 
 // findNodePanic returns the node panic in a child's output, or nil if there is none.
 func findNodePanic(output string) *PanicError {
 	header := regexp.MustCompile(`(?m)^goroutine \d+ .*\]:$`).FindString(output)
 	node := regexp.MustCompile(`"` + nodeLabel + `": "([^"]+)"`).FindStringSubmatch(header)
-	if summary := harness.LastWords(output); node != nil && isInNodeCode(summary) {
-		return &PanicError{harness.Panic{Node: harness.NodeID(node[1]), Words: summary}}
+	if summary := harness.PanicMessage(output); node != nil && isInNodeCode(summary) {
+		return &PanicError{harness.Panic{Node: harness.NodeID(node[1]), Message: summary}}
 	}
 	return nil
 }
@@ -51,11 +51,11 @@ func findNodeBusyLoop(output string) *PanicError {
 		return nil
 	}
 	stdlibFrames := regexp.MustCompile(`(?m)^[a-z0-9/]+\.[^/\n]*\(.*\n\t.*\n`) // these do not identify the culprit
-	summary := harness.LastWords("fatal error: the node loops without waiting\n" + stdlibFrames.ReplaceAllString(running[0], ""))
+	summary := harness.PanicMessage("fatal error: the node loops without waiting\n" + stdlibFrames.ReplaceAllString(running[0], ""))
 	if !isInNodeCode(summary) {
 		return nil
 	}
-	return &PanicError{harness.Panic{Node: harness.NodeID(running[1]), Words: summary}}
+	return &PanicError{harness.Panic{Node: harness.NodeID(running[1]), Message: summary}}
 }
 
 // isInNodeCode reports whether a panic summary points to the node's own code. A node's goroutines
@@ -73,7 +73,7 @@ func (m *machine) runAsNode(ctx context.Context, call func() error) (err error) 
 		if p == nil {
 			return
 		}
-		summary := harness.LastWords(fmt.Sprintf("panic: %v\n\n%s", p, debug.Stack()))
+		summary := harness.PanicMessage(fmt.Sprintf("panic: %v\n\n%s", p, debug.Stack()))
 		if !isInNodeCode(summary) {
 			panic(p) // a bug in the simulator
 		}
@@ -85,7 +85,7 @@ func (m *machine) runAsNode(ctx context.Context, call func() error) (err error) 
 
 // recordPanic adds a panic of this node to the list that Cluster.Panics returns.
 func (m *machine) recordPanic(summary string) harness.Panic {
-	p := harness.Panic{Node: m.id, Words: summary}
+	p := harness.Panic{Node: m.id, Message: summary}
 	m.cluster.mu.Lock()
 	defer m.cluster.mu.Unlock()
 	m.cluster.panics = append(m.cluster.panics, p)
@@ -108,7 +108,7 @@ func describeHungStop(stackPrefix string) string {
 	_ = pprof.Lookup("goroutine").WriteTo(&dump, 2) // writes to a Builder cannot fail
 	stack := regexp.MustCompile(`(?m)^` + stackPrefix + `\[.*\n(.+\n)*`).FindString(dump.String())
 	stack = regexp.MustCompile(`(?m)^sync\..*\n.*\n`).ReplaceAllString(stack, "")
-	return cmp.Or(harness.LastWords(summary+"\n"+stack), summary)
+	return cmp.Or(harness.PanicMessage(summary+"\n"+stack), summary)
 }
 
 // Panics implements harness.Panicker. It returns the panics in a node's Start or Stop, and the bugs

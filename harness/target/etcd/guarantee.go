@@ -58,7 +58,7 @@ func damagedMajorityRule(members int) contract.Rule {
 // library panics when it detects that a member has lost entries that it had acknowledged.
 func noFsyncRule(f contract.Facts) []contract.Permit {
 	lostUnflushed := (*contract.Damage).LostUnflushed
-	spans := extendToOtherMembers(&f, f.Stalls(lostUnflushed, contract.Excuse{Lasts: true}, lostUnflushed))
+	spans := extendToOtherMembers(&f, f.Stalls(lostUnflushed, contract.StallReason{Lasts: true}, lostUnflushed))
 	return exempt.EndLossesAtRecovery(&f, noFsync.Permits(spans, optNoFsync), 0)
 }
 
@@ -73,18 +73,18 @@ func memberReplacementRule(f contract.Facts) []contract.Permit {
 		return overlapsOtherFault || len(f.Members[d.Group]) < 3
 	}
 	return needsReplacement.Permits(extendToOtherMembers(&f,
-		f.Stalls(contract.Flushed.Destroys, contract.Excuse{Lasts: true}, needed)))
+		f.Stalls(contract.Flushed.Destroys, contract.StallReason{Lasts: true}, needed)))
 }
 
-// extendToOtherMembers takes spans, each a period in which one damaged member (Excuse.Node) may be
-// down. If that member is needed for a quorum, it adds the same period for every other member,
-// because a member that starts without a quorum does not respond to any request.
+// extendToOtherMembers takes spans, each a period in which one damaged member (StallReason.Node)
+// may be down. If that member is needed for a quorum, it adds the same period for every other
+// member, because a member that starts without a quorum does not respond to any request.
 func extendToOtherMembers(f *contract.Facts, spans []contract.Span) []contract.Span {
 	for _, s := range slices.Clone(spans) {
 		for _, n := range f.Members[s.Group] {
 			other := s
-			if s.Excuse.Needed && n != s.Excuse.Node {
-				other.Excuse.Node = n
+			if s.StallReason.Needed && n != s.StallReason.Node {
+				other.StallReason.Node = n
 				spans = append(spans, other)
 			}
 		}

@@ -34,7 +34,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 // least half of the nodes have such disks.
 func nodeReplacementRule(f contract.Facts) []contract.Permit {
 	needed := func(d *contract.Damage) bool { return 2*len(f.Beside(d, isDiskBroken)) >= len(f.Members[d.Group]) }
-	return needsReplacement.Permits(f.Stalls(isDiskBroken, contract.Excuse{Lasts: true}, needed))
+	return needsReplacement.Permits(f.Stalls(isDiskBroken, contract.StallReason{Lasts: true}, needed))
 }
 
 func isDiskBroken(d *contract.Damage) bool {
@@ -45,5 +45,5 @@ func isDiskBroken(d *contract.Damage) bool {
 // leaves this behavior unspecified.
 func powerLossRule(f contract.Facts) []contract.Permit {
 	lostUnflushed := (*contract.Damage).LostUnflushed
-	return downAfterPowerLoss.Permits(f.Stalls(lostUnflushed, contract.Excuse{Lasts: true}, lostUnflushed))
+	return downAfterPowerLoss.Permits(f.Stalls(lostUnflushed, contract.StallReason{Lasts: true}, lostUnflushed))
 }

@@ -223,7 +223,7 @@ func TestGuaranteeExemptions(t *testing.T) {
 			loss := contract.Case{Began: int64(sent), Seen: math.MaxInt64, Ack: contract.AckFull}
 			if ok, _ := k.Covers(checker.LostWrite, loss); ok {
 				return allowed
-			} else if ok, _ := k.Doubts().Covers(checker.LostWrite, loss); ok {
+			} else if ok, _ := k.Unspecified().Covers(checker.LostWrite, loss); ok {
 				return unspecified
 			}
 			return forbidden

@@ -155,7 +155,7 @@ func replicationMessageKind(typ byte, length int) string {
 		return harness.KindHeartbeat
 	case typ == consensus.MsgAppend, typ == masterslave.MsgFrames:
 		return harness.KindAppend
-	case typ == consensus.MsgAppended, typ == masterslave.MsgPull, typ == masterslave.MsgFlushed:
+	case typ == consensus.MsgAppended, typ == masterslave.MsgFetch, typ == masterslave.MsgFlushed:
 		return harness.KindAppended
 	case typ == consensus.MsgVote, typ == consensus.MsgPreVote:
 		return harness.KindVote

@@ -189,7 +189,7 @@ func presetsISR() []target.Setup {
 }
 
 // Features lists the optional broker behaviors that the configuration enables, such as retention or
-// lease reads. It implements harness.Featured.
+// lease reads. It implements harness.FeatureReporter.
 func (t *topicAdmin) Features() []harness.Feature {
 	o := t.settings.Effective()
 	optionIs := func(name string, values ...string) bool { return slices.Contains(values, o[name]) }

@@ -27,12 +27,12 @@ type topicAdmin struct {
 }
 
 var (
-	_ harness.TopicMaker  = (*Admin)(nil)
-	_ harness.Configurer  = (*topicAdmin)(nil)
-	_ harness.Coordinated = (*topicAdmin)(nil)
-	_ harness.Featured    = (*topicAdmin)(nil)
-	_ harness.Reassigner  = reassigner{}
-	_ harness.Balancer    = reassigner{}
+	_ harness.TopicMaker      = (*Admin)(nil)
+	_ harness.Configurer      = (*topicAdmin)(nil)
+	_ harness.Coordinated     = (*topicAdmin)(nil)
+	_ harness.FeatureReporter = (*topicAdmin)(nil)
+	_ harness.Reassigner      = reassigner{}
+	_ harness.Balancer        = reassigner{}
 )
 
 // Settings lists the topic configuration changes that a fault may make, for harness.Configurer. No

@@ -221,8 +221,8 @@ func (q quorum) failedStepRule(f contract.Facts) []contract.Permit {
 	var spans []contract.Span
 	for _, node := range f.FailedSteps {
 		isLeader := len(f.Promotions) > 0 && f.Promotions[len(f.Promotions)-1].Leader == node
-		excuse := contract.Excuse{Node: node, Cause: histories.CauseOperator, Needed: isLeader || q.replicas-len(missing) < q.copies}
-		spans = append(spans, contract.Span{Group: contract.AnyGroup, Until: math.MaxInt64, Excuse: excuse})
+		reason := contract.StallReason{Node: node, Cause: histories.CauseOperator, Needed: isLeader || q.replicas-len(missing) < q.copies}
+		spans = append(spans, contract.Span{Group: contract.AnyGroup, Until: math.MaxInt64, StallReason: reason})
 	}
 	return stepFailed.Permits(spans)
 }
@@ -277,7 +277,7 @@ func (d *definition) outageRule(ackLevel string, storage contract.Storage, q quo
 	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool, cause histories.Cause) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
 			stalls := func(finalLeader string) []contract.Span {
-				return f.Stalls(matches, contract.Excuse{Cause: cause, Lasts: true}, func(damage *contract.Damage) bool {
+				return f.Stalls(matches, contract.StallReason{Cause: cause, Lasts: true}, func(damage *contract.Damage) bool {
 					_, auxiliary := d.Auxiliary[damage.Node]
 					return auxiliary || q.needs(f, ackLevel, damage, matches, finalLeader != "" && finalLeader != damage.Node)
 				})

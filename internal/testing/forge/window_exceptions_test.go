@@ -50,7 +50,7 @@ func (c *comparison) forgesLostTail(exempted *checker.Anomaly) (found bool) {
 		before, after := &recorded.Send{Offset: -1}, &recorded.Send{Offset: histories.Never, Return: histories.Never}
 		for _, i := range c.forged.Part(a.Part).Sends {
 			switch s := &c.forged.Sends[i]; {
-			case !c.forged.InTruth(i) || c.forged.Moved(i):
+			case !c.forged.InFinalLog(i) || c.forged.Moved(i):
 			case before.Offset < s.Offset && s.Offset < a.Offsets[0]:
 				before = s
 			case a.Offsets[0] <= s.Offset && s.Offset < after.Offset:

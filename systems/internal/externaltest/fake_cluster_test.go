@@ -334,8 +334,8 @@ func (f *fakeCluster) startClient() harness.Client {
 	c := external.New(cfg)
 	f.t.Cleanup(func() { assert.NoError(f.t, c.Stop(context.Background())) })
 	require.NoError(f.t, c.Start(f.t.Context()))
-	witness, _ := harness.Can[harness.Witness](c)
-	witness.Witness(func(op histories.Op) (histories.Op, error) { return op, nil })
+	detector, _ := harness.Can[harness.FaultDetector](c)
+	detector.DetectFaults(func(op histories.Op) (histories.Op, error) { return op, nil })
 	client, err := c.Open(f.t.Context(), 0)
 	require.NoError(f.t, err)
 	return client

@@ -55,9 +55,9 @@ func CheckerRules(t contract.Terms) judge.Rules {
 // the configuration's failover time, t.Replaces.
 func availabilityConfig(t contract.Terms) availability.Config {
 	cfg := availability.Config{
-		Budget:  max(StallBudget, t.Replaces+failoverMargin),
-		Excused: allowedOutages(t),
-		Serves:  t.AckersServe,
+		Budget: max(StallBudget, t.Replaces+failoverMargin),
+		Exempt: allowedOutages(t),
+		Serves: t.AckersServe,
 	}
 	switch {
 	case t.NoAcks:

@@ -11,12 +11,12 @@ import (
 
 // Rest serves a candidate's catch-up request (OpRest) with the frames after from, the candidate's
 // log end. v is this node's latest view, and read reads frames from its log.
-func (c *Config) Rest(v *View, epoch int32, from Boundary, read func(from, end int64) ([]byte, error)) Shipment {
+func (c *Config) Rest(v *View, epoch int32, from Boundary, read func(from, end int64) ([]byte, error)) FetchResponse {
 	if v.Epoch != epoch || v.Leading {
-		return Shipment{Verdict: VerdictEpoch, Epoch: v.Epoch}
+		return FetchResponse{Verdict: VerdictEpoch, Epoch: v.Epoch}
 	}
 	end := c.Log.End()
-	resp := Shipment{Verdict: VerdictOK, Epoch: v.Epoch, End: end}
+	resp := FetchResponse{Verdict: VerdictOK, Epoch: v.Epoch, End: end}
 	chain, err := c.Log.ChainAt(from.Position)
 	if err == nil && chain == from.Chain && from.Position < end {
 		resp.Frames, err = read(from.Position, end)

@@ -26,7 +26,7 @@
 //
 // A frame is a log entry, and a position is a byte offset in the group's log.
 //
-//	Pull, Shipment, Verdict   fetch request, fetch response, result code
+//	Verdict                   result code of a fetch response
 //	TakeXxx                   handle a message; TakeAnswer handles a peer's status
 //	Committed, Advance        high watermark, advance it
 //	Copies                    replicas required for an acknowledgment

@@ -11,22 +11,22 @@ import (
 // epoch, or the node that it contacted is not the active leader.
 var ErrElsewhere = errors.New("not the current leader")
 
-// NextPull builds this follower's next fetch request. It returns false if the node is no longer a
-// follower in that epoch.
-func (s *State) NextPull(epoch int32, session uint64) (Pull, bool) {
+// NextFetchRequest builds this follower's next fetch request. It returns false if the node is no
+// longer a follower in that epoch.
+func (s *State) NextFetchRequest(epoch int32, session uint64) (FetchRequest, bool) {
 	if s.meta.Epoch != epoch || s.leader != nil || s.failure != "" {
-		return Pull{}, false
+		return FetchRequest{}, false
 	}
 	tail := s.log.Tail()
-	return Pull{
+	return FetchRequest{
 		Group: s.cfg.Self.Group, Node: s.cfg.Self.ID, Config: s.fingerprint, Session: session, Epoch: epoch, From: tail.Position,
 		Chain: tail.Chain, LastEpoch: int32(tail.Epoch), Flushed: s.log.Flushed(), Joining: s.meta.Joining,
 	}, true
 }
 
-// TakeShipment handles a successful fetch response: it appends the frames, and advances the
+// HandleFetchResponse handles a successful fetch response: it appends the frames, and advances the
 // follower's high watermark.
-func (s *State) TakeShipment(epoch int32, resp Shipment) error {
+func (s *State) HandleFetchResponse(epoch int32, resp FetchResponse) error {
 	if s.meta.Epoch != epoch || s.leader != nil || s.failure != "" {
 		return ErrElsewhere
 	}
@@ -81,7 +81,7 @@ func (s *State) handleAppendError(err error) error {
 
 // TakeRefusal handles a fetch response that rejects this follower because the logs diverged within
 // the leader's epoch. The follower keeps its log until an operator promotes a node.
-func (s *State) TakeRefusal(epoch int32, req Pull, resp Shipment) {
+func (s *State) TakeRefusal(epoch int32, req FetchRequest, resp FetchResponse) {
 	if s.meta.Epoch != epoch {
 		return
 	}

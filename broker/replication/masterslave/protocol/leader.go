@@ -73,7 +73,7 @@ func (l *leaderState) statuses() []FollowerStatus {
 }
 
 // Matching is the result of the log consistency check of a fetch request. Match produces it for
-// TakePull.
+// HandleFetchRequest.
 type Matching struct {
 	epoch    int32 // this node's epoch at the time of the check
 	verdict  Verdict
@@ -83,7 +83,7 @@ type Matching struct {
 // Match is the log consistency check: it tests whether the follower's log is a prefix of this
 // leader's. v is the node's latest view. Match reads the disk if the follower is far behind, so the
 // caller must not hold the lock that guards the State.
-func (c *Config) Match(v *View, req Pull) Matching {
+func (c *Config) Match(v *View, req FetchRequest) Matching {
 	m := Matching{epoch: v.Epoch, verdict: VerdictEpoch}
 	if !v.Leading || req.Epoch != v.Epoch {
 		return m
@@ -114,16 +114,16 @@ func (c *Config) Match(v *View, req Pull) Matching {
 	return m
 }
 
-// TakePull handles a fetch request on the leader: it checks the epoch and session, records the
-// follower's progress, and advances the high watermark. The response has no frames yet. connSession
-// is the connection's session ID, or 0 on its first request. stale means that a newer connection
-// has replaced this one, which the caller must close.
-func (s *State) TakePull(req Pull, m Matching, connSession uint64, now time.Time) (resp Shipment, stale bool) {
+// HandleFetchRequest handles a fetch request on the leader: it checks the epoch and session,
+// records the follower's progress, and advances the high watermark. The response has no frames yet.
+// connSession is the connection's session ID, or 0 on its first request. stale means that a newer
+// connection has replaced this one, which the caller must close.
+func (s *State) HandleFetchRequest(req FetchRequest, m Matching, connSession uint64, now time.Time) (resp FetchResponse, stale bool) {
 	if req.Epoch > s.meta.Epoch {
 		// A higher epoch fences this leader.
 		s.Hear(req.Epoch)
 	}
-	resp = Shipment{Verdict: VerdictEpoch, Epoch: s.meta.Epoch}
+	resp = FetchResponse{Verdict: VerdictEpoch, Epoch: s.meta.Epoch}
 	l := s.leader
 	if l == nil || s.meta.Epoch != req.Epoch {
 		return resp, false
@@ -141,7 +141,7 @@ func (s *State) TakePull(req Pull, m Matching, connSession uint64, now time.Time
 		s.lastSessionID++
 		*f = followerProgress{node: req.Node, session: s.lastSessionID, joining: req.Joining}
 	}
-	resp = Shipment{Verdict: m.verdict, Epoch: s.meta.Epoch, Session: f.session, End: s.log.End(), Committed: l.highWatermark,
+	resp = FetchResponse{Verdict: m.verdict, Epoch: s.meta.Epoch, Session: f.session, End: s.log.End(), Committed: l.highWatermark,
 		Serving: l.highWatermark >= l.initialLogEnd}
 	if m.verdict != VerdictOK {
 		*f = followerProgress{node: req.Node, session: f.session, joining: req.Joining}
@@ -163,7 +163,7 @@ func (s *State) TakePull(req Pull, m Matching, connSession uint64, now time.Time
 }
 
 // describeRejection explains why a follower's log failed the consistency check.
-func describeRejection(req Pull, m Matching, end int64) string {
+func describeRejection(req FetchRequest, m Matching, end int64) string {
 	if m.verdict == VerdictAhead {
 		return fmt.Sprintf("ahead: its log ends at %d, the leader's at %d", req.From, end)
 	}

@@ -20,9 +20,9 @@ const (
 	VerdictMax      = VerdictBehind
 )
 
-// Pull is a follower's fetch request. It asks for the frames after the follower's log end, and
-// acknowledges those before it.
-type Pull struct {
+// FetchRequest is a follower's fetch request. It asks for the frames after the follower's log end,
+// and acknowledges those before it.
+type FetchRequest struct {
 	Group     int32
 	Node      int32
 	Config    uint64 // see Config.Fingerprint
@@ -35,8 +35,8 @@ type Pull struct {
 	Joining   bool
 }
 
-// Shipment is a fetch response. It has no frames unless Verdict is VerdictOK.
-type Shipment struct {
+// FetchResponse answers a FetchRequest. It has no frames unless Verdict is VerdictOK.
+type FetchResponse struct {
 	Verdict Verdict
 	Epoch   int32 // the responder's current epoch
 	Session uint64
@@ -62,7 +62,7 @@ const (
 	OpHolds  = "holds"  // like OpMatch, but for any node that has recorded Epoch
 	OpFetch  = "fetch"  // make the candidate catch up from Node; both have recorded Epoch
 	OpStart  = "start"  // return the chunk at Offset of the log start snapshot
-	OpRest   = "rest"   // a candidate's catch-up fetch from Boundaries[0]; the response is a Shipment
+	OpRest   = "rest"   // a candidate's catch-up fetch from Boundaries[0]; the response is a FetchResponse
 	OpTopic  = "topic"  // run a topic operation on the group's leader
 )
 

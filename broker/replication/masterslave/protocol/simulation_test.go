@@ -56,11 +56,11 @@ type conn struct {
 	leaderSession    uint64 // the session ID on the leader's side
 	open             bool   // the follower still uses it
 	requestSent      bool   // a fetch request is outstanding
-	req              Pull
+	req              FetchRequest
 	checked          bool // the leader has run Match on the request
 	match            Matching
 	responded        bool
-	resp             Shipment
+	resp             FetchResponse
 	buf              []byte
 	flushed          Flushed // the flush report in flight; none if Session is 0
 }
@@ -344,7 +344,7 @@ func (sim *simulator) stepReplication(i int) {
 	switch {
 	case !c.requestSent:
 		sim.steps++
-		p, ok := n.NextPull(c.epoch, c.session)
+		p, ok := n.NextFetchRequest(c.epoch, c.session)
 		if !ok {
 			c.open = false
 			return
@@ -383,7 +383,7 @@ func (sim *simulator) deliverToLeader(c *conn) {
 		c.match, c.checked = n.config.Match(&v, c.req), true
 	case c.requestSent && !c.responded:
 		var stale bool
-		c.resp, stale = n.TakePull(c.req, c.match, c.leaderSession, sim.now)
+		c.resp, stale = n.HandleFetchRequest(c.req, c.match, c.leaderSession, sim.now)
 		c.responded = true
 		if stale {
 			c.open, c.responded, c.requestSent = false, false, false
@@ -431,7 +431,7 @@ func (sim *simulator) handleFetchResponse(c *conn) error {
 	case resp.Verdict == VerdictBusy || resp.Epoch != c.epoch:
 		return ErrElsewhere
 	case resp.Verdict == VerdictOK:
-		return n.TakeShipment(c.epoch, resp)
+		return n.HandleFetchResponse(c.epoch, resp)
 	case resp.Verdict == VerdictBehind:
 		return sim.resetToLeaderLogStart(c)
 	case c.req.LastEpoch < c.epoch:

@@ -75,10 +75,10 @@ func TestHighWatermarkIsMonotonic(t *testing.T) {
 }
 
 // handleFetch passes a fetch request to the leader, on a connection with the request's session ID.
-func (m *model) handleFetch(p Pull) (s Shipment, stale bool, f *followerProgress) {
+func (m *model) handleFetch(p FetchRequest) (s FetchResponse, stale bool, f *followerProgress) {
 	n := m.nodes[0]
 	v := n.View()
-	s, stale = n.TakePull(p, n.config.Match(&v, p), p.Session, m.now)
+	s, stale = n.HandleFetchRequest(p, n.config.Match(&v, p), p.Session, m.now)
 	if n.leader != nil {
 		f = n.leader.followers[0]
 	}
@@ -91,7 +91,7 @@ func TestLeaderValidatesFollowerProgress(t *testing.T) {
 	m, n := newGroupWithLeader(t, 2, Options{Copies: 2, Flush: FlushSync})
 	tail := n.disk.Tail()
 	end := tail.Position
-	p := Pull{Node: 2, Epoch: 2, From: end, Chain: tail.Chain, Flushed: 1 << 40}
+	p := FetchRequest{Node: 2, Epoch: 2, From: end, Chain: tail.Chain, Flushed: 1 << 40}
 	s, _, f := m.handleFetch(p)
 	require.Equal(t, VerdictOK, s.Verdict)
 	require.Zero(t, f.appended, "a new connection starts with no progress")
@@ -140,7 +140,7 @@ func TestLeaderValidatesFollowerProgress(t *testing.T) {
 	require.Equal(t, VerdictEpoch, s.Verdict)
 
 	v := n.View()
-	_, stale = n.TakePull(p, n.config.Match(&v, p), 0, m.now)
+	_, stale = n.HandleFetchRequest(p, n.config.Match(&v, p), 0, m.now)
 	require.True(t, stale, "a session that this connection was not given")
 	fresh.Session = f.session
 	_, _, f = m.handleFetch(fresh)
@@ -166,7 +166,7 @@ func TestStaleFlushReportIsIgnored(t *testing.T) {
 	tail := n.disk.Tail()
 	f := n.leader.followers[0]
 	fetch := func(session, chain uint64) uint64 {
-		s, stale, _ := m.handleFetch(Pull{Node: 2, Epoch: 2, Session: session, From: tail.Position, Chain: chain, Flushed: 10})
+		s, stale, _ := m.handleFetch(FetchRequest{Node: 2, Epoch: 2, Session: session, From: tail.Position, Chain: chain, Flushed: 10})
 		require.False(t, stale)
 		return s.Session
 	}
@@ -187,7 +187,7 @@ func TestStaleFlushReportIsIgnored(t *testing.T) {
 	require.Equal(t, tail.Position, f.flushed, "the flushed position is capped at the matched position")
 
 	n.Fail("test", errDisk)
-	s, _, _ := m.handleFetch(Pull{Node: 2, Epoch: 2, Session: fresh, From: tail.Position, Chain: tail.Chain})
+	s, _, _ := m.handleFetch(FetchRequest{Node: 2, Epoch: 2, Session: fresh, From: tail.Position, Chain: tail.Chain})
 	require.Equal(t, VerdictBusy, s.Verdict, "a leader with a failed disk serves no fetches")
 }
 
@@ -196,17 +196,17 @@ func TestStaleFlushReportIsIgnored(t *testing.T) {
 func TestNewEpochFencesFollowerOperations(t *testing.T) {
 	m, _ := newGroupWithLeader(t, 2, Options{Copies: 2})
 	n := m.nodes[1]
-	_, ok := n.NextPull(2, 1)
+	_, ok := n.NextFetchRequest(2, 1)
 	require.True(t, ok)
 	require.NoError(t, n.Adopt(4))
-	_, ok = n.NextPull(2, 1)
+	_, ok = n.NextFetchRequest(2, 1)
 	require.False(t, ok)
 	mustNotRun := func() error { return errors.New("unexpected truncation") }
-	require.ErrorIs(t, n.TakeShipment(2, Shipment{Verdict: VerdictOK, Epoch: 2}), ErrElsewhere)
+	require.ErrorIs(t, n.HandleFetchResponse(2, FetchResponse{Verdict: VerdictOK, Epoch: 2}), ErrElsewhere)
 	require.ErrorIs(t, n.Cut(2, 0, mustNotRun), ErrElsewhere)
 	require.ErrorIs(t, n.Replace(2, commitlog.Boundary{}, mustNotRun), ErrElsewhere)
 	require.ErrorIs(t, n.TakeRest(2, 0, nil), ErrElsewhere)
-	n.TakeRefusal(2, Pull{}, Shipment{})
+	n.TakeRefusal(2, FetchRequest{}, FetchResponse{})
 	require.Empty(t, n.View().Refused)
 }
 
@@ -216,7 +216,7 @@ func TestTruncationLowersHighWatermark(t *testing.T) {
 	m, leader := newGroupWithLeader(t, 2, Options{Copies: 2, Flush: FlushSync, FollowerRead: true})
 	n := m.nodes[1]
 	end := leader.disk.End()
-	require.NoError(t, n.TakeShipment(2, Shipment{Verdict: VerdictOK, Epoch: 2, End: end, Committed: end, Serving: true, Frames: leader.disk.read(nil, 0, end)}))
+	require.NoError(t, n.HandleFetchResponse(2, FetchResponse{Verdict: VerdictOK, Epoch: 2, End: end, Committed: end, Serving: true, Frames: leader.disk.read(nil, 0, end)}))
 	truncate := func() error { n.disk.truncate(0); return nil }
 	require.Equal(t, end, n.Committed())
 	require.ErrorContains(t, n.Cut(2, 0, truncate), "not truncating", "its last frame is of epoch 2")

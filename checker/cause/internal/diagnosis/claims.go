@@ -86,7 +86,7 @@ func (dg *diagnoser) claimTime(c offsetClaim, entry *replay.Entry) (at int64, lo
 func (dg *diagnoser) explainLossFromTrace(a *checker.Anomaly) *Explanation {
 	for _, c := range dg.offsetClaims(a) {
 		i := dg.Run.SendOf(c.send.Value)
-		if dg.Run.InTruth(i) && !dg.Run.Moved(i) && c.Offset == c.send.Offset {
+		if dg.Run.InFinalLog(i) && !dg.Run.Moved(i) && c.Offset == c.send.Offset {
 			continue
 		}
 		entry := dg.Trace.EntryOf(c.Response)

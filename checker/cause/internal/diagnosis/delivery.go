@@ -42,7 +42,7 @@ func (dg *diagnoser) explainRetention(a *checker.Anomaly) *Explanation {
 // explainSkip explains a message that a consumer group or a read skipped, or returns nil.
 func (dg *diagnoser) explainSkip(a *checker.Anomaly) *Explanation {
 	s := dg.SendOf(a)
-	if s == nil || !dg.Run.InTruth(dg.Run.SendOf(s.Value)) {
+	if s == nil || !dg.Run.InFinalLog(dg.Run.SendOf(s.Value)) {
 		return nil
 	}
 	if a.Class == checker.PollSkip {

@@ -49,7 +49,7 @@ func (f *Finder) divergenceOnset(a *checker.Anomaly) *Onset {
 	offset, candidates := slices.Min(a.Offsets), a.Values
 	if a.Class == checker.ReplicaDivergence {
 		candidates = nil
-		for _, c := range slices.Concat(p.Truth.Chains, p.Scans) {
+		for _, c := range slices.Concat(p.FinalLog.Chains, p.Scans) {
 			if value, found := f.FinalValue(offset, c); found {
 				candidates = append(candidates, value)
 			}
@@ -65,7 +65,7 @@ func (f *Finder) divergenceOnset(a *checker.Anomaly) *Onset {
 	if expected == nil {
 		return nil
 	}
-	if a.Class == checker.ReplicaDivergence && expected.Type != histories.OK && !f.Run.InTruth(f.Run.SendOf(expected.Value)) {
+	if a.Class == checker.ReplicaDivergence && expected.Type != histories.OK && !f.Run.InFinalLog(f.Run.SendOf(expected.Value)) {
 		return f.untruncatedOnset(expected, offset)
 	}
 	return f.messageOnset(a, expected, offset)
@@ -144,7 +144,7 @@ func (f *Finder) messageOnset(a *checker.Anomaly, s *recorded.Send, offset int64
 	}
 	o.Summary = fmt.Sprintf("at %s %s; %sat %s %s",
 		wording.Seconds(written.At), written.Text, f.writersCrashBefore(s, o.FirstBad.At), wording.Seconds(o.FirstBad.At), o.FirstBad.Text)
-	if scan, _ := m.part.ScanOf(o.FirstBad.Node); scan.Complete && scan.End <= offset && f.Run.InTruth(f.Run.SendOf(s.Value)) {
+	if scan, _ := m.part.ScanOf(o.FirstBad.Node); scan.Complete && scan.End <= offset && f.Run.InFinalLog(f.Run.SendOf(s.Value)) {
 		return Earlier(o, f.laggingOnset(s.Part, o.FirstBad.Node))
 	}
 	return o
@@ -179,7 +179,7 @@ func (m *messageSearch) blameDeposedLeader(o *Onset) {
 	if takeover := m.takeoverBeforeAck(); takeover.Seen() && before.At >= m.firstSeenAt {
 		before = takeover
 	}
-	if before.At >= m.firstSeenAt || m.lastServedAt == 0 || m.Run.InTruth(m.Run.SendOf(m.Value)) {
+	if before.At >= m.firstSeenAt || m.lastServedAt == 0 || m.Run.InFinalLog(m.Run.SendOf(m.Value)) {
 		return
 	}
 	*o = Onset{Related: []Sighting{before}}
@@ -198,7 +198,7 @@ func (m *messageSearch) blameDeposedLeader(o *Onset) {
 // takeoverBeforeAck returns the start of the term that lost the message, if it preceded the
 // acknowledgement.
 func (m *messageSearch) takeoverBeforeAck() Sighting {
-	if m.send.Offset != m.Offset || m.Run.InTruth(m.Run.SendOf(m.Value)) {
+	if m.send.Offset != m.Offset || m.Run.InFinalLog(m.Run.SendOf(m.Value)) {
 		return Sighting{}
 	}
 	end := m.Failovers.RollbackOf(m.send)
@@ -239,7 +239,7 @@ func (m *messageSearch) backdateToElection(o *Onset) {
 // rollbackOnset returns the first evidence that a leader continued the log from below the message.
 func (m *messageSearch) rollbackOnset() (first *Onset) {
 	i, view := m.Run.SendOf(m.Value), m.Failovers.ViewOf(m.part.ID)
-	if m.send.Offset != m.Offset || m.Run.InTruth(i) && !m.Run.Moved(i) {
+	if m.send.Offset != m.Offset || m.Run.InFinalLog(i) && !m.Run.Moved(i) {
 		return nil
 	}
 	if end := m.Failovers.RollbackOf(m.send); end != nil {
@@ -294,7 +294,7 @@ func (m *messageSearch) isFinal(r *recorded.Read) bool {
 // uncommitted tail.
 func (m *messageSearch) isPermanentReplacement(r *recorded.Read, other int64) bool {
 	scan, _ := m.part.ScanOf(r.Node)
-	for _, c := range append([]recorded.Chain{scan}, m.part.Truth.Chains...) {
+	for _, c := range append([]recorded.Chain{scan}, m.part.FinalLog.Chains...) {
 		if value, found := m.FinalValue(m.Offset, c); found && value == other {
 			return true
 		}
@@ -305,7 +305,7 @@ func (m *messageSearch) isPermanentReplacement(r *recorded.Read, other int64) bo
 	// A replica truncates its tail before it fetches anything newer.
 	last := r.Msgs[len(r.Msgs)-1]
 	i := m.Run.SendOf(last.Value)
-	return i >= 0 && m.Run.Sends[i].Offset == last.Offset && m.Run.Sends[i].Call > m.firstSeenAt && m.Run.InTruth(i)
+	return i >= 0 && m.Run.Sends[i].Offset == last.Offset && m.Run.Sends[i].Call > m.firstSeenAt && m.Run.InFinalLog(i)
 }
 
 // replacementOnset describes a read that has other messages from the offset on.

@@ -67,7 +67,7 @@ func (ix *Index) FinalValue(offset int64, chains ...recorded.Chain) (value int64
 
 // EarlierAck returns the surviving message that was acknowledged at a send's offset before it, or nil.
 func (ix *Index) EarlierAck(s *recorded.Send) *recorded.Send {
-	value, found := ix.FinalValue(s.Offset, ix.Run.Part(s.Part).Truth.Chains...)
+	value, found := ix.FinalValue(s.Offset, ix.Run.Part(s.Part).FinalLog.Chains...)
 	if i := ix.Run.SendOf(value); found && i >= 0 && ix.Run.Sends[i].Offset == s.Offset && ix.Run.Sends[i].Return < s.Return {
 		return &ix.Run.Sends[i]
 	}
@@ -106,7 +106,7 @@ func (ix *Index) LastServed() map[int64]int64 {
 func (ix *Index) FinalHoldersOf(s *recorded.Send) (holders []string) {
 	for _, c := range ix.Run.Part(s.Part).Scans {
 		ix.Run.Each(c, func(m histories.Message, _ *recorded.Read) {
-			if m.Value == s.Value && !ix.Run.InTruth(ix.Run.SendOf(s.Value)) {
+			if m.Value == s.Value && !ix.Run.InFinalLog(ix.Run.SendOf(s.Value)) {
 				holders = AppendNew(holders, c.Node)
 			}
 		})

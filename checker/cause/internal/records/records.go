@@ -92,7 +92,7 @@ func (ix *Index) MentionedNodes(s string) []string {
 // TopicGoneNote returns the history note which says that a partition's topic no longer exists. It
 // returns nil if the partition exists at the end of the run.
 func (ix *Index) TopicGoneNote(part int32) *histories.Noted {
-	if p := ix.Run.Part(part); p == nil || !p.Truth.Gone {
+	if p := ix.Run.Part(part); p == nil || !p.FinalLog.Gone {
 		return nil
 	}
 	notes := ix.Run.Events.Notes

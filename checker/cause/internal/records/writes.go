@@ -41,7 +41,7 @@ func (ix *Index) indexWrites() *writeIndex {
 	}
 	x := &writeIndex{make(map[int64]*recorded.Send), make(map[int64]*recorded.Send), make(map[int32][]survivor)}
 	for i := range ix.Run.Sends {
-		if s := &ix.Run.Sends[i]; s.Type == histories.OK && ix.Run.InTruth(int32(i)) {
+		if s := &ix.Run.Sends[i]; s.Type == histories.OK && ix.Run.InFinalLog(int32(i)) {
 			x.survivors[s.Part] = append(x.survivors[s.Part], survivor{s.Call, s.Return})
 		}
 	}

@@ -37,7 +37,7 @@ func (im *Implied) ExplainBySend(a *checker.Anomaly) (r Ruling) {
 	_, seen := Period(run, a)
 	for _, value := range a.Values {
 		i := run.SendOf(value)
-		if i == noSend || run.InTruth(i) {
+		if i == noSend || run.InFinalLog(i) {
 			continue
 		}
 		s := &run.Sends[i]

@@ -102,7 +102,7 @@ func (e *logEvidence) wasLeaderThroughout(node string, from, to int64) bool {
 // finalRead returns the last response that can show a loss.
 func (e *logEvidence) finalRead() absence {
 	last := absence{at: histories.Never}
-	for i, c := range e.part.Truth.Chains {
+	for i, c := range e.part.FinalLog.Chains {
 		if r := &e.run.Reads[c.Reads[len(c.Reads)-1]]; i == 0 || r.Return > last.at {
 			last = absence{r.Return, r.Node}
 		}

@@ -84,7 +84,7 @@ func (pl *partitionLog) findBoundaries() {
 	first := &pl.run.Sends[pl.part.Sends[0]]
 	before := &recorded.Send{Offset: -1, Node: first.Node, Return: first.Call}
 	end := &recorded.Send{Offset: Unbounded, Call: histories.Never, Return: histories.Never}
-	for _, c := range pl.part.Truth.Chains {
+	for _, c := range pl.part.FinalLog.Chains {
 		r := &pl.run.Reads[c.Reads[len(c.Reads)-1]]
 		end = &recorded.Send{Offset: c.End, Node: r.Node, Call: r.Call, Return: r.Return}
 	}
@@ -217,7 +217,7 @@ func (ls *List) addTruncations(pl *partitionLog) {
 			ls.add(proven)
 		}
 		l.First = min(l.First, b.minLeaderEnd)
-		if !pl.part.Truth.Known { // no record is known to have survived
+		if !pl.part.FinalLog.Known { // no record is known to have survived
 			l.First = 0
 		}
 		ls.add(l)

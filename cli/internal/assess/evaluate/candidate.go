@@ -35,7 +35,7 @@ func (cand *candidate) summary() Evaluated {
 	}
 	for _, risk := range cand.risks {
 		if risk.Loses != "" {
-			e.Loses = append(e.Loses, risk.Accident)
+			e.Loses = append(e.Loses, risk.Scenario)
 		}
 	}
 	return e

@@ -125,7 +125,7 @@ func (r *Report) addTransactionLog(in Input) error {
 func weakestRisks(all []*candidate) (weakest []Risk) {
 	for _, scenario := range risks.FailureScenarios() {
 		firstApplicable := slices.IndexFunc(all, func(cand *candidate) bool {
-			return cand.risks.ForScenario(scenario).Accident == scenario
+			return cand.risks.ForScenario(scenario).Scenario == scenario
 		})
 		if firstApplicable < 0 {
 			continue
@@ -137,12 +137,12 @@ func weakestRisks(all []*candidate) (weakest []Risk) {
 		r := Risk{Risk: worst.risks.ForScenario(scenario), Assumed: decisiveAssumptions(all, worst, scenario)}
 		// No command reproduces a loss that the options do not express.
 		if !worst.Offsets && worst.resolved.RiskSet(nil).ForScenario(scenario).Why == r.Why {
-			r.Reproduction = &Reproduction{Spec: worst.spec, Scenario: r.Accident}
+			r.Reproduction = &Reproduction{Spec: worst.spec, Scenario: r.Scenario}
 		}
 		for _, cand := range all { // a smaller loss may be more certain
 			r.Risk = r.With(cand.risks.ForScenario(scenario))
 		}
-		r.Accident, r.When = scenario, all[firstApplicable].risks.ForScenario(scenario).When
+		r.Scenario, r.When = scenario, all[firstApplicable].risks.ForScenario(scenario).When
 		if r.Loses != "" {
 			r.Weakest, r.Remedy = worst.Name, worst.remedy(scenario)
 			if worst.Offsets {
@@ -156,7 +156,7 @@ func weakestRisks(all []*candidate) (weakest []Risk) {
 
 func describeOffsetLoss(r contract.Risk) string {
 	switch {
-	case r.Size == contract.SizeEverything && r.Accident == contract.AllLosePower:
+	case r.Size == contract.SizeEverything && r.Scenario == contract.AllLosePower:
 		return "all committed offsets, so consumers skip or repeat messages"
 	case r.Size == contract.SizeEverything:
 		return "all offsets on that broker, so consumers skip or repeat messages"

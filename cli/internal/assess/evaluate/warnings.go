@@ -33,12 +33,12 @@ func warn(risks []Risk, findings []KnownFinding, components []target.Unevaluated
 		risk := &risks[i]
 		var w Warnings
 		for _, f := range findings {
-			if slices.Contains(f.Scenarios, risk.Accident) {
+			if slices.Contains(f.Scenarios, risk.Scenario) {
 				w.Findings = append(w.Findings, f.Name)
 			}
 		}
 		for _, u := range components {
-			if risk.Loses == "" && canLoseState(u, risk.Accident) {
+			if risk.Loses == "" && canLoseState(u, risk.Scenario) {
 				w.NotEvaluated = append(w.NotEvaluated, strings.TrimPrefix(u.System+": "+u.Name, ": "))
 			}
 		}

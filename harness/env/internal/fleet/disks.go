@@ -23,7 +23,7 @@ import (
 )
 
 // Disks injects disk faults and tracks them per node. It implements harness.Disks,
-// harness.SlowDisks and harness.Doubter. Its methods may be called concurrently.
+// harness.SlowDisks and harness.CaveatReporter. Its methods may be called concurrently.
 type Disks struct {
 	Do       DoFunc
 	WithLock WithLockFunc
@@ -56,10 +56,10 @@ func (d *Disks) stateOf(n harness.NodeID) *diskState {
 }
 
 var (
-	_ harness.Disks     = (*Disks)(nil)
-	_ harness.SlowDisks = (*Disks)(nil)
-	_ harness.Doubter   = (*Disks)(nil)
-	_ harness.DiskMeter = (*Disks)(nil)
+	_ harness.Disks          = (*Disks)(nil)
+	_ harness.SlowDisks      = (*Disks)(nil)
+	_ harness.CaveatReporter = (*Disks)(nil)
+	_ harness.DiskMeter      = (*Disks)(nil)
 )
 
 // ActiveFaults returns the union of the sustained faults on a node's disk. If several slow-disk
@@ -241,9 +241,9 @@ func (d *Disks) SetCaveat(n harness.NodeID, reason string) {
 	d.stateOf(n).caveat = reason
 }
 
-// Doubts returns the latest caveat for each disk: a reason why data loss may be an artifact of the
-// emulation rather than a bug in the broker. It implements harness.Doubter.
-func (d *Disks) Doubts() (caveats []string) {
+// Caveats returns the latest caveat for each disk: a reason why data loss may be an artifact of the
+// emulation rather than a bug in the broker. It implements harness.CaveatReporter.
+func (d *Disks) Caveats() (caveats []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range slices.Sorted(maps.Keys(d.disks)) {

@@ -65,7 +65,7 @@ func panicsIn(output string) (all []string) {
 	starts := regexp.MustCompile(`(?m)^(?:\w+: )?(?:panic|fatal error): `).FindAllStringIndex(output, -1)
 	for _, start := range starts {
 		const maxTraceBytes = 64 << 10
-		message := harness.LastWords(output[start[0]:min(len(output), start[0]+maxTraceBytes)])
+		message := harness.PanicMessage(output[start[0]:min(len(output), start[0]+maxTraceBytes)])
 		if message != "" && !slices.Contains(all, message) && len(all) < maxPanics {
 			all = append(all, message)
 		}
@@ -82,7 +82,7 @@ func Panics(dir string, nodes []harness.NodeID) (all []harness.Panic) {
 	for _, n := range nodes {
 		output, _ := os.ReadFile(LogPath(dir, n))
 		for _, message := range panicsIn(string(output)) {
-			all = append(all, harness.Panic{Node: n, Words: message})
+			all = append(all, harness.Panic{Node: n, Message: message})
 		}
 	}
 	return all

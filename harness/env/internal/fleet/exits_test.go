@@ -32,6 +32,6 @@ func TestEveryDistinctPanicIsFound(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(fleet.LogPath(dir, "n1"), []byte("panic: a"+trace+"panic: a"+trace+"panic: b"+trace), 0o600))
 	require.Equal(t, []harness.Panic{
-		{Node: "n1", Words: "panic: a, in main.f (main.go:7)"}, {Node: "n1", Words: "panic: b, in main.f (main.go:7)"},
+		{Node: "n1", Message: "panic: a, in main.f (main.go:7)"}, {Node: "n1", Message: "panic: b, in main.f (main.go:7)"},
 	}, fleet.Panics(dir, []harness.NodeID{"n1", "n2"}))
 }

@@ -28,8 +28,8 @@ func OutputFromNow(path string) Output {
 	return o
 }
 
-// LastWords returns the last three lines of output, for error messages.
-func (o Output) LastWords() string {
+// LastLines returns the last three lines of output, for error messages.
+func (o Output) LastLines() string {
 	text, err := o.readTail(maxTailBytes)
 	if err != nil {
 		return "its log cannot be read: " + err.Error()

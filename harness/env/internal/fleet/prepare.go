@@ -68,7 +68,7 @@ func (f *Processes) prepare(ctx context.Context, n *Member, spec machine.Spec) e
 		}
 		return p.Exit, nil
 	}
-	if err := step.Await(ctx, f.sys, wait, p.Log.LastWords); err != nil {
+	if err := step.Await(ctx, f.sys, wait, p.Log.LastLines); err != nil {
 		_, _ = f.Strike(context.WithoutCancel(ctx), n, machine.Request{Op: cleanup}) // err is more informative
 		return err
 	}

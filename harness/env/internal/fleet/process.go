@@ -82,7 +82,7 @@ const ForegroundHint = "a server must stay in the foreground: remove any option 
 
 // unexpectedExitError describes an unexpected exit, with the exit status and the last log lines.
 func (p *Process) unexpectedExitError(id harness.NodeID) error {
-	err := fmt.Errorf("node %s: %w with %s: %s", id, harness.ErrNodeExited, p.Exit, p.Log.LastWords())
+	err := fmt.Errorf("node %s: %w with %s: %s", id, harness.ErrNodeExited, p.Exit, p.Log.LastLines())
 	if p.Exit == 0 {
 		err = fmt.Errorf("%w (%s)", err, ForegroundHint)
 	}

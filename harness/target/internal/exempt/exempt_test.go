@@ -32,7 +32,7 @@ func TestLaggingVoterCoversOnlyWritesSinceEarlierFault(t *testing.T) {
 		f := factsWithDamage(histories.HarmDisk)
 		f.Strikes = slices.Insert(f.Strikes, 0, contract.Strike{From: 20e9, Until: healed, Nodes: []string{"n3"}})
 		k, _ := contract.Promise{Permitted: exempt.LaggingVoterRule(contract.Flushed, exempt.LaggingVoterDefinition("test/lagging-voter", "", ""))}.After(f)
-		ok, _ := k.Doubts().Covers(checker.LostWrite, contract.Case{Began: acked, Acked: acked, Seen: 200e9})
+		ok, _ := k.Unspecified().Covers(checker.LostWrite, contract.Case{Began: acked, Acked: acked, Seen: 200e9})
 		return ok
 	}
 	require.True(t, isUnspecified(91e9, 25e9))

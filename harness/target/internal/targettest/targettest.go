@@ -139,7 +139,7 @@ func ClassifyLoss(t *testing.T, system *target.Target, options map[string]string
 	if ok, _ := k.Covers(checker.LostWrite, lost); ok {
 		return Allowed
 	}
-	if ok, _ := k.Doubts().Covers(checker.LostWrite, lost); ok {
+	if ok, _ := k.Unspecified().Covers(checker.LostWrite, lost); ok {
 		return Unspecified
 	}
 	return Forbidden

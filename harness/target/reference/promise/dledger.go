@@ -56,7 +56,7 @@ func ElectedRules() []Rule {
 				"until the affected node is a member again",
 			Reason:  "too few nodes still have the log, so no leader is elected until the operator forces a single-node quorum",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.Stalls(c.majorityLost, contract.Excuse{}, c.majorityLost)
+				return c.Stalls(c.majorityLost, contract.StallReason{}, c.majorityLost)
 			},
 		},
 		{
@@ -68,7 +68,7 @@ func ElectedRules() []Rule {
 				needed := func(d *contract.Damage) bool { return c.countHealthyDisks(d) < c.majority() }
 				return c.Stalls(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmWrites && needed(d)
-				}, contract.Excuse{Cause: histories.CauseDisk}, needed)
+				}, contract.StallReason{Cause: histories.CauseDisk}, needed)
 			},
 		},
 		{

@@ -72,7 +72,7 @@ func InSyncRules() []Rule {
 				"until the operator elects another replica",
 			Reason:  "no in-sync replica is left, and an out-of-sync replica is not elected automatically",
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-				return c.Stalls(c.replicasOrMetadataLost, contract.Excuse{}, c.replicasOrMetadataLost)
+				return c.Stalls(c.replicasOrMetadataLost, contract.StallReason{}, c.replicasOrMetadataLost)
 			},
 		},
 		{
@@ -103,7 +103,7 @@ func InSyncRules() []Rule {
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmWrites && c.partitionMayNeedNode(d)
-				}, contract.Excuse{Cause: histories.CauseDisk}, c.partitionMayNeedNode)
+				}, contract.StallReason{Cause: histories.CauseDisk}, c.partitionMayNeedNode)
 			},
 		},
 		{

@@ -168,7 +168,7 @@ func (c *conditions) followerAheadStallSpans(applies bool) []contract.Span {
 	needed := func(*contract.Damage) bool { return true }
 	return c.UntilPromote(c.Stalls(func(d *contract.Damage) bool {
 		return applies && c.followerMayBeAhead(d)
-	}, contract.Excuse{Cause: histories.CauseLagging, Lasts: true}, needed))
+	}, contract.StallReason{Cause: histories.CauseLagging, Lasts: true}, needed))
 }
 
 // replicaLossRules returns the rules for messages that are lost in a failover or with all their
@@ -246,7 +246,7 @@ func diskAndClientRules() []Rule {
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmBits
-				}, contract.Excuse{Cause: histories.CauseCorrupt, Lasts: true}, c.groupMayNeedNode)
+				}, contract.StallReason{Cause: histories.CauseCorrupt, Lasts: true}, c.groupMayNeedNode)
 			},
 		},
 		{
@@ -269,7 +269,7 @@ func diskAndClientRules() []Rule {
 			Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
 				return c.Stalls(func(d *contract.Damage) bool {
 					return d.Harm == histories.HarmWrites && c.groupMayNeedNode(d)
-				}, contract.Excuse{Cause: histories.CauseDisk}, c.groupMayNeedNode)
+				}, contract.StallReason{Cause: histories.CauseDisk}, c.groupMayNeedNode)
 			},
 		},
 		{
