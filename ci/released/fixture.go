@@ -28,13 +28,30 @@ const (
 	producerFile = "pid.json" // the state of an idempotent producer
 )
 
-// makeFixture starts one node in dir, writes the fixture data, and kills the node. The segments are
-// small, so that the log has several and retention has deleted some.
-func makeFixture(ctx context.Context, binary, dir, mode string) error {
+// variant is one way in which a mode's fixture is written.
+type variant struct {
+	suffix    string // of the archive's name
+	options   string // YAML
+	cleanStop bool   // otherwise, the node is killed
+}
+
+// variants lists the fixtures of each mode. Small segments give a log with several segments, of
+// which retention has deleted some. The other fixtures test an upgrade that changes a default.
+var variants = [...]variant{
+	{options: `segment.bytes: "8192", retention.bytes: "30000"`},
+	{suffix: "-defaults-killed"},
+	{suffix: "-defaults-stopped", cleanStop: true},
+}
+
+// keepOffsets is the one option of every fixture, whose committed offsets would otherwise expire.
+const keepOffsets = `offsets.retention.minutes: "52560000"`
+
+// makeFixture starts one node in dir, writes the fixture data, and stops or kills the node.
+func makeFixture(ctx context.Context, binary, dir, mode string, v variant) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	const options = `options: {segment.bytes: "8192", retention.bytes: "30000", offsets.retention.minutes: "52560000"}`
-	nodes, err := launch.Configure(dir, 1, fmt.Sprintf("cluster: kept\nmode: %s\n%s", mode, options))
+	config := fmt.Sprintf("cluster: kept\nmode: %s\noptions: {%s, %s}", mode, keepOffsets, v.options)
+	nodes, err := launch.Configure(dir, 1, config)
 	if err != nil {
 		return err
 	}
@@ -57,8 +74,12 @@ func makeFixture(ctx context.Context, binary, dir, mode string) error {
 	if err != nil {
 		return err
 	}
+	if v.cleanStop {
+		err = node.Stop()
+	}
 	node.Kill()
 	return errors.Join(
+		err,
 		os.WriteFile(filepath.Join(dir, dumpFile), []byte(contents), 0o644),
 		os.WriteFile(filepath.Join(dir, offsetsFile), []byte(committed), 0o644),
 	)

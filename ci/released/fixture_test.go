@@ -103,7 +103,7 @@ func TestDataFromEveryReleaseOpens(t *testing.T) {
 	binary := programtest.Assay(t)
 	fixtures, err := filepath.Glob(filepath.Join("testdata", "nodes", "*.tar.gz"))
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, len(fixtures), 19)
+	require.GreaterOrEqual(t, len(fixtures), 31)
 	for i, file := range fixtures {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".tar.gz"), func(t *testing.T) {
 			sampleInFastSuite(t, i)

@@ -5,9 +5,10 @@
 //
 // For each replication mode, the command starts a node built from this tree, writes data, and kills
 // the node. It archives the node's directory as testdata/nodes/v1.2.3-MODE.tar.gz, together with a
-// dump of the client-visible data. The tests start the current version on each fixture and compare
-// the dumps. Each release writes its fixtures once, and they never change. The fixtures named
-// state4 belong to no release: they pin the first format with transaction state.
+// dump of the client-visible data. It repeats that with the default options, once with a clean
+// shutdown. The tests start the current version on each fixture and compare the dumps. Each release
+// writes its fixtures once, and they never change. The fixtures named state4 belong to no release:
+// they pin the first format with transaction state.
 //
 // The command also saves what `assay check --json` prints for each run in testdata/runs, as
 // testdata/checks/v1.2.3.tar.gz, so add the release's own runs first. README.md lists all fixtures.
@@ -58,17 +59,20 @@ func runCommand(ctx context.Context, args []string) error {
 	}
 	testdata := filepath.Join(root, "ci", "released", "testdata")
 	for _, mode := range modes {
-		file := filepath.Join(testdata, "nodes", args[0]+"-"+mode+".tar.gz")
-		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
-			return errors.Join(err, fmt.Errorf("%s exists: release fixtures are never overwritten", file))
+		for _, v := range variants {
+			name := args[0] + "-" + mode + v.suffix
+			dir, file := filepath.Join(tmp, name), filepath.Join(testdata, "nodes", name+".tar.gz")
+			if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+				return errors.Join(err, fmt.Errorf("%s exists: release fixtures are never overwritten", file))
+			}
+			if err := makeFixture(ctx, binary, dir, mode, v); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			if err := writeArchive(dir, file); err != nil {
+				return err
+			}
+			fmt.Println(file)
 		}
-		if err := makeFixture(ctx, binary, filepath.Join(tmp, mode), mode); err != nil {
-			return fmt.Errorf("mode %s: %w", mode, err)
-		}
-		if err := writeArchive(filepath.Join(tmp, mode), file); err != nil {
-			return err
-		}
-		fmt.Println(file)
 	}
 	checks, file := filepath.Join(tmp, "checks"), filepath.Join(testdata, "checks", args[0]+".tar.gz")
 	if err := saveChecks(ctx, binary, testdata, filepath.Join(tmp, "runs"), checks); err != nil {

@@ -14,7 +14,10 @@ import (
 )
 
 func TestFailureHistoriesOpenWhole(t *testing.T) {
-	for _, file := range []string{"testdata/pasts/4f99b478.json", "testdata/pasts/42f284bc.json", "testdata/nights/4f99b478.json"} {
+	files, err := filepath.Glob(filepath.Join("testdata", "pasts", "*.json"))
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(files), 3)
+	for _, file := range append(files, "testdata/nights/4f99b478.json") {
 		history, warning := memory.Load(file)
 		require.Empty(t, warning)
 		stored, err := os.ReadFile(file)
@@ -41,7 +44,11 @@ func TestHuntRerunsReleasedFailures(t *testing.T) {
 		require.Zero(t, exit, "%s", out)
 		after, _ := memory.Load(file)
 		require.Len(t, after.Problems, len(before.Problems))
-		for _, p := range after.Problems {
+		for i, p := range after.Problems {
+			if p.Symptom.Target != "reference" {
+				require.Equal(t, before.Problems[i], p, "a hunt must keep the problems of other systems")
+				continue
+			}
 			require.Positive(t, p.CleanReruns, "%s: %s", p.ID, p.Skipped)
 		}
 	}

@@ -148,6 +148,7 @@ func checkHistoryRun(t *testing.T, binary string, run storedRun, checked []byte)
 		}
 		out, _ := assay(args...)
 		name, _, _ := strings.Cut(manifest.Plan.Strikes[0].Fault, ":")
+		name, _, _ = strings.Cut(name, "@")
 		require.Contains(t, out, `"faults":[{"name":"`+name+`"`)
 	}
 }
