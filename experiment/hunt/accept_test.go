@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/trials"
+	"github.com/assay-project/assay/internal/trends/memory"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/systems"
 )
@@ -272,4 +274,41 @@ func TestAcceptedLossHidesNoMissingVerdict(t *testing.T) {
 		assert.Len(t, r.Groups, 1)
 		assert.Len(t, r.Problems, 1)
 	}
+}
+
+// The history and --accept know a loss under an ID that it no longer has.
+func TestOutdatedIDHidesNothing(t *testing.T) {
+	o := optionsWithPast(t, 45*time.Second)
+	hunt := func(day int, accept string) *Result {
+		o.Accept = []string{accept}
+		return huntOnDay(t, day, true, o)
+	}
+	const outdated = "lost-write-0b9e3069"
+	current := hunt(0, outdated).Groups[0].ID
+	accepted := hunt(1, current)
+	require.True(t, accepted.Groups[0].Accepted)
+	require.Empty(t, accepted.UnmatchedIDs)
+	require.NotContains(t, accepted.Text(), "matched no failure")
+	require.NoError(t, os.WriteFile(o.Past.File, []byte(strings.ReplaceAll(readFile(t, o.Past.File), current, outdated)), 0o644))
+
+	r := hunt(2, outdated)
+	require.Equal(t, judge.ExitInvalid, r.Exit, r.Text())
+	require.Equal(t, current, r.Groups[0].ID)
+	require.False(t, r.Groups[0].Accepted)
+	require.Equal(t, []string{outdated}, r.UnmatchedIDs)
+	var junit strings.Builder
+	require.NoError(t, r.JUnit(&junit))
+	for _, output := range []string{r.Text(), readFile(t, r.Out, indexFile), readFile(t, r.Out, summaryFile), junit.String()} {
+		require.Contains(t, output, outdated+" matched no failure; if an unaccepted failure is the same bug, accept its ID")
+	}
+
+	history, warning := memory.Load(o.Past.File)
+	require.Empty(t, warning)
+	require.Len(t, history.Problems, 1)
+	p := history.Problems[0]
+	require.Equal(t, outdated, p.ID)
+	require.Len(t, p.Seen, 3)
+	require.False(t, p.Last().Accepted)
+	require.Zero(t, p.CleanReruns)
+	require.Equal(t, current, p.Plan.Symptom, "later reruns and bisections look for the current symptom")
 }

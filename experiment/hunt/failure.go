@@ -27,7 +27,6 @@ type failure struct {
 	incident  *judge.Incident
 	anomaly   report.Finding
 	cause     *judge.Cause // may be nil
-	isUncited bool         // the run's summary has no example of the cause
 }
 
 // newFailure returns the failure of an anomaly. explainedBy completes its symptom.
@@ -175,9 +174,7 @@ func (f *failure) withOwnCause(res *experiment.Result) failure {
 		return f.explainedBy(res, nil)
 	}
 	span := &judge.Location{Intact: judge.Sighting{AtMS: f.incident.FromMS}, Damaged: judge.Sighting{AtMS: f.incident.ToMS}}
-	out := f.explainedBy(res, &judge.Cause{Name: a.CauseName, Class: a.Class, Text: a.CauseName, Location: cmp.Or(main.Location, span)})
-	out.isUncited = true
-	return out
+	return f.explainedBy(res, &judge.Cause{Name: a.CauseName, Class: a.Class, Text: a.CauseName, Location: cmp.Or(main.Location, span)})
 }
 
 // inFullAnalysis returns f's anomaly as the full analysis lists it, or nil. That has the proofs which symptoms omit.
@@ -237,8 +234,8 @@ func (f *failure) explainedBy(res *experiment.Result, c *judge.Cause) failure {
 	return out
 }
 
-// fateIn returns Symptom.Fate. An ID without a fate accepts every fate, as it did in earlier releases, so a loss
-// must have one wherever another loss can.
+// fateIn returns Symptom.Fate. A loss has one wherever another loss can, so the ID of a run without
+// a disk trace accepts no loss of a traced run.
 func (f *failure) fateIn(res *experiment.Result) string {
 	if f.Class != checker.LostWrite || f.anomaly.Permitted {
 		return ""

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/report"
 	"github.com/assay-project/assay/systems"
 )
@@ -202,6 +203,7 @@ func TestAnotherFateIsAnotherSymptom(t *testing.T) {
 		withoutFate.Fate = ""
 		require.False(t, accepts(withoutFate.id()), fate)
 		require.False(t, f.isRecurrenceOf(withoutFate.id()), fate)
+		require.Equal(t, series.Inconclusive, outcomeOf(runs[fate], withoutFate.id()), "a saved plan must not count as fixed")
 		for _, other := range losses {
 			isSame := other.Fate == f.Fate
 			require.Equal(t, isSame, accepts(other.id()), "%s accepts %s", other.Fate, f.Fate)

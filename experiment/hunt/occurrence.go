@@ -91,8 +91,12 @@ func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all
 			return err
 		}
 	}
+	for _, g := range symptoms {
+		h.result.markMatched(g)
+	}
 	for _, a := range all {
 		g := a.group
+		h.result.markMatched(g)
 		if err := cmp.Or(h.result.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g)); err != nil {
 			return err
 		}
@@ -102,6 +106,11 @@ func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all
 		}
 	}
 	return nil
+}
+
+// markMatched removes a group's ID from r.UnmatchedIDs.
+func (r *Result) markMatched(g *Group) {
+	r.UnmatchedIDs = slices.DeleteFunc(r.UnmatchedIDs, func(id string) bool { return id == g.ID })
 }
 
 // openGroup saves the first run of a group.

@@ -36,6 +36,7 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 	}
 	h.result = newResult(&h.Options)
 	r := h.result
+	r.UnmatchedIDs = slices.DeleteFunc(slices.Clone(h.Accept), func(s string) bool { return !h.known.isGroupID(s) })
 	if err = h.configure(); err != nil {
 		return err
 	}

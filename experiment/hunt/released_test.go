@@ -42,8 +42,11 @@ func TestReleasedHuntsKeepTheirGroupIDs(t *testing.T) {
 	}
 }
 
+// replacedIDs has the current ID of each failure that a saved hunt reported without its fate.
+var replacedIDs = map[string]string{"lost-write-0b9e3069": "lost-write-818c21f2"}
+
 // requireSameGroup checks the first run of a released group again. The run must open the same
-// group, and the IDs in the hunt's reports must accept all its failures.
+// group, and the IDs in the hunt's reports must accept all its failures, except for replacedIDs.
 func requireSameGroup(t *testing.T, dir string, released *Group, ids []string) {
 	t.Helper()
 	res, err := systems.Catalog().Judge(t.Context(), filepath.Join(dir, released.ID, "run"), experiment.JudgeOptions{})
@@ -62,6 +65,15 @@ func requireSameGroup(t *testing.T, dir string, released *Group, ids []string) {
 	opened := classify()
 	require.Contains(t, opened, released.ID)
 	require.Equal(t, released.Symptom, opened[released.ID].Symptom)
+	ids = slices.Clone(ids)
+	for i, id := range ids {
+		if current, ok := replacedIDs[id]; ok {
+			groups := classify(ids...)
+			require.Contains(t, groups, current)
+			require.False(t, groups[current].Accepted, "%s hides a loss with a fate", id)
+			ids[i] = current
+		}
+	}
 	for _, g := range classify(ids...) {
 		require.True(t, g.Accepted, "a run of %s has the new symptom %+v", released.ID, g.Symptom)
 	}

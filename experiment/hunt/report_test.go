@@ -95,7 +95,7 @@ func TestSymptomHasOneTitle(t *testing.T) {
 	h, check := storedRun(t, "5185948e-hunt-queue-register", "lost-write-a1b9b0c9/run")
 	res := check(h)
 	f := independentFailures(res)[0]
-	own, other := new(knownFailures).groupOf(f.Symptom, nil), new(knownFailures).groupOf(Symptom{Class: checker.Stall}, nil)
+	own, other := new(knownFailures).newGroup(nil, &f), new(knownFailures).newGroup(nil, &failure{Symptom: Symptom{Class: checker.Stall}})
 	require.NotContains(t, own.Title, "power loss")
 	recurrence, err := NewRecurrence(own.ID)
 	require.NoError(t, err)

@@ -85,15 +85,11 @@ func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 
 func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	p.Plan, p.spec.Plan.File = path.Join(g.ID, name), name
-	symptom := g.Symptom
-	if !symptom.recursAs(p.failure.Symptom) { // the group has the ID of an earlier release
-		symptom = p.failure.Symptom
-	}
 	spec := p.spec
 	spec.Target = cmp.Or(p.target, spec.Target)
 	p.Command = su.catalog.Command(spec)
 	if g.isViolation() {
-		p.Command += " --symptom " + symptom.id()
+		p.Command += " --symptom " + g.Symptom.id()
 	}
 	if err = series.WriteFile(su.path(p.Plan), []byte(p.planText)); err != nil {
 		return err

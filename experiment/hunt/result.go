@@ -36,6 +36,9 @@ type Result struct {
 	Observation memory.Observation `json:"observation"`
 	RerunsOnly  bool               `json:"reruns_only,omitempty"`
 
+	// UnmatchedIDs are the group IDs in --accept that have matched no failure.
+	UnmatchedIDs []string `json:"unmatched_ids,omitempty"`
+
 	FailOn []string `json:"fail_on,omitempty"`
 	// Inconclusive groups the anomalies of runs without a verdict. They have reports, but do not fail the hunt.
 	Inconclusive []*Group `json:"inconclusive,omitempty"`

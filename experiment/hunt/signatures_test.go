@@ -241,8 +241,7 @@ func TestKnownLossDoesNotAcceptTheSameSymptomWithoutEvidence(t *testing.T) {
 	require.False(t, isAccepted([]int32{0, 1}), "one incident in two partitions")
 }
 
-// The summary has no cause for the stall, so earlier releases counted every fault of the run for it.
-func TestFormerIDDoesNotBorrowTheEvidenceOfAnEarlierEpisode(t *testing.T) {
+func TestStallDoesNotBorrowTheEvidenceOfAnEarlierEpisode(t *testing.T) {
 	b := historyWithDroppedFile(histories.DroppedFile{Path: "data/jetstream/$G/streams/a/msgs/1.blk", Bytes: 9, Synced: 9})
 	b.At(20 * time.Second).Did(histories.NewInject("kill", histories.Event{Strike: 3, Episode: 3, Traits: histories.Crashes}, "n3"))
 	b.Did(histories.NewHeal("kill", 3, "n3"))
@@ -295,30 +294,6 @@ func TestMinorityCauseNeedsTheEvidenceInEveryPartition(t *testing.T) {
 		inc := addIncident(res, loss(0, "cut-off"), loss(0, cause.NotKnown), loss(int32(part), cause.NotKnown))
 		inc.Cause.Name, inc.Cause.Location = "cut-off", located(1000, 3000)
 		require.Equal(t, want, hasUnacceptedGroup(t, res, independentFailures(res)[0].id(), "nats-unsynced-directory"), part)
-	}
-}
-
-// Earlier releases gave the cause the ID of its example, and the second detail an ID without the cause.
-func TestSplitFormerIDNeedsTheEvidenceInEveryIncident(t *testing.T) {
-	loss := func(kind checker.Kind, part int32, value int64) report.Finding {
-		return report.Finding{Anomaly: checker.Anomaly{Class: checker.LostWrite, Kind: kind, Part: part, Values: []int64{value}}}
-	}
-	for part, want := range []bool{false, true} {
-		res := natsRunWithLostBlock()
-		res.History[0].Part, res.History[1].Part = 2, 2 // the losses then have their kind as their detail
-		add := func(name string, losses ...report.Finding) judge.Cause {
-			c := judge.Cause{Name: name, Class: checker.LostWrite, Values: losses[0].Values, Location: located(1000, 3000)}
-			addIncident(res, losses...).Cause = c
-			return c
-		}
-		res.Summary.Causes = []judge.Cause{
-			add("never-copied", loss(detailLaterOffsets, 0, 10)),
-			add("cut-off", loss(detailLogStart, 0, 11), loss(detailLaterOffsets, 0, 12)),
-		}
-		released := independentFailures(res)
-		add("cut-off", loss(detailLaterOffsets, 0, 13))
-		add("cut-off", loss(detailLaterOffsets, int32(part), 14))
-		require.Equal(t, want, hasUnacceptedGroup(t, res, released[0].id(), released[1].id()+"-nats-unsynced-directory"), part)
 	}
 }
 

@@ -101,6 +101,19 @@ func (g *Group) notes() (notes []string) {
 	return notes
 }
 
+// describeUnmatchedIDs names the accepted IDs that matched no failure of a finished hunt, or
+// returns "".
+func (r *Result) describeUnmatchedIDs() string {
+	if !r.Finished || len(r.UnmatchedIDs) == 0 {
+		return ""
+	}
+	s := "--accept " + strings.Join(r.UnmatchedIDs, ",") + " matched no failure"
+	if r.Exit == judge.ExitInvalid {
+		s += "; if an unaccepted failure is the same bug, accept its ID instead"
+	}
+	return s
+}
+
 // describeNoGroups stands in for an empty list of failures, which alone would read as a pass.
 func (r *Result) describeNoGroups() string {
 	switch {
@@ -228,6 +241,9 @@ func (r *Result) Text() string {
 		linef("  %s", filepath.Join(r.Out, g.Report))
 	}
 	linef("")
+	if unmatched := r.describeUnmatchedIDs(); unmatched != "" {
+		linef("%s", unmatched)
+	}
 	for _, p := range r.Problems {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), shorten(p.Why, 300))
 	}
@@ -251,7 +267,11 @@ func (r *Result) Text() string {
 // markdownSummary returns the lists of the failure history, and then the verdict. Empty lists alone
 // would read as a pass.
 func (r *Result) markdownSummary() string {
-	return r.Past.Markdown() + markup.EscapeMarkdown(r.verdictLine()) + "\n"
+	lists := r.Past.Markdown()
+	if unmatched := r.describeUnmatchedIDs(); unmatched != "" {
+		lists += markup.EscapeMarkdown(unmatched) + "\n\n"
+	}
+	return lists + markup.EscapeMarkdown(r.verdictLine()) + "\n"
 }
 
 func (r *Result) verdictLine() string { return strings.ToUpper(r.Verdict) + ": " + r.headline() }
@@ -277,7 +297,7 @@ func (r *Result) recommendedNotes() (notes []string) {
 func (r *Result) JUnit(w io.Writer) error {
 	suite := report.JUnitSuite{Name: "assay hunt " + r.systemName()}
 	suite.Add("verdict", "", series.OutcomeOf(r.Exit).Status(),
-		report.JUnitReason{Message: r.headline(), Details: r.describeEffort()})
+		report.JUnitReason{Message: r.headline(), Details: strings.TrimSpace(r.describeEffort() + "\n" + r.describeUnmatchedIDs())})
 	for _, g := range r.reported() {
 		status, p := report.RowFail, g.Reproducer
 		if g.Accepted || g.NoVerdict != "" {
@@ -318,7 +338,7 @@ func writeIndex(file string, r *Result) error {
 		"system": r.systemName, "headline": r.headline, "effort": r.describeEffort,
 		"list": r.List.table, "crashes": r.List.crashes, "pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "notes": (*Group).notes, "size": Occurrence.describeSize, "exemption": describeExemption,
-		"groups": r.reported, "noGroups": r.describeNoGroups,
+		"groups": r.reported, "noGroups": r.describeNoGroups, "unmatched": r.describeUnmatchedIDs,
 		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {

@@ -269,8 +269,7 @@ func TestAcceptedIncidentHidesNoLaterOne(t *testing.T) {
 	require.True(t, isAccepted(t, res, first, Symptom{Class: checker.LostWrite, After: powerLoss}))
 }
 
-// Earlier releases gave each cause the form of its example, and other forms the most frequent cause.
-func TestLossKeepsTheIDsOfItsCauseAndItsForm(t *testing.T) {
+func TestLossNeedsTheIDOfItsOwnCauseAndForm(t *testing.T) {
 	b := histtest.New()
 	for offset := range int64(4) {
 		b.Send(1, 0, 10+offset).OK(offset)
@@ -291,11 +290,10 @@ func TestLossKeepsTheIDsOfItsCauseAndItsForm(t *testing.T) {
 	examples := []Symptom{loss(detailLogStart, "cut-off"), loss(detailLogStart, "never-copied")}
 	require.False(t, isAccepted(t, res, examples...))
 	require.True(t, isAccepted(t, res, append(examples, loss(detailLaterOffsets, "never-copied"))...))
-	require.True(t, isAccepted(t, res, append(examples, loss(detailLaterOffsets, "cut-off"))...), "the former IDs")
+	require.False(t, isAccepted(t, res, append(examples, loss(detailLaterOffsets, "cut-off"))...), "the most frequent cause")
 }
 
-// Earlier releases located the stall, and took the time of the divergence from the final scan.
-func TestStallAfterDivergenceKeepsItsFormerIDs(t *testing.T) {
+func TestDivergenceBeforeAStallHasItsOwnPrecedingFault(t *testing.T) {
 	res := killThenPowerLoss(judge.AnomalySummary{Class: checker.Stall, Count: 1}, judge.AnomalySummary{Class: checker.ReplicaDivergence, Count: 1})
 	atEnd := func(class checker.Class) report.Finding {
 		return report.Finding{Anomaly: checker.Anomaly{Class: class, Witnesses: []int64{3}}}
@@ -307,9 +305,7 @@ func TestStallAfterDivergenceKeepsItsFormerIDs(t *testing.T) {
 	require.Equal(t, Symptom{Target: ".", Class: checker.ReplicaDivergence, After: disksIntact}, independentFailures(res)[0].Symptom)
 	stall := Symptom{Class: checker.Stall, Detail: detailUnavailable, After: disksIntact}
 	divergence := Symptom{Class: checker.ReplicaDivergence, After: disksAffected}
-	require.True(t, isAccepted(t, res, stall, divergence))
-	require.False(t, isAccepted(t, res, stall))
-	require.False(t, isAccepted(t, res, divergence))
+	require.False(t, isAccepted(t, res, stall, divergence), "the power loss only preceded the final scan")
 }
 
 func TestPrintedIDAcceptsOnlyRunsThatMatchItsFinding(t *testing.T) {
@@ -369,9 +365,9 @@ func TestAnotherFailedStartIsAnotherSymptom(t *testing.T) {
 			require.Equal(t, isSame, independentFailures(runWith(line))[0].isRecurrenceOf(ids[0]), "%s: %s", name, line)
 		}
 	}
-	released := independentFailures(stall(""))[0].id()
-	require.False(t, hasUnacceptedGroup(t, stall(manifest), released))
-	require.True(t, independentFailures(stall(manifest))[0].isRecurrenceOf(released))
+	withoutLine := independentFailures(stall(""))[0].id()
+	require.True(t, hasUnacceptedGroup(t, stall(manifest), withoutLine))
+	require.False(t, independentFailures(stall(manifest))[0].isRecurrenceOf(withoutLine))
 }
 
 func TestTitleOfAnExitGivesItsReason(t *testing.T) {
