@@ -27,13 +27,14 @@ import (
 const oldRelease = "52452cd"
 
 // checkout extracts a commit from the git history into a temporary directory, and returns that
-// directory.
-func checkout(t *testing.T, commit string) string {
+// directory. Git pathspecs, if any, select the files.
+func checkout(t *testing.T, commit string, pathspecs ...string) string {
 	t.Helper()
 	root, err := moduleRoot()
 	require.NoError(t, err)
 	tree, archive := t.TempDir(), filepath.Join(t.TempDir(), "tree.tar")
-	out, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "-o", archive, commit).CombinedOutput()
+	args := append([]string{"-C", root, "archive", "-o", archive, commit}, pathspecs...)
+	out, err := exec.CommandContext(t.Context(), "git", args...).CombinedOutput()
 	require.NoError(t, err, "NOT TESTED: compatibility with %s, because the clone lacks that commit (want a full clone: git fetch --unshallow)\n%s", commit, out)
 	out, err = exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", tree).CombinedOutput()
 	require.NoError(t, err, "%s", out)
