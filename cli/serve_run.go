@@ -98,6 +98,8 @@ func (s *runSite) readVerdict(ctx context.Context, files runFiles) (*report.Docu
 	lacksIncidents := len(d.Summary.Incidents) == 0 && len(d.Summary.Anomalies) > 0
 	if err == nil && lacksIncidents && files.isSelfContained() {
 		d, err = s.catalog.ReadVerdict(ctx, filepath.Join(s.root.Name(), files.dir), experiment.JudgeOptions{})
+	} else {
+		d.Upgrade()
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return nil, fmt.Errorf("reading the verdict: %w", err)

@@ -107,6 +107,7 @@ func (c Catalog) ReadVerdict(ctx context.Context, path string, opts JudgeOptions
 			if len(d.Summary.Incidents) == 0 && len(d.Summary.Anomalies) > 0 {
 				c.addIncidents(ctx, path, &d)
 			}
+			d.Upgrade()
 			return &d, nil
 		}
 		if !errors.Is(err, os.ErrNotExist) {

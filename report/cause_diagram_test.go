@@ -155,6 +155,7 @@ func TestPageStartsWithCause(t *testing.T) {
 	page := func(causes ...judge.Cause) string {
 		d := permittedDocument()
 		d.Summary.Causes = causes
+		d.Upgrade()
 		var b strings.Builder
 		require.NoError(t, HTML(&b, d, smallHistory(), Figures{}))
 		return b.String()
@@ -169,6 +170,7 @@ func TestPageStartsWithCause(t *testing.T) {
 	d := permittedDocument()
 	d.Findings[0].Class, d.Summary.Anomalies[0].Class = checker.Stall, checker.Stall
 	d.Summary.Causes = []judge.Cause{{Class: checker.Stall}}
+	d.Upgrade()
 	var b strings.Builder
 	require.NoError(t, HTML(&b, d, smallHistory(), Figures{}))
 	require.Regexp(t, `id="incident1".*>send</button>.*>final</button>.*id="charts"`, b.String(), "a cause without messages should show its witnesses")

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -69,10 +70,11 @@ func TestPartitionOutagesOmitDeletedTopics(t *testing.T) {
 
 // lossyColumn returns a column with lost messages and an outage.
 func lossyColumn(name string) Column {
+	exemption := contract.Exemption{Reason: "it was not replicated", Rows: "VMS-04"}
 	s := judge.Summary{
 		Run: "runs/r1", Verdict: "permitted", Exit: judge.ExitPermitted, Set: map[string]string{"replication": "async", "flush": "sync"},
 		Ops:       histories.OpCounts{OK: 90, Fail: 10},
-		Anomalies: []judge.AnomalySummary{{Class: checker.LostWrite, Count: 3, Permitted: true, Why: "it was not replicated (VMS-04)"}},
+		Anomalies: []judge.AnomalySummary{{Class: checker.LostWrite, Count: 3, Permitted: true, Why: exemption.String(), Exemption: exemption}},
 	}
 	return NewColumn(name, s, &Stats{
 		Acked: 1234, Parts: []PartGap{{0, Gap{0, 5 * time.Second}}, {7, Gap{0, time.Second}}},

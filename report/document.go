@@ -49,7 +49,7 @@ type Finding struct {
 	Incident  int    `json:"incident,omitempty"`
 	Permitted bool   `json:"permitted"`
 	Why       string `json:"why,omitempty"` // the exemption that allows it, as one sentence
-	// Exemption is the structured form of Why. Verdicts stored before format 4 lack it.
+	// Exemption is the structured form of Why.
 	Exemption contract.Exemption `json:"exemption,omitzero"`
 	// Doubtful qualifies Permitted: the system's guarantees neither allow nor forbid the anomaly.
 	// Reports label it "unspecified".
@@ -67,6 +67,22 @@ type Finding struct {
 // belongsTo reports whether the finding is one of the anomalies that a summarizes.
 func (f *Finding) belongsTo(a *judge.AnomalySummary) bool {
 	return f.Class == a.Class && f.Permitted == a.Permitted && f.Doubtful == a.Doubtful
+}
+
+// Identity returns the parts of an anomaly that can be compared between runs: the violated rule and
+// the exemption's reason, without nodes or times. Either may be empty.
+func (f *Finding) Identity() (rule, reason string) {
+	return f.Rule, contract.Exemption{Reason: f.Exemption.Reason, Rows: f.Exemption.Rows}.String()
+}
+
+// exemptionText formats an exemption without its verification matrix row IDs, which only --json
+// shows.
+func exemptionText(e contract.Exemption) string {
+	e.Rows = ""
+	if e.Name != "" {
+		return e.Name + ": " + e.String()
+	}
+	return e.String()
 }
 
 // CheckerNote is the result of one checker, without its anomalies. Figures holds the checker's

@@ -49,7 +49,7 @@ func TestUnknownVerdictStillReportsLoss(t *testing.T) {
 	plain, page := renderTextAndHTML(t, &judge.Summary{
 		Verdict: "unknown", Exit: 2, Interrupted: true, Strength: judge.Strength{Acknowledged: 2904, Protected: 2871},
 		Anomalies: []judge.AnomalySummary{{Class: checker.LostWrite, Count: 150, Permitted: true, Doubtful: true}},
-		Causes:    []judge.Cause{{Name: "cut-off", Text: "Gone.", Remedy: "acks=all", LogNode: "n2", LogLine: "<i>\x1b[2J"}},
+		Incidents: []judge.Incident{{Number: 1, Cause: judge.Cause{Name: "cut-off", Text: "Gone.", Remedy: "acks=all", LogNode: "n2", LogLine: "<i>\x1b[2J"}}},
 	}, nil)
 	require.Regexp(t, `UNKNOWN \(exit 2\): 150 messages were lost; unclear if that is allowed$`, plain)
 	for _, output := range []string{plain, page} {

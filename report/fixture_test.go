@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -57,6 +58,7 @@ func permittedDocument() *Document {
 		Class: checker.LostWrite, Part: 0, Values: []int64{4}, Offsets: []int64{0}, Witnesses: []int64{1, 11},
 		Explanation: "message 4 was acknowledged by n1 at 0.102 s and is in no final read",
 	}
+	exemption := contract.Exemption{Reason: "replication=async acknowledges on the leader alone", Rows: "VMS-02"}
 	return &Document{
 		Summary: judge.Summary{
 			Run: "runs/r1", Seed: 42, Env: "sim", Mode: "master-slave", Workload: "log", Nemesis: "wipe:leader", Verdict: "permitted", Exit: 4,
@@ -70,7 +72,7 @@ func permittedDocument() *Document {
 			}},
 			VirtualMS: 4030, WallMS: 20, CheckMS: 3,
 		},
-		Findings: []Finding{{Anomaly: lost, Permitted: true, Why: "replication=async acknowledges on the leader alone (VMS-02)"}},
+		Findings: []Finding{{Anomaly: lost, Permitted: true, Why: exemption.String(), Exemption: exemption}},
 		Checkers: []CheckerNote{{Name: "delivery", Verdict: checker.Invalid, TookMS: 1.5, Figures: map[string]float64{"lost-write": 1}}},
 		Settings: []Setting{{"replication", "async"}},
 	}

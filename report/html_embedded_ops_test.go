@@ -56,6 +56,7 @@ func TestLongRunIsSampled(t *testing.T) {
 	d := permittedDocument()
 	d.Findings[0].Values, d.Findings[0].Witnesses = []int64{15_000}, []int64{2*20_000 + 1}
 	d.Summary.Causes = []judge.Cause{{Values: []int64{5000}}}
+	d.Upgrade()
 	c, size := decodeEmbeddedOps(t, d, sendHistory(maxUnsampledOps+1000))
 	require.False(t, c.AllMessages)
 	require.Equal(t, maxUnsampledOps+1000, c.Total)
@@ -82,6 +83,7 @@ func TestRunListFiltersAndPaginates(t *testing.T) {
 		s := &judge.Summary{Verdict: []string{"valid", "invalid", "permitted"}[i%3], Seed: uint64(i)}
 		if i == 448 {
 			s.Causes = []judge.Cause{{Name: "never-flushed", Text: xssPayload}}
+			UpgradeSummary(s)
 		}
 		runs = append(runs, NewRunLine(fmt.Sprint("run", i), s, ""))
 	}

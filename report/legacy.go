@@ -2,42 +2,39 @@ package report
 
 import (
 	"regexp"
-	"strings"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
 )
 
-// This file supports verdict.json files older than format version 4, and anomalies from checkers
-// that do not set Anomaly.Rule. They have only free text for the violated rule, or for the
-// exemption (the documented exception to a guarantee that allows an anomaly).
+// This file upgrades verdicts that older versions stored. Nothing else in the package knows their
+// formats.
 
-// rowIDs matches a reference to test cases of the verification matrix in an exemption's text, such
-// as " (VMS-04, VMS-05)".
-var rowIDs = regexp.MustCompile(` \(V[A-Z]{2}-\d+(, V[A-Z]{2}-\d+)*\)`)
+// exemptionPattern matches the text of a contract.Exemption: "reason (VMS-04, VMS-05) [scope]".
+var exemptionPattern = regexp.MustCompile(`(?s)^(.*?)(?: \((V[A-Z]{2}-\d+(?:, V[A-Z]{2}-\d+)*)\))?(?: \[(.*)\])?$`)
 
-// exemptionText formats an exemption without its verification matrix row IDs, which only --json
-// shows. why is the exemption as free text, and is used if e is empty.
-func exemptionText(e contract.Exemption, why string) string {
-	if e.Reason == "" {
-		return rowIDs.ReplaceAllString(why, "")
+// Upgrade derives the fields that a stored verdict lacks. Call it once after decoding one. Before
+// format 4, an exemption was only text.
+func (d *Document) Upgrade() {
+	UpgradeSummary(&d.Summary)
+	for i := range d.Findings {
+		if f := &d.Findings[i]; f.Exemption == (contract.Exemption{}) {
+			parts := exemptionPattern.FindStringSubmatch(f.Why)
+			f.Exemption = contract.Exemption{Reason: parts[1], Rows: parts[2], Scope: parts[3]}
+		}
 	}
-	e.Rows = ""
-	if e.Name != "" {
-		return e.Name + ": " + e.String()
-	}
-	return e.String()
 }
 
-// Identity returns the parts of an anomaly that can be compared between runs: the violated rule and
-// the exemption's reason, without nodes or times. Either may be empty.
-func (f *Finding) Identity() (rule, reason string) {
-	rule, reason = f.Rule, contract.Exemption{Reason: f.Exemption.Reason, Rows: f.Exemption.Rows}.String()
-	if rule == "" && f.Class == checker.Invariant {
-		rule, _, _ = strings.Cut(f.Explanation, ": ")
+// UpgradeSummary is like Document.Upgrade, for a summary alone. If that has causes but no
+// incidents, each cause stands for one incident.
+func UpgradeSummary(s *judge.Summary) {
+	if len(s.Incidents) > 0 {
+		return
 	}
-	if reason == "" {
-		reason, _, _ = strings.Cut(f.Why, " [")
+	for i, c := range s.Causes {
+		s.Incidents = append(s.Incidents, judge.Incident{
+			Number: i + 1, Class: c.Class, FromMS: c.FromMS, ToMS: c.ToMS,
+			Nodes: c.Nodes, Txns: c.Txns, Faults: c.Faults, Cause: c,
+		})
 	}
-	return rule, reason
 }

@@ -18,6 +18,7 @@ func TestLocationIsShownInOrderAndEscaped(t *testing.T) {
 		Events: []judge.Sighting{{AtMS: 3000, Text: "an election"}},
 		Log:    []judge.Sighting{{AtMS: 2000, Node: "n2", Text: "<blink>\x1b[2J"}},
 	}}}
+	d.Upgrade()
 	var summary, anomaly, page, allowed strings.Builder
 	require.NoError(t, Text(&summary, d, &Stats{}, Terminal{}))
 	require.NoError(t, AnomalyText(&anomaly, d, histories.History{}, 1, Terminal{}))
@@ -28,7 +29,7 @@ func TestLocationIsShownInOrderAndEscaped(t *testing.T) {
 	require.NotContains(t, summary.String(), "\x1b")
 	require.NotContains(t, page.String(), "<blink>")
 
-	d.Summary.Causes[0].Name = "cut-off"
+	d.Summary.Incidents[0].Cause.Name = "cut-off"
 	require.NoError(t, Text(&allowed, d, &Stats{}, Terminal{}))
 	require.NotContains(t, allowed.String(), "a gap")
 }

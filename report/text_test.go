@@ -62,7 +62,7 @@ func TestTextGolden(t *testing.T) {
 		d := permittedDocument()
 		d.Summary.Verdict, d.Summary.Exit = "invalid", 3
 		d.Summary.Anomalies[0].Permitted, d.Summary.Anomalies[0].Count = false, 1234
-		d.Findings[0].Permitted, d.Findings[0].Why = false, ""
+		d.Findings[0] = Finding{Anomaly: d.Findings[0].Anomaly}
 		return d
 	}
 	failed := &Document{Summary: judge.Summary{Verdict: "error", Exit: 1, Error: "n2 did not start: address in use", Reproduce: "assay run --seed 1"}}
@@ -96,6 +96,7 @@ func documentWithCause() *Document {
 		Name: "never-copied", Class: checker.LostWrite, Faults: []int{0},
 		Text: "1 message was lost: n1 acknowledged it alone (replication=async) at 0.1 s, its disk was wiped at 1.0 s, and n2 never had it.",
 	}}
+	d.Upgrade()
 	return d
 }
 
@@ -207,7 +208,7 @@ func TestSummaryStaysShortAfterCause(t *testing.T) {
 	for _, forbidden := range []bool{true, false} {
 		d := documentWithCause()
 		cited := d.Findings[0]
-		cited.Values, cited.Why, d.Summary.Causes[0].Values = []int64{99}, "the later fault", []int64{99}
+		cited.Values, cited.Exemption.Reason, d.Summary.Incidents[0].Cause.Values = []int64{99}, "the later fault", []int64{99}
 		other := judge.AnomalySummary{Class: checker.InconsistentOffsets, Count: 1, Permitted: !forbidden}
 		d.Summary.Anomalies = append(d.Summary.Anomalies, other)
 		d.Findings = append(d.Findings, cited, Finding{Permitted: !forbidden, Anomaly: checker.Anomaly{Class: other.Class, Explanation: "full explanation"}})

@@ -35,6 +35,7 @@ func TestTransactionWitnesses(t *testing.T) {
 		},
 		Findings: []report.Finding{{Anomaly: torn, Transactions: []judge.TxnWitness{w}}},
 	}
+	d.Upgrade()
 	var summary, detail, page strings.Builder
 	require.NoError(t, report.Text(&summary, d, &report.Stats{}, report.Terminal{}))
 	require.NoError(t, report.AnomalyText(&detail, d, b.History(), 1, report.Terminal{}))
