@@ -18,6 +18,16 @@ type outcome struct {
 	script  scriptResult
 }
 
+// withHistory sets the result's History, which a check holds only in packed form.
+func (out outcome) withHistory() outcome {
+	if out.res != nil {
+		for op := range out.res.Recorded().Ops() {
+			out.res.History = append(out.res.History, *op)
+		}
+	}
+	return out
+}
+
 // execute runs the experiment in a synctest bubble if its environment uses virtual time, and
 // otherwise in real time.
 func execute(ctx context.Context, t *testing.T, o *options, spec experiment.Spec) (out outcome) {

@@ -79,7 +79,7 @@ func supervise(t *testing.T, seed uint64, run func(context.Context) outcome) out
 			}
 			done <- out
 		}()
-		out, returned = run(waits.WithAnnouncer(ctx, announce)), true
+		out, returned = run(waits.WithAnnouncer(ctx, announce)).withHistory(), true
 	}()
 
 	var abandon <-chan time.Time

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -25,20 +27,48 @@ type Report struct {
 	Results []Named `json:"results"`
 }
 
-// Run calls the checkers one after the other, and combines their verdicts with Worse. If a checker
-// panics, its verdict is Unknown, with the panic as the reason. After the end of ctx, the remaining
+// Run calls the checkers in parallel, and combines their verdicts with Worse. If a checker panics,
+// its verdict is Unknown, with the panic as the reason. After the end of ctx, the remaining
 // checkers are not called, and are Unknown.
 func Run(ctx context.Context, h histories.Reader, checkers ...Checker) Report {
-	var rep Report
-	for i, c := range checkers {
-		start := time.Now()
-		res := checkSafely(ctx, h, c)
-		rep.Results = append(rep.Results, Named{Name: c.Name(), Took: time.Since(start), Result: res})
-		if i == 0 {
-			rep.Verdict = res.Verdict
-		}
-		rep.Verdict = Worse(rep.Verdict, res.Verdict)
+	return RunWithProgress(ctx, h, nil, checkers)
+}
+
+// RunWithProgress is like Run, and calls progress each time a checker finishes, never concurrently.
+// progress may be nil.
+func RunWithProgress(ctx context.Context, h histories.Reader, progress func(done, total int), checkers []Checker) Report {
+	if len(checkers) == 0 {
+		return Report{}
 	}
+	rep := Report{Verdict: Valid, Results: make([]Named, len(checkers))}
+	var (
+		wg   sync.WaitGroup
+		mu   sync.Mutex // guards rep and done
+		done int
+	)
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0)) // more concurrency would only use more memory
+	for i := range checkers {
+		// The fast checkers come first, so that a slow one cannot use up their time. The last
+		// checker is the slowest, and starts immediately if that leaves a CPU for the others.
+		if cap(slots) > 1 {
+			i = (i + len(checkers) - 1) % len(checkers)
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			start := time.Now()
+			res := checkSafely(ctx, h, checkers[i])
+			named := Named{Name: checkers[i].Name(), Took: time.Since(start), Result: res}
+			<-slots
+			mu.Lock()
+			defer mu.Unlock()
+			rep.Results[i], rep.Verdict = named, Worse(rep.Verdict, res.Verdict)
+			done++
+			if progress != nil {
+				progress(done, len(checkers))
+			}
+		})
+	}
+	wg.Wait()
 	return rep
 }
 

@@ -55,7 +55,6 @@ func runCLI(t *testing.T, args ...string) cliResult {
 func runCLIContext(ctx context.Context, args ...string) cliResult {
 	var out, errOut bytes.Buffer
 	a := &app{catalog: experiment.Standard(), stdin: strings.NewReader(""), stdout: &out, stderr: &errOut}
-	a.catalog.Packed = true // use the compact in-memory history, as in the real binary
 	code := a.executeWithRecovery(ctx, args)
 	if !isDocumentedExit(a, args, code) { // so every test of a command also tests the table
 		panic(fmt.Sprintf("%q exited with %d, which exitCodeTable lacks", args, code))

@@ -148,7 +148,6 @@ func TestCheckShowsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var screen strings.Builder
 		a := &app{catalog: experiment.Standard(), stderr: &screen}
-		a.catalog.Packed = true
 		cmd, _, err := a.rootCommand().Find([]string{"check"})
 		require.NoError(t, err)
 		require.NoError(t, cmd.Flags().Set("progress", "true"))

@@ -40,7 +40,7 @@ func (c Catalog) withEarlyStop(ctx context.Context, run *histories.Run, stopWhen
 // checkSoFar checks a run in progress as if it had been interrupted now.
 func (c Catalog) checkSoFar(ctx context.Context, run *histories.Run) (*Result, error) {
 	m, err := readManifest(run)
-	recs := c.readRecords(run.HistoryPath(), run, nil)
+	recs := readRecords(run.HistoryPath(), run, nil)
 	if err := cmp.Or(err, recs.historyErr, recs.eventsErr); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type JudgeOptions struct {
 	// Assume gives the known settings of a history without a manifest; Catalog.Assumptions lists
 	// the keys. The weakest guarantee is assumed for all other settings.
 	Assume map[string]string
-	// Progress receives updates if the catalog is Packed. It may be nil.
+	// Progress receives updates. It may be nil.
 	Progress Progress
 	Gate     Gate
 }
@@ -54,7 +54,7 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if manifest == nil {
 		eventsDir = nil
 	}
-	recs := c.readRecords(file, eventsDir, opts.Progress)
+	recs := readRecords(file, eventsDir, opts.Progress)
 	if err := cmp.Or(recs.historyErr, recs.eventsErr); err != nil {
 		return nil, err
 	}
@@ -94,13 +94,13 @@ type checkInput struct {
 // checkRecords runs the checkers, and collects the data for the reports.
 func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, error) {
 	run := in.run
-	res := &Result{History: in.history, run: run}
+	res := &Result{run: run}
 	input, err := c.rulesForRun(in.manifest, in.Assume, run)
 	if err != nil {
 		return nil, err
 	}
 	input.Promise = input.Promise.WithCopies(run.Events.Groups())
-	input.History, input.NodeEvents, input.Err, input.Interrupted = run, run.Nodes, in.err, in.interrupted
+	input.History, input.Err, input.Interrupted = run, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)
 		lifecycleOf(m.Env).adjustCheck(m, &input)
@@ -117,7 +117,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 			res.Randomized = describeRandomSettings(m)
 		}
 	}
-	input.Timeout, input.Together = cmp.Or(in.Timeout, checkTimeout(input.Timeout, run.Len())), c.Packed
+	input.Timeout = cmp.Or(in.Timeout, checkTimeout(input.Timeout, run.Len()))
 	if in.Progress != nil {
 		input.Progress = func(done, all int) { in.Progress("judging", int64(done), int64(all)) }
 	}

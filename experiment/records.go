@@ -13,27 +13,15 @@ import (
 
 // records holds the parsed history and node events of a run.
 type records struct {
-	run      *recorded.Run     // never nil; it omits unreadable files
-	history  histories.History // nil if the run is packed
+	run      *recorded.Run // never nil; it omits unreadable files
 	warnings histories.Warnings
 	// historyErr and eventsErr are the errors from reading the history and the node events.
 	historyErr, eventsErr error
 }
 
-// readUnpacked reads a history file and, unless eventsDir is nil, that run's node events.
-func readUnpacked(history string, eventsDir *histories.Run) (r records) {
-	var events []histories.NodeEvent
-	r.history, r.warnings, r.historyErr = histories.ReadFile(history)
-	if eventsDir != nil {
-		events, r.eventsErr = eventsDir.ReadNodeEvents()
-	}
-	r.run = recorded.Of(r.history).WithNodes(events)
-	return r
-}
-
-// readPacked is like readUnpacked, but builds the compact in-memory form (see Catalog.Packed).
-// progress may be nil.
-func readPacked(history string, eventsDir *histories.Run, progress Progress) (r records) {
+// readRecords reads a history file and, unless eventsDir is nil, that run's node events. It packs
+// both, which needs a third of the memory. progress may be nil.
+func readRecords(history string, eventsDir *histories.Run, progress Progress) (r records) {
 	m := &progressMeter{progress: progress}
 	var log *recorded.NodeLog
 	var wg sync.WaitGroup
@@ -64,14 +52,6 @@ func readPacked(history string, eventsDir *histories.Run, progress Progress) (r 
 	}
 	r.run = r.run.WithNodeLog(log)
 	return r
-}
-
-// readRecords calls readPacked if the catalog is Packed, and readUnpacked otherwise.
-func (c Catalog) readRecords(history string, eventsDir *histories.Run, progress Progress) records {
-	if c.Packed {
-		return readPacked(history, eventsDir, progress)
-	}
-	return readUnpacked(history, eventsDir)
 }
 
 // Progress reports the progress of a check, and is never called concurrently. The "reading" stage
@@ -120,7 +100,7 @@ func ReadRecorded(path string) (*recorded.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := readPacked(file, nil, nil)
+	r := readRecords(file, nil, nil)
 	if r.historyErr != nil {
 		return nil, r.historyErr
 	}

@@ -86,7 +86,7 @@ func ReadTopology(path string) (*topology.Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := readPacked(file, run, nil)
+	r := readRecords(file, run, nil)
 	if err := cmp.Or(r.historyErr, r.eventsErr); err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func ReadRecording(path string, d *report.Document) (*report.Recording, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := readPacked(file, dir, nil)
+	r := readRecords(file, dir, nil)
 	if r.historyErr != nil {
 		return nil, r.historyErr
 	}

@@ -46,7 +46,7 @@ func TestCatalogNamesTheModesThatUseEachRule(t *testing.T) {
 	for _, mode := range []invariants.Modes{invariants.MasterSlave, invariants.Raft, invariants.ISR} {
 		c := promise.Default(mode.Names()[0], 3)
 		c.Replication, c.Flush, c.OnTimeout = promise.Sync, promise.Sync, promise.Degrade
-		_, rules := invariants.Unwrap(c.Promise().Invariants(nil))
+		_, rules := invariants.Unwrap(c.Promise().Invariants())
 		for i := range rules {
 			used[rules[i].Name] |= mode
 		}

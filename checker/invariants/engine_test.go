@@ -26,11 +26,11 @@ func (b *runBuilder) checkWith(t *testing.T, losses invariants.LossPolicy, rules
 // state unchanged, and each has the same outcomes alone as together with the others.
 func checkRun(t *testing.T, run *recorded.Run, config invariants.Config, rules ...invariants.Rule) checker.Result {
 	t.Helper()
-	together := invariants.New(nil, config, rules...).Check(t.Context(), run)
+	together := invariants.New(config, rules...).Check(t.Context(), run)
 	var anomalies []checker.Anomaly
 	for _, count := range together.Rules {
 		own := slices.DeleteFunc(slices.Clone(rules), func(r invariants.Rule) bool { return r.Name != count.Rule })
-		alone := invariants.New(nil, config, own...).Check(t.Context(), run)
+		alone := invariants.New(config, own...).Check(t.Context(), run)
 		require.Equal(t, []checker.RuleCount{count}, alone.Rules)
 		anomalies = append(anomalies, alone.Anomalies...)
 	}
@@ -75,7 +75,7 @@ func TestTimingIsConfigurable(t *testing.T) {
 	config := invariants.Config{Timing: invariants.DefaultTiming()}
 	for grace, want := range map[time.Duration]checker.Verdict{time.Second: checker.Invalid, time.Minute: checker.Valid} {
 		config.Timing.MetadataGrace = int64(grace)
-		require.Equal(t, want, invariants.New(b.events, config, invariants.MetadataConverges()).Check(t.Context(), b.ops).Verdict)
+		require.Equal(t, want, invariants.New(config, invariants.MetadataConverges()).Check(t.Context(), recorded.Of(b.ops).WithNodes(b.events)).Verdict)
 	}
 }
 

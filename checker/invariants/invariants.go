@@ -40,15 +40,13 @@ type Config struct {
 	LeaderCommitsUnflushed    bool
 }
 
-// New returns a checker that applies rules to node events. It takes the faults from the history,
-// and also the events if events is nil.
-func New(events []histories.NodeEvent, config Config, rules ...Rule) checker.Checker {
+// New returns a checker that applies rules to the node events of a recorded.Run.
+func New(config Config, rules ...Rule) checker.Checker {
 	config.Timing = cmp.Or(config.Timing, DefaultTiming())
-	return &invariants{events: events, config: config, rules: rules}
+	return &invariants{config: config, rules: rules}
 }
 
 type invariants struct {
-	events []histories.NodeEvent
 	config Config
 	rules  []Rule
 }
@@ -59,9 +57,6 @@ func (c *invariants) Name() string { return "invariants" }
 // Check implements checker.Checker.
 func (c *invariants) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run := recorded.Of(h)
-	if c.events != nil {
-		run = run.WithNodes(c.events)
-	}
 	if run.NodeLog().Len() == 0 {
 		return finding.Unknown("the nodes' event log is empty")
 	}

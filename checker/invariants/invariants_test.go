@@ -16,7 +16,7 @@ func TestRules(t *testing.T) {
 }
 
 func TestEmptyEventLog(t *testing.T) {
-	r := invariants.New(nil, invariants.Config{}, masterSlaveRules()...).Check(context.Background(), histories.History{})
+	r := invariants.New(invariants.Config{}, masterSlaveRules()...).Check(context.Background(), histories.History{})
 	require.Equal(t, checker.Unknown, r.Verdict)
 }
 

@@ -192,7 +192,7 @@ func TestHalfDeletedReplica(t *testing.T) {
 		for i := range b.events {
 			b.events[i].Topic, b.events[i].Name = 7, "t"
 		}
-		require.Len(t, invariants.New(b.events, isrConfig(false, false, 0),
-			invariants.LogRecovery()).Check(t.Context(), b.ops).Anomalies, want)
+		require.Len(t, invariants.New(isrConfig(false, false, 0),
+			invariants.LogRecovery()).Check(t.Context(), recorded.Of(b.ops).WithNodes(b.events)).Anomalies, want)
 	}
 }

@@ -121,7 +121,7 @@ func (b *runBuilder) checkMode(t *testing.T, mode string) checker.Result {
 		c.Controllers = 3
 		b.usePerPartitionLog()
 	}
-	config, rules := invariants.Unwrap(c.Promise().Invariants(nil))
+	config, rules := invariants.Unwrap(c.Promise().Invariants())
 	return checkRun(t, recorded.Of(b.ops).WithNodes(b.events), config, rules...)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -19,7 +20,7 @@ func (b *runBuilder) checkInRealTime(t *testing.T, rules ...invariants.Rule) che
 	for i := range b.events {
 		b.events[i].RealTime = true
 	}
-	return invariants.New(b.events, invariants.Config{Replicas: 3}, rules...).Check(t.Context(), b.ops)
+	return invariants.New(invariants.Config{Replicas: 3}, rules...).Check(t.Context(), recorded.Of(b.ops).WithNodes(b.events))
 }
 
 // forgetEvents drops all events of a node.

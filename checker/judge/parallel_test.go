@@ -34,7 +34,7 @@ func TestParallelCheckersSurviveCrashesAndTimeouts(t *testing.T) {
 		blocked.Add(processors)
 		go func() { blocked.Wait(); cancel() }()
 		slow, crashes := funcChecker(func() { blocked.Done(); <-ctx.Done() }), funcChecker(func() { panic("a bug") })
-		j := judge.Judge(ctx, judge.Input{History: validHistory().h, Rules: logRules(reportsValid, crashes, reportsDuplicate, slow, slow), Together: true})
+		j := judge.Judge(ctx, judge.Input{History: validHistory().h, Rules: logRules(reportsValid, crashes, reportsDuplicate, slow, slow)})
 		require.Equal(t, judge.ExitInvalid, j.Exit, "%d processors: %q", processors, j.Unknown)
 		var verdicts []checker.Verdict
 		for _, r := range j.Report.Results[:5] { // the judge adds its own after them

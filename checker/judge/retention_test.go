@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker/delivery"
 	"github.com/assay-project/assay/checker/internal/nodelogs/nodelogstest"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 )
@@ -83,7 +84,7 @@ func lostBelow(start int64, leader string, cluster *nodelogstest.Cluster) (lost 
 	cluster.Recovered("")
 	cluster.Final(5, 0, 0).On(leader).From(start).OK(start)
 	retention := contract.Retention{Removes: true, Bytes: -1, Age: time.Nanosecond}
-	in := judge.Input{History: cluster.History(), NodeEvents: cluster.Events, NoScans: true, Promise: contract.Promise{Retention: retention}}
+	in := judge.Input{History: recorded.Of(cluster.History()).WithNodes(cluster.Events), NoScans: true, Promise: contract.Promise{Retention: retention}}
 	j := judgeWith(in, delivery.New())
 	for a := range j.Report.All() {
 		if a.Class == checker.LostWrite {

@@ -8,8 +8,5 @@ import (
 )
 
 func main() {
-	catalog := systems.Catalog()
-	// Check histories in their compact form, which needs less memory.
-	catalog.Packed = true
-	cli.Main(catalog)
+	cli.Main(systems.Catalog())
 }

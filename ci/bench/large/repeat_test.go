@@ -36,5 +36,5 @@ func TestRepeatedRunIsValid(t *testing.T) {
 	require.Len(t, res.Checkers, len(original.Checkers))
 	require.Len(t, res.Recorded().Sends, 3*len(original.Recorded().Sends))
 	require.Len(t, res.Recorded().Reads, 3*len(original.Recorded().Reads))
-	require.Greater(t, len(res.Recorded().Nodes), 2*len(original.Recorded().Nodes))
+	require.Greater(t, res.Recorded().NodeLog().Len(), 2*original.Recorded().NodeLog().Len())
 }

@@ -20,7 +20,7 @@ import (
 const maxCheckers = 12
 
 // Checking a history again gives byte-identical reports, apart from timings. That holds even though
-// map iteration order varies, as does the order of the parallel checkers in packed mode.
+// map iteration order varies, as does the order of the parallel checkers.
 func TestCheckOutputIsDeterministic(t *testing.T) {
 	times := trials.Size(2, 20/trials.SizeDivisor())
 	if trials.Race {
@@ -38,9 +38,9 @@ func TestCheckOutputIsDeterministic(t *testing.T) {
 	for _, path := range append(all, files...) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
-			first, page := renderReports(t, path, false)
+			first, page := renderReports(t, path)
 			for i := range times - 1 {
-				again, pageAgain := renderReports(t, path, true)
+				again, pageAgain := renderReports(t, path)
 				require.Equal(t, first, again)
 				if i == 0 {
 					require.Equal(t, page(), pageAgain())
@@ -52,10 +52,8 @@ func TestCheckOutputIsDeterministic(t *testing.T) {
 
 // renderReports checks a history. It returns the JSON and text reports, and a function that renders
 // the HTML page.
-func renderReports(t *testing.T, path string, packed bool) (text string, page func() string) {
-	c := experiment.Standard()
-	c.Packed = packed
-	res, err := c.Judge(t.Context(), path, experiment.JudgeOptions{})
+func renderReports(t *testing.T, path string) (text string, page func() string) {
+	res, err := experiment.Standard().Judge(t.Context(), path, experiment.JudgeOptions{})
 	require.NoError(t, err)
 	res.Summary.CheckMS = 0
 	for i := range res.Checkers {

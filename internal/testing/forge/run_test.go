@@ -113,9 +113,7 @@ type verdict struct {
 
 // checkRun checks a run as `assay check DIR` does.
 func checkRun(dir string) (*verdict, error) {
-	c := experiment.Standard()
-	c.Packed = true
-	res, err := c.Judge(context.Background(), dir, experiment.JudgeOptions{})
+	res, err := experiment.Standard().Judge(context.Background(), dir, experiment.JudgeOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -99,12 +99,16 @@ func simulate(t *testing.T, spec experiment.Spec) *simulation {
 
 // newSimulation prepares a run to be checked many times, without files or reports.
 func newSimulation(t *testing.T, res *experiment.Result) *simulation {
-	require.NotEmpty(t, res.Recorded().Nodes, "the run has no event logs")
+	require.NotZero(t, res.Recorded().NodeLog().Len(), "the run has no event logs")
 	require.NotContains(t, []int{judging.ExitInvalid, judging.ExitError}, res.Summary.Exit,
 		"the unchanged run is not correct: %s\n%s", res.Summary.Reproduce, res.Why())
-	s := &simulation{run: &run{name: t.Name(), h: res.History}, indexed: res.Recorded()}
+	h, err := experiment.ReadHistory(res.Summary.Run)
+	require.NoError(t, err)
 	stored, err := histories.OpenRun(res.Summary.Run)
 	require.NoError(t, err)
+	events, err := stored.ReadNodeEvents()
+	require.NoError(t, err)
+	s := &simulation{run: &run{name: t.Name(), h: h}, indexed: recorded.Of(h).WithNodes(events)}
 	require.NoError(t, stored.ReadJSON(histories.ManifestFile, &s.manifest))
 
 	c, m := experiment.Standard(), s.manifest
@@ -128,7 +132,7 @@ func newSimulation(t *testing.T, res *experiment.Result) *simulation {
 // checkWithLogs checks a history with its event logs.
 func (s *simulation) checkWithLogs(t *testing.T, run *recorded.Run) judging.Judgement {
 	in := s.input
-	in.History, in.NodeEvents = run, run.Nodes
+	in.History = run
 	return judging.Judge(t.Context(), in)
 }
 

@@ -19,7 +19,6 @@ import (
 func check(tb testing.TB, dir string) *experiment.Result {
 	tb.Helper()
 	catalog := systems.Catalog()
-	catalog.Packed = true
 	res, err := catalog.Judge(tb.Context(), dir, experiment.JudgeOptions{Timeout: time.Hour})
 	require.NoError(tb, err)
 	require.NoError(tb, json.NewEncoder(io.Discard).Encode(res.Summary))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/invariants"
-	"github.com/assay-project/assay/histories"
 )
 
 // minStartupPeerWait is the minimum time for which a restarted leader in master-slave mode waits
@@ -15,12 +14,12 @@ import (
 const minStartupPeerWait = time.Second
 
 // invariants returns the checker of the nodes' event logs. checker/invariants/README.md lists the rules.
-func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
+func (c *Config) invariants() checker.Checker {
 	switch c.Mode {
 	case DLedger:
-		return c.dledgerInvariants(events)
+		return c.dledgerInvariants()
 	case ISR:
-		return c.isrInvariants(events)
+		return c.isrInvariants()
 	}
 	quorum := invariants.Quorum{
 		Size: c.commitQuorum(), Flushed: c.Flush == Sync, LeaderFlushed: c.Flush == Leader,
@@ -73,11 +72,11 @@ func (c *Config) invariants(events []histories.NodeEvent) checker.Checker {
 		Losses: losses, Replicas: c.Nodes,
 		LeaderReplicatesUnflushed: c.Flush == Leader, LeaderCommitsUnflushed: c.Flush == Async,
 	}
-	return invariants.New(events, config, rules...)
+	return invariants.New(config, rules...)
 }
 
 // dledgerInvariants returns the event log checker for dledger mode.
-func (c *Config) dledgerInvariants(events []histories.NodeEvent) checker.Checker {
+func (c *Config) dledgerInvariants() checker.Checker {
 	durable := c.Flush == Sync
 	losses := invariants.LossPolicy{
 		Unclean: invariants.ForcedQuorum(), Undetected: invariants.VoterLostEntries(!durable),
@@ -101,11 +100,11 @@ func (c *Config) dledgerInvariants(events []histories.NodeEvent) checker.Checker
 		rules = append(rules, invariants.ReadConfirmsLeadership(0))
 	}
 	rules = append(rules, c.responseRules()...)
-	return invariants.New(events, invariants.Config{Losses: losses, Replicas: c.Nodes}, rules...)
+	return invariants.New(invariants.Config{Losses: losses, Replicas: c.Nodes}, rules...)
 }
 
 // isrInvariants returns the event log checker for isr mode.
-func (c *Config) isrInvariants(events []histories.NodeEvent) checker.Checker {
+func (c *Config) isrInvariants() checker.Checker {
 	durable, eligible := c.Flush == Sync, 0
 	if c.Eligible {
 		eligible = c.effectiveMinISR()
@@ -144,7 +143,7 @@ func (c *Config) isrInvariants(events []histories.NodeEvent) checker.Checker {
 		rules = append(rules, invariants.ISRShrinkJustified(c.effectiveMinISR()))
 	}
 	rules = append(rules, c.responseRules()...)
-	return invariants.New(events, invariants.Config{PerPartition: true, Losses: losses}, rules...)
+	return invariants.New(invariants.Config{PerPartition: true, Losses: losses}, rules...)
 }
 
 // responseRules returns the rules that compare responses with their nodes' logs, in every mode.
