@@ -40,38 +40,33 @@ func GroupsOf(c Cluster) [][]NodeID {
 	return [][]NodeID{slices.DeleteFunc(c.Nodes(), func(n NodeID) bool { return slices.Contains(auxiliary, n) })}
 }
 
-// AuxiliaryNodes is a cluster with auxiliary nodes (helpers), such as name servers, which store no
-// messages and belong to no replication group. A fault affects one only if it is selected
-// explicitly, as in "kill:helper".
-type AuxiliaryNodes interface {
+// Deployment is a cluster that describes the special roles of its nodes, and their start.
+type Deployment interface {
+	// Helpers returns the auxiliary nodes, such as name servers, which store no messages and belong
+	// to no replication group. A fault affects one only if it is selected explicitly, as in
+	// "kill:helper".
 	Helpers() []NodeID
-}
-
-// NonVoting is a cluster with members whose copies count toward no quorum, such as ZooKeeper's observers.
-// The fault roles that refer to a replication group, such as majority, select only the other members.
-type NonVoting interface {
+	// NonVoters returns the members whose copies count toward no quorum, such as ZooKeeper's
+	// observers. The fault roles that refer to a replication group, such as majority, select only
+	// the other members.
 	NonVoters() []NodeID
+	// StartTime returns how long a node may take from its start until it serves, or 0 if it is
+	// ready soon after Killer.Boot. The run's timeouts are extended by that time, and a fault then
+	// counts as healed only when its nodes respond again.
+	StartTime() time.Duration
 }
 
 // HelpersOf returns the auxiliary nodes of a cluster, if any.
 func HelpersOf(c Cluster) []NodeID {
-	if h, ok := Can[AuxiliaryNodes](c); ok {
+	if h, ok := Can[Deployment](c); ok {
 		return h.Helpers()
 	}
 	return nil
 }
 
-// SlowStarter is a cluster whose nodes may become ready long after Killer.Boot has returned. The
-// run's timeouts are extended by that time, and a fault counts as healed only when its nodes
-// respond again.
-type SlowStarter interface {
-	// StartTime returns how long a node may take from its start until it serves.
-	StartTime() time.Duration
-}
-
-// StartTimeOf returns the StartTime of a SlowStarter, and 0 for any other cluster.
+// StartTimeOf returns the StartTime of a Deployment, and 0 for any other cluster.
 func StartTimeOf(c Cluster) time.Duration {
-	if s, ok := Can[SlowStarter](c); ok {
+	if s, ok := Can[Deployment](c); ok {
 		return s.StartTime()
 	}
 	return 0

@@ -13,14 +13,7 @@ type StateLoser interface {
 	LoseState(ctx context.Context, n NodeID, pick uint64) (Effect, error)
 }
 
-// Restorer restores disks from older backups.
-type Restorer interface {
-	// Backup copies the disk of a stopped node, and returns a function that restores the copy. Its
-	// effect counts the files: 0 if the node was running at either call, or was wiped between them.
-	Backup(ctx context.Context, n NodeID) (restore Undo, err error)
-}
-
-// Disks injects disk faults: fsync errors, full disks and corruption.
+// Disks injects disk faults: fsync errors, full disks, corruption and latency.
 type Disks interface {
 	// FailSync makes every fsync on n fail until the Undo is called.
 	FailSync(ctx context.Context, n NodeID) (Undo, error)
@@ -29,34 +22,25 @@ type Disks interface {
 	// Corrupt flips bits in the log of n. The random value pick selects a closed segment or the
 	// active one. If n is down, Corrupt may truncate the log instead.
 	Corrupt(ctx context.Context, n NodeID, pick uint64) (Effect, error)
-}
-
-// SlowDisks injects disk latency.
-type SlowDisks interface {
 	// SlowDisk delays each sync on n by a time between minDelay and maxDelay, and each write by a
 	// fraction of that. Short delays are more frequent than long ones. The effect counts the
 	// delayed operations.
 	SlowDisk(ctx context.Context, n NodeID, minDelay, maxDelay time.Duration) (Undo, error)
 }
 
-// WritePauser pauses a node in the middle of a disk write. It is for environments in which a paused
-// node's timers keep running.
-type WritePauser interface {
-	// PauseWriting is Pauser.Pause during a disk write, which completes shortly after the heal. The
-	// writer sees no timeout meanwhile, so a deposed leader may resume as if it were still leader.
-	PauseWriting(ctx context.Context, n NodeID) (Undo, error)
-}
-
-// UnreadableDisks injects disk read errors.
-type UnreadableDisks interface {
+// SimulatedDisks injects the disk faults that only a simulation supports.
+type SimulatedDisks interface {
 	// FailReads makes a fraction (0..1) of the reads on n fail with an I/O error. No data is lost.
 	// The effect counts the failed reads.
 	FailReads(ctx context.Context, n NodeID, fraction float64) (Undo, error)
-}
-
-// HangingDisks makes fsync calls hang.
-type HangingDisks interface {
 	// HangDisk blocks each sync on n until the heal, without an error. Reads and writes still use
 	// the page cache. The effect counts the syncs.
 	HangDisk(ctx context.Context, n NodeID) (Undo, error)
+	// PauseWriting is Pauser.Pause during a disk write, which completes shortly after the heal. The
+	// writer sees no timeout meanwhile, although the node's timers keep running. A deposed leader
+	// may therefore resume as if it were still leader.
+	PauseWriting(ctx context.Context, n NodeID) (Undo, error)
+	// Backup copies the disk of a stopped node, and returns a function that restores the copy. Its
+	// effect counts the files: 0 if the node was running at either call, or was wiped between them.
+	Backup(ctx context.Context, n NodeID) (restore Undo, err error)
 }

@@ -7,21 +7,13 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// DiskMeter is an environment that measures what nodes write to the disks that its faults affect.
-type DiskMeter interface {
-	// UnusedDisks detects a system that stores its data outside those disks. ops is the number of
-	// successful operations. If their data is not on the disks, it returns the nodes that should
-	// store it and the number of bytes that they wrote. Otherwise it returns no nodes.
-	UnusedDisks(ctx context.Context, ops int64) (nodes []NodeID, written int64, err error)
-}
-
 // recordUnusedDisks records the nodes whose data no disk fault could reach.
 func (r *run) recordUnusedDisks(ctx context.Context) error {
-	meter, ok := Can[DiskMeter](r.test.Cluster)
+	disks, ok := Can[DiskEmulator](r.test.Cluster)
 	if !ok || r.result.Ops.OK == 0 {
 		return nil
 	}
-	nodes, written, err := meter.UnusedDisks(context.WithoutCancel(ctx), r.result.Ops.OK)
+	nodes, written, err := disks.UnusedDisks(context.WithoutCancel(ctx), r.result.Ops.OK)
 	if err != nil {
 		return fmt.Errorf("measuring the use of the disks: %w", err)
 	}

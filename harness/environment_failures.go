@@ -11,13 +11,17 @@ import (
 // This file keeps the limitations and failures of the test environment from being blamed on the
 // system under test.
 
-// CaveatReporter is an environment that reports caveats: its faults may have destroyed more data
-// than intended.
-type CaveatReporter interface {
-	// Caveats returns the caveats, and is called after Cluster.Stop. Each explains how the
-	// environment itself may have caused data loss. If there is any, lost messages make the verdict
-	// unknown instead of invalid.
+// DiskEmulator is an environment that emulates the disks of real processes. It reports where its
+// faults may have destroyed more or less data than intended.
+type DiskEmulator interface {
+	// Caveats is called after Cluster.Stop. Each caveat explains how the environment itself may
+	// have caused data loss. If there is any, lost messages make the verdict unknown instead of
+	// invalid.
 	Caveats() []string
+	// UnusedDisks detects a system that stores its data outside the emulated disks. ops is the
+	// number of successful operations. If their data is not on the disks, it returns the nodes that
+	// should store it and the number of bytes that they wrote. Otherwise it returns no nodes.
+	UnusedDisks(ctx context.Context, ops int64) (nodes []NodeID, written int64, err error)
 }
 
 // Watcher is an environment that detects its own failure.
@@ -31,7 +35,7 @@ type Watcher interface {
 // recordCaveats records the environment's caveats in the history.
 func (r *run) recordCaveats() (err error) {
 	defer Guard("collecting the cluster's caveats", &err)
-	if d, ok := Can[CaveatReporter](r.test.Cluster); ok {
+	if d, ok := Can[DiskEmulator](r.test.Cluster); ok {
 		for _, caveat := range d.Caveats() {
 			op := histories.NewNote(histories.NoteDoubt)
 			op.Err = caveat

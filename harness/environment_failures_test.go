@@ -28,6 +28,10 @@ type caveats []string
 
 func (d caveats) Caveats() []string { return d }
 
+func (caveats) UnusedDisks(context.Context, int64) ([]harness.NodeID, int64, error) {
+	return nil, 0, nil
+}
+
 // failsAfter is an environment that fails after the given time.
 type failsAfter time.Duration
 

@@ -14,7 +14,7 @@ import (
 // needs the simulated human operator (operator.go) to promote a leader or add a node.
 type healthMonitor struct {
 	cluster     Groups
-	steps       StepReporter // may be nil
+	steps       CustomOperator // may be nil
 	groups      []groupHealth
 	safeTimeout time.Duration   // how long the operator retries a safe promotion
 	problems    []healthProblem // found by the last poll; empty if all groups are healthy
@@ -69,7 +69,7 @@ type groupHealth struct {
 
 func (r *run) newHealthMonitor(g Groups) *healthMonitor {
 	m := &healthMonitor{cluster: g, groups: make([]groupHealth, len(g.Groups())), safeTimeout: safePromotionTimeout}
-	m.steps, _ = Can[StepReporter](r.test.Cluster)
+	m.steps, _ = Can[CustomOperator](r.test.Cluster)
 	for i := range m.groups {
 		m.groups[i].mayDiverge = r.test.Divergence != nil && r.test.Divergence(r.nemesisOps(), i)
 		_, m.groups[i].canRejoin = Can[Recoverer](r.test.Cluster)

@@ -34,10 +34,6 @@ type Admission struct {
 func (s Stage) Admit(ctx context.Context, a Admission) (result string, err error) {
 	recoverer, ok := Can[Recoverer](s.Cluster)
 	if !ok {
-		return "", fmt.Errorf("forcing a single-node quorum: %w", ErrUnsupported)
-	}
-	joiner, ok := Can[Joiner](s.Cluster)
-	if !ok {
 		return "", fmt.Errorf("adding nodes to a replication group: %w", ErrUnsupported)
 	}
 	pending := slices.Clone(a.Nodes)
@@ -46,7 +42,7 @@ func (s Stage) Admit(ctx context.Context, a Admission) (result string, err error
 		pending = slices.DeleteFunc(pending, func(n NodeID) bool {
 			ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 			defer cancel()
-			err := joiner.Join(ctx, a.Group, n)
+			err := recoverer.Join(ctx, a.Group, n)
 			if err != nil {
 				lastErr = fmt.Errorf("%s: %w", n, err)
 			}

@@ -16,30 +16,26 @@ type Rule struct {
 	From, To Endpoint
 	Drop     bool    // drop all packets
 	Loss     float64 // random packet loss rate, 0..1
-	// Conns is the fraction (0..1) of connections that lose packets; 0 means all. It requires a
-	// ConnShaper or a Simulator. A simulation applies it only to established connections.
+	// Conns is the fraction (0..1) of connections that lose packets; 0 means all. It requires
+	// Granularity.Conns. A simulation applies it only to established connections.
 	Conns    float64
 	DelayMin time.Duration // each packet waits a random time in [DelayMin, DelayMax]
 	DelayMax time.Duration
 }
 
-// Network drops and delays packets. Several sets of rules may be active at once. The effect counts
-// the packets that were dropped or delayed.
+// Network drops and delays packets.
 type Network interface {
+	// Shape applies rules until the Undo is called. Several sets of rules may be active at once.
+	// The effect counts the packets that were dropped or delayed.
 	Shape(ctx context.Context, rules []Rule) (Undo, error)
+	// Granularity returns what rules can select besides the links between nodes.
+	Granularity() Granularity
 }
 
-// ClientShaper is a Network that may also shape the links between clients and nodes.
-type ClientShaper interface {
-	Network
-	ShapesClients() bool
-}
-
-// ConnShaper is a Network that can drop packets on only some of a link's connections (Rule.Conns).
-// ShapesConns is a marker method.
-type ConnShaper interface {
-	Network
-	ShapesConns()
+// Granularity is the traffic that a Network can tell apart.
+type Granularity struct {
+	Clients bool // an Endpoint may be a client
+	Conns   bool // a rule may affect only some of a link's connections (Rule.Conns)
 }
 
 // Protocol message types that a target may be able to distinguish.

@@ -15,17 +15,13 @@ import (
 // operatorRetryDelay is the delay between attempts to promote or add a node.
 const operatorRetryDelay = 300 * time.Millisecond
 
-// StepReporter is a cluster that runs a user's own commands and methods as an operator's steps, such as
-// letting a wiped node join.
-type StepReporter interface {
-	// FailedStep returns the error of a node's latest step, or nil.
-	FailedStep(n NodeID) error
-}
-
-// FaultListener is a cluster whose own operator starts nodes and promotes them, and so must know the faults.
-type FaultListener interface {
+// CustomOperator is a cluster that runs a user's own commands and methods as an operator's steps,
+// such as letting a wiped node join. It starts and promotes nodes, and so must know the faults.
+type CustomOperator interface {
 	// FaultBegins is called before a fault stops, pauses or damages nodes, and ends before its heal.
 	FaultBegins(nodes []NodeID, harm histories.Harm) (ends func())
+	// FailedStep returns the error of a node's latest step, or nil.
+	FailedStep(n NodeID) error
 }
 
 // Order is an operator's request for a promotion (a manual failover).
@@ -53,7 +49,11 @@ func (s Stage) Promote(ctx context.Context, o Order) (Promotion, error) {
 	}
 	start := time.Now()
 	for {
-		promotion, err := o.restrictToReachable(s.Cluster, p).Promote(ctx, o.Group, o.Node, false)
+		var unreachable []NodeID
+		if o.Away != nil {
+			unreachable = o.Away()
+		}
+		promotion, err := p.Promote(WithUnreachable(ctx, unreachable), o.Group, o.Node, false)
 		if err := s.recordRejection(ctx, o.Group, err); err != nil {
 			return promotion, err
 		}
@@ -87,19 +87,6 @@ func (s Stage) recordRejection(ctx context.Context, group int, cause error) erro
 	op.Fault = histories.NoteRefused
 	_, err := s.Record(op)
 	return err
-}
-
-// restrictToReachable returns a Promoter that skips the nodes that the operator cannot reach. It
-// returns p if there are none, or if the cluster cannot skip nodes.
-func (o *Order) restrictToReachable(c Cluster, p Promoter) Promoter {
-	sided, ok := Can[SidedPromoter](c)
-	if !ok || o.Away == nil {
-		return p
-	}
-	if unreachable := o.Away(); len(unreachable) > 0 {
-		return sided.Without(unreachable)
-	}
-	return p
 }
 
 // toNote returns the history note that describes the promotion.

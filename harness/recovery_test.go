@@ -215,7 +215,9 @@ func TestRejectionCauseIgnoresErrorText(t *testing.T) {
 
 type slowStarter time.Duration
 
-func (d slowStarter) StartTime() time.Duration { return time.Duration(d) }
+func (slowStarter) Helpers() []harness.NodeID   { return nil }
+func (slowStarter) NonVoters() []harness.NodeID { return nil }
+func (d slowStarter) StartTime() time.Duration  { return time.Duration(d) }
 
 func TestLeaderlessGroupIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

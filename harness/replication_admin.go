@@ -6,7 +6,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// Reassigner moves partitions between nodes. The cluster must be Partitioned, too.
+// Reassigner moves partitions and their leaders between nodes. The cluster must be Partitioned,
+// too.
 type Reassigner interface {
 	// FewestReplicas returns how many replicas a partition needs for the guarantees to hold.
 	FewestReplicas() int
@@ -14,12 +15,9 @@ type Reassigner interface {
 	// when the system has accepted the request, which may be before any replica has moved. Some
 	// partitions may move even after an error.
 	Reassign(ctx context.Context, to []NodeID) error
-}
-
-// Balancer triggers preferred leader elections, like Kafka's kafka-leader-election tool.
-type Balancer interface {
-	// Balance requests one leader change for every partition, even if the preferred replica lags.
-	// It returns how many elections the system accepted and rejected.
+	// Balance requests a preferred leader election for every partition, like Kafka's
+	// kafka-leader-election tool, even if the preferred replica lags. It returns how many elections
+	// the system accepted and rejected.
 	Balance(ctx context.Context) (elected, rejected int, err error)
 }
 
@@ -39,16 +37,22 @@ type Promotion struct {
 // Promoter performs a manual failover: it makes a node the leader of a replication group.
 type Promoter interface {
 	// Promote makes n the leader. If n is empty, the system picks the node. Without force, an
-	// unsafe promotion fails with ErrUnsafePromote.
+	// unsafe promotion fails with ErrUnsafePromote. It may skip the nodes in Unreachable(ctx).
 	Promote(ctx context.Context, group int, n NodeID, force bool) (Promotion, error)
 }
 
-// SidedPromoter is a Promoter for an operator who cannot reach every node.
-type SidedPromoter interface {
-	Promoter
-	// Without returns a Promoter that neither contacts nor waits for the unreachable nodes. It acts
-	// like an operator on the other side of a network partition.
-	Without(unreachable []NodeID) Promoter
+type unreachableKey struct{}
+
+// WithUnreachable returns a context for a promotion by an operator who cannot reach some nodes,
+// such as those on the other side of a network partition.
+func WithUnreachable(ctx context.Context, nodes []NodeID) context.Context {
+	return context.WithValue(ctx, unreachableKey{}, nodes)
+}
+
+// Unreachable returns the nodes that WithUnreachable stored in ctx.
+func Unreachable(ctx context.Context) []NodeID {
+	nodes, _ := ctx.Value(unreachableKey{}).([]NodeID)
+	return nodes
 }
 
 // Partition describes the leader and replicas of a topic partition.
@@ -87,25 +91,21 @@ type Transferrer interface {
 
 // Membership changes the members of a group.
 type Membership interface {
-	Joiner
+	Recoverer
 	// Leave removes a node from its group. The node keeps running. After ErrUnclear it may have
 	// left; after any other error it is still a member.
 	Leave(ctx context.Context, group int, n NodeID) error
 }
 
-// Joiner adds nodes to groups that elect their leaders.
-type Joiner interface {
+// Recoverer repairs groups that elect their leaders, after members have left or lost their disks.
+type Recoverer interface {
 	// Join adds a running node to a group, regardless of the contents of its disk. It returns when
 	// the node has replicated the log, or will do so without further help. It does nothing if the
 	// node is already a member.
 	Join(ctx context.Context, group int, n NodeID) error
-}
-
-// Recoverer performs unsafe recovery of a group that has lost too many disks to elect a leader.
-type Recoverer interface {
-	// Recover forces a single-node quorum on the node with the longest log. lostDisks lists the
-	// nodes whose disks are lost or corrupt. It returns ErrNotStranded if enough disks remain for
-	// an election, and ErrNothingLeft if no log remains. With ErrUnclear, the Promotion names the
-	// node that may have formed the quorum.
+	// Recover performs unsafe recovery: it forces a single-node quorum on the node with the longest
+	// log. lostDisks lists the nodes whose disks are lost or corrupt. It returns ErrNotStranded if
+	// enough disks remain for an election, and ErrNothingLeft if no log remains. With ErrUnclear,
+	// the Promotion names the node that may have formed the quorum.
 	Recover(ctx context.Context, group int, lostDisks []NodeID) (Promotion, error)
 }

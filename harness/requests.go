@@ -25,22 +25,16 @@ type TransactionCoordinated interface {
 	TransactionCoordinator(ctx context.Context) (NodeID, error)
 }
 
-// CoordinatorMover is a cluster whose group and transaction coordinators an operator can move.
-type CoordinatorMover interface {
-	// MoveCoordinators makes n the workload's coordinator, and returns how many such roles n has.
+// IntrusiveAdmin is a cluster with requests that expose a broker's latent damage. They must never
+// reach an existing cluster.
+type IntrusiveAdmin interface {
+	// MoveCoordinators makes n the workload's group and transaction coordinator, and returns how
+	// many such roles n has.
 	MoveCoordinators(ctx context.Context, n NodeID) (int, error)
-}
-
-// Retrier is a cluster that detects duplicate requests.
-type Retrier interface {
 	// RetryRequests sends recent requests of the clients to the leader n again, as if their responses
 	// had been lost. It sends only those that a correct system must not apply twice. The effect
 	// counts the responses.
 	RetryRequests(ctx context.Context, n NodeID) Effect
-}
-
-// RecordDeleter is a cluster whose clients can perform histories.Trim.
-type RecordDeleter interface {
-	// CanDeleteRecords reports whether the run's topic and workload allow it.
+	// CanDeleteRecords reports whether the run's topic and workload allow histories.Trim.
 	CanDeleteRecords() bool
 }

@@ -141,7 +141,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 		return fmt.Errorf("setting up the workload %s: %w", r.test.Workload.Name(), err)
 	}
 	// Let an external cluster record the faults that it detects.
-	if w, ok := Can[FaultDetector](r.test.Cluster); ok {
+	if w, ok := Can[External](r.test.Cluster); ok {
 		w.DetectFaults(r.record)
 	}
 	if err := r.recordGroups(sctx); err != nil {

@@ -45,7 +45,7 @@ func newSampler(t *Test) *sampler {
 	if _, simulated := Can[Simulator](t.Cluster); simulated {
 		return nil
 	}
-	_, external := Can[FaultDetector](t.Cluster)
+	_, external := Can[External](t.Cluster)
 	s := &sampler{
 		recorder: t.Recorder, externalCluster: external, wake: make(chan struct{}, 1),
 		filter: newSampleFilter(), faults: make(map[int][]NodeID), used: make(map[int32]bool),

@@ -56,7 +56,7 @@ type scanCursor struct {
 // change the run that a seed produces, so the test must ask for them.
 func (r *run) readsBetweenFaults() bool {
 	_, simulated := Can[Simulator](r.test.Cluster)
-	_, external := Can[FaultDetector](r.test.Cluster)
+	_, external := Can[External](r.test.Cluster)
 	return !external && (!simulated || r.test.Scans)
 }
 

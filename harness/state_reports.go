@@ -31,7 +31,7 @@ var (
 func (r *run) awaitFirstLeader(ctx context.Context, g Groups, group int, members []NodeID) ([]NodeState, error) {
 	ctx, end := waits.Begin(ctx, "a serving leader")
 	defer end()
-	_, isExternal := Can[FaultDetector](r.test.Cluster)
+	_, isExternal := Can[External](r.test.Cluster)
 	_, needsPromotion := Can[Promoter](r.test.Cluster)
 	deadline := time.Now().Add(firstLeaderTimeout + StartTimeOf(r.test.Cluster))
 	for {

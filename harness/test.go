@@ -31,7 +31,7 @@ type Test struct {
 	// Quiet makes the clients send one request at a time in every other second. See Plan.Quiet.
 	Quiet bool
 	// Recovery is the timeout for the recovery after the faults. 0 means DefaultRecovery plus the
-	// StartTime of a SlowStarter.
+	// StartTime of a Deployment.
 	Recovery time.Duration
 	// Settle is how long a final read of a partition, or a scan of one replica, waits for a node to
 	// expose an offset that is known to be committed: a follower's high watermark may lag by

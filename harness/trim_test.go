@@ -17,6 +17,7 @@ import (
 // trimmingCluster implements DeleteRecords, and deletes excess records too many.
 type trimmingCluster struct {
 	*fakecluster.Cluster
+	harness.IntrusiveAdmin
 	excess    int64
 	logStarts [2]atomic.Int64
 }

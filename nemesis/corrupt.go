@@ -41,7 +41,7 @@ func newCorrupt(s Spec, n *Nodes) harness.Fault {
 
 // restoreOldBackup backs up the nodes' disks while they are down, runs the nodes for half of the
 // fault's duration, and then restores the backups.
-func (f *corruptFault) restoreOldBackup(ctx context.Context, r harness.Restorer, s harness.Stage, planned harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+func (f *corruptFault) restoreOldBackup(ctx context.Context, r harness.SimulatedDisks, s harness.Stage, planned harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	backups := make(map[harness.NodeID]harness.Undo)
 	summary, err := f.killAndRestart(ctx, s.Cluster, nodes, func() (err error) {
 		for _, n := range nodes {

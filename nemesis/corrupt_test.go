@@ -87,6 +87,7 @@ func TestStateIsLostWhileTheNodeIsDown(t *testing.T) {
 // backupCluster records the kills and starts of n2 that precede each backup and each restore.
 type backupCluster struct {
 	*fakecluster.Cluster
+	harness.SimulatedDisks
 	precedingCalls *[]string
 }
 
@@ -107,7 +108,7 @@ func (c backupCluster) Backup(context.Context, harness.NodeID) (harness.Undo, er
 func TestRestoredNodeIsRepairedAtEndOfPlan(t *testing.T) {
 	for lag, want := range [][]string{{"corrupt", "pause"}, {"corrupt", "pause", "repair"}} {
 		synctest.Test(t, func(t *testing.T) {
-			c := backupCluster{startCluster(t, fakecluster.Options{Copies: 2, Lag: lag}, 2), new([]string)}
+			c := backupCluster{Cluster: startCluster(t, fakecluster.Options{Copies: 2, Lag: lag}, 2), precedingCalls: new([]string)}
 			h, err := runFaults(t.Context(), t, c,
 				faultAt("corrupt:follower/backup", time.Second, 3*time.Second), faultAt("pause:leader", 2500*time.Millisecond, 20*time.Second))
 			require.NoError(t, err)
@@ -123,7 +124,7 @@ func TestRestoredNodeIsRepairedAtEndOfPlan(t *testing.T) {
 // The node runs between its backup and the restore, is down at both, and is repaired afterwards.
 func TestNodeRunsBetweenBackupAndRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := backupCluster{startCluster(t, fakecluster.Options{Copies: 2}, 2), new([]string)}
+		c := backupCluster{Cluster: startCluster(t, fakecluster.Options{Copies: 2}, 2), precedingCalls: new([]string)}
 		h, err := runFaults(t.Context(), t, c, faultAt("corrupt:follower/backup", time.Second, 3*time.Second))
 		require.NoError(t, err)
 		require.Equal(t, []string{"[kill n2]", "[kill n2 boot n2 kill n2]"}, *c.precedingCalls)

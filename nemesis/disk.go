@@ -28,11 +28,11 @@ func newSlowDisk(s Spec, n *Nodes) harness.Fault {
 	return newSimpleFault(Victims{s, n}, "make a disk slow", slowDisk)
 }
 
-func hangDisk(ctx context.Context, d harness.HangingDisks, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+func hangDisk(ctx context.Context, d harness.SimulatedDisks, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	return InjectEach(ctx, nodes, d.HangDisk)
 }
 
-func slowDisk(ctx context.Context, d harness.SlowDisks, _ harness.Stage, planned harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+func slowDisk(ctx context.Context, d harness.Disks, _ harness.Stage, planned harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	maxDelay := harness.LogUniform(Random(planned, streamDisk), maxSyncDelayLow, maxSyncDelayHigh)
 	return InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 		return d.SlowDisk(ctx, n, minSyncDelay, maxDelay)
@@ -72,7 +72,7 @@ func newFull(s Spec, n *Nodes) harness.Fault {
 // newUnreadable returns the fault that fails disk reads. The failure rate varies, because if all
 // reads fail, a node never gets past the first read of a task.
 func newUnreadable(s Spec, n *Nodes) harness.Fault {
-	return newDiskErrorFault(s, n, "inject disk read errors", func(d harness.UnreadableDisks, planned harness.Strike) failDiskFunc {
+	return newDiskErrorFault(s, n, "inject disk read errors", func(d harness.SimulatedDisks, planned harness.Strike) failDiskFunc {
 		failureRates := []float64{1, 0.3, 0.05}
 		failureRate := failureRates[Random(planned, streamDisk).IntN(len(failureRates))]
 		return func(ctx context.Context, n harness.NodeID) (harness.Undo, error) {

@@ -179,7 +179,10 @@ func TestNodeWithAnUnknownDiskStateIsRestartedAfterErrors(t *testing.T) {
 }
 
 // failedReadCluster reports one failed read.
-type failedReadCluster struct{ *fakecluster.Cluster }
+type failedReadCluster struct {
+	*fakecluster.Cluster
+	harness.SimulatedDisks
+}
 
 func (failedReadCluster) FailReads(context.Context, harness.NodeID, float64) (harness.Undo, error) {
 	return func(context.Context) (harness.Effect, error) { return harness.Effect{Count: 1}, nil }, nil
@@ -207,7 +210,7 @@ func TestReadErrorThatIsReportedAfterTheHeal(t *testing.T) {
 				}
 				return s
 			}}, 1)
-			h, err := runFaults(t.Context(), t, failedReadCluster{c}, append([]harness.Strike{faultAt("unreadable", 1000*ms, 2000*ms)}, tc.others...)...)
+			h, err := runFaults(t.Context(), t, failedReadCluster{Cluster: c}, append([]harness.Strike{faultAt("unreadable", 1000*ms, 2000*ms)}, tc.others...)...)
 			require.NoError(t, err)
 			unreadable := injectionsOf(h)[0]
 			require.Equal(t, tc.isRestarted, strings.Contains(unreadable.Effect, "restarted n1"), name)
@@ -225,7 +228,7 @@ func TestPauseDoesNotHideAnotherNodesLateReadError(t *testing.T) {
 			}
 			return s
 		}}, 3)
-		h, err := runFaults(t.Context(), t, failedReadCluster{c},
+		h, err := runFaults(t.Context(), t, failedReadCluster{Cluster: c},
 			faultAt("unreadable:all", time.Second, 2*time.Second), faultAt("pause:leader", 3100*time.Millisecond, time.Minute))
 		require.NoError(t, err)
 		require.Equal(t, []string{"n1"}, injectionsOf(h)[1].Nodes)

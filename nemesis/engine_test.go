@@ -195,7 +195,7 @@ func TestUnsupportedFaultIsRejectedBeforeRun(t *testing.T) {
 		faults, err := builtinSet(t).Faults(info.Name)
 		require.NoError(t, err)
 		capable := map[string]harness.Cluster{"upgrade": &upgradableCluster{Cluster: manual}, "clock": &clockShiftCluster{Cluster: manual}}
-		capable["trim"] = deletingCluster{manual}
+		capable["trim"] = deletingCluster{Cluster: manual}
 		if cluster := capable[info.Name]; cluster != nil {
 			require.ErrorIs(t, faults[0].Supports(manual), harness.ErrUnsupported)
 			require.NoError(t, faults[0].Supports(cluster))

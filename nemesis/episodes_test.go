@@ -76,6 +76,8 @@ func (r *episodeRun) HasExited(n harness.NodeID) bool { return n == r.exited }
 
 func (r *episodeRun) FewestReplicas() int { return 2 }
 
+func (r *episodeRun) Balance(context.Context) (elected, rejected int, err error) { return 0, 0, nil }
+
 func (r *episodeRun) Reassign(context.Context, []harness.NodeID) error {
 	r.recordTime(&r.reassignments)
 	return nil

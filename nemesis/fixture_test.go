@@ -123,3 +123,10 @@ func caughtUpAt(t *testing.T, h histories.History, node string) time.Duration {
 
 // bareCluster hides all optional capabilities of a cluster.
 type bareCluster struct{ harness.Cluster }
+
+// plainDeployment implements harness.Deployment. A test's cluster embeds it and overrides a method.
+type plainDeployment struct{}
+
+func (plainDeployment) Helpers() []harness.NodeID   { return nil }
+func (plainDeployment) NonVoters() []harness.NodeID { return nil }
+func (plainDeployment) StartTime() time.Duration    { return 0 }

@@ -33,7 +33,7 @@ func groupsWith(c harness.Cluster, n harness.NodeID) []group {
 // votersOf returns the members of each group whose copies count.
 func votersOf(c harness.Cluster) [][]harness.NodeID {
 	groups := slices.Clone(harness.GroupsOf(c))
-	if v, ok := harness.Can[harness.NonVoting](c); ok {
+	if v, ok := harness.Can[harness.Deployment](c); ok {
 		for i, members := range groups {
 			groups[i] = slices.DeleteFunc(slices.Clone(members), func(n harness.NodeID) bool { return slices.Contains(v.NonVoters(), n) })
 		}

@@ -82,7 +82,7 @@ func (inj *injection) run(ctx context.Context) (err error) {
 		inj.nemesis.removeActiveLabel(label)
 	}()
 	disablesNodes := inj.kind.Downs || inj.kind.Freezes || inj.kind.Harm == histories.HarmWrites || inj.kind.Harm.DestroysFlushedData()
-	if listener, ok := harness.Can[harness.FaultListener](inj.stage.Cluster); ok && disablesNodes {
+	if listener, ok := harness.Can[harness.CustomOperator](inj.stage.Cluster); ok && disablesNodes {
 		defer listener.FaultBegins(inj.nodes, inj.kind.Harm)()
 	}
 	if inj.step != nil {
@@ -312,7 +312,7 @@ func (inj *injection) heal(ctx context.Context, undo harness.Undo) error {
 	return errors.Join(herr, err)
 }
 
-// awaitStart waits until the restarted nodes of a harness.SlowStarter cluster respond, or their
+// awaitStart waits until the restarted nodes of a cluster with a start time respond, or their
 // startup timeout expires. Until then they count as down, so no other fault selects them and the
 // history covers the whole outage.
 func (inj *injection) awaitStart(ctx context.Context) {

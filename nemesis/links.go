@@ -45,12 +45,12 @@ func newLoss(s Spec, n *Nodes) harness.Fault {
 
 // Supports implements harness.Fault.
 func (f *linkFault) Supports(c harness.Cluster) error {
-	switch {
-	case !hasCapability[harness.Network](c):
+	switch net, ok := harness.Can[harness.Network](c); {
+	case !ok:
 		return Unsupported(f.Spec, f.capability)
 	case len(c.Nodes()) < 2:
 		return noLinksError(f.Spec)
-	case f.Spec.Shape == variantConnections && !hasCapability[harness.Simulator](c) && !hasCapability[harness.ConnShaper](c):
+	case f.Spec.Shape == variantConnections && !net.Granularity().Conns:
 		return Unsupported(f.Spec, "affect individual connections")
 	}
 	return f.Victims.Supports(c)
@@ -83,8 +83,8 @@ const clientGenerations = 8
 
 // clientEndpoints returns the current clients and those that may replace them during a fault.
 func clientEndpoints(s harness.Stage) []harness.Endpoint {
-	shaper, ok := harness.Can[harness.ClientShaper](s.Cluster)
-	if !ok || !shaper.ShapesClients() || s.Processes == nil {
+	net, ok := harness.Can[harness.Network](s.Cluster)
+	if !ok || !net.Granularity().Clients || s.Processes == nil {
 		return nil
 	}
 	var all []harness.Endpoint

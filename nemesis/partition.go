@@ -29,10 +29,11 @@ func noLinksError(s Spec) error {
 
 // Supports implements harness.Fault.
 func (f *partitionFault) Supports(c harness.Cluster) error {
-	if !hasCapability[harness.Network](c) {
+	net, ok := harness.Can[harness.Network](c)
+	if !ok {
 		return Unsupported(f.Spec, partitionCapability)
 	}
-	if s, ok := harness.Can[harness.ClientShaper](c); f.Spec.WithClients && (!ok || !s.ShapesClients()) {
+	if f.Spec.WithClients && !net.Granularity().Clients {
 		return Unsupported(f.Spec, "partition clients from nodes")
 	}
 	n := largestGroupSize(f.nodeSets(c))

@@ -160,7 +160,7 @@ func TestPartitionCutsOnlyNamedLinks(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			plan, err := builtinSet(t).ReadPlan(strings.NewReader("strikes: [{for: 1s, "+step+"}]"), time.Minute)
 			require.NoError(t, err)
-			c := auxNodeCluster{startCluster(t, fakecluster.Options{}, 3, 1)}
+			c := auxNodeCluster{Cluster: startCluster(t, fakecluster.Options{}, 3, 1)}
 			h, err := runFaults(t.Context(), t, c, plan.Strikes...)
 			require.NoError(t, err)
 			var cut []string
@@ -228,6 +228,10 @@ func TestSlowAndLoss(t *testing.T) {
 type simulatedCluster struct{ *fakecluster.Cluster }
 
 func (simulatedCluster) Equip(harness.Hardware) error { return nil }
+
+func (simulatedCluster) Granularity() harness.Granularity {
+	return harness.Granularity{Clients: true, Conns: true}
+}
 
 // The "connections" variant affects some of the connections between nodes. It needs an environment,
 // such as the simulation, that can distinguish connections.

@@ -56,7 +56,7 @@ func newPause(s Spec, n *Nodes) harness.Fault {
 	return newSimpleFault(Victims{s, n}, "pause a process", pause)
 }
 
-func pauseWriting(ctx context.Context, p harness.WritePauser, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
+func pauseWriting(ctx context.Context, p harness.SimulatedDisks, _ harness.Stage, _ harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
 	return InjectEach(ctx, nodes, p.PauseWriting)
 }
 

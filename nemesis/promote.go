@@ -32,7 +32,7 @@ func newTransfer(s Spec, n *Nodes) harness.Fault {
 // newElect returns the fault that requests a preferred leader election. A rejection also counts as
 // an effect, because it is the correct response while the preferred replica lags.
 func newElect(s Spec, n *Nodes) harness.Fault {
-	return newSimpleFault(Victims{s, n}, "elect preferred leaders", func(ctx context.Context, b harness.Balancer, _ harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
+	return newSimpleFault(Victims{s, n}, "elect preferred leaders", func(ctx context.Context, b harness.Reassigner, _ harness.Stage, _ harness.Strike, _ []harness.NodeID) (harness.Undo, error) {
 		elected, rejected, err := b.Balance(ctx)
 		effect := harness.Effect{
 			Count: int64(elected + rejected),

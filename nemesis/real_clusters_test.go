@@ -17,7 +17,10 @@ import (
 
 // auxNodeCluster has one replication group of three nodes, and the auxiliary node n4 as its
 // controller.
-type auxNodeCluster struct{ *fakecluster.Cluster }
+type auxNodeCluster struct {
+	*fakecluster.Cluster
+	plainDeployment
+}
 
 func (auxNodeCluster) Helpers() []harness.NodeID                          { return []harness.NodeID{"n4"} }
 func (c auxNodeCluster) Groups() [][]harness.NodeID                       { return c.Cluster.Groups()[:1] }
@@ -28,12 +31,12 @@ type opaqueCluster struct {
 	harness.Cluster
 	harness.Killer
 	harness.Network
-	harness.AuxiliaryNodes
+	harness.Deployment
 }
 
 func TestAuxiliaryNodesAreSelectedOnlyExplicitly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := auxNodeCluster{startCluster(t, fakecluster.Options{}, 3, 1)}
+		h := auxNodeCluster{Cluster: startCluster(t, fakecluster.Options{}, 3, 1)}
 		for _, c := range []harness.Cluster{h, opaqueCluster{h, h, h, h}} {
 			affected := func(planned harness.Strike) []string {
 				history, err := runFaults(t.Context(), t, c, planned)
@@ -59,7 +62,7 @@ func TestAuxiliaryNodesAreSelectedOnlyExplicitly(t *testing.T) {
 }
 
 func TestSwarmSkipsAuxiliaryNodes(t *testing.T) {
-	c := auxNodeCluster{fakecluster.New(fakecluster.Options{}, 3, 1)}
+	c := auxNodeCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3, 1)}
 	for seed := range uint64(100) {
 		plan, err := builtinSet(t).SwarmPlan(nemesis.SwarmConfig{Seed: seed, Cluster: c, Time: time.Minute})
 		require.NoError(t, err)
@@ -70,6 +73,7 @@ func TestSwarmSkipsAuxiliaryNodes(t *testing.T) {
 // slowStartCluster is a cluster whose nodes respond 20 s after they are started.
 type slowStartCluster struct {
 	*fakecluster.Cluster
+	plainDeployment
 	startTimeout time.Duration
 	readyAt      atomic.Int64
 }

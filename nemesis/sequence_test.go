@@ -17,6 +17,7 @@ import (
 // slowRestartCluster is a cluster whose nodes respond some time after their restart.
 type slowRestartCluster struct {
 	*upgradableCluster
+	plainDeployment
 	delay, startTimeout time.Duration
 	readyAt             sync.Map // node -> time.Time
 }

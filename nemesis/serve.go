@@ -38,7 +38,7 @@ type serveFault struct {
 
 // requireOwnProcesses rejects simulations, and clusters that assay has not started.
 func requireOwnProcesses(c harness.Cluster, s Spec) error {
-	if hasCapability[harness.Simulator](c) || hasCapability[harness.FaultDetector](c) {
+	if hasCapability[harness.Simulator](c) || hasCapability[harness.External](c) {
 		return fmt.Errorf("fault %s: it needs real processes that assay starts: %w", s, harness.ErrUnsupported)
 	}
 	return nil
@@ -71,7 +71,7 @@ func (f *serveFault) Inject(ctx context.Context, s harness.Stage, planned harnes
 }
 
 func retryRequests(ctx context.Context, c harness.Cluster, n harness.NodeID) (summary string) {
-	r, ok := harness.Can[harness.Retrier](c)
+	r, ok := harness.Can[harness.IntrusiveAdmin](c)
 	if !ok {
 		return ""
 	}
@@ -81,7 +81,7 @@ func retryRequests(ctx context.Context, c harness.Cluster, n harness.NodeID) (su
 }
 
 func moveCoordinators(ctx context.Context, c harness.Cluster, n harness.NodeID) (summary string) {
-	m, ok := harness.Can[harness.CoordinatorMover](c)
+	m, ok := harness.Can[harness.IntrusiveAdmin](c)
 	if !ok {
 		return ""
 	}

@@ -44,7 +44,10 @@ func TestStepWaitsForTheLastInSyncReplica(t *testing.T) {
 	require.Equal(t, []string{"kill n2 4s-5s"}, r.timeline())
 }
 
-type deletingCluster struct{ *fakecluster.Cluster }
+type deletingCluster struct {
+	*fakecluster.Cluster
+	harness.IntrusiveAdmin
+}
 
 func (deletingCluster) CanDeleteRecords() bool { return true }
 
@@ -52,10 +55,12 @@ type existingCluster struct{ deletingCluster }
 
 func (existingCluster) DetectFaults(func(histories.Op) (histories.Op, error)) {}
 
+func (existingCluster) RefusesTraits(histories.Traits) error { return nil }
+
 func TestServeAndTrimRejectAnExistingCluster(t *testing.T) {
 	faults, err := builtinSet(t).Faults("serve", "trim")
 	require.NoError(t, err)
-	own := deletingCluster{fakecluster.New(fakecluster.Options{}, 3)}
+	own := deletingCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3)}
 	for _, f := range faults {
 		require.NoError(t, f.Supports(own))
 		require.ErrorIs(t, f.Supports(existingCluster{own}), harness.ErrUnsupported)

@@ -147,7 +147,7 @@ func (p *episodePlanner) canArrange(s situation) bool {
 	case withShrunkISR:
 		return p.cfg.usableTimeouts().Lag == p.cfg.Timeouts.Lag
 	case onLastReplica: // dedicated controllers keep their quorum while the brokers are unavailable
-		dedicated := hasCapability[harness.AuxiliaryNodes](p.cfg.Cluster)
+		dedicated := len(harness.HelpersOf(p.cfg.Cluster)) > 0
 		return dedicated && slices.Contains(p.features, harness.FeatureEligible) && p.canAwaitElections()
 	case duringReassignment, afterReassignment:
 		return p.supports("reassign")

@@ -141,7 +141,7 @@ func (b *swarmBuilder) avoids(spec Spec, k *Kind) bool {
 // available reports whether the cluster supports a fault and swarm uses it there.
 func (b *swarmBuilder) available(spec Spec, k *Kind) bool {
 	if spec.Role == RoleHelper || spec.Role == RoleEverything ||
-		spec.Role == RoleController && hasCapability[harness.AuxiliaryNodes](b.cfg.Cluster) {
+		spec.Role == RoleController && len(harness.HelpersOf(b.cfg.Cluster)) > 0 {
 		return false // auxiliary nodes get faults only on request
 	}
 	if k.Traits.Has(histories.Promotes) && spec.Role == RoleFollower && Even(b.cfg.Seed, "forced") >= forcedShare {

@@ -19,6 +19,10 @@ type simulatedCluster struct{ *fakecluster.Cluster }
 
 func (simulatedCluster) Equip(harness.Hardware) error { return nil }
 
+func (simulatedCluster) Granularity() harness.Granularity {
+	return harness.Granularity{Clients: true, Conns: true}
+}
+
 func swarmPlans(t *testing.T, n int, c harness.Cluster) []harness.Plan {
 	t.Helper()
 	set, err := NewSet(Builtin()...)

@@ -28,7 +28,7 @@ type trimFault struct{ Victims }
 
 // Supports implements harness.Fault.
 func (f trimFault) Supports(c harness.Cluster) error {
-	if d, ok := harness.Can[harness.RecordDeleter](c); !ok || !d.CanDeleteRecords() {
+	if d, ok := harness.Can[harness.IntrusiveAdmin](c); !ok || !d.CanDeleteRecords() {
 		return Unsupported(f.Spec, "delete this workload's records")
 	}
 	return requireOwnProcesses(c, f.Spec)

@@ -86,7 +86,7 @@ func (f *wipeFault) restartWiped(ctx context.Context, fo *failover, nodes []harn
 	}
 	if startFailures != "" {
 		f.Nodes.setNeedsRejoin(nodes, true)
-		if hasCapability[harness.StepReporter](fo.stage.Cluster) { // an empty node may be waiting for a leader to copy
+		if hasCapability[harness.CustomOperator](fo.stage.Cluster) { // an empty node may be waiting for a leader to copy
 			_, err = fo.replaceWipedLeaders(ctx, promoteAfter)
 		}
 		return fo.summary, err

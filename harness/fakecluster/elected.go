@@ -34,11 +34,10 @@ func (e Elected) Parts() []any {
 		harness.PowerCutter
 		harness.Wiper
 		harness.Pauser
-		harness.ClientShaper
+		harness.Network
 		harness.Disks
-		harness.SlowDisks
 		harness.TopicMaker
-	}{c, c, c, c, c, c, c, c}}
+	}{c, c, c, c, c, c, c}}
 }
 
 // electionAdmin implements the admin operations of an Elected cluster. The cluster's mutex guards

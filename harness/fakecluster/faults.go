@@ -100,8 +100,8 @@ func (c *Cluster) Pause(_ context.Context, id harness.NodeID) (harness.Undo, err
 	return c.startFault("pause "+string(id), func(on bool) { c.nodes[id].paused = on })
 }
 
-// ShapesClients implements harness.ClientShaper. Network rules may include links to clients.
-func (c *Cluster) ShapesClients() bool { return true }
+// Granularity implements harness.Network. Rules may include links to clients.
+func (c *Cluster) Granularity() harness.Granularity { return harness.Granularity{Clients: true} }
 
 // Shape implements harness.Network. It only records the traffic shaping rules: no packet is dropped
 // or delayed.
@@ -129,7 +129,7 @@ func (c *Cluster) Fill(_ context.Context, id harness.NodeID) (harness.Undo, erro
 	return c.startFault("full "+string(id), nil)
 }
 
-// SlowDisk implements harness.SlowDisks.
+// SlowDisk implements harness.Disks.
 func (c *Cluster) SlowDisk(_ context.Context, id harness.NodeID, _, _ time.Duration) (harness.Undo, error) {
 	return c.startFault("slowdisk "+string(id), nil)
 }

@@ -20,20 +20,12 @@ func Parts(env any, s *System, down func(n harness.NodeID) (state harness.NodeSt
 	if w, ok := env.(harness.Wiper); ok && s.Wiped != nil {
 		parts = []any{notifyingWiper{w, s.Wiped}, env}
 	}
+	parts = append(parts, deployment{s})
 	if g, ok := s.Operator.(harness.Groups); ok {
 		parts = append(parts, downAwareGroups{g, s.Nodes, s.auxiliaryNodes(), down})
 	}
-	if len(s.Helpers) > 0 {
-		parts = append(parts, s.auxiliaryNodes())
-	}
-	if len(s.Observers) > 0 {
-		parts = append(parts, nonVoters(s.Observers))
-	}
 	if s.rollout != nil && s.Upgrades != nil {
 		parts = append(parts, upgrader{s.rollout, s.Upgrades})
-	}
-	if s.StartTime > 0 {
-		parts = append(parts, slowStarter(s.StartTime))
 	}
 	if s.Requests != nil {
 		parts = append(parts, s.Requests)
@@ -62,35 +54,27 @@ func (w notifyingWiper) Wipe(ctx context.Context, n harness.NodeID) (harness.Eff
 	return effect, err
 }
 
-// auxiliaryNodes lists the nodes that store no messages, such as name servers. It implements
-// harness.AuxiliaryNodes.
-type auxiliaryNodes []harness.NodeID
-
-func (a auxiliaryNodes) Helpers() []harness.NodeID { return slices.Clone(a) }
-
-func (s *System) auxiliaryNodes() (all auxiliaryNodes) {
+// auxiliaryNodes returns the nodes that store no messages, such as name servers.
+func (s *System) auxiliaryNodes() (all []harness.NodeID) {
 	for _, h := range s.Helpers {
 		all = append(all, h.Node)
 	}
 	return all
 }
 
-// nonVoters implements harness.NonVoting.
-type nonVoters []harness.NodeID
+// deployment implements harness.Deployment.
+type deployment struct{ s *System }
 
-func (v nonVoters) NonVoters() []harness.NodeID { return slices.Clone(v) }
-
-// slowStarter is the time that a node may take to become ready. It implements harness.SlowStarter.
-type slowStarter time.Duration
-
-func (s slowStarter) StartTime() time.Duration { return time.Duration(s) }
+func (d deployment) Helpers() []harness.NodeID   { return d.s.auxiliaryNodes() }
+func (d deployment) NonVoters() []harness.NodeID { return slices.Clone(d.s.Observers) }
+func (d deployment) StartTime() time.Duration    { return d.s.StartTime }
 
 // downAwareGroups wraps the admin client's harness.Groups, and does not query nodes that are known
 // to be down.
 type downAwareGroups struct {
 	admin     harness.Groups
 	nodes     []harness.NodeID
-	auxiliary auxiliaryNodes
+	auxiliary []harness.NodeID
 	down      func(n harness.NodeID) (harness.NodeState, bool)
 }
 

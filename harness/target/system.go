@@ -166,7 +166,7 @@ type System struct {
 	// the user configures. Disk faults on them count only if their disks received data. If
 	// DataNodes is nil, that is not measured.
 	DataNodes []harness.NodeID
-	// Observers lists the members whose copies count toward no quorum: see harness.NonVoting.
+	// Observers lists the members whose copies count toward no quorum: see harness.Deployment.
 	Observers []harness.NodeID
 	// StartTime is the startup timeout: how long a node may take to become ready. It extends the
 	// run's timeouts, and a restarted node gets no further fault until the admin client's State

@@ -87,12 +87,12 @@ type Cluster struct {
 }
 
 var (
-	_ harness.Cluster      = (*Cluster)(nil)
-	_ harness.Composed     = (*Cluster)(nil)
-	_ harness.Killer       = (*Cluster)(nil)
-	_ harness.Wiper        = (*Cluster)(nil)
-	_ harness.Pauser       = (*Cluster)(nil)
-	_ harness.ClientShaper = (*Cluster)(nil)
+	_ harness.Cluster  = (*Cluster)(nil)
+	_ harness.Composed = (*Cluster)(nil)
+	_ harness.Killer   = (*Cluster)(nil)
+	_ harness.Wiper    = (*Cluster)(nil)
+	_ harness.Pauser   = (*Cluster)(nil)
+	_ harness.Network  = (*Cluster)(nil)
 )
 
 // New returns a cluster of a target. Start creates everything: New does not use the engine. If the

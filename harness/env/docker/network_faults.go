@@ -13,9 +13,9 @@ import (
 	"github.com/assay-project/assay/internal/nodes/agent"
 )
 
-// ShapesClients reports that network faults can also affect the links between clients and nodes. It
-// implements harness.ClientShaper.
-func (c *Cluster) ShapesClients() bool { return true }
+// Granularity implements harness.Network. Faults can also affect the links between clients and
+// nodes.
+func (c *Cluster) Granularity() harness.Granularity { return harness.Granularity{Clients: true} }
 
 // Shape injects a network fault that drops or delays traffic, and returns the function that heals
 // it. It implements harness.Network.

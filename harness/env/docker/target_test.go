@@ -134,7 +134,7 @@ func TestClusterCapabilities(t *testing.T) {
 			c, err := newUnstartedCluster(t, probeTarget{operator: tc.operator}, func(*target.System) {})
 			require.NoError(t, err)
 			got := capabilities{containers: hasCapability[harness.Killer](c) && hasCapability[harness.Wiper](c) && hasCapability[harness.Pauser](c) &&
-				hasCapability[harness.Network](c) && hasCapability[harness.ClientShaper](c)}
+				hasCapability[harness.Network](c)}
 			got.groups, got.promoter, got.topics = hasCapability[harness.Groups](c), hasCapability[harness.Promoter](c), hasCapability[harness.TopicMaker](c)
 			require.Equal(t, tc.want, got)
 			require.False(t, hasCapability[harness.PowerCutter](c) || hasCapability[harness.Disks](c), "containers cannot cut power or break disks")

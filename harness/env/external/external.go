@@ -64,7 +64,8 @@ type Config struct {
 // Driver injects faults into a disposable cluster, in place of a Hook. Its owner removes the whole
 // cluster, so the run leaves no record for Release or Clean.
 type Driver interface {
-	harness.Network
+	// Shape is harness.Network.Shape, for the links between nodes.
+	Shape(ctx context.Context, rules []harness.Rule) (harness.Undo, error)
 	// Act applies a verb to a node: kill, stop, start, pause or resume.
 	Act(ctx context.Context, verb string, n harness.NodeID) error
 	// PrepareNetwork does the slow setup for network partitions before the workload starts.

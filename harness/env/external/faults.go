@@ -45,19 +45,24 @@ type faultInjector struct {
 }
 
 var (
-	_ harness.Killer       = (*faultInjector)(nil)
-	_ harness.Pauser       = (*faultInjector)(nil)
-	_ harness.Network      = (*faultInjector)(nil)
-	_ harness.TraitRefuser = (*faultInjector)(nil)
+	_ harness.Killer   = (*faultInjector)(nil)
+	_ harness.Pauser   = (*faultInjector)(nil)
+	_ harness.Network  = (*faultInjector)(nil)
+	_ harness.External = (*faultInjector)(nil)
 )
 
 func newFaultInjector(h *Hook, m *monitor, log *slog.Logger) *faultInjector {
 	return &faultInjector{hook: h, monitor: m, log: log, pauseCounts: make(map[harness.NodeID]int)}
 }
 
+// DetectFaults implements harness.External.
+func (f *faultInjector) DetectFaults(record func(histories.Op) (histories.Op, error)) {
+	f.monitor.startRecording(record)
+}
+
 // RefusesTraits returns an error if the hook or driver cannot inject a fault. traits is a bit set
 // of what the fault does, such as crashing a node or cutting the network. It implements
-// harness.TraitRefuser.
+// harness.External.
 func (f *faultInjector) RefusesTraits(traits histories.Traits) error {
 	var requiredVerbs []string
 	for _, verbs := range []struct {
@@ -367,3 +372,6 @@ func partitionCommands(rules []harness.Rule) (commands [][]string, err error) {
 	}
 	return commands, nil
 }
+
+// Granularity implements harness.Network. Faults affect only whole links between nodes.
+func (*faultInjector) Granularity() harness.Granularity { return harness.Granularity{} }

@@ -64,9 +64,8 @@ type nodeState struct {
 type changeCounters struct{ missedPolls, leaderChanges, isrShrinks, liveDemotions int }
 
 var (
-	_ harness.FaultDetector = (*monitor)(nil)
-	_ harness.Groups        = (*monitor)(nil)
-	_ harness.Partitioned   = (*monitor)(nil)
+	_ harness.Groups      = (*monitor)(nil)
+	_ harness.Partitioned = (*monitor)(nil)
 )
 
 func newMonitor(nodes []harness.NodeID, printLine func(string)) *monitor {
@@ -152,9 +151,9 @@ func (m *monitor) awaitReady(ctx context.Context, partitions int, allowLeaderles
 	return nil
 }
 
-// DetectFaults implements harness.FaultDetector. It starts recording observations in the history,
-// beginning with each partition's leader and ISR.
-func (m *monitor) DetectFaults(record func(histories.Op) (histories.Op, error)) {
+// startRecording starts recording observations in the history, beginning with each partition's
+// leader and ISR.
+func (m *monitor) startRecording(record func(histories.Op) (histories.Op, error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.recordOp = record

@@ -17,7 +17,7 @@ func TestRaftElectionIsNotFlaggedAsUnclean(t *testing.T) {
 	nodes := target.NodeNames(3)
 	for _, cleanElectionsOnly := range []bool{false, true} {
 		m, flagged := New(Config{Found: target.Found{Nodes: nodes, Unforced: cleanElectionsOnly}}).monitor, false
-		m.DetectFaults(func(op histories.Op) (histories.Op, error) {
+		m.startRecording(func(op histories.Op) (histories.Op, error) {
 			flagged = flagged || op.Fault == histories.NoteDoubt
 			return op, nil
 		})
@@ -35,7 +35,7 @@ func TestTopicLossNeedsConfirmationByAllReplicas(t *testing.T) {
 	nodes := target.NodeNames(3)
 	for upCount, wantMissing := range map[int]bool{2: false, 3: true} {
 		m, start := New(Config{Found: target.Found{Nodes: nodes}}).monitor, time.Now()
-		m.DetectFaults(func(op histories.Op) (histories.Op, error) { return op, nil })
+		m.startRecording(func(op histories.Op) (histories.Op, error) { return op, nil })
 		m.applyView(target.View{Up: nodes, Partitions: map[int32]harness.Partition{0: {Leader: "n1", InSync: nodes}}}, start)
 		for _, after := range []time.Duration{0, time.Hour} {
 			m.applyView(target.View{Up: nodes[:upCount], Missing: []int32{0}}, start.Add(after))

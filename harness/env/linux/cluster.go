@@ -67,16 +67,15 @@ type Cluster struct {
 }
 
 var (
-	_ harness.Cluster      = (*Cluster)(nil)
-	_ harness.Composed     = (*Cluster)(nil)
-	_ harness.Killer       = (*Cluster)(nil)
-	_ harness.PowerCutter  = (*Cluster)(nil)
-	_ harness.Wiper        = (*Cluster)(nil)
-	_ harness.Pauser       = (*Cluster)(nil)
-	_ harness.ClientShaper = (*Cluster)(nil)
-	_ harness.ConnShaper   = (*Cluster)(nil)
-	_ harness.Watcher      = (*Cluster)(nil)
-	_ harness.Panicker     = (*Cluster)(nil)
+	_ harness.Cluster     = (*Cluster)(nil)
+	_ harness.Composed    = (*Cluster)(nil)
+	_ harness.Killer      = (*Cluster)(nil)
+	_ harness.PowerCutter = (*Cluster)(nil)
+	_ harness.Wiper       = (*Cluster)(nil)
+	_ harness.Pauser      = (*Cluster)(nil)
+	_ harness.Network     = (*Cluster)(nil)
+	_ harness.Watcher     = (*Cluster)(nil)
+	_ harness.Panicker    = (*Cluster)(nil)
 )
 
 // Available returns nil if a cluster can start on this machine. Otherwise the error gives the

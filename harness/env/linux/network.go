@@ -83,13 +83,11 @@ func (c *Cluster) dialUnchecked(ctx context.Context, address string) (net.Conn, 
 	return c.dialFrom(ctx, sandbox.OperatorAddr(), "tcp", address)
 }
 
-// ShapesClients reports that network faults can also affect the links between clients and nodes. It
-// implements harness.ClientShaper.
-func (c *Cluster) ShapesClients() bool { return true }
-
-// ShapesConns is the marker method of harness.ConnShaper: packet loss can be limited to a fraction
-// of the connections. These are selected by a hash of their addresses and ports.
-func (c *Cluster) ShapesConns() {}
+// Granularity implements harness.Network. Connections are selected by a hash of their addresses and
+// ports.
+func (c *Cluster) Granularity() harness.Granularity {
+	return harness.Granularity{Clients: true, Conns: true}
+}
 
 // Shape injects a network fault, and implements harness.Network. The kernel drops and delays the
 // packets, including those of clients. The rules persist across a node's restart or power loss.

@@ -493,7 +493,7 @@ func TestPartitionedFollowerLagsAndCatchesUp(t *testing.T) {
 
 func TestClientsCanBePartitionedFromNodes(t *testing.T) {
 	withCluster(t, 1, nil, func(tc testCluster) {
-		require.True(tc, tc.ShapesClients())
+		require.True(tc, tc.Granularity().Clients)
 		partitioned, _ := tc.newKafkaClient("c7")
 		defer partitioned.Close()
 		connected, _ := tc.newKafkaClient("c8")

@@ -37,7 +37,7 @@ func (c *Cluster) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, err
 	})
 }
 
-// FailReads implements harness.UnreadableDisks. It makes a fraction of reads fail. If injections
+// FailReads implements harness.SimulatedDisks. It makes a fraction of reads fail. If injections
 // overlap, only one of their fractions applies.
 func (c *Cluster) FailReads(ctx context.Context, n harness.NodeID, fraction float64) (harness.Undo, error) {
 	return c.injectDiskErrors(ctx, n, diskErrorFault{
@@ -80,7 +80,7 @@ func (c *Cluster) injectSustainedDiskFault(ctx context.Context, n harness.NodeID
 type syncDelay struct{ minDelay, maxDelay time.Duration }
 
 // SlowDisk delays each sync on a node's disk by minDelay to maxDelay. If several such faults are
-// active on one node, the last one applies. It implements harness.SlowDisks.
+// active on one node, the last one applies. It implements harness.Disks.
 func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, minDelay, maxDelay time.Duration) (harness.Undo, error) {
 	delay := &syncDelay{minDelay, maxDelay}
 	return c.injectSustainedDiskFault(ctx, n, func(m *machine) {
@@ -102,7 +102,7 @@ func (c *Cluster) SlowDisk(ctx context.Context, n harness.NodeID, minDelay, maxD
 
 // HangDisk blocks every sync on a node's disk until the fault is healed. It does not lock the
 // machine, because a starting node holds that lock while it waits for the hung disk. It implements
-// harness.HangingDisks.
+// harness.SimulatedDisks.
 func (c *Cluster) HangDisk(_ context.Context, n harness.NodeID) (harness.Undo, error) {
 	m, err := c.machine(n)
 	if err != nil {
@@ -264,11 +264,9 @@ func (d stateFileDeleter) LoseState(ctx context.Context, n harness.NodeID, seed 
 	return harness.Effect{Count: 1, Text: fmt.Sprintf("the file %s of %s lost", name, n)}, nil
 }
 
-var _ harness.Restorer = (*Cluster)(nil)
-
-// Backup implements harness.Restorer. It copies a node's disk, and the returned function restores
-// the copy. The restore takes effect only if the node is down at both times and was not wiped in
-// between.
+// Backup implements harness.SimulatedDisks. It copies a node's disk, and the returned function
+// restores the copy. The restore takes effect only if the node is down at both times and was not
+// wiped in between.
 func (c *Cluster) Backup(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	m, err := c.lockMachine(ctx, n)
 	if err != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/assay-project/assay/internal/simulation/netsim"
 )
 
-// ShapesClients reports that network faults can also affect individual clients, because each has
-// its own simulated host. It implements harness.ClientShaper.
-func (c *Cluster) ShapesClients() bool { return true }
+// Granularity implements harness.Network. Each client has its own simulated host.
+func (c *Cluster) Granularity() harness.Granularity {
+	return harness.Granularity{Clients: true, Conns: true}
+}
 
 // Shape injects a network fault that drops or delays traffic. The returned function heals it, and
 // reports the number of affected TCP segments. It implements harness.Network.

@@ -146,8 +146,8 @@ func (c *Cluster) Pause(ctx context.Context, n harness.NodeID) (harness.Undo, er
 // is long enough for the node to respond to its queued requests.
 const diskFreezeLead, diskThawLag = 100 * time.Millisecond, 20 * time.Millisecond
 
-// PauseWriting implements harness.WritePauser. It pauses a node in the middle of a write: the disk
-// freezes before the network, and resumes after it.
+// PauseWriting implements harness.SimulatedDisks. It pauses a node in the middle of a write: the
+// disk freezes before the network, and resumes after it.
 func (c *Cluster) PauseWriting(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
 	release := func() {}
 	if _, err := c.injectIfRunning(ctx, n, func(m *machine) harness.Effect {

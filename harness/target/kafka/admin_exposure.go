@@ -14,13 +14,9 @@ import (
 // This file has the requests that expose a broker's latent damage. They belong to system and not to
 // adminClient, because they must never reach an existing cluster.
 
-var (
-	_ harness.CoordinatorMover = (*system)(nil)
-	_ harness.Retrier          = (*system)(nil)
-	_ harness.RecordDeleter    = (*system)(nil)
-)
+var _ harness.IntrusiveAdmin = (*system)(nil)
 
-// CanDeleteRecords implements harness.RecordDeleter. Kafka rejects DeleteRecords on a compacted
+// CanDeleteRecords implements harness.IntrusiveAdmin. Kafka rejects DeleteRecords on a compacted
 // topic, and only the txn workload knows which records its transactions no longer need. An
 // unclean leader may reuse offsets that its followers have deleted.
 func (s *system) CanDeleteRecords() bool {
@@ -28,7 +24,7 @@ func (s *system) CanDeleteRecords() bool {
 	return !compacted && s.cfg.Workload != "txn" && !s.settings.uncleanElectionEnabled()
 }
 
-// RetryRequests implements harness.Retrier.
+// RetryRequests implements harness.IntrusiveAdmin.
 func (s *system) RetryRequests(ctx context.Context, n harness.NodeID) harness.Effect {
 	const expiration = "producer.id.expiration.ms"
 	if s.settings.passthrough[expiration] != "" {
@@ -44,7 +40,7 @@ func (s *system) RetryRequests(ctx context.Context, n harness.NodeID) harness.Ef
 	return c.RetryRecent(ctx, n)
 }
 
-// MoveCoordinators implements harness.CoordinatorMover. It makes n the preferred leader of the
+// MoveCoordinators implements harness.IntrusiveAdmin. It makes n the preferred leader of the
 // internal topics that it hosts, and requests an election.
 func (s *system) MoveCoordinators(ctx context.Context, n harness.NodeID) (roles int, err error) {
 	id, err := kafkaclient.BrokerID(string(n))

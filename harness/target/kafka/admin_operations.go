@@ -18,7 +18,6 @@ import (
 var (
 	_ harness.TopicMaker  = (*adminClient)(nil)
 	_ harness.Transferrer = (*adminClient)(nil)
-	_ harness.Balancer    = (*adminClient)(nil)
 	_ harness.Reassigner  = (*adminClient)(nil)
 	_ harness.Configurer  = (*adminClient)(nil)
 )
@@ -109,7 +108,7 @@ func (ac *adminClient) Transfer(ctx context.Context, _ int, n harness.NodeID) er
 	return err
 }
 
-// Balance implements harness.Balancer. It triggers a preferred leader election.
+// Balance implements harness.Reassigner. It triggers a preferred leader election.
 func (ac *adminClient) Balance(ctx context.Context) (elected, rejected int, err error) {
 	via, err := ac.forwardingBroker(ctx)
 	if err != nil {

@@ -265,6 +265,7 @@ func isLogMatched(leader protocol.Status, node int32) bool {
 // then needs a response from every node, and the node that is missing during a failover is presumed
 // lost.
 func (a *Admin) Promote(ctx context.Context, group int, n harness.NodeID, force bool) (harness.Promotion, error) {
+	a = a.withUnreachable(harness.Unreachable(ctx))
 	req := protocol.PromoteRequest{Group: int32(group), Force: force, Above: a.Epochs.raise(group, 0)}
 	if n != "" {
 		m, err := a.member(n)

@@ -29,7 +29,6 @@ var (
 	_ harness.Groups      = InSync{}
 	_ harness.Partitioned = InSync{}
 	_ harness.Controlled  = InSync{}
-	_ harness.Joiner      = InSync{}
 	_ harness.Recoverer   = InSync{}
 	_ harness.Transferrer = InSync{}
 	_ harness.TopicMaker  = InSync{}
@@ -287,9 +286,9 @@ func (i InSync) Transfer(ctx context.Context, _ int, n harness.NodeID) error {
 	})
 }
 
-// Join returns nil once n has rejoined the cluster, for harness.Joiner. It only checks progress: as
-// long as there is an active controller, a node joins automatically and replicates every partition
-// that has a leader.
+// Join returns nil once n has rejoined the cluster, for harness.Recoverer. It only checks progress:
+// as long as there is an active controller, a node joins automatically and replicates every
+// partition that has a leader.
 func (i InSync) Join(ctx context.Context, _ int, n harness.NodeID) error {
 	return i.queryCluster(ctx).checkJoined(n)
 }

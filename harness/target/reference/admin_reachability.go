@@ -10,17 +10,8 @@ import (
 	"github.com/assay-project/assay/harness"
 )
 
-var _ harness.SidedPromoter = (*Admin)(nil)
-
 // errUnreachable is the dial error for a node that the operator cannot reach.
 var errUnreachable = errors.New("unreachable for the operator")
-
-// Without returns an admin client for manual failovers whose connections to the unreachable nodes
-// fail immediately, as if a network partition separated the operator from them. It implements
-// harness.SidedPromoter.
-func (a *Admin) Without(unreachable []harness.NodeID) harness.Promoter {
-	return a.withUnreachable(unreachable)
-}
 
 // dialForStatus dials for a status query. It fails immediately if ctx marks the node as
 // unresponsive.

@@ -32,7 +32,6 @@ var (
 	_ harness.Coordinated     = (*topicAdmin)(nil)
 	_ harness.FeatureReporter = (*topicAdmin)(nil)
 	_ harness.Reassigner      = reassigner{}
-	_ harness.Balancer        = reassigner{}
 )
 
 // Settings lists the topic configuration changes that a fault may make, for harness.Configurer. No
@@ -116,7 +115,7 @@ func (r reassigner) Reassign(ctx context.Context, replicas []harness.NodeID) err
 	return r.topics.admin.Topics.Reassign(ctx, r.topics.nextBroker(), kafkaclient.RoundRobinAssignment(ids))
 }
 
-// Balance triggers a preferred leader election for every partition, for harness.Balancer.
+// Balance triggers a preferred leader election for every partition, for harness.Reassigner.
 func (r reassigner) Balance(ctx context.Context) (elected, rejected int, err error) {
 	return r.topics.admin.Topics.Balance(ctx, r.topics.nextBroker())
 }

@@ -334,7 +334,7 @@ func (f *fakeCluster) startClient() harness.Client {
 	c := external.New(cfg)
 	f.t.Cleanup(func() { assert.NoError(f.t, c.Stop(context.Background())) })
 	require.NoError(f.t, c.Start(f.t.Context()))
-	detector, _ := harness.Can[harness.FaultDetector](c)
+	detector, _ := harness.Can[harness.External](c)
 	detector.DetectFaults(func(op histories.Op) (histories.Op, error) { return op, nil })
 	client, err := c.Open(f.t.Context(), 0)
 	require.NoError(f.t, err)

@@ -22,8 +22,8 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// Disks injects disk faults and tracks them per node. It implements harness.Disks,
-// harness.SlowDisks and harness.CaveatReporter. Its methods may be called concurrently.
+// Disks injects disk faults and tracks them per node. It implements harness.Disks and
+// harness.DiskEmulator. Its methods may be called concurrently.
 type Disks struct {
 	Do       DoFunc
 	WithLock WithLockFunc
@@ -56,10 +56,8 @@ func (d *Disks) stateOf(n harness.NodeID) *diskState {
 }
 
 var (
-	_ harness.Disks          = (*Disks)(nil)
-	_ harness.SlowDisks      = (*Disks)(nil)
-	_ harness.CaveatReporter = (*Disks)(nil)
-	_ harness.DiskMeter      = (*Disks)(nil)
+	_ harness.Disks        = (*Disks)(nil)
+	_ harness.DiskEmulator = (*Disks)(nil)
 )
 
 // ActiveFaults returns the union of the sustained faults on a node's disk. If several slow-disk
@@ -124,7 +122,7 @@ func (d *Disks) Fill(ctx context.Context, n harness.NodeID) (harness.Undo, error
 }
 
 // SlowDisk delays each sync on a node's disk by minDelay to maxDelay, and each write by a fraction
-// of that. It implements harness.SlowDisks.
+// of that. It implements harness.Disks.
 func (d *Disks) SlowDisk(ctx context.Context, n harness.NodeID, minDelay, maxDelay time.Duration) (harness.Undo, error) {
 	return d.injectSustained(ctx, n, powerfs.Faults{SlowMin: minDelay, SlowMax: maxDelay}, func(before, after powerfs.Counters) harness.Effect {
 		ops, delay := after.SlowedOps-before.SlowedOps, (after.SlowedTime - before.SlowedTime).Round(time.Millisecond)
@@ -242,7 +240,7 @@ func (d *Disks) SetCaveat(n harness.NodeID, reason string) {
 }
 
 // Caveats returns the latest caveat for each disk: a reason why data loss may be an artifact of the
-// emulation rather than a bug in the broker. It implements harness.CaveatReporter.
+// emulation rather than a bug in the broker. It implements harness.DiskEmulator.
 func (d *Disks) Caveats() (caveats []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -259,7 +257,7 @@ func (d *Disks) Caveats() (caveats []string) {
 // returns the data nodes and the number of bytes written. Otherwise it returns no nodes.
 //
 // It sums the usage of all disks, because a node need not have a replica of every partition. It
-// implements harness.DiskMeter.
+// implements harness.DiskEmulator.
 func (d *Disks) UnusedDisks(ctx context.Context, ops int64) ([]harness.NodeID, int64, error) {
 	var total powerfs.Usage
 	for _, n := range d.DataNodes {

@@ -19,15 +19,7 @@ const maxRejoins = 3
 const settleTimeout = 5 * time.Second
 
 // promoter performs manual failovers with the user's Promote.
-type promoter struct {
-	o           *Operator
-	unreachable []harness.NodeID
-}
-
-// Without implements harness.SidedPromoter.
-func (p promoter) Without(unreachable []harness.NodeID) harness.Promoter {
-	return promoter{p.o, unreachable}
-}
+type promoter struct{ o *Operator }
 
 // Promote implements harness.Promoter. It stops the old leader, whether or not a fault has isolated it,
 // and promotes a follower. The other brokers then restart in the background, to follow the new leader.
@@ -48,7 +40,7 @@ func (p promoter) Promote(ctx context.Context, _ int, n harness.NodeID, force bo
 		return promotion, nil
 	}
 	followers := slices.DeleteFunc(o.others(old), func(f harness.NodeID) bool {
-		return slices.Contains(p.unreachable, f) || slices.Contains(o.Observers, f)
+		return slices.Contains(harness.Unreachable(ctx), f) || slices.Contains(o.Observers, f)
 	})
 	mayProceed := func(err error) bool { return err == nil || force && errors.Is(err, harness.ErrUnsafePromote) }
 	// Do not stop a leader for a promotion that is bound to be rejected.

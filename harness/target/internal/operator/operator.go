@@ -125,7 +125,7 @@ func (f snapshotFunc) Snapshot(ctx context.Context, n harness.NodeID) error { re
 // runInterface has the capabilities that every operator provides to a run.
 type runInterface struct{ o *Operator }
 
-// FaultBegins implements harness.FaultListener.
+// FaultBegins implements harness.CustomOperator.
 func (r runInterface) FaultBegins(nodes []harness.NodeID, harm histories.Harm) (ends func()) {
 	brokers := slices.DeleteFunc(slices.Clone(nodes), func(n harness.NodeID) bool { return !slices.Contains(r.o.Brokers, n) })
 	keepsData := harm == "" || harm == histories.HarmNone || harm == histories.HarmUnsynced && r.o.Flushed
@@ -142,7 +142,7 @@ func (r runInterface) FaultBegins(nodes []harness.NodeID, harm histories.Harm) (
 	}
 }
 
-// FailedStep implements harness.StepReporter.
+// FailedStep implements harness.CustomOperator.
 func (r runInterface) FailedStep(n harness.NodeID) error {
 	r.o.mu.Lock()
 	defer r.o.mu.Unlock()

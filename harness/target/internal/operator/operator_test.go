@@ -139,7 +139,7 @@ func (c *fakeCluster) start(n id) (err error) {
 }
 
 func (c *fakeCluster) promote(t *testing.T, n id, force bool, unreachable ...id) (harness.Promotion, error) {
-	return promoter{o: c.Operator}.Without(unreachable).Promote(t.Context(), 0, n, force)
+	return promoter{o: c.Operator}.Promote(harness.WithUnreachable(t.Context(), unreachable), 0, n, force)
 }
 
 type fakeGroups struct{ c *fakeCluster }
