@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -182,25 +183,30 @@ format: {bootstrap: create, join: "copy {{.join.host}}"}
 	require.Equal(t, "[] [serve false false]", start("n1"))
 }
 
-// Released files may rely on one directory for their configuration and their data.
-func TestConfigurationIsApartFromTheDataIfThatIsSafe(t *testing.T) {
-	for command, isApart := range map[string]bool{
-		"{{.config}}/a.conf -Dlog.config={{ .config }}/sub/b.conf":    true,
-		"{{.config}}\nuser: nobody":                                   true,
-		"{{.config}}":                                                 false,
-		"{{.config}}/a.conf":                                          false,
-		"{{.config}}/a.conf {{.config}}/sub/b.conf {{.config}}/state": false,
+func TestFilesAreNeverWrittenToTheDataDirectory(t *testing.T) {
+	for _, c := range []struct{ args, content, unnamed string }{
+		{args: "{{.config}}/a.conf -Dlog.config={{ .config }}/sub/b.conf"},
+		{args: "{{.config}}"},
+		{args: "{{.config}}/."},
+		{args: "{{.config}}/{{.name}}"},
+		{args: "{{.config}}/a.conf {{.config}}/sub {{.config}}/state"},
+		{args: "{{.config}}/a.conf", content: "include sub/b.conf"},
+		{args: "{{.config}}/a.conf", content: "include {{.data}}/sub/b.conf", unnamed: "sub/b.conf"},
+		{args: "{{.config}}/a.conf", unnamed: "sub/b.conf"},
+		{args: "{{.data}}/a.conf {{.config}}/sub", unnamed: "a.conf"},
+		{args: "a.conf {{.config}}/sub", content: "# a.conf", unnamed: "a.conf"},
 	} {
-		s := newOwnSystem(t, adminCatalog(nil), "files: {a.conf: a, sub/b.conf: b}\ncommand: env "+command, nil)
-		p, err := s.Process("n1")
-		require.NoError(t, err)
-		files, dir := p.Files, "/d"
-		if isApart {
-			files, dir = p.Config, "/c"
-			require.Empty(t, p.Files)
+		text := fmt.Sprintf("files: {a.conf: %q, sub/b.conf: b}\ncommand: env %s", c.content, c.args)
+		p, err := newOwnSystem(t, adminCatalog(nil), text, nil).Process("n1")
+		if c.unnamed != "" {
+			require.ErrorContains(t, err, "line 4: no template names {{.config}}/"+c.unnamed, text)
+			continue
 		}
-		require.Len(t, files, 2, command)
-		require.Contains(t, p.Args[0], dir, command)
+		require.NoError(t, err, text)
+		require.Empty(t, p.Files, text)
+		require.Empty(t, p.Initial, text)
+		require.Len(t, p.Config, 2, text)
+		require.True(t, strings.HasPrefix(p.Args[0], "/c"), text)
 	}
 }
 

@@ -3,24 +3,37 @@ package targetfile
 import (
 	"errors"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 )
 
-// configPath matches a use of .config, and the path below it if there is one.
-var configPath = regexp.MustCompile(`[{\s($]\.config\b(?:\s*-?\}\}/([^\s"',:;=]+))?`)
+var (
+	// configPath matches a use of .config, and the literal start of the path below it.
+	configPath = regexp.MustCompile(`[{\s($]\.config\b(?:\s*-?\}\}/(?:\./?)?([\w./-]*))?`)
+	dataPath   = regexp.MustCompile(`\.data\s*-?\}\}/\S*`)
+)
 
-// separatesConfig reports whether a process gets a configuration directory apart from its data. Files without
-// the keys user and format by role may rely on one directory for both, unless their templates use .config for
-// exactly their files.
-func (n *node) separatesConfig() bool {
-	named := make(map[string]bool)
-	for _, match := range configPath.FindAllStringSubmatch(n.templateText(), -1) {
-		named[match[1]] = true
+// checkFilesAreNamed rejects a file that the templates do not lead the server to. A server that
+// looked for it in its working directory could start without it, and be tested with other settings.
+func (n *node) checkFilesAreNamed() error {
+	paths := configPath.FindAllStringSubmatch(n.templateText(), -1)
+	for _, name := range sortedKeys(n.Files) {
+		isNamed := slices.ContainsFunc(paths, func(match []string) bool {
+			return strings.HasPrefix(strings.TrimPrefix(path.Clean(name), "."), match[1])
+		})
+		for other, content := range n.Files { // an include can be relative to the including file
+			isNamed = isNamed || other != name && strings.Contains(dataPath.ReplaceAllString(content.text, ""), path.Base(name))
+		}
+		if content := n.Files[name]; !isNamed {
+			return content.errorf("no template names {{.config}}/%s: files are written to {{.config}}, and "+
+				"{{.data}}, the working directory, starts empty (a format command can copy a file there)", name)
+		}
 	}
-	return n.User.text != "" || n.Format.isByRole || slices.Equal(sortedKeys(named), sortedKeys(n.Files))
+	return nil
 }
 
 // hostCopies holds copies of the nodes' files on this machine, for a user's client.

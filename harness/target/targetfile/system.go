@@ -187,12 +187,8 @@ func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 		return p, err
 	}
 	n := c.node(id)
-	config, files := c.place.DataDir, &p.Files
-	if n.separatesConfig() {
-		config, files = c.place.ConfigDir, &p.Config
-	}
-	r := c.newRenderer(id, start, c.place.DataDir, config)
-	p.Args, p.Env, *files = r.args(n.Command), r.env(n.Env), r.files(n.Files, ".")
+	r := c.newRenderer(id, start, c.place.DataDir, c.place.ConfigDir)
+	p.Args, p.Env, p.Config = r.args(n.Command), r.env(n.Env), r.files(n.Files, ".")
 	p.User, p.StopSignal = n.User.text, n.StopSignal.text
 	p.Program, err = c.findProgram(id, n.Command)
 	commandLine := func(cmd command) []string {
@@ -208,7 +204,7 @@ func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 		// target.Process has one program for all its commands, so they go through env(1).
 		p.Program, p.Args = "/usr/bin/env", slices.Insert(p.Args, 0, p.Program)
 	}
-	if err = cmp.Or(err, r.err); err != nil {
+	if err = cmp.Or(err, r.err, n.checkFilesAreNamed()); err != nil {
 		return p, fmt.Errorf("%s: %w", c.path, err)
 	}
 	return p, nil
