@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/broker/node"
+	"github.com/assay-project/assay/cli/internal/nodemetrics"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/files/filelock"
 	"github.com/assay-project/assay/internal/nodes/wallclock"
@@ -128,7 +129,7 @@ func (a *app) runNode(ctx context.Context, config string, logText bool) (err err
 	if err != nil {
 		return err
 	}
-	env.Events = events
+	env.Events, env.NewMetrics = events, nodemetrics.New
 	n, err := node.New(cfg, env)
 	if err != nil {
 		return err

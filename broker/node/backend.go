@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -62,5 +63,5 @@ func (b backend) Partition(topic string, id uuid.UUID, index int32) (kafka.Parti
 	if err != nil {
 		return nil, err
 	}
-	return &replica.Frontend{Replica: r, Records: b.n.records, Counter: b.n.metrics}, nil
+	return &replica.Frontend{Replica: r, Records: b.n.records, Counter: cmp.Or[replica.Counter](b.n.metrics, nopCounter{})}, nil
 }

@@ -5,9 +5,12 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/http"
 
 	"github.com/assay-project/assay/broker/events"
 	"github.com/assay-project/assay/broker/internal/wall"
+	"github.com/assay-project/assay/broker/kafka"
+	"github.com/assay-project/assay/broker/replica"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
@@ -45,4 +48,14 @@ type Env struct {
 	Connections int
 	// Clock is the node's wall clock. If it is nil, the system clock is used.
 	Clock wall.Clock
+	// NewMetrics returns the node's metrics, given its ID and the sources of its gauges. It is
+	// called only if Config.Metrics is set, and is required then.
+	NewMetrics func(id int32, state func() replication.State, stats func() kafka.Stats) Metrics
+}
+
+// Metrics collects a node's measurements, and serves them over HTTP.
+type Metrics interface {
+	replication.Observer
+	replica.Counter
+	http.Handler
 }

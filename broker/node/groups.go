@@ -73,7 +73,7 @@ func (n *Node) openSideStore(peers *peer.Guest) (err error) {
 	return err
 }
 
-// nopCounter keeps the node's internal reads out of the client metrics.
+// nopCounter counts nothing. It is for the node's internal reads, and for a node without metrics.
 type nopCounter struct{}
 
 // Produced implements replica.Counter.

@@ -32,7 +32,7 @@ type Node struct {
 	env     Env
 	mode    modeConfig
 	logger  *slog.Logger
-	metrics *metrics
+	metrics Metrics // nil without Config.Metrics
 	records *records.Inspector
 
 	broker    replication.Broker
@@ -77,7 +77,9 @@ func New(cfg Config, env Env) (*Node, error) {
 	if err := cfg.checkDisk(env.FS, m); err != nil {
 		return nil, fmt.Errorf("node %d: %w", cfg.ID, err)
 	}
-	n.metrics = newMetrics(cfg.ID, n.State, func() kafka.Stats { return n.server.Stats() })
+	if cfg.Metrics != "" {
+		n.metrics = env.NewMetrics(cfg.ID, n.State, func() kafka.Stats { return n.server.Stats() })
+	}
 	sideProtocol, txnProtocol := n.sideStoreProtocol(), n.transactionProtocol()
 	protocols := []*peer.Guest{txnProtocol}
 	if sideProtocol != nil {
@@ -162,7 +164,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.serveInBackground("clients", func() error { return n.server.Serve(clientListener) })
 	if metricsListener != nil {
 		n.http = &http.Server{
-			Handler:           n.metrics.handler(),
+			Handler:           n.metrics,
 			ReadHeaderTimeout: 5 * time.Second,
 			WriteTimeout:      30 * time.Second,
 			IdleTimeout:       2 * time.Minute,

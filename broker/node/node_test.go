@@ -3,11 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,7 +38,7 @@ func startSimulated(t *testing.T, mode string, nodes int, options map[string]str
 	}
 	var out []*Node
 	for i, m := range members {
-		cfg := Config{Cluster: "test", ID: m.ID, Mode: mode, Listen: m.Kafka, Peer: m.Peer, Metrics: fmt.Sprintf("n%d:9094", i+1), Nodes: members, Options: options}
+		cfg := Config{Cluster: "test", ID: m.ID, Mode: mode, Listen: m.Kafka, Peer: m.Peer, Nodes: members, Options: options}
 		host := nw.Host(fmt.Sprintf("n%d", i+1))
 		n, err := New(cfg, Env{FS: vfs.NewDisk(uint64(i), vfs.DiskOptions{}), Listen: host.Listen, Dial: host.Dial,
 			Rand: rand.New(rand.NewPCG(uint64(i), 1)), Logger: slog.New(slog.DiscardHandler)})
@@ -106,21 +104,9 @@ func TestClientEndToEnd(t *testing.T) {
 			f.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 		}
 		require.ElementsMatch(t, want, got)
-
-		httpClient := &http.Client{Transport: &http.Transport{DialContext: host.Dial, DisableKeepAlives: true}}
-		resp, err := httpClient.Get("http://n2:9094/metrics")
-		require.NoError(t, err)
-		body, err := io.ReadAll(resp.Body)
-		require.NoError(t, err)
-		require.NoError(t, resp.Body.Close())
-		require.Contains(t, string(body), `assay_role{role="leader"} 1`)
-		require.Contains(t, string(body), "assay_epoch 4")
-		require.Regexp(t, `(?m)^assay_connections [1-9]`, string(body))
-		require.Regexp(t, `(?m)^assay_requests_total [1-9]`, string(body))
-		require.Regexp(t, `(?m)^assay_request_bytes_total [1-9]`, string(body))
-		require.Regexp(t, `(?m)^assay_response_bytes_total [1-9]`, string(body))
-		require.Contains(t, string(body), "assay_connections_malformed_total 0")
-		require.Contains(t, string(body), "assay_connections_refused_total 0")
+		state := nodes[1].State()
+		require.Equal(t, "leader", state.Role)
+		require.EqualValues(t, 4, state.Epoch)
 	})
 }
 
@@ -173,23 +159,6 @@ func TestConfigsAreDescribed(t *testing.T) {
 			require.Subset(t, configs(kmsg.ConfigResourceTypeTopic, "t"), c.topic)
 		})
 	}
-}
-
-func TestIdleMetricsConnectionIsClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nw, nodes, _ := startSimulatedMasterSlave(t, 1, nil)
-		defer nw.Close()
-		defer func() { require.NoError(t, nodes[0].Stop(context.Background())) }()
-		conn, err := nw.Host("scraper").Dial(context.Background(), "tcp", "n1:9094")
-		require.NoError(t, err)
-		_, err = io.WriteString(conn, "GET /metrics HTTP/1.1\r\nHost: n1\r\n\r\n")
-		require.NoError(t, err)
-		start := time.Now()
-		require.NoError(t, conn.SetReadDeadline(start.Add(time.Hour)))
-		body, err := io.ReadAll(conn)
-		require.NoError(t, err, "after %v", time.Since(start))
-		require.Contains(t, string(body), "assay_role")
-	})
 }
 
 // Three nodes replicate produced records using real sockets and real directories.

@@ -1,4 +1,6 @@
-package node
+// Package nodemetrics exports the metrics of `assay node` for Prometheus. It is separate from the
+// broker, so that a test with simulated nodes does not compile the Prometheus client.
+package nodemetrics
 
 import (
 	"errors"
@@ -12,19 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/assay-project/assay/broker/kafka"
-	"github.com/assay-project/assay/broker/replica"
+	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/broker/replication"
-)
-
-var (
-	_ replication.Observer = (*metrics)(nil)
-	_ replica.Counter      = (*metrics)(nil)
-	_ prometheus.Collector = (*statusCollector)(nil)
 )
 
 // metrics holds a node's Prometheus metrics. Each node has its own registry.
 type metrics struct {
-	registry        *prometheus.Registry
+	http.Handler
 	produceBatches  *prometheus.CounterVec
 	produceBytes    prometheus.Counter
 	fetchPartitions prometheus.Counter
@@ -33,12 +29,14 @@ type metrics struct {
 	flushLatency    prometheus.Histogram
 }
 
-// newMetrics creates and registers the metrics. Each scrape calls state for the replication state,
-// and stats for the Kafka server's counters.
-func newMetrics(node int32, state func() replication.State, stats func() kafka.Stats) *metrics {
+// New returns the metrics of a node, for node.Env. Each scrape calls state for the replication
+// state, and stats for the Kafka server's counters.
+func New(id int32, state func() replication.State, stats func() kafka.Stats) node.Metrics {
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	buckets := prometheus.ExponentialBuckets(50e-6, 2, 18) // 50 us to 6.5 s
 	m := &metrics{
-		registry: prometheus.NewRegistry(),
+		Handler: mux,
 		produceBatches: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "assay_produce_batches_total",
 			Help: "Record batches that clients sent, by the result of the append.",
@@ -61,9 +59,9 @@ func newMetrics(node int32, state func() replication.State, stats func() kafka.S
 			Name: "assay_flush_seconds", Help: "Duration of a flush of the log.", Buckets: buckets,
 		}),
 	}
-	m.registry.MustRegister(m.produceBatches, m.produceBytes, m.fetchPartitions,
-		m.fetchBytes, m.appendLatency, m.flushLatency, &statusCollector{node, state})
-	m.registry.MustRegister(serverCollectors(stats)...)
+	registry.MustRegister(m.produceBatches, m.produceBytes, m.fetchPartitions,
+		m.fetchBytes, m.appendLatency, m.flushLatency, &statusCollector{id, state})
+	registry.MustRegister(serverCollectors(stats)...)
 	return m
 }
 
@@ -85,12 +83,6 @@ func serverCollectors(stats func() kafka.Stats) []prometheus.Collector {
 		counter("assay_request_bytes_total", "Bytes of client requests.", func(s kafka.Stats) int64 { return s.BytesIn }),
 		counter("assay_response_bytes_total", "Bytes of responses to clients.", func(s kafka.Stats) int64 { return s.BytesOut }),
 	}
-}
-
-func (m *metrics) handler() http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}))
-	return mux
 }
 
 // Appended implements replication.Observer.
@@ -166,7 +158,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func nodeLabel(node int32) string { return strconv.Itoa(int(node)) }
+func nodeLabel(id int32) string { return strconv.Itoa(int(id)) }
 
 // reasonLabel returns the part of a rejection message before the colon, which keeps the label's
 // cardinality low.

@@ -1,4 +1,4 @@
-package node
+package nodemetrics
 
 import (
 	"errors"
@@ -20,13 +20,13 @@ func TestMetrics(t *testing.T) {
 		Role: "leader", Epoch: 4, End: 300, Flushed: 200, Committed: 100,
 		Followers: []replication.Follower{{Node: 2, Appended: 250, Flushed: 150}, {Node: 3, Appended: 1, Refused: "ahead: 400 is beyond 300"}},
 	}
-	m := newMetrics(1, func() replication.State { return status }, func() kafka.Stats {
+	m := New(1, func() replication.State { return status }, func() kafka.Stats {
 		return kafka.Stats{Connections: 3, Refused: 4, Requests: 5, Malformed: 6, BytesIn: 7, BytesOut: 8}
 	})
 	scrape := func(want ...string) string {
 		t.Helper()
 		w := httptest.NewRecorder()
-		m.handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+		m.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 		for _, line := range want {
 			require.Contains(t, w.Body.String(), line+"\n")
 		}
