@@ -10,7 +10,7 @@
 # namespaces. It ends with them. TESTS selects other tests of harness/env/docker.
 set -euo pipefail
 self=$(realpath "$0")
-cd "$(dirname "$self")/../harness/cluster/docker"
+cd "$(dirname "$self")/../harness/env/docker"
 export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin:/usr/share/docker.io/contrib" CI=true ASSAY_INTEGRATION=1
 
 # Pausing is not among them, because it needs cgroups that systemd delegates to the engine's user.

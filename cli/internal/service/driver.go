@@ -33,8 +33,8 @@ type driver struct {
 	outputs     outputs
 	deliveries  []testcluster.Delivery // the delivery state of each input at the last poll
 	profile     profile
-	rounds      []view.ServiceRound // so far, beginning with the baseline
-	confirmedAt time.Duration       // when a failure was confirmed; later signals are not faults
+	rounds      []view.Round  // so far, beginning with the baseline
+	confirmedAt time.Duration // when a failure was confirmed; later signals are not faults
 	fault       faultState
 	findings    []*finding
 	stallLog    []string // the service's last lines at its latest stall

@@ -36,7 +36,7 @@ type input struct {
 
 	// Padding only makes a service flush the earlier inputs, and may itself stay in its buffer.
 	isPadding bool
-	classes   []view.ServiceClass // of its recorded anomalies
+	classes   []view.Class // of its recorded anomalies
 
 	offset    int64 // -1 until it is acknowledged
 	outputs   int   // output count at the last poll

@@ -20,15 +20,15 @@ const maxListedIDs = 100
 
 // finding is an anomaly, with the cause of its example.
 type finding struct {
-	view.ServiceAnomaly
+	view.Anomaly
 	cause    cause
 	isLogged bool
 }
 
 // compareSeverity orders the classes from the most to the least severe.
-func compareSeverity(a, b view.ServiceClass) int {
-	order := []view.ServiceClass{
-		view.ServiceLost, view.ServiceAbortedProcessed, view.ServiceStalled, view.ServiceReordered, view.ServiceDuplicated,
+func compareSeverity(a, b view.Class) int {
+	order := []view.Class{
+		view.Lost, view.AbortedProcessed, view.Stalled, view.Reordered, view.Duplicated,
 	}
 	return cmp.Compare(slices.Index(order, a), slices.Index(order, b))
 }
@@ -66,7 +66,7 @@ func (d *driver) awaitedIn(state testcluster.DeliveryState) []evidence {
 }
 
 // activeRound returns the last round that sent input.
-func (d *driver) activeRound() *view.ServiceRound {
+func (d *driver) activeRound() *view.Round {
 	i := len(d.rounds) - 1
 	for i > 0 && d.rounds[i].Inputs == 0 {
 		i--
@@ -85,8 +85,8 @@ func (d *driver) newExplainer() *explainer {
 
 // record adds inputs to the active round's anomaly of a class. Permitted duplicates form one anomaly
 // for the whole run.
-func (d *driver) record(class view.ServiceClass, inputs []evidence, explain func(*evidence) (cause, string)) {
-	permitted := class == view.ServiceDuplicated && d.Guarantee == AtLeastOnce
+func (d *driver) record(class view.Class, inputs []evidence, explain func(*evidence) (cause, string)) {
+	permitted := class == view.Duplicated && d.Guarantee == AtLeastOnce
 	for i := range inputs {
 		e, round := &inputs[i], d.activeRound()
 		if e.aborted { // no round waits for its output
@@ -109,13 +109,13 @@ func (d *driver) record(class view.ServiceClass, inputs []evidence, explain func
 	d.logNewFindings()
 }
 
-func (d *driver) findingFor(class view.ServiceClass, round *view.ServiceRound, permitted bool) *finding {
+func (d *driver) findingFor(class view.Class, round *view.Round, permitted bool) *finding {
 	for _, f := range d.findings {
 		if f.Class == class && (permitted || f.RoundStartMS == round.StartMS) {
 			return f
 		}
 	}
-	f := &finding{ServiceAnomaly: view.ServiceAnomaly{Class: class, Permitted: permitted}}
+	f := &finding{Anomaly: view.Anomaly{Class: class, Permitted: permitted}}
 	d.findings = append(d.findings, f)
 	return f
 }
@@ -137,7 +137,7 @@ func (d *driver) logNewFindings() {
 // recordLosses records the inputs that were committed without an output. No later round waits for them.
 func (d *driver) recordLosses() {
 	losses := d.awaitedIn(testcluster.Unhandled)
-	d.record(view.ServiceLost, losses, d.newExplainer().explainLoss)
+	d.record(view.Lost, losses, d.newExplainer().explainLoss)
 	d.giveUp(losses)
 }
 
@@ -152,13 +152,13 @@ func (d *driver) giveUp(inputs []evidence) {
 // recordWrongOutputs records the new anomalies that the output itself proves.
 func (d *driver) recordWrongOutputs() {
 	x, overtakers := d.newExplainer(), d.findReordered()
-	recordNew := func(class view.ServiceClass, explain func(*evidence) (cause, string), match func(*evidence) bool) {
+	recordNew := func(class view.Class, explain func(*evidence) (cause, string), match func(*evidence) bool) {
 		d.record(class, d.selectEvidence(func(e *evidence) bool { return match(e) && !slices.Contains(e.classes, class) }), explain)
 	}
 	explainOrder := func(e *evidence) (cause, string) { return x.explainReordering(e, overtakers[e.input]) }
-	recordNew(view.ServiceAbortedProcessed, x.explainAborted, func(e *evidence) bool { return e.State == testcluster.Aborted && e.Reports > 0 })
-	recordNew(view.ServiceReordered, explainOrder, func(e *evidence) bool { return overtakers[e.input] != nil })
-	recordNew(view.ServiceDuplicated, x.explainDuplicate, func(e *evidence) bool { return e.State == testcluster.Handled && e.Reports > 1 })
+	recordNew(view.AbortedProcessed, x.explainAborted, func(e *evidence) bool { return e.State == testcluster.Aborted && e.Reports > 0 })
+	recordNew(view.Reordered, explainOrder, func(e *evidence) bool { return overtakers[e.input] != nil })
+	recordNew(view.Duplicated, x.explainDuplicate, func(e *evidence) bool { return e.State == testcluster.Handled && e.Reports > 1 })
 }
 
 // countViolations returns the number of forbidden anomalies of all inputs so far.
@@ -172,10 +172,10 @@ func (d *driver) countViolations() (n int) {
 }
 
 // anomalies returns the findings, the most severe class first, and otherwise in the order of the rounds.
-func (d *driver) anomalies() (all []view.ServiceAnomaly) {
+func (d *driver) anomalies() (all []view.Anomaly) {
 	for _, f := range d.findings {
-		all = append(all, f.ServiceAnomaly)
+		all = append(all, f.Anomaly)
 	}
-	slices.SortStableFunc(all, func(a, b view.ServiceAnomaly) int { return compareSeverity(a.Class, b.Class) })
+	slices.SortStableFunc(all, func(a, b view.Anomaly) int { return compareSeverity(a.Class, b.Class) })
 	return all
 }

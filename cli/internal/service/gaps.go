@@ -10,14 +10,14 @@ import (
 )
 
 // gaps lists what the test did not cover, apart from the faults that never fired.
-func (d *driver) gaps() (all []view.ServiceGap) {
+func (d *driver) gaps() (all []view.Gap) {
 	add := func(applies bool, what, flag string) {
 		if applies {
-			all = append(all, view.ServiceGap{What: what, Flag: flag})
+			all = append(all, view.Gap{What: what, Flag: flag})
 		}
 	}
 	hasFired := func(name string) bool {
-		return slices.ContainsFunc(d.rounds, func(r view.ServiceRound) bool { return r.Name == name && r.Status == view.RoundFired })
+		return slices.ContainsFunc(d.rounds, func(r view.Round) bool { return r.Name == name && r.Status == view.RoundFired })
 	}
 	omitted := slices.DeleteFunc(d.defaultRoundNames(), func(name string) bool {
 		return slices.ContainsFunc(d.plan, func(r round) bool { return r.name == name })
@@ -43,7 +43,7 @@ func (d *driver) noteUnusualOutputs() {
 		if in.outputs == 0 {
 			continue
 		}
-		if slices.Contains(in.classes, view.ServiceLost) {
+		if slices.Contains(in.classes, view.Lost) {
 			late++
 		}
 		if main := d.outputs.destinations[0]; d.rounds[in.round].Name == malformedRound && main.required && main.counts[i+1] == 0 {

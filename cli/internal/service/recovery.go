@@ -45,7 +45,7 @@ func (d *driver) settleAndRecover() {
 			return
 		default:
 			stalledAt = d.confirmedAt
-			d.record(view.ServiceStalled, d.awaitedIn(testcluster.Pending), d.newExplainer().explainStall)
+			d.record(view.Stalled, d.awaitedIn(testcluster.Pending), d.newExplainer().explainStall)
 		}
 		if d.FailFast {
 			return
@@ -92,8 +92,8 @@ func (d *driver) confirmSkipped() {
 			stalls = append(stalls, e)
 		}
 	}
-	d.record(view.ServiceLost, losses, x.explainSkipped)
-	d.record(view.ServiceStalled, stalls, x.explainStall)
+	d.record(view.Lost, losses, x.explainSkipped)
+	d.record(view.Stalled, stalls, x.explainStall)
 }
 
 // shutDown stops the service after the last round. That can still write duplicates, or commit the

@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-func violations(r *view.Service) (all []string) {
+func violations(r *view.Result) (all []string) {
 	for _, a := range r.Anomalies {
 		if !a.Permitted {
 			all = append(all, fmt.Sprint(a.Class, " ", a.Round, " ", a.Cause))

@@ -15,36 +15,36 @@ import (
 // This file builds the result. All goroutines have ended by then, except for the feeder's callbacks.
 
 // FailedResult returns the result of a test that could not run.
-func FailedResult(message string) *view.Service {
+func FailedResult(message string) *view.Result {
 	r := newResult()
 	r.Verdict, r.Exit, r.Error = judge.VerdictName(judge.ExitError), judge.ExitError, message
 	return r
 }
 
 // newResult returns a result whose lists are not null in JSON.
-func newResult() *view.Service {
-	return &view.Service{Unknown: []string{}, Anomalies: []view.ServiceAnomaly{}, Rounds: []view.ServiceRound{}}
+func newResult() *view.Result {
+	return &view.Result{Unknown: []string{}, Anomalies: []view.Anomaly{}, Rounds: []view.Round{}}
 }
 
 // buildResult builds the report. abortErr is the reason why the run ended early, and cleanupErr is
 // the error from its cleanup. Both may be nil.
-func (d *driver) buildResult(abortErr, cleanupErr error) *view.Service {
+func (d *driver) buildResult(abortErr, cleanupErr error) *view.Result {
 	d.noteUnusualOutputs()
 	r := newResult()
 	r.Seed, r.Run, r.Command, r.Guarantee = d.Cluster.Seed, d.dir.Dir(), d.Command, d.Guarantee
 	r.Inputs, r.WallMS, r.Notes = len(d.inputs), d.elapsed(time.Now()).Milliseconds(), d.notes
 	r.Rounds, r.Reproduce = append(r.Rounds, d.rounds...), d.Reproduce()
 	for _, skipped := range d.plan[max(0, len(d.rounds)-1):] {
-		r.Rounds = append(r.Rounds, view.ServiceRound{Name: skipped.name, Status: view.RoundNotRun})
+		r.Rounds = append(r.Rounds, view.Round{Name: skipped.name, Status: view.RoundNotRun})
 	}
 	for _, e := range d.events {
-		r.Events = append(r.Events, view.ServiceEvent{AtMS: e.at.Milliseconds(), Text: e.text})
+		r.Events = append(r.Events, view.Event{AtMS: e.at.Milliseconds(), Text: e.text})
 	}
 	r.Anomalies, r.Untested, r.LastLines = append(r.Anomalies, d.anomalies()...), d.gaps(), d.stallLog
-	tested := func(r view.ServiceRound) bool {
+	tested := func(r view.Round) bool {
 		return r.Status == view.RoundFired || r.Status == view.RoundAvoided
 	}
-	failure := slices.IndexFunc(r.Anomalies, func(a view.ServiceAnomaly) bool { return !a.Permitted })
+	failure := slices.IndexFunc(r.Anomalies, func(a view.Anomaly) bool { return !a.Permitted })
 	switch {
 	case errors.As(abortErr, new(inconclusiveError)):
 		r.Unknown, r.LastLines = []string{abortErr.Error()}, d.procs.logTail(0)
@@ -75,15 +75,15 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *view.Service {
 }
 
 // messageTimeline lists the events of an input in time order.
-func (d *driver) messageTimeline(e *evidence) view.ServiceMessage {
-	m := view.ServiceMessage{ID: e.id, Round: d.rounds[e.round].Name, Outputs: e.Reports}
+func (d *driver) messageTimeline(e *evidence) view.Message {
+	m := view.Message{ID: e.id, Round: d.rounds[e.round].Name, Outputs: e.Reports}
 	if len(e.classes) > 0 {
 		m.Class = slices.MinFunc(e.classes, compareSeverity)
 	}
 	add := func(text string, times ...time.Duration) {
 		for _, at := range times {
 			if at > 0 {
-				m.Events = append(m.Events, view.ServiceEvent{AtMS: at.Milliseconds(), Text: text})
+				m.Events = append(m.Events, view.Event{AtMS: at.Milliseconds(), Text: text})
 			}
 		}
 	}
@@ -100,6 +100,6 @@ func (d *driver) messageTimeline(e *evidence) view.ServiceMessage {
 	}
 	add("its offset was committed", e.history.Committed)
 	add("assay saw an output", e.history.Reported...)
-	slices.SortStableFunc(m.Events, func(a, b view.ServiceEvent) int { return cmp.Compare(a.AtMS, b.AtMS) })
+	slices.SortStableFunc(m.Events, func(a, b view.Event) int { return cmp.Compare(a.AtMS, b.AtMS) })
 	return m
 }

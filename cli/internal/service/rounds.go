@@ -140,7 +140,7 @@ func (d *driver) unmetRequirement(needs requirements) string {
 // runRound records a round, and prints a line about it.
 func (d *driver) runRound(name string, run func() (view.RoundStatus, string)) {
 	began, duplicated := time.Now(), d.tally().duplicated
-	d.rounds = append(d.rounds, view.ServiceRound{Name: name, StartMS: d.elapsed(began).Milliseconds()})
+	d.rounds = append(d.rounds, view.Round{Name: name, StartMS: d.elapsed(began).Milliseconds()})
 	d.fault = faultState{dropCause: droppedInput}
 	for _, in := range d.procs.instances {
 		in.exits = 0

@@ -117,7 +117,7 @@ func (o *Options) validate() error {
 
 // Run tests a service, and saves the run. An error means that nothing was run, or nothing was saved.
 // If ctx ends, the result is that of the rounds so far. No process of the service outlives the call.
-func Run(ctx context.Context, o Options) (*view.Service, error) {
+func Run(ctx context.Context, o Options) (*view.Result, error) {
 	o.Outage, o.Break, o.Heal = cmp.Or(o.Outage, defaultOutage), strings.TrimSpace(o.Break), strings.TrimSpace(o.Heal)
 	if err := o.validate(); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func relayOptions(t *testing.T, variant string, rounds ...string) Options {
 	return o
 }
 
-func requireVerdict(ctx context.Context, t *testing.T, o Options, verdict string) *view.Service {
+func requireVerdict(ctx context.Context, t *testing.T, o Options, verdict string) *view.Result {
 	t.Helper()
 	r, err := Run(ctx, o)
 	require.NoError(t, err)
@@ -72,34 +72,34 @@ func TestBugsAreFoundWithTheirCause(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		variant, round, cause string
-		class                 view.ServiceClass
+		class                 view.Class
 	}{
-		{"file-commit-first", "kill-at-early-commit", "commit-before-output", view.ServiceLost},
-		{"file-commit-first", "kill-after-commit", "commit-before-output", view.ServiceLost},
-		{"ignore-errors", "rejected-output", "ignored-send-error", view.ServiceLost},
-		{"unchecked-dead-letters", "rejected-dead-letter", "ignored-send-error", view.ServiceLost},
-		{"two-parts", "rejected-output", "ignored-send-error", view.ServiceLost},
-		{"two-parts-delayed", "rejected-output", "ignored-send-error", view.ServiceLost},
-		{"fan-out", "rejected-output", "ignored-send-error", view.ServiceLost},
-		{"commit-on-shutdown", "sigterm", "commit-on-shutdown", view.ServiceLost},
-		{"latest", "kill-before-first-commit", "offset-reset", view.ServiceLost},
-		{"acks-1", "output-failover", "weak-acks", view.ServiceLost},
-		{"acks-1", "unacknowledged-output", "producer-retry", view.ServiceDuplicated},
-		{"file", "kill-before-commit", "redelivery", view.ServiceDuplicated},
-		{"read-uncommitted", "aborted-input", "read-uncommitted", view.ServiceAbortedProcessed},
-		{"full-queue", "backlog", "dropped-under-load", view.ServiceLost},
-		{"small-queue", "backlog", "dropped-under-load", view.ServiceLost},
-		{"gives-up", "output-outage", "ignored-send-error", view.ServiceLost},
-		{"drop-batch", "dependency", "skipped-after-error", view.ServiceLost},
-		{"drop-batch", "malformed-input", "dropped-with-malformed", view.ServiceLost},
-		{"hang", "rejected-output", "no-progress", view.ServiceStalled},
+		{"file-commit-first", "kill-at-early-commit", "commit-before-output", view.Lost},
+		{"file-commit-first", "kill-after-commit", "commit-before-output", view.Lost},
+		{"ignore-errors", "rejected-output", "ignored-send-error", view.Lost},
+		{"unchecked-dead-letters", "rejected-dead-letter", "ignored-send-error", view.Lost},
+		{"two-parts", "rejected-output", "ignored-send-error", view.Lost},
+		{"two-parts-delayed", "rejected-output", "ignored-send-error", view.Lost},
+		{"fan-out", "rejected-output", "ignored-send-error", view.Lost},
+		{"commit-on-shutdown", "sigterm", "commit-on-shutdown", view.Lost},
+		{"latest", "kill-before-first-commit", "offset-reset", view.Lost},
+		{"acks-1", "output-failover", "weak-acks", view.Lost},
+		{"acks-1", "unacknowledged-output", "producer-retry", view.Duplicated},
+		{"file", "kill-before-commit", "redelivery", view.Duplicated},
+		{"read-uncommitted", "aborted-input", "read-uncommitted", view.AbortedProcessed},
+		{"full-queue", "backlog", "dropped-under-load", view.Lost},
+		{"small-queue", "backlog", "dropped-under-load", view.Lost},
+		{"gives-up", "output-outage", "ignored-send-error", view.Lost},
+		{"drop-batch", "dependency", "skipped-after-error", view.Lost},
+		{"drop-batch", "malformed-input", "dropped-with-malformed", view.Lost},
+		{"hang", "rejected-output", "no-progress", view.Stalled},
 	} {
 		t.Run(c.variant+"/"+c.round, func(t *testing.T) {
 			o := relayOptions(t, c.variant, c.round)
 			switch c.class {
-			case view.ServiceDuplicated:
+			case view.Duplicated:
 				o.Guarantee = ExactlyOnce
-			case view.ServiceStalled:
+			case view.Stalled:
 				o.Cluster.Patience = shortPatience
 			}
 			a := requireVerdict(t.Context(), t, o, "invalid").Anomalies[0]
@@ -115,7 +115,7 @@ func TestOrderIsCheckedOnRequest(t *testing.T) {
 	o.Message.Key = "k"
 	requireVerdict(t.Context(), t, o, "valid")
 	o.Ordered = true
-	require.Equal(t, view.ServiceReordered, requireVerdict(t.Context(), t, o, "invalid").Anomalies[0].Class)
+	require.Equal(t, view.Reordered, requireVerdict(t.Context(), t, o, "invalid").Anomalies[0].Class)
 }
 
 func TestDelayedSecondOutputIsNotALoss(t *testing.T) {

@@ -16,18 +16,18 @@ import (
 
 // A saved run has these files, the HTML report, and the service's logs.
 const (
-	ResultFile   = "service.json"   // a report.Service, and the times of the logs
-	messagesFile = "messages.jsonl" // a report.ServiceMessage for each input
+	ResultFile   = "service.json"   // a view.Result, and the times of the logs
+	messagesFile = "messages.jsonl" // a view.Message for each input
 )
 
 // savedResult is the content of ResultFile.
 type savedResult struct {
-	view.Service
+	view.Result
 	LogMarks json.RawMessage `json:"log_marks,omitempty"`
 }
 
-func (d *driver) save(r *view.Service) error {
-	var messages []view.ServiceMessage
+func (d *driver) save(r *view.Result) error {
+	var messages []view.Message
 	var lines, page bytes.Buffer
 	for _, e := range d.collectEvidence() {
 		m := d.messageTimeline(&e)
@@ -40,7 +40,7 @@ func (d *driver) save(r *view.Service) error {
 	if err != nil {
 		return err
 	}
-	recording := view.ServiceRecording{Result: r, Messages: messages, Files: os.DirFS(d.dir.Dir()), LogMarks: marks}
+	recording := view.Recording{Result: r, Messages: messages, Files: os.DirFS(d.dir.Dir()), LogMarks: marks}
 	if err := recording.HTML(context.WithoutCancel(d.ctx), &page); err != nil {
 		return err
 	}
@@ -55,12 +55,12 @@ func IsRun(dir string) bool {
 }
 
 // ReadResult reads the result of a saved run.
-func ReadResult(dir string) (*view.Service, error) {
+func ReadResult(dir string) (*view.Result, error) {
 	saved, err := readSavedResult(dir)
 	if err != nil {
 		return nil, err
 	}
-	return &saved.Service, nil
+	return &saved.Result, nil
 }
 
 func readSavedResult(dir string) (*savedResult, error) {
@@ -81,7 +81,7 @@ func readSavedResult(dir string) (*savedResult, error) {
 }
 
 // ReadMessage reads one input of a saved run, by its ID or by "m-" and its sequence number.
-func ReadMessage(dir, id string) (*view.ServiceMessage, error) {
+func ReadMessage(dir, id string) (*view.Message, error) {
 	messages, err := readMessages(dir)
 	for i := range messages {
 		if id == messages[i].ID || id == fmt.Sprint("m-", i+1) {
@@ -95,7 +95,7 @@ func ReadMessage(dir, id string) (*view.ServiceMessage, error) {
 }
 
 // ReadRecording reads a saved run. Its logs are read on demand.
-func ReadRecording(dir string) (*view.ServiceRecording, error) {
+func ReadRecording(dir string) (*view.Recording, error) {
 	saved, err := readSavedResult(dir)
 	if err != nil {
 		return nil, err
@@ -104,18 +104,18 @@ func ReadRecording(dir string) (*view.ServiceRecording, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &view.ServiceRecording{Result: &saved.Service, Messages: messages, Files: os.DirFS(dir), LogMarks: saved.LogMarks}, nil
+	return &view.Recording{Result: &saved.Result, Messages: messages, Files: os.DirFS(dir), LogMarks: saved.LogMarks}, nil
 }
 
 // readMessages returns the inputs of a saved run, up to any error.
-func readMessages(dir string) (messages []view.ServiceMessage, err error) {
+func readMessages(dir string) (messages []view.Message, err error) {
 	file, err := os.Open(filepath.Join(dir, messagesFile))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
 	for lines := json.NewDecoder(file); ; {
-		var m view.ServiceMessage
+		var m view.Message
 		switch err := lines.Decode(&m); {
 		case errors.Is(err, io.EOF):
 			return messages, nil

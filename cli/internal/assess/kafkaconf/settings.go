@@ -1,6 +1,5 @@
-// This file derives the effective settings of a topic from users' files. Defaults are those of
-// https://kafka.apache.org/documentation/#brokerconfigs.
-
+// Package kafkaconf derives the effective settings of a Kafka topic from users' files. Defaults are
+// those of https://kafka.apache.org/documentation/#brokerconfigs.
 package kafkaconf
 
 import (
@@ -14,6 +13,15 @@ import (
 	"github.com/assay-project/assay/cli/internal/assess/derive"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/kafka"
+)
+
+const (
+	keyDefaultReplicas = "default.replication.factor"
+	keyOffsetsAcks     = "offsets.commit.required.acks"
+	keyLogFlush        = "log.flush.interval.messages"
+
+	oldestSupported = "3.9.1"
+	maxWritePaths   = 10_000
 )
 
 // writePath is a topic together with the broker and the controller whose settings apply to it.
@@ -68,7 +76,7 @@ func (w writePath) offsetsTopicConfig() *derive.Builder {
 	}
 	b.Apply(s)
 	w.applyDurability(b)
-	if w.broker.has(kafka.KeyOffsetsAcks) {
+	if w.broker.has(keyOffsetsAcks) {
 		w.applyCommitAcks(b)
 	}
 	return b
@@ -78,14 +86,14 @@ func (w writePath) offsetsTopicConfig() *derive.Builder {
 // later, which removed it (KIP-1041).
 func (w writePath) applyCommitAcks(b *derive.Builder) {
 	if slices.ContainsFunc(b.Deciding, func(s target.Setting) bool {
-		return s.Name == target.OptVersion && s.Source != target.Assumed && kafka.SettingsForVersion(s.Value).VersionAtLeast(4, 0)
+		return s.Name == target.OptVersion && s.Source != target.Assumed && kafka.VersionAtLeast(s.Value, 4, 0)
 	}) {
 		return
 	}
-	rule := derive.Rule{Key: kafka.KeyOffsetsAcks, AllowedValues: []string{"-1", "1", "0"}, Plausible: []string{"1"}}
+	rule := derive.Rule{Key: keyOffsetsAcks, AllowedValues: []string{"-1", "1", "0"}, Plausible: []string{"1"}}
 	if acks := b.Apply(b.Read(rule, w.broker.Scope)); acks != "-1" {
 		b.Options[kafka.OptAcks] = "1" // the coordinator is the leader, so acks=0 behaves like acks=1
-		b.Notef("%s=%s applies only before Kafka 4.0", kafka.KeyOffsetsAcks, acks)
+		b.Notef("%s=%s applies only before Kafka 4.0", keyOffsetsAcks, acks)
 	}
 }
 
@@ -110,7 +118,7 @@ func applyAcks(b *derive.Builder, producer *scopeGroup) {
 }
 
 func (w writePath) applyReplicationFactor(b *derive.Builder, defaultValue string) {
-	topicRule, defaultRule := replicasRule(kafka.OptReplicationFactor, defaultValue), replicasRule(kafka.KeyDefaultReplicas, defaultValue)
+	topicRule, defaultRule := replicasRule(kafka.OptReplicationFactor, defaultValue), replicasRule(keyDefaultReplicas, defaultValue)
 	s := w.readControllerSetting(b, defaultRule)
 	if w.topic.isFromFile() && w.controller.isFromFile() {
 		b.Notef("only the topics in the files were evaluated; others get %s=%s", s.Name, s.Value)
@@ -122,7 +130,7 @@ func (w writePath) applyReplicationFactor(b *derive.Builder, defaultValue string
 	if brokerSetting := b.Read(defaultRule, w.broker.Scope); w.broker.isFromFile() &&
 		derive.ParseCount(brokerSetting.Value) < derive.ParseCount(s.Value) {
 		b.Notef("automatically created topics may get the broker's %s=%s", brokerSetting.Name, brokerSetting.Value)
-		if w.broker.has(kafka.KeyDefaultReplicas) {
+		if w.broker.has(keyDefaultReplicas) {
 			s = brokerSetting
 		}
 	}
@@ -178,7 +186,7 @@ func (w writePath) applyDurability(b *derive.Builder) {
 		apply(unclean, s)
 	}
 
-	flush := derive.Rule{Key: kafka.KeyLogFlush, Option: kafka.OptFlushMessages, Default: kafka.NeverFlush, Plausible: []string{kafka.NeverFlush, "1"}}
+	flush := derive.Rule{Key: keyLogFlush, Option: kafka.OptFlushMessages, Default: kafka.NeverFlush, Plausible: []string{kafka.NeverFlush, "1"}}
 	owner := w.broker
 	if w.topic.has(kafka.OptFlushMessages) {
 		flush.Key, owner = kafka.OptFlushMessages, w.topic
@@ -226,18 +234,18 @@ func (w writePath) applyVersion(b *derive.Builder) (elr bool) {
 		node = w.controller
 	}
 	if zk := node.Values[kafka.KeyZooKeeper]; zk.Unresolved != "" || zk.Text != "" && zk.Text != "null" {
-		fallback = kafka.OldestSupported
+		fallback = oldestSupported
 		b.Notef("a cluster with ZooKeeper is older than 4.0; the commands use KRaft, which replicates messages in the same way")
 	}
-	older := target.Config{Options: kafka.SettingsForVersion(kafka.OldestSupported).Values}
+	older := target.Config{Options: map[string]string{target.OptVersion: oldestSupported}}
 	version := b.Apply(derive.Version(node.Scope, w.versionFlag, fallback, older))
-	if kafka.SettingsForVersion(version).VersionAtLeast(0, 11) && !kafka.SettingsForVersion(version).VersionAtLeast(3, 9) { // 0.11 disabled unclean elections
-		b.Options[target.OptVersion] = kafka.OldestSupported
-		b.Notef("Kafka %s is evaluated as %s, the oldest version that assay runs", version, kafka.OldestSupported)
+	if kafka.VersionAtLeast(version, 0, 11) && !kafka.VersionAtLeast(version, 3, 9) { // 0.11 disabled unclean elections
+		b.Options[target.OptVersion] = oldestSupported
+		b.Notef("Kafka %s is evaluated as %s, the oldest version that assay runs", version, oldestSupported)
 	}
-	elr = kafka.SettingsForVersion(version).VersionAtLeast(4, 1)
+	elr = kafka.VersionAtLeast(version, 4, 1)
 	if metadata := node.Values[configfile.KeyMetadataVersion]; elr && metadata.Text != "" &&
-		!kafka.SettingsForVersion(metadata.Text).VersionAtLeast(4, 1) {
+		!kafka.VersionAtLeast(metadata.Text, 4, 1) {
 		b.Apply(derive.FileSetting(configfile.KeyMetadataVersion, metadata))
 		b.Options[kafka.OptELRVersion], elr = "0", false
 	}

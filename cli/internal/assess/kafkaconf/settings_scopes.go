@@ -79,8 +79,8 @@ func (g *scopeGroup) signature() string {
 	parts := []any{g.Kind, g.Cluster, g.isOffsetsTopic(), g.isTransactionStateTopic(), len(g.Gaps) > 0, g.has(kafka.KeyZooKeeper)}
 	parts = append(parts, g.Storage.Reason, g.Metadata.Reason, g.Metadata.Ephemeral, g.Fragment, g.quorumAddrs())
 	for _, key := range []string{
-		kafka.KeyDefaultReplicas, kafka.KeyOffsetsReplicas, kafka.KeyLogFlush, kafka.KeyRoles, kafka.OptReplicationFactor, kafka.OptMinISR, kafka.OptUncleanElection, kafka.OptFlushMessages, kafka.OptAcks,
-		kafka.KeyOffsetsAcks, configfile.KeyISR, configfile.KeyVersion, configfile.KeyMetadataVersion,
+		keyDefaultReplicas, kafka.KeyOffsetsReplicas, keyLogFlush, kafka.KeyRoles, kafka.OptReplicationFactor, kafka.OptMinISR, kafka.OptUncleanElection, kafka.OptFlushMessages, kafka.OptAcks,
+		keyOffsetsAcks, configfile.KeyISR, configfile.KeyVersion, configfile.KeyMetadataVersion,
 		kafka.KeyTxnReplicas, kafka.KeyTxnMinISR, atomicity.Verification,
 	} {
 		v, set := g.Values[key]
@@ -173,9 +173,9 @@ func deriveSettings(input *configfile.Input, version string) (*target.Settings, 
 		})
 		producers := groups.matching(configfile.Producer, broker.mayShareCluster)
 		for _, controller := range groups.controllers(broker) {
-			if len(found)+len(topics)*len(producers)+len(offsets) > kafka.MaxWritePaths {
+			if len(found)+len(topics)*len(producers)+len(offsets) > maxWritePaths {
 				return nil, fmt.Errorf("the files have more than %d different combinations of broker, topic and producer: "+
-					"give fewer files at a time", kafka.MaxWritePaths)
+					"give fewer files at a time", maxWritePaths)
 			}
 			path := writePath{broker: broker, controller: controller, versionFlag: version}
 			for _, path.topic = range topics {

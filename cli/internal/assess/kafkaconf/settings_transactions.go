@@ -63,12 +63,12 @@ func (w writePath) applyBrokerTxnSettings(b *derive.Builder, version target.Sett
 	if w.topic.isFromFile() {
 		b.Apply(derive.FileSetting(atomicity.StateTopic, configfile.Value{Text: "(exists)", At: w.topic.At}))
 	}
-	if metadata := w.broker.Values[configfile.KeyMetadataVersion]; metadata.Text != "" && !kafka.SettingsForVersion(metadata.Text).VersionAtLeast(4, 0) {
+	if metadata := w.broker.Values[configfile.KeyMetadataVersion]; metadata.Text != "" && !kafka.VersionAtLeast(metadata.Text, 4, 0) {
 		metadata.Text = "0"
 		b.Apply(derive.FileSetting(atomicity.Level, metadata))
 	}
 	b.Deciding = append(b.Deciding, kafka.UnsupportedTxnFeatures(version)...)
-	if !kafka.SettingsForVersion(version.Value).VersionAtLeast(3, 6) {
+	if !kafka.VersionAtLeast(version.Value, 3, 6) {
 		return
 	}
 	values := []string{"false", "true"}

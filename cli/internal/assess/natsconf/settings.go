@@ -1,3 +1,4 @@
+// Package natsconf derives the effective settings of JetStream from users' files.
 package natsconf
 
 import (

@@ -1,3 +1,4 @@
+// Package redisconf derives the effective settings of Redis from users' files.
 package redisconf
 
 import (

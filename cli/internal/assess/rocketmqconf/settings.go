@@ -1,6 +1,5 @@
-// This file derives each master's settings from users' files. Defaults are those of the classes
-// MessageStoreConfig and ControllerConfig.
-
+// Package rocketmqconf derives each RocketMQ master's settings from users' files. Defaults are
+// those of the classes MessageStoreConfig and ControllerConfig.
 package rocketmqconf
 
 import (
@@ -15,6 +14,8 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/rocketmq"
 )
+
+const keyPeers, slaveRole = "dLegerPeers", "SLAVE"
 
 // ReadSettings implements target.Target.ReadSettings. Each broker that can be a master is evaluated alone.
 func ReadSettings(files []target.UserFile, version string) (*target.Settings, error) {
@@ -44,7 +45,7 @@ func deriveSettings(input *configfile.Input, version string) (*target.Settings, 
 
 func mayBeMaster(s configfile.Scope) bool {
 	elected := strings.EqualFold(s.Values[rocketmq.KeyDLedger].Text, "true") || strings.EqualFold(s.Values[rocketmq.KeyControllerMode].Text, "true")
-	return s.Kind == configfile.Broker && (elected || s.Values[rocketmq.OptRole].Text != rocketmq.SlaveRole)
+	return s.Kind == configfile.Broker && (elected || s.Values[rocketmq.OptRole].Text != slaveRole)
 }
 
 // brokerGroup returns the brokers that replicate the same log as the given one, including itself.
@@ -120,8 +121,8 @@ func (m masterConfigReader) readReplicaCount(key, option string) target.Setting 
 
 func (m masterConfigReader) readDLedgerMode() {
 	m.Mode = rocketmq.ModeDLedger
-	peers := m.scope.Values[rocketmq.KeyPeers]
-	s := derive.FileSetting("brokers in "+rocketmq.KeyPeers, peers)
+	peers := m.scope.Values[keyPeers]
+	s := derive.FileSetting("brokers in "+keyPeers, peers)
 	s.Option, s.Value = target.OptNodes, strconv.Itoa(len(strings.Fields(strings.ReplaceAll(peers.Text, ";", " "))))
 	if s.Value == "0" || peers.Unresolved != "" {
 		s.Value = "3"
@@ -159,7 +160,7 @@ func (m masterConfigReader) readControllerMode() {
 
 func (m masterConfigReader) readMasterSlaveMode() {
 	m.Mode = rocketmq.ModeMasterSlave
-	roles := []string{rocketmq.AsyncMaster, rocketmq.SyncMaster, rocketmq.SlaveRole}
+	roles := []string{rocketmq.AsyncMaster, rocketmq.SyncMaster, slaveRole}
 	rule := derive.Rule{
 		Key:           rocketmq.OptRole,
 		Option:        rocketmq.OptRole,

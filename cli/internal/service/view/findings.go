@@ -11,29 +11,29 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// serviceFinding is the first forbidden anomaly of a class and cause, with the later ones.
-type serviceFinding struct {
-	*ServiceAnomaly
-	number  int // its position in Service.Anomalies, from 1
-	repeats []ServiceAnomaly
+// finding is the first forbidden anomaly of a class and cause, with the later ones.
+type finding struct {
+	*Anomaly
+	number  int // its position in Result.Anomalies, from 1
+	repeats []Anomaly
 }
 
-func (s *Service) findings() (all []serviceFinding) {
+func (s *Result) findings() (all []finding) {
 	for i, a := range s.Anomalies {
 		if a.Permitted {
 			continue
 		}
-		if first := slices.IndexFunc(all, func(f serviceFinding) bool { return f.Class == a.Class && f.Cause == a.Cause }); first >= 0 {
+		if first := slices.IndexFunc(all, func(f finding) bool { return f.Class == a.Class && f.Cause == a.Cause }); first >= 0 {
 			all[first].repeats = append(all[first].repeats, a)
 		} else {
-			all = append(all, serviceFinding{ServiceAnomaly: &a, number: i + 1})
+			all = append(all, finding{Anomaly: &a, number: i + 1})
 		}
 	}
 	return all
 }
 
 // repeatsText names the other rounds with this finding, or returns "".
-func (f *serviceFinding) repeatsText() string {
+func (f *finding) repeatsText() string {
 	var rounds []string
 	for _, a := range f.repeats {
 		rounds = append(rounds, fmt.Sprintf("%s (%s)", a.Round, a.countText()))
@@ -42,20 +42,20 @@ func (f *serviceFinding) repeatsText() string {
 }
 
 // sumByClass returns a total for each class. It is permitted only if all its anomalies are.
-func sumByClass(anomalies []ServiceAnomaly) (totals []ServiceAnomaly) {
+func sumByClass(anomalies []Anomaly) (totals []Anomaly) {
 	for _, a := range anomalies {
-		if i := slices.IndexFunc(totals, func(total ServiceAnomaly) bool { return total.Class == a.Class }); i >= 0 {
+		if i := slices.IndexFunc(totals, func(total Anomaly) bool { return total.Class == a.Class }); i >= 0 {
 			totals[i].Count += a.Count
 			totals[i].Permitted = totals[i].Permitted && a.Permitted
 		} else {
-			totals = append(totals, ServiceAnomaly{Class: a.Class, Count: a.Count, Permitted: a.Permitted})
+			totals = append(totals, Anomaly{Class: a.Class, Count: a.Count, Permitted: a.Permitted})
 		}
 	}
 	return totals
 }
 
-// serviceCounts returns a text such as "3 lost, 1 reordered".
-func serviceCounts(anomalies []ServiceAnomaly) string {
+// countsText returns a text such as "3 lost, 1 reordered".
+func countsText(anomalies []Anomaly) string {
 	var counts []string
 	for _, total := range sumByClass(anomalies) {
 		counts = append(counts, total.countText())

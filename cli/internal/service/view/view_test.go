@@ -15,7 +15,7 @@ import (
 )
 
 // lossRecording returns a run that loses m-7. Its log grows by one chunk every 10 ms, from 10 ms on.
-func lossRecording(t *testing.T, chunks ...string) *ServiceRecording {
+func lossRecording(t *testing.T, chunks ...string) *Recording {
 	var log []byte
 	var marks serverlog.Marks
 	for i, chunk := range chunks {
@@ -24,23 +24,23 @@ func lossRecording(t *testing.T, chunks ...string) *ServiceRecording {
 	}
 	encoded, err := json.Marshal(map[string]serverlog.Marks{"service-0": marks})
 	require.NoError(t, err)
-	return &ServiceRecording{
-		Result: &Service{
-			Verdict: "invalid", Exit: judge.ExitInvalid, Inputs: 20, WallMS: 9000, Events: []ServiceEvent{{30, "killed"}},
-			Rounds: []ServiceRound{{Name: "crash", Inputs: 10, DurationMS: 8000}, {Name: "outage", Inputs: 10, StartMS: 8500}},
-			Anomalies: []ServiceAnomaly{
-				{Class: ServiceLost, Count: 2, Round: "crash", Cause: "early", Example: "m-7", Story: "first story"},
-				{Class: ServiceLost, Count: 3, Round: "outage", Cause: "early", Story: "second story"},
-				{Class: ServiceReordered, Count: 1, Round: "outage", Cause: "pool", Story: "third story"},
+	return &Recording{
+		Result: &Result{
+			Verdict: "invalid", Exit: judge.ExitInvalid, Inputs: 20, WallMS: 9000, Events: []Event{{30, "killed"}},
+			Rounds: []Round{{Name: "crash", Inputs: 10, DurationMS: 8000}, {Name: "outage", Inputs: 10, StartMS: 8500}},
+			Anomalies: []Anomaly{
+				{Class: Lost, Count: 2, Round: "crash", Cause: "early", Example: "m-7", Story: "first story"},
+				{Class: Lost, Count: 3, Round: "outage", Cause: "early", Story: "second story"},
+				{Class: Reordered, Count: 1, Round: "outage", Cause: "pool", Story: "third story"},
 			},
-			Untested: []ServiceGap{{"a database", "--break"}},
+			Untested: []Gap{{"a database", "--break"}},
 		},
-		Messages: []ServiceMessage{{ID: "m-7", Events: []ServiceEvent{{15, "fetched"}, {5000, "committed"}}}},
+		Messages: []Message{{ID: "m-7", Events: []Event{{15, "fetched"}, {5000, "committed"}}}},
 		Files:    fstest.MapFS{"nodes/service-0.log": {Data: log}}, LogMarks: encoded,
 	}
 }
 
-func renderService(t *testing.T, r *ServiceRecording) (plain, page, junit string) {
+func renderService(t *testing.T, r *Recording) (plain, page, junit string) {
 	var out [3]strings.Builder
 	require.NoError(t, r.Result.Text(&out[0], report.Terminal{}))
 	require.NoError(t, r.HTML(t.Context(), &out[1]))
@@ -107,10 +107,10 @@ func TestServiceFoldsFindings(t *testing.T) {
 }
 
 func TestServiceShowsErrorsAndGapsInEveryFormat(t *testing.T) {
-	for want, change := range map[string]func(*Service){
-		"a database: --break":                  func(s *Service) { s.Exit, s.Anomalies = judge.ExitValid, nil },
-		"disk full":                            func(s *Service) { s.Error = "disk full" },
-		"No heal. The test also found: 5 lost": func(s *Service) { s.Exit, s.HealError = judge.ExitError, "No heal." },
+	for want, change := range map[string]func(*Result){
+		"a database: --break":                  func(s *Result) { s.Exit, s.Anomalies = judge.ExitValid, nil },
+		"disk full":                            func(s *Result) { s.Error = "disk full" },
+		"No heal. The test also found: 5 lost": func(s *Result) { s.Exit, s.HealError = judge.ExitError, "No heal." },
 	} {
 		r := lossRecording(t)
 		change(r.Result)
@@ -123,7 +123,7 @@ func TestServiceShowsErrorsAndGapsInEveryFormat(t *testing.T) {
 
 func TestServiceIncidentKeepsTheOrderWithinAnInstant(t *testing.T) {
 	r := lossRecording(t)
-	r.Messages[0].Events = []ServiceEvent{{15, "sent"}, {15, "fetched"}, {15, "committed"}}
+	r.Messages[0].Events = []Event{{15, "sent"}, {15, "fetched"}, {15, "committed"}}
 	_, page, _ := renderService(t, r)
 	require.Regexp(t, "m-7: sent.*m-7: fetched.*m-7: committed", page)
 }

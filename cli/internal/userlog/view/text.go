@@ -1,3 +1,5 @@
+// Package view presents the result of checking a user's producer and consumer logs, as text and as
+// HTML.
 package view
 
 import (
@@ -12,9 +14,6 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
-
-// This file formats the result of checking a user's producer and consumer logs. userlog_html.go
-// renders it as HTML.
 
 // kindWords holds the short name and the definition of a kind of finding.
 type kindWords struct{ name, meaning string }
@@ -31,8 +30,8 @@ func describeKind(k userlog.Kind) kindWords {
 	}[k]
 }
 
-// logsHeadline summarizes the result in one sentence.
-func logsHeadline(r *userlog.Result) string {
+// headline summarizes the result in one sentence.
+func headline(r *userlog.Result) string {
 	var parts []string
 	for _, k := range userlog.Kinds() {
 		if r.List(k).Count > 0 && k != userlog.Recovered {
@@ -51,9 +50,9 @@ func logsHeadline(r *userlog.Result) string {
 		strings.Join(parts, ", "), text.Count(r.Sent, "message"), text.Thousands(r.Acknowledged), text.Thousands(r.Read))
 }
 
-// Logs writes the result of checking a user's logs, for a terminal. It begins with the detected
+// Text writes the result of checking a user's logs, for a terminal. It begins with the detected
 // file formats and ends with the verdict.
-func Logs(w io.Writer, r *userlog.Result, term report.Terminal) error {
+func Text(w io.Writer, r *userlog.Result, term report.Terminal) error {
 	p := report.NewPrinter(term)
 	for _, l := range report.Wrap(report.Sanitize(r.Understood), p.TextWidth()) {
 		p.Line("%s", p.Style.Dim(l))
@@ -83,7 +82,7 @@ func Logs(w io.Writer, r *userlog.Result, term report.Terminal) error {
 	}
 	p.PrintNotes(r.Notes)
 	p.BlankLine()
-	p.PrintVerdictLine(r.Verdict, r.Exit, logsHeadline(r))
+	p.PrintVerdictLine(r.Verdict, r.Exit, headline(r))
 	return p.Flush(w)
 }
 

@@ -6,26 +6,24 @@ import (
 	"io"
 	"strings"
 
-	"github.com/assay-project/assay/report"
-
 	g "maragu.dev/gomponents"
-
 	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/report"
 )
 
-// serviceWindowLimit is the most entries that the page lists around an anomaly.
-const serviceWindowLimit = 200
+// windowLimit is the most entries that the page lists around an anomaly.
+const windowLimit = 200
 
-// HTML is like Service.HTML, and includes the service's log around each finding.
-func (r *ServiceRecording) HTML(ctx context.Context, w io.Writer) error {
+// HTML writes the result as one page, with the service's log around each finding.
+func (r *Recording) HTML(ctx context.Context, w io.Writer) error {
 	s, messages := r.Result, r.Messages
 	var findings g.Group
 	for _, f := range s.findings() {
-		q := r.IncidentWindow(f.ServiceAnomaly)
-		q.Limit = serviceWindowLimit
-		incident, err := r.Incident(ctx, f.ServiceAnomaly, q)
+		q := r.IncidentWindow(f.Anomaly)
+		q.Limit = windowLimit
+		incident, err := r.Incident(ctx, f.Anomaly, q)
 		if err != nil {
 			return err
 		}
@@ -37,7 +35,7 @@ func (r *ServiceRecording) HTML(ctx context.Context, w io.Writer) error {
 	verbatim := func(title, content string) g.Node {
 		return g.If(content != "", report.Section(title, h.Pre(h.Class("cmd"), g.Text(content))))
 	}
-	return report.WritePage(w, report.HtmlDocument("assay: "+s.Verdict+", service test",
+	return report.WritePage(w, report.HTMLDocument("assay: "+s.Verdict+", service test",
 		report.VerdictHeader(s.Verdict, fmt.Sprint("exit ", s.Exit), s.headline(), report.DefinitionList("facts", []report.Setting{
 			{"service", strings.Join(s.Command, " ")}, {"guarantee", s.Guarantee}, {"seed", fmt.Sprint(s.Seed)},
 			{"wall time", report.FormatSeconds(report.Ms(s.WallMS))},
@@ -52,11 +50,11 @@ func (r *ServiceRecording) HTML(ctx context.Context, w io.Writer) error {
 			list("Faults that never fired", s.unfiredFaultLines()),
 			list("Notes", s.Notes),
 			report.Section("Events", h.Details(h.Summary(g.Text("All faults, starts and exits")),
-				report.TableLayout("rl").SimpleTable(serviceEventRows(s.Events)))),
+				report.TableLayout("rl").SimpleTable(eventRows(s.Events)))),
 			verbatim("Reproduce", s.Reproduce))))
 }
 
-func (f *serviceFinding) render(w *report.Window) g.Node {
+func (f *finding) render(w *report.Window) g.Node {
 	command := fmt.Sprintf("assay show RUN --from %v --to %v", report.Ms(w.FromMS), report.Ms(w.ToMS))
 	return report.Section(f.title(),
 		h.P(g.Text(f.Story)),
@@ -66,7 +64,7 @@ func (f *serviceFinding) render(w *report.Window) g.Node {
 		h.Div(h.Class("entries service"), h.TabIndex("0"), h.Role("region"), h.Aria("label", "Events in time order"),
 			g.Map(w.Entries, report.RenderEntry)),
 		report.MutedParagraph(g.Text(strings.Join(w.Notes, " ")+" To list more: "), h.Code(g.Text(command))),
-		g.Map(append([]ServiceAnomaly{*f.ServiceAnomaly}, f.repeats...), func(a ServiceAnomaly) g.Node {
+		g.Map(append([]Anomaly{*f.Anomaly}, f.repeats...), func(a Anomaly) g.Node {
 			title := fmt.Sprintf("%d of %d IDs in round %s", len(a.IDs), a.Count, a.Round)
 			return report.Disclosure(title, false, report.MutedParagraph(g.Text(strings.Join(a.IDs, " "))))
 		}))
@@ -74,7 +72,7 @@ func (f *serviceFinding) render(w *report.Window) g.Node {
 
 // chart renders histograms by send time, one for all inputs and one for each anomaly class.
 // Vertical lines mark the start of each round, a phase of the test with at most one fault.
-func (s *Service) chart(messages []ServiceMessage) g.Node {
+func (s *Result) chart(messages []Message) g.Node {
 	const bins = 200
 	length := s.WallMS + 1
 	label := func(fraction float64) string { return text.Seconds(report.Ms(int64(fraction*float64(length))), 1) }
@@ -86,7 +84,7 @@ func (s *Service) chart(messages []ServiceMessage) g.Node {
 			marks = append(marks, h.A(left, h.Title(r.Name), g.Text(fmt.Sprint(len(marks)+1))))
 		}
 	}
-	bars := func(name, color string, class ServiceClass) g.Node {
+	bars := func(name, color string, class Class) g.Node {
 		counts := make([]int64, bins)
 		for _, m := range messages {
 			if len(m.Events) > 0 && (class == "" || m.Class == class) {

@@ -25,32 +25,32 @@ import (
 // maxIncidentLogBytes is how much of each log is read for the window around an anomaly.
 const maxIncidentLogBytes = 4 << 20
 
-// ServiceRecording is everything that a service test recorded.
-type ServiceRecording struct {
-	Result   *Service
-	Messages []ServiceMessage
+// Recording is everything that a service test recorded.
+type Recording struct {
+	Result   *Result
+	Messages []Message
 	Files    fs.FS // the run's directory, or nil
 	// LogMarks is the field "log_marks" of the saved result, which says when each log grew. Older runs lack it.
 	LogMarks json.RawMessage
 }
 
-// ServiceIncident is an anomaly of a service, with the window around its example.
-type ServiceIncident struct {
-	Incident *ServiceAnomaly `json:"incident"`
+// Incident is an anomaly of a service, with the window around its example.
+type Incident struct {
+	Incident *Anomaly `json:"incident"`
 	report.Window
 }
 
 // example returns the example of an anomaly. It has no events if it was not recorded.
-func (r *ServiceRecording) example(a *ServiceAnomaly) *ServiceMessage {
-	if i := slices.IndexFunc(r.Messages, func(m ServiceMessage) bool { return m.ID == a.Example }); i >= 0 {
+func (r *Recording) example(a *Anomaly) *Message {
+	if i := slices.IndexFunc(r.Messages, func(m Message) bool { return m.ID == a.Example }); i >= 0 {
 		return &r.Messages[i]
 	}
-	return &ServiceMessage{ID: a.Example}
+	return &Message{ID: a.Example}
 }
 
 // IncidentWindow returns the query for the period around an anomaly's example. It extends to the end
 // of the round, because the fault that loses an input may come long after its commit.
-func (r *ServiceRecording) IncidentWindow(a *ServiceAnomaly) report.WindowQuery {
+func (r *Recording) IncidentWindow(a *Anomaly) report.WindowQuery {
 	events := r.example(a).Events
 	if len(events) == 0 {
 		return report.WindowQuery{ToMS: -1}
@@ -66,7 +66,7 @@ func (r *ServiceRecording) IncidentWindow(a *ServiceAnomaly) report.WindowQuery 
 
 // Incident is like Window, but its only input is the anomaly's example. If there are too many log
 // entries, it keeps those that name the example, and those nearest to its events.
-func (r *ServiceRecording) Incident(ctx context.Context, a *ServiceAnomaly, q report.WindowQuery) (*ServiceIncident, error) {
+func (r *Recording) Incident(ctx context.Context, a *Anomaly, q report.WindowQuery) (*Incident, error) {
 	b, m := report.NewWindowBuilder(q), r.example(a)
 	for i, event := range m.Events {
 		e := inputEntry(m, event)
@@ -78,12 +78,12 @@ func (r *ServiceRecording) Incident(ctx context.Context, a *ServiceAnomaly, q re
 	if err != nil {
 		return nil, err
 	}
-	return &ServiceIncident{Incident: a, Window: *w}, nil
+	return &Incident{Incident: a, Window: *w}, nil
 }
 
 // Window lists the faults, the events of all inputs, and the service's log. Its nodes are the
 // instances, such as service-0. It rejects an unknown node, and a filter by partition.
-func (r *ServiceRecording) Window(ctx context.Context, q report.WindowQuery) (*report.Window, error) {
+func (r *Recording) Window(ctx context.Context, q report.WindowQuery) (*report.Window, error) {
 	b := report.NewWindowBuilder(q)
 	for i := range r.Messages {
 		for _, event := range r.Messages[i].Events {
@@ -93,12 +93,12 @@ func (r *ServiceRecording) Window(ctx context.Context, q report.WindowQuery) (*r
 	return r.complete(ctx, b, nil)
 }
 
-func inputEntry(m *ServiceMessage, e ServiceEvent) report.WindowEntry {
+func inputEntry(m *Message, e Event) report.WindowEntry {
 	return report.WindowEntry{AtMS: float64(e.AtMS), Kind: report.KindOp, Text: report.Sanitize(m.ID + ": " + e.Text)}
 }
 
 // complete adds the faults and the logs to a window. focus may be nil.
-func (r *ServiceRecording) complete(ctx context.Context, b *report.WindowBuilder, focus *logFocus) (*report.Window, error) {
+func (r *Recording) complete(ctx context.Context, b *report.WindowBuilder, focus *logFocus) (*report.Window, error) {
 	var paths map[string]string
 	if r.Files != nil {
 		paths = serverlog.Files(r.Files, histories.NodesDir)
@@ -132,7 +132,7 @@ func (r *ServiceRecording) complete(ctx context.Context, b *report.WindowBuilder
 	return w, ctx.Err()
 }
 
-func (r *ServiceRecording) addLogs(ctx context.Context, b *report.WindowBuilder, paths map[string]string, focus *logFocus) (notes []string) {
+func (r *Recording) addLogs(ctx context.Context, b *report.WindowBuilder, paths map[string]string, focus *logFocus) (notes []string) {
 	if len(r.LogMarks) == 0 {
 		return []string{"The service's log is omitted, because this run did not record the times of its lines."}
 	}
@@ -141,7 +141,7 @@ func (r *ServiceRecording) addLogs(ctx context.Context, b *report.WindowBuilder,
 		return []string{report.Sanitize(fmt.Sprintf("The service's log is omitted, because its times cannot be read: %v.", err))}
 	}
 	for _, node := range slices.Sorted(maps.Keys(marks)) {
-		log := serviceLog{files: r.Files, node: node, path: paths[node], marks: marks[node]}
+		log := instanceLog{files: r.Files, node: node, path: paths[node], marks: marks[node]}
 		if problem := log.addTo(ctx, b, focus); problem != "" {
 			notes = append(notes, report.Sanitize(fmt.Sprintf("The log of %s %s.", node, problem)))
 		}
@@ -149,14 +149,14 @@ func (r *ServiceRecording) addLogs(ctx context.Context, b *report.WindowBuilder,
 	return append(notes, "A log line has the time at which assay saw it, which is late if the service buffers its output.")
 }
 
-// serviceLog is the log of one instance.
-type serviceLog struct {
+// instanceLog is the log of one instance.
+type instanceLog struct {
 	files      fs.FS
 	node, path string
 	marks      serverlog.Marks
 }
 
-func (l *serviceLog) addTo(ctx context.Context, b *report.WindowBuilder, focus *logFocus) (problem string) {
+func (l *instanceLog) addTo(ctx context.Context, b *report.WindowBuilder, focus *logFocus) (problem string) {
 	if !strings.HasSuffix(l.path, ".log") {
 		return "is missing or compressed"
 	}
@@ -196,10 +196,10 @@ func (l *serviceLog) addTo(ctx context.Context, b *report.WindowBuilder, focus *
 // logFocus rates log entries by their relevance to one input. A nil focus prefers none.
 type logFocus struct {
 	id     *regexp.Regexp
-	events []ServiceEvent // in order of time; not empty
+	events []Event // in order of time; not empty
 }
 
-func newLogFocus(m *ServiceMessage) *logFocus {
+func newLogFocus(m *Message) *logFocus {
 	if len(m.Events) == 0 {
 		return nil
 	}

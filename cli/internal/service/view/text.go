@@ -12,7 +12,7 @@ import (
 
 // Text writes the result of testing a user's Kafka application, for a terminal. The last line is
 // the verdict.
-func (s *Service) Text(w io.Writer, term report.Terminal) error {
+func (s *Result) Text(w io.Writer, term report.Terminal) error {
 	p := report.NewPrinter(term)
 	p.IndentedTable(s.roundRows(), 4)
 	p.List("Faults that never fired", s.unfiredFaultLines())
@@ -24,7 +24,7 @@ func (s *Service) Text(w io.Writer, term report.Terminal) error {
 	}
 	p.List("Inconclusive", s.Unknown)
 	for _, f := range s.findings() {
-		printServiceAnomaly(p, f.ServiceAnomaly)
+		printAnomaly(p, f.Anomaly)
 		p.Paragraph(2, f.repeatsText())
 		p.Line("  The log around it: assay show %s --incident %d", text.ShellWord(s.Run), f.number)
 	}
@@ -42,7 +42,7 @@ func (s *Service) Text(w io.Writer, term report.Terminal) error {
 	return p.Flush(w)
 }
 
-func printServiceAnomaly(p *report.Printer, a *ServiceAnomaly) {
+func printAnomaly(p *report.Printer, a *Anomaly) {
 	p.Section(report.Sanitize(a.title()))
 	p.Paragraph(2, a.Story)
 	p.Paragraph(2, "Usual remedy: "+a.Remedy)
@@ -50,11 +50,11 @@ func printServiceAnomaly(p *report.Printer, a *ServiceAnomaly) {
 
 // MessageText writes the timeline of one message that was sent to the application. If the result
 // uses that message as the example of an anomaly, the anomaly's explanation comes first.
-func (s *Service) MessageText(w io.Writer, m *ServiceMessage, term report.Terminal) error {
+func (s *Result) MessageText(w io.Writer, m *Message, term report.Terminal) error {
 	p := report.NewPrinter(term)
 	for _, a := range s.Anomalies {
 		if a.Example == m.ID {
-			printServiceAnomaly(p, &a)
+			printAnomaly(p, &a)
 		}
 	}
 	title := fmt.Sprintf("%s, sent in round %s: %s", m.ID, m.Round, text.Count(m.Outputs, "output"))
@@ -67,9 +67,9 @@ func (s *Service) MessageText(w io.Writer, m *ServiceMessage, term report.Termin
 }
 
 // WriteText writes the anomaly's explanation and its window, for a terminal.
-func (in *ServiceIncident) WriteText(w io.Writer, term report.Terminal) error {
+func (in *Incident) WriteText(w io.Writer, term report.Terminal) error {
 	p := report.NewPrinter(term)
-	printServiceAnomaly(p, in.Incident)
+	printAnomaly(p, in.Incident)
 	p.BlankLine()
 	p.PrintWindow(&in.Window)
 	return p.Flush(w)

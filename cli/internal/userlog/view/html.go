@@ -6,14 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/report"
-
 	g "maragu.dev/gomponents"
-
 	h "maragu.dev/gomponents/html"
 
 	"github.com/assay-project/assay/cli/internal/userlog"
 	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/report"
 )
 
 // Limits on the HTML report for a user's logs.
@@ -22,13 +20,13 @@ const (
 	maxPageEvents     = 200
 )
 
-// LogsHTML writes the result of checking a user's logs as one page, without scripts or external
+// HTML writes the result of checking a user's logs as one page, without scripts or external
 // resources. The user's text is escaped.
-func LogsHTML(w io.Writer, r *userlog.Result) error {
-	return report.WritePage(w, report.HtmlDocument("assay: "+r.Verdict+", producer and consumer logs",
-		report.VerdictHeader(r.Verdict, fmt.Sprint("exit ", r.Exit), logsHeadline(r), report.MutedParagraph(g.Text(r.Understood))),
+func HTML(w io.Writer, r *userlog.Result) error {
+	return report.WritePage(w, report.HTMLDocument("assay: "+r.Verdict+", producer and consumer logs",
+		report.VerdictHeader(r.Verdict, fmt.Sprint("exit ", r.Exit), headline(r), report.MutedParagraph(g.Text(r.Understood))),
 		h.Main(
-			report.Section("Timeline", logsTimeline(r)),
+			report.Section("Timeline", timeline(r)),
 			g.Map(userlog.Kinds(), func(k userlog.Kind) g.Node { return kindSection(r, k) }),
 			g.If(len(r.Groups) > 1, report.Section("Consumer groups", report.TableLayout("hr").SimpleTable(groupRows(r)))),
 			g.If(len(r.Notes) > 0, report.Section("Notes", report.NoteList(r.Notes))))))
@@ -53,9 +51,9 @@ func kindSection(r *userlog.Result, k userlog.Kind) g.Node {
 			report.MutedParagraph(g.Textf("%s not shown.", text.Count(list.Ranges-int64(len(all)), "range")))))
 }
 
-// logsTimeline renders one histogram for the sent messages and one for each kind of finding.
+// timeline renders one histogram for the sent messages and one for each kind of finding.
 // Vertical lines mark the events.
-func logsTimeline(r *userlog.Result) g.Node {
+func timeline(r *userlog.Result) g.Node {
 	t, layout := &r.Timeline, timeLayout(r)
 	length := t.To.Sub(t.From)
 	if length < 10*time.Second {

@@ -1,3 +1,4 @@
+// Package view defines the result of `assay service`, and presents it as text, HTML and JUnit XML.
 package view
 
 import (
@@ -12,24 +13,24 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// Service is the result of `assay service`, which tests a user's Kafka application (the service).
+// Result is the result of `assay service`, which tests a user's Kafka application (the service).
 // The service must produce an output for each input message. The test runs in rounds, each of which
 // sends inputs and injects at most one fault. Times are relative to the start of the cluster.
-type Service struct {
-	Verdict     string           `json:"verdict"`
-	Exit        int              `json:"exit"`
-	Error       string           `json:"error,omitempty"`
-	Unknown     []string         `json:"unknown"`
-	Interrupted bool             `json:"interrupted,omitempty"`
-	Seed        uint64           `json:"seed"`
-	Command     []string         `json:"command,omitempty"`
-	Guarantee   string           `json:"guarantee"`
-	Inputs      int              `json:"inputs"`
-	Anomalies   []ServiceAnomaly `json:"anomalies"`
-	Rounds      []ServiceRound   `json:"rounds"`
-	Events      []ServiceEvent   `json:"events,omitempty"` // faults, starts and exits
-	Notes       []string         `json:"notes,omitempty"`
-	Untested    []ServiceGap     `json:"untested,omitempty"`
+type Result struct {
+	Verdict     string    `json:"verdict"`
+	Exit        int       `json:"exit"`
+	Error       string    `json:"error,omitempty"`
+	Unknown     []string  `json:"unknown"`
+	Interrupted bool      `json:"interrupted,omitempty"`
+	Seed        uint64    `json:"seed"`
+	Command     []string  `json:"command,omitempty"`
+	Guarantee   string    `json:"guarantee"`
+	Inputs      int       `json:"inputs"`
+	Anomalies   []Anomaly `json:"anomalies"`
+	Rounds      []Round   `json:"rounds"`
+	Events      []Event   `json:"events,omitempty"` // faults, starts and exits
+	Notes       []string  `json:"notes,omitempty"`
+	Untested    []Gap     `json:"untested,omitempty"`
 	// HealError says why the --heal command failed. The user's dependency may then still be broken.
 	HealError string   `json:"heal_error,omitempty"`
 	LastLines []string `json:"last_lines,omitempty"` // the service's last output, if it failed to work
@@ -38,41 +39,41 @@ type Service struct {
 	Reproduce string   `json:"reproduce"`
 }
 
-// ServiceGap is something that a service test did not cover.
-type ServiceGap struct {
+// Gap is something that a service test did not cover.
+type Gap struct {
 	What string `json:"what"`
 	Flag string `json:"flag,omitempty"` // the flags that would test it, if there are any
 }
 
-// ServiceClass is the anomaly class of an input message.
-type ServiceClass string
+// Class is the anomaly class of an input message.
+type Class string
 
 // The anomaly classes of a service.
 const (
-	ServiceLost             ServiceClass = "lost"                  // committed without an output
-	ServiceDuplicated       ServiceClass = "duplicated"            // has several outputs
-	ServiceAbortedProcessed ServiceClass = "aborted-but-processed" // has an output, although its transaction was aborted
-	ServiceStalled          ServiceClass = "stalled"               // has no output, and the service makes no progress
-	ServiceReordered        ServiceClass = "reordered"             // its first output follows that of a later input with its key
+	Lost             Class = "lost"                  // committed without an output
+	Duplicated       Class = "duplicated"            // has several outputs
+	AbortedProcessed Class = "aborted-but-processed" // has an output, although its transaction was aborted
+	Stalled          Class = "stalled"               // has no output, and the service makes no progress
+	Reordered        Class = "reordered"             // its first output follows that of a later input with its key
 )
 
-// ServiceAnomaly summarizes the inputs with one anomaly class. Story explains what happened to the
+// Anomaly summarizes the inputs with one anomaly class. Story explains what happened to the
 // input named by Example.
-type ServiceAnomaly struct {
-	Class     ServiceClass `json:"class"`
-	Count     int          `json:"count"`
-	Permitted bool         `json:"permitted"`
-	IDs       []string     `json:"ids"` // the first hundred
-	Example   string       `json:"example"`
-	Round     string       `json:"round"`
-	Cause     string       `json:"cause"`
-	Story     string       `json:"story"`
-	Remedy    string       `json:"remedy"`
+type Anomaly struct {
+	Class     Class    `json:"class"`
+	Count     int      `json:"count"`
+	Permitted bool     `json:"permitted"`
+	IDs       []string `json:"ids"` // the first hundred
+	Example   string   `json:"example"`
+	Round     string   `json:"round"`
+	Cause     string   `json:"cause"`
+	Story     string   `json:"story"`
+	Remedy    string   `json:"remedy"`
 	// RoundStartMS tells apart the rounds of one name. Older runs lack it.
 	RoundStartMS int64 `json:"round_start_ms,omitempty"`
 }
 
-func (a *ServiceAnomaly) isIn(round string, startMS int64) bool {
+func (a *Anomaly) isIn(round string, startMS int64) bool {
 	return a.Round == round && (a.RoundStartMS == 0 || a.RoundStartMS == startMS)
 }
 
@@ -90,8 +91,8 @@ const (
 	RoundNotRun        RoundStatus = "not-run"        // the run ended before the round
 )
 
-// ServiceRound is the result of one round.
-type ServiceRound struct {
+// Round is the result of one round.
+type Round struct {
 	Name       string      `json:"name"`
 	Status     RoundStatus `json:"status"`
 	Detail     string      `json:"detail,omitempty"`
@@ -101,53 +102,53 @@ type ServiceRound struct {
 	Duplicated int         `json:"duplicated"`
 }
 
-// ServiceEvent is a line of a timeline.
-type ServiceEvent struct {
+// Event is a line of a timeline.
+type Event struct {
 	AtMS int64  `json:"at_ms"`
 	Text string `json:"text"`
 }
 
-// ServiceMessage is the trace of one input message.
-type ServiceMessage struct {
-	ID      string         `json:"id"`
-	Round   string         `json:"round"`
-	Class   ServiceClass   `json:"class,omitempty"`
-	Outputs int            `json:"outputs"`
-	Events  []ServiceEvent `json:"events"`
+// Message is the trace of one input message.
+type Message struct {
+	ID      string  `json:"id"`
+	Round   string  `json:"round"`
+	Class   Class   `json:"class,omitempty"`
+	Outputs int     `json:"outputs"`
+	Events  []Event `json:"events"`
 }
 
 func hyphensToSpaces[T ~string](name T) string { return strings.ReplaceAll(string(name), "-", " ") }
 
-func (a *ServiceAnomaly) countText() string {
+func (a *Anomaly) countText() string {
 	return text.Thousands(a.Count) + " " + hyphensToSpaces(a.Class)
 }
 
-func (a *ServiceAnomaly) title() string {
+func (a *Anomaly) title() string {
 	return fmt.Sprintf("%s in round %s (%s)", a.countText(), a.Round, a.Cause)
 }
 
 // failures returns the anomalies that the guarantee forbids.
-func (s *Service) failures() []ServiceAnomaly {
-	return slices.DeleteFunc(slices.Clone(s.Anomalies), func(a ServiceAnomaly) bool { return a.Permitted })
+func (s *Result) failures() []Anomaly {
+	return slices.DeleteFunc(slices.Clone(s.Anomalies), func(a Anomaly) bool { return a.Permitted })
 }
 
-func (s *Service) countRounds(status RoundStatus) int {
-	return report.CountFunc(s.Rounds, func(r ServiceRound) bool { return r.Status == status })
+func (s *Result) countRounds(status RoundStatus) int {
+	return report.CountFunc(s.Rounds, func(r Round) bool { return r.Status == status })
 }
 
 // headline is the verdict in one line. A failed heal comes first, because the user must act on it.
-func (s *Service) headline() string {
+func (s *Result) headline() string {
 	if s.HealError == "" {
 		return s.outcomeText()
 	}
 	if failures := s.failures(); len(failures) > 0 {
-		return fmt.Sprintf("%s. The test also found: %s", strings.TrimSuffix(s.HealError, "."), serviceCounts(failures))
+		return fmt.Sprintf("%s. The test also found: %s", strings.TrimSuffix(s.HealError, "."), countsText(failures))
 	}
 	return s.HealError
 }
 
 // errorLines returns the harness's error, unless the headline states it.
-func (s *Service) errorLines() []string {
+func (s *Result) errorLines() []string {
 	if strings.Contains(s.headline(), s.Error) {
 		return nil
 	}
@@ -155,7 +156,7 @@ func (s *Service) errorLines() []string {
 }
 
 // untestedLines lists what a valid verdict does not cover.
-func (s *Service) untestedLines() (lines []string) {
+func (s *Result) untestedLines() (lines []string) {
 	if s.Exit != judge.ExitValid {
 		return nil
 	}
@@ -165,10 +166,10 @@ func (s *Service) untestedLines() (lines []string) {
 	return lines
 }
 
-func (s *Service) outcomeText() string {
+func (s *Result) outcomeText() string {
 	switch {
 	case s.Exit == judge.ExitInvalid:
-		return text.Count(s.Inputs, "input") + ": " + serviceCounts(s.failures())
+		return text.Count(s.Inputs, "input") + ": " + countsText(s.failures())
 	case s.Exit == judge.ExitUnknown && len(s.Unknown) > 0:
 		reason, _, _ := strings.Cut(s.Unknown[0], ". ")
 		return reason
@@ -184,12 +185,12 @@ func (s *Service) outcomeText() string {
 }
 
 // isListed reports whether a round has a number in the table and in the chart.
-func (s *Service) isListed(r *ServiceRound) bool {
+func (s *Result) isListed(r *Round) bool {
 	return r.Inputs > 0 || len(s.failuresIn(r.Name, r.StartMS)) > 0
 }
 
 // roundRows returns a table of the rounds.
-func (s *Service) roundRows() [][]string {
+func (s *Result) roundRows() [][]string {
 	rows := [][]string{{"round", "inputs", "duplicated", "result"}}
 	for _, r := range s.Rounds {
 		if !s.isListed(&r) {
@@ -202,7 +203,7 @@ func (s *Service) roundRows() [][]string {
 		case RoundBaseline:
 			result = r.Detail
 		}
-		result = cmp.Or(serviceCounts(s.failuresIn(r.Name, r.StartMS)), result)
+		result = cmp.Or(countsText(s.failuresIn(r.Name, r.StartMS)), result)
 		rows = append(rows,
 			[]string{fmt.Sprintf("%2d %s", len(rows), r.Name),
 				text.Thousands(r.Inputs), text.Thousands(r.Duplicated), result})
@@ -210,16 +211,16 @@ func (s *Service) roundRows() [][]string {
 	return rows
 }
 
-func (s *Service) failuresIn(round string, startMS int64) []ServiceAnomaly {
-	return slices.DeleteFunc(s.failures(), func(a ServiceAnomaly) bool { return !a.isIn(round, startMS) })
+func (s *Result) failuresIn(round string, startMS int64) []Anomaly {
+	return slices.DeleteFunc(s.failures(), func(a Anomaly) bool { return !a.isIn(round, startMS) })
 }
 
 // unfiredFaultLines lists the faults that never fired, with one line for each reason.
-func (s *Service) unfiredFaultLines() (lines []string) {
-	unfired := slices.DeleteFunc(slices.Clone(s.Rounds), func(r ServiceRound) bool {
+func (s *Result) unfiredFaultLines() (lines []string) {
+	unfired := slices.DeleteFunc(slices.Clone(s.Rounds), func(r Round) bool {
 		return !slices.Contains([]RoundStatus{RoundAvoided, RoundNotFired, RoundNotApplicable}, r.Status)
 	})
-	for _, same := range report.GroupBy(unfired, func(r ServiceRound) string { return r.Detail }) {
+	for _, same := range report.GroupBy(unfired, func(r Round) string { return r.Detail }) {
 		var names []string
 		for _, r := range same {
 			names = append(names, r.Name)
@@ -233,7 +234,7 @@ func (s *Service) unfiredFaultLines() (lines []string) {
 }
 
 // timeline merges a message's events with the events of every round that overlaps them.
-func (s *Service) timeline(m *ServiceMessage) [][]string {
+func (s *Result) timeline(m *Message) [][]string {
 	events := slices.Clone(m.Events)
 	for _, r := range s.Rounds {
 		end := r.StartMS + r.DurationMS
@@ -246,11 +247,11 @@ func (s *Service) timeline(m *ServiceMessage) [][]string {
 			}
 		}
 	}
-	slices.SortStableFunc(events, func(a, b ServiceEvent) int { return cmp.Compare(a.AtMS, b.AtMS) })
-	return serviceEventRows(events)
+	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(a.AtMS, b.AtMS) })
+	return eventRows(events)
 }
 
-func serviceEventRows(events []ServiceEvent) [][]string {
+func eventRows(events []Event) [][]string {
 	rows := [][]string{{"time", "event"}}
 	for _, e := range events {
 		rows = append(rows, []string{text.Seconds(report.Ms(e.AtMS), 3), report.Sanitize(e.Text)})
@@ -259,13 +260,13 @@ func serviceEventRows(events []ServiceEvent) [][]string {
 }
 
 // Line returns the run's line in a list of runs.
-func (s *Service) Line(name string) report.RunLine {
+func (s *Result) Line(name string) report.RunLine {
 	about := fmt.Sprintf("service · %s · seed %d", strings.Join(s.Command, " "), s.Seed)
 	return report.RunLine{Name: name, Verdict: s.Verdict, Text: s.headline(), About: about}
 }
 
 // JUnit writes a test case for the verdict, and one for each round. A failed heal is a case too.
-func (s *Service) JUnit(w io.Writer) error {
+func (s *Result) JUnit(w io.Writer) error {
 	suite := report.JUnitSuite{Name: "assay service"}
 	if s.HealError != "" {
 		suite.Add("heal", "", report.RowFail, report.JUnitReason{Message: s.HealError})
@@ -289,7 +290,7 @@ func (s *Service) JUnit(w io.Writer) error {
 	return report.WriteJUnit(w, suite)
 }
 
-func (s *Service) junitReason(failures []ServiceAnomaly) report.JUnitReason {
+func (s *Result) junitReason(failures []Anomaly) report.JUnitReason {
 	var titles, details []string
 	for _, a := range failures {
 		titles, details = append(titles, a.title()), append(details, a.Story, a.Remedy)
