@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/cli/internal/assess"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/systems"
 )
@@ -35,7 +36,7 @@ func TestRisksFromBrokerConfigFiles(t *testing.T) {
 	for _, c := range []struct{ text, want, note string }{
 		{"node.id=1\n", "kafka kraft -LL", "replication.factor=1"},
 		{"node.id=1\noffsets.topic.replication.factor=3\n", "kafka kraft -LL", "replication.factor=1"},
-		{threeReplicas + fileSeparator + "min.insync.replicas=1\nmin.insync.replicas=2\nnode.id=2", "kafka kraft -LL", "counts as 1"},
+		{threeReplicas + fileSeparator + "min.insync.replicas=1\nmin.insync.replicas=2\nnode.id=2", "kafka kraft -LLLL", "counts as 1"},
 		{"brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH\ntransientStorePoolEnable=true", "rocketmq master-slave -LL--", ""},
 		{threeReplicas, "kafka kraft --L-L", "acks=all"},
 		{"\ufeff# é\r\ndefault.replication.factor : 3 \r\nmin.insync.replicas \\\r\n 2\r\nlog.flush.interval.messages=1", "kafka kraft --L--", ""},
@@ -59,8 +60,18 @@ func TestRisksFromBrokerConfigFiles(t *testing.T) {
 			require.Contains(t, risk.Command, "--target "+r.Target)
 		}
 		require.Equal(t, c.want, got, c.text)
-		require.Contains(t, strings.Join(r.Notes, "\n"), c.note, c.text)
+		remarks := r.Notes
+		for _, s := range r.Configurations[0].Settings {
+			if s.Source == target.Assumed {
+				remarks = append(remarks, s.Name+"="+s.Value, s.Hint)
+			}
+		}
+		require.Contains(t, strings.Join(remarks, "\n"), c.note, c.text)
 	}
+	r, err := risksOf(t, "brokerName=a\ntransientStorePoolEnable=true")
+	require.NoError(t, err)
+	require.Equal(t, "LLLLL", lossLetters(r.Risks))
+	require.Contains(t, r.Risks[0].Why, "in the broker's own memory")
 	for text, want := range map[string]string{
 		"":                                "has no setting",
 		"#min.insync.replicas=2":          "has no setting",
@@ -68,9 +79,8 @@ func TestRisksFromBrokerConfigFiles(t *testing.T) {
 		"brokerRole=MASTER":               "want ASYNC_MASTER, SYNC_MASTER or SLAVE",
 		"flushDiskType=sync_flush":        "want ASYNC_FLUSH or SYNC_FLUSH; the broker ignores it otherwise",
 		"brokerName=a\ninSyncReplicas=2 ": `invalid inSyncReplicas (want no space at its end`,
-		"brokerName=a\ntransientStorePoolEnable=true": "in the broker's own memory",
-		"brokerRole=SLAVE":                            "give its master's",
-		strings.Repeat("#\n", 1<<23+1):                "more than 16 MiB",
+		"brokerRole=SLAVE":                "give its master's",
+		strings.Repeat("#\n", 1<<23+1):    "more than 16 MiB",
 	} {
 		_, err := risksOf(t, text)
 		require.ErrorContains(t, err, want)
