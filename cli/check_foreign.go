@@ -16,6 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/models"
@@ -37,7 +39,7 @@ type foreignFlags struct {
 	independent    bool
 
 	gate *gateFlags // for --junit
-	logs *logFlags  // for --allow and --html
+	logs *logFlags  // for --allow, --html and --encoding
 }
 
 func (f *foreignFlags) bind(cmd *cobra.Command) {
@@ -77,7 +79,7 @@ type foreignAnomaly struct {
 // either.
 func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nativeErr error) error {
 	start := time.Now()
-	h, err := a.readForeign(path, nativeErr)
+	h, err := a.readForeign(path, f.logs.Encoding, nativeErr)
 	if err != nil {
 		return err
 	}
@@ -142,7 +144,7 @@ func (r *foreignResult) summary(res *models.Result) judge.Summary {
 }
 
 // readForeign reads a history from a file, from standard input, or from a Jepsen store directory.
-func (a *app) readForeign(path string, nativeErr error) (*jepsen.History, error) {
+func (a *app) readForeign(path string, enc encoding.Encoding, nativeErr error) (*jepsen.History, error) {
 	for _, name := range []string{"history.edn", "history.edn.gz", "history.txt"} {
 		if _, err := os.Stat(filepath.Join(path, name)); err == nil {
 			path = filepath.Join(path, name)
@@ -169,11 +171,11 @@ func (a *app) readForeign(path string, nativeErr error) (*jepsen.History, error)
 			return nil, err
 		}
 	}
-	h, err := jepsen.Read(data)
+	h, err := jepsen.Read(data, enc)
 	var lineErr *histories.LineError
 	switch {
 	case err == nil:
-		fillPollResults(h, path)
+		fillPollResults(h, path, enc)
 		return h, nil
 	case nativeErr != nil && (!errors.As(err, &lineErr) || lineErr.Line == 1 && !errors.Is(nativeErr, histories.ErrForeign)):
 		return nil, nativeErr
@@ -189,7 +191,7 @@ func (a *app) readForeign(path string, nativeErr error) (*jepsen.History, error)
 }
 
 // fillPollResults takes missing poll results from the history.txt next to a history.edn.
-func fillPollResults(h *jepsen.History, path string) {
+func fillPollResults(h *jepsen.History, path string, enc encoding.Encoding) {
 	if h.Abridged || !h.LacksPollResults() {
 		return
 	}
@@ -197,7 +199,7 @@ func fillPollResults(h *jepsen.History, path string) {
 	textPath := filepath.Join(filepath.Dir(path), "history.txt")
 	if strings.HasPrefix(filepath.Base(path), "history.edn") {
 		data, _ := os.ReadFile(textPath) // if the file is unreadable, the results stay unknown
-		if text, err := jepsen.Read(data); err == nil && h.CopyPollResults(text) > 0 {
+		if text, err := jepsen.Read(data, enc); err == nil && h.CopyPollResults(text) > 0 {
 			note = "missing poll results were taken from " + textPath + ", which has the same ops"
 		}
 	}

@@ -11,17 +11,16 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // ErrForeign is wrapped by the error for a file that another program wrote, or that is compressed
 // in a format other than gzip.
 var ErrForeign = errors.New("this is not a history in assay's JSON Lines format")
 
-// byteOrderMark is the UTF-8 byte order mark, which some editors add to the start of a file.
-const byteOrderMark = "\xef\xbb\xbf"
-
-// newDecompressingReader returns a buffered reader that decompresses r if it is gzip, and skips a
-// byte order mark.
+// newDecompressingReader returns a buffered reader that decompresses r if it is gzip, and decodes
+// it by its byte order mark.
 func newDecompressingReader(r io.Reader) (*bufio.Reader, error) {
 	const bufferSize = 1 << 16
 	b := bufio.NewReaderSize(r, bufferSize)
@@ -32,10 +31,7 @@ func newDecompressingReader(r io.Reader) (*bufio.Reader, error) {
 		}
 		b = bufio.NewReaderSize(z, bufferSize)
 	}
-	if head, _ := b.Peek(len(byteOrderMark)); string(head) == byteOrderMark {
-		_, _ = b.Discard(len(byteOrderMark)) // cannot fail for buffered bytes
-	}
-	return b, nil
+	return bufio.NewReaderSize(textfile.NewReader(b, nil), bufferSize), nil
 }
 
 // magicPrefixes identifies the file formats that users mistake for a history.
@@ -45,10 +41,6 @@ var magicPrefixes = []struct{ prefix, description string }{
 	{"BZh", "a file compressed with bzip2: decompress it first"},
 	{"\x04\x22\x4d\x18", "a file compressed with lz4: decompress it first"},
 	{"PK\x03\x04", "a zip archive: extract it first"},
-	{"\xff\xfe", "UTF-16 text: save it as UTF-8"},
-	{"\xfe\xff", "UTF-16 text: save it as UTF-8"},
-	{"{\x00", "UTF-16 text: save it as UTF-8"},
-	{"\x00{", "UTF-16 text: save it as UTF-8"},
 	{"{:", "a Jepsen history in EDN"},
 	{"[{:", "a Jepsen history in EDN"},
 	{"#jepsen", "a Jepsen history in EDN"},
@@ -60,6 +52,9 @@ var magicPrefixes = []struct{ prefix, description string }{
 // error that wraps ErrForeign. It returns nil if the file may be a damaged assay history.
 func detectForeignFormat(line []byte) error {
 	text := bytes.TrimSpace(line)
+	if len(text) > 1 && (text[0] == 0) != (text[1] == 0) {
+		return foreignFormatError("UTF-16 text without a byte order mark: save it as UTF-8")
+	}
 	for _, m := range magicPrefixes {
 		if bytes.HasPrefix(text, []byte(m.prefix)) {
 			return foreignFormatError(m.description)

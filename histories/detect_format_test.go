@@ -28,6 +28,7 @@ func TestReadToleratesResavedFiles(t *testing.T) {
 	require.NoError(t, err)
 	for name, file := range map[string]string{
 		"byte order mark":         "\xef\xbb\xbf" + text,
+		"UTF-16":                  "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00",
 		"empty lines at the end":  text + "\n\n",
 		"empty lines elsewhere":   "\n" + strings.ReplaceAll(text, "\n", "\n \t\n"),
 		"no newline at the end":   strings.TrimSuffix(text, "\n"),
@@ -65,7 +66,7 @@ func TestForeignFormatIsIdentified(t *testing.T) {
 		"<!doctype html>":                                                      "HTML",
 		"index,time,type":                                                      `text that begins with "index,time,type"`,
 		`{"index":0,"process":1,"type":"invoke"}`:                              "JSON Lines from another program, with the keys index, process, type",
-		"\xff\xfe{\x00\"\x00i\x00":                                             "UTF-16",
+		"\x00{\x00\"\x00i":                                                     "UTF-16",
 		"{\x00\"\x00i\x00":                                                     "UTF-16",
 		"\x28\xb5\x2f\xfd\x04\x00":                                             "compressed with zstd",
 		"\xfd7zXZ\x00\x00":                                                     "compressed with xz",

@@ -57,7 +57,7 @@ func TestTextHistoriesLackFields(t *testing.T) {
 			text.WriteString(string(o.Process) + "\t:invoke\t:" + o.F + "\t" + string(o.In) + "\n")
 			text.WriteString(string(o.Process) + "\t:ok\t:" + o.F + "\t" + string(o.Out) + "\n")
 		}
-		h, err := jepsen.Read([]byte(text.String()))
+		h, err := jepsen.Read([]byte(text.String()), nil)
 		require.NoError(t, err)
 		res, err := models.Check(t.Context(), h, models.Options{Model: c.model})
 		require.NoError(t, err)

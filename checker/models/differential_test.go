@@ -180,7 +180,7 @@ func (o object) porcupineVerdict(ops []porcupine.Operation) porcupine.CheckResul
 }
 
 func (o object) check(t testing.TB, text []byte) *Result {
-	h, err := jepsen.Read(text)
+	h, err := jepsen.Read(text, nil)
 	require.NoError(t, err)
 	res, err := Check(t.Context(), h, Options{Model: o.model, Initial: jepsen.Value(o.initial)})
 	require.NoError(t, err)
@@ -229,7 +229,7 @@ func machineOf(t *testing.T, o object, text []byte) *machine {
 	if o.model != "cas-register" {
 		return nil
 	}
-	h, err := jepsen.Read(text)
+	h, err := jepsen.Read(text, nil)
 	require.NoError(t, err)
 	var ops []*op
 	for i := range h.Ops {
@@ -278,12 +278,12 @@ func BenchmarkMillion(b *testing.B) {
 			const ops = 1_000_000
 			o := objects()[c.object]
 			text, _ := o.generate(rand.New(rand.NewPCG(1, 3)), workload{ops: ops, clients: c.clients, infoRate: 0.0001})
-			h, err := jepsen.Read(text)
+			h, err := jepsen.Read(text, nil)
 			require.NoError(b, err)
 			b.Run("read", func(b *testing.B) {
 				b.SetBytes(int64(len(text)))
 				for b.Loop() {
-					_, err := jepsen.Read(text)
+					_, err := jepsen.Read(text, nil)
 					require.NoError(b, err)
 				}
 			})

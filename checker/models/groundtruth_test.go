@@ -34,7 +34,7 @@ func checkPath(t *testing.T, path, model string) (*models.Result, error) {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)
-	h, err := jepsen.Read(data)
+	h, err := jepsen.Read(data, nil)
 	require.NoError(t, err, path)
 	return models.Check(t.Context(), h, models.Options{Model: model})
 }
@@ -109,7 +109,7 @@ func TestJepsenCheckerCases(t *testing.T) {
 		}
 		require.NoError(t, json.Unmarshal([]byte(line), &c))
 		model := strings.FieldsFunc(c.Query, func(r rune) bool { return strings.ContainsRune(": .", r) })[1]
-		h, err := jepsen.Read(c.History)
+		h, err := jepsen.Read(c.History, nil)
 		require.NoError(t, err, line)
 		res, err := models.Check(t.Context(), h, models.Options{Model: model})
 		require.NoError(t, err, line)

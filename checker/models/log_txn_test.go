@@ -85,7 +85,7 @@ func TestLogTransactions(t *testing.T) {
 
 func checkFile(t *testing.T, file []byte) string {
 	t.Helper()
-	h, err := jepsen.Read(file)
+	h, err := jepsen.Read(file, nil)
 	require.NoError(t, err)
 	res, err := models.Check(t.Context(), h, models.Options{})
 	require.NoError(t, err)

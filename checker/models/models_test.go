@@ -34,7 +34,7 @@ func parseHistory(t *testing.T, ops string) *jepsen.History {
 		}
 		fmt.Fprintf(&b, line+line, process, "invoke", f, in, process, "ok", f, out)
 	}
-	h, err := jepsen.Read([]byte(b.String()))
+	h, err := jepsen.Read([]byte(b.String()), nil)
 	require.NoError(t, err, b.String())
 	return h
 }
@@ -293,7 +293,7 @@ func FuzzCheck(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		h, err := jepsen.Read(text)
+		h, err := jepsen.Read(text, nil)
 		if err != nil || len(h.Ops) > 12 {
 			return
 		}

@@ -26,7 +26,7 @@ func TestJepsenModelAgreesWithBruteForce(t *testing.T) {
 		h := generate(uint64(seed), 10+seed%31, 0.1)
 		var file bytes.Buffer
 		require.NoError(t, jepsen.Write(&file, h))
-		exported, err := jepsen.Read(file.Bytes())
+		exported, err := jepsen.Read(file.Bytes(), nil)
 		require.NoError(t, err)
 		got, err := models.Check(t.Context(), exported, models.Options{})
 		require.NoError(t, err)

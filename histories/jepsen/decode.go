@@ -215,7 +215,7 @@ func (d *decoder) parseString() error {
 	}
 	text, err := strconv.Unquote(string(quoted))
 	if err != nil && json.Unmarshal(quoted, &text) != nil {
-		text = string(quoted[1 : len(quoted)-1]) // several lines, or a regular expression
+		text = strings.ToValidUTF8(string(quoted[1:len(quoted)-1]), "\ufffd") // several lines, or a regular expression
 	}
 	d.out = strconv.AppendQuote(d.out, text)
 	return nil

@@ -79,7 +79,7 @@ func historyInAllFormats(t testing.TB) map[string]string {
 func TestAllFormatsYieldSameHistory(t *testing.T) {
 	for name, text := range historyInAllFormats(t) {
 		t.Run(name, func(t *testing.T) {
-			h, err := Read([]byte(text))
+			h, err := Read([]byte(text), nil)
 			require.NoError(t, err)
 			var ops []string
 			for _, op := range h.Ops {
@@ -93,7 +93,7 @@ func TestAllFormatsYieldSameHistory(t *testing.T) {
 }
 
 func TestLocationsAndOrphanCompletions(t *testing.T) {
-	h, err := Read([]byte(ednHistory + "\n{:index 2 :type :ok :process 7 :f :write :value 3}"))
+	h, err := Read([]byte(ednHistory+"\n{:index 2 :type :ok :process 7 :f :write :value 3}"), nil)
 	require.NoError(t, err)
 	require.Equal(t, Place{2, 8}, h.Ops[0].Done)
 	require.Less(t, h.Ops[0].Call, h.Ops[1].Call)
@@ -114,11 +114,11 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"0 :invoke :read [\n0 :ok :read 1\n": "line 1: the op cannot be read",
 		"jepsen.util - 0 :invoke :read nil\njepsen.core - Analyzing...\njepsen.util - 0 :invoke :read 1": "line 3: a second test",
 	} {
-		_, err := Read([]byte(text))
+		_, err := Read([]byte(text), nil)
 		require.ErrorContains(t, err, want)
 	}
 	for _, text := range []string{"", "a,b\n1,2\n", "[1, 2]", `{"format":2}`, `{"i":0,"t":1,"type":"invoke","p":0,"f":"send"}`} {
-		_, err := Read([]byte(text))
+		_, err := Read([]byte(text), nil)
 		require.ErrorIs(t, err, ErrNoHistory, text)
 	}
 }
@@ -136,7 +136,7 @@ func TestWrite(t *testing.T) {
 		op(histories.Invoke, histories.Final, 0), op(histories.OK, histories.Final, 0),
 	}))
 	require.Contains(t, b.String(), `{:index 1, :time 0, :type :info, :process 0, :f :send, :value [[:send 2 5]], :error "weak acknowledgement"}`)
-	h, err := Read([]byte(b.String()))
+	h, err := Read([]byte(b.String()), nil)
 	require.NoError(t, err)
 	var ops []string
 	for _, op := range h.Ops {
@@ -154,7 +154,7 @@ func FuzzRead(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		h, err := Read(text)
+		h, err := Read(text, nil)
 		if err != nil {
 			return
 		}

@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"cmp"
 	"compress/gzip"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,9 +16,11 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // ErrNoHistory is returned for a file that contains no Jepsen op.
@@ -107,10 +108,11 @@ type reader struct {
 	orphans, firstUnorderedLine int
 }
 
-// Read parses a history, which may be gzip-compressed. The error is a *histories.LineError if one
-// line caused it. A truncated last op causes only a note, unless the ops are in a vector.
-func Read(file []byte) (*History, error) {
-	data, err := normalizeText(file)
+// Read parses a history, which may be gzip-compressed. enc is its encoding if it has no byte order
+// mark; nil means UTF-8. The error is a *histories.LineError if one line caused it. A truncated last
+// op causes only a note, unless the ops are in a vector.
+func Read(file []byte, enc encoding.Encoding) (*History, error) {
+	data, err := normalizeText(file, enc)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +141,7 @@ func Read(file []byte) (*History, error) {
 }
 
 // normalizeText returns a file's decompressed text in UTF-8, without a byte order mark.
-func normalizeText(data []byte) ([]byte, error) {
+func normalizeText(data []byte, enc encoding.Encoding) ([]byte, error) {
 	if bytes.HasPrefix(data, []byte("\x1f\x8b")) {
 		z, err := gzip.NewReader(bytes.NewReader(data))
 		if err == nil {
@@ -149,19 +151,11 @@ func normalizeText(data []byte) ([]byte, error) {
 			return nil, fmt.Errorf("decompressing the gzip file: %w", err)
 		}
 	}
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if bytes.HasPrefix(data, []byte(mark)) {
-			units := make([]uint16, len(data)/2)
-			for i := range units {
-				units[i] = order.Uint16(data[2*i:])
-			}
-			data = []byte(string(utf16.Decode(units)))
-		}
-	}
+	data = textfile.Decode(data, enc)
 	if bytes.IndexByte(data, '\n') < 0 {
 		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	}
-	return bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")), nil
+	return data, nil
 }
 
 func (r *reader) addNote(format string, args ...any) {
@@ -404,6 +398,11 @@ func (r *reader) addEvent(e *event, line int) error {
 	if isNemesis(e.process) || !open && strings.HasPrefix(string(e.process), ":") && e.typ == ":info" {
 		r.h.Nemesis++
 		return nil
+	}
+	for _, v := range [...]Value{process, e.f, e.key, value} {
+		if !textfile.IsValid([]byte(v)) {
+			return fmt.Errorf("%q %w (name the file's encoding with --encoding)", v.Short(), textfile.ErrInvalid)
+		}
 	}
 	typ, err := histories.ParseType(e.typ.Text())
 	if err != nil || typ == histories.Weak {

@@ -29,8 +29,8 @@ type layer struct {
 // folderOrder.
 var layers = []layer{
 	{root: "histories/histtest", allowed: []string{"histories"}, reason: "it makes histories for tests"},
-	{root: "histories/jepsen", allowed: []string{"=histories"}, reason: "it reads and writes a format, and checks nothing"},
-	{root: "histories", allowed: nil, reason: "histories import the standard library only"},
+	{root: "histories/jepsen", allowed: []string{"=histories", "internal/files/textfile"}, reason: "it reads and writes a format, and checks nothing", thirdParty: true},
+	{root: "histories", allowed: []string{"internal/files/atomicfile", "internal/files/textfile"}, reason: "every checker imports it, so it only reads and writes files"},
 
 	{root: "checker/recorded", allowed: []string{"histories", "checker/internal/epochs", "checker/timeline", "internal/files/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
 	{root: "checker/timeline", allowed: []string{"histories", "checker/internal/intervals"}, reason: "the timeline describes faults, and checks nothing"},
@@ -184,7 +184,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	if isUtility(local) || local == "internal/files/yamlfile" && l.thirdParty {
+	if isUtility(local) || (local == "internal/files/yamlfile" || local == "internal/files/textfile") && l.thirdParty {
 		return ""
 	}
 	if slices.Contains(orderExceptions, local) {

@@ -10,9 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/assay-project/assay/cli/internal/userlog/internal/table"
@@ -33,11 +31,7 @@ var errRounded = errors.New("was rounded, as spreadsheets do with long numbers (
 // canonicalize returns the form in which an id or a name is compared.
 func canonicalize(b []byte) ([]byte, error) {
 	if !isPlainASCII(b) {
-		b = table.StripFormatting(b)
-		if !utf8.Valid(b) {
-			b, _ = charmap.Windows1252.NewDecoder().Bytes(b) // cannot fail: every byte decodes
-		}
-		b = bytes.TrimFunc(norm.NFC.Bytes(b), func(r rune) bool {
+		b = bytes.TrimFunc(norm.NFC.Bytes(table.StripFormatting(b)), func(r rune) bool {
 			return unicode.IsSpace(r) || unicode.In(r, unicode.Cf, unicode.Cc)
 		})
 	}

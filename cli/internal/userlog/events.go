@@ -26,6 +26,7 @@ func (c *checkPass) readEvents() error {
 		t, closer, err := c.openTable(c.Events, table.Layout{
 			IsKnownName: func(name string) bool { return containsName(usualNames[roleTime], name) },
 			FreeText:    true,
+			Encoding:    c.Encoding,
 		})
 		if closer != nil {
 			defer closer.Close() // a read-only file, so the error is irrelevant

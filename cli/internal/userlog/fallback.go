@@ -25,7 +25,7 @@ var errWeakID = errors.New("the shared values do not identify messages")
 func (s *side) layout(f *file) table.Layout {
 	return table.Layout{
 		IsKnownName: s.isKnownColumn, Format: s.spec.format, IsLogSentence: isLogSentence,
-		ReportsMessage: s.reportsMessage, Fallback: s.pass.fallback[f.path],
+		ReportsMessage: s.reportsMessage, Fallback: s.pass.fallback[f.path], Encoding: s.encoding,
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/assay-project/assay/cli/internal/userlog/internal/extsort"
 	"github.com/assay-project/assay/cli/internal/userlog/internal/table"
 	"github.com/assay-project/assay/cli/internal/userlog/internal/timestamp"
@@ -28,6 +30,7 @@ import (
 type side struct {
 	pass           *checkPass
 	name           string // its flag: "sent" or "read"
+	encoding       encoding.Encoding
 	spec           columnSpec
 	specFound      [numRoles]bool // some file has the column that spec names
 	files          []*file
@@ -55,8 +58,8 @@ type file struct {
 }
 
 // newSide finds the files of a side.
-func (c *checkPass) newSide(name string, patterns []string, columns string) (s *side, err error) {
-	s = &side{pass: c, name: name, byID: extsort.New(c.memory), wordingByText: make(map[string]*wording)}
+func (c *checkPass) newSide(name string, patterns []string, columns string, enc encoding.Encoding) (s *side, err error) {
+	s = &side{pass: c, name: name, encoding: cmp.Or(enc, c.Encoding), byID: extsort.New(c.memory), wordingByText: make(map[string]*wording)}
 	if s.spec, err = parseSpec(columns); err != nil {
 		return nil, err
 	}

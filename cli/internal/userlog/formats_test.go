@@ -17,7 +17,11 @@ import (
 
 // summarizeCheck returns the exit code, the counts and the findings for two files, or the error.
 func summarizeCheck(t *testing.T, sent, read string) string {
-	r, err := checkTexts(t, Options{Zone: "UTC"}, sent, read)
+	return summarizeCheckIn(t, nil, sent, read)
+}
+
+func summarizeCheckIn(t *testing.T, enc encoding.Encoding, sent, read string) string {
+	r, err := checkTexts(t, Options{Zone: "UTC", Encoding: enc}, sent, read)
 	if err != nil {
 		return err.Error()
 	}
@@ -91,7 +95,7 @@ func TestEncodingsAndSeparatorsGiveSameResult(t *testing.T) {
 				require.NoError(t, err)
 				return file
 			}
-			assert.Equal(t, want, summarizeCheck(t, save(sent), save(read)), "%s%q", head, form)
+			assert.Equal(t, want, summarizeCheckIn(t, form.encoding, save(sent), save(read)), "%s%q", head, form)
 		}
 	}
 }

@@ -45,6 +45,7 @@ type fileState struct {
 	missingReports    lineCounter   // reads that may report a missing message
 	matched           bool          // the other log has one of its ids
 	knownLines        *knownLines   // nil: every line with an id is relevant
+	encodingErr       error         // for the first used cell that is not valid text
 	substituteColumns substituteColumns
 	steps             map[string]*wording // caches stepWording
 	origins           map[string]*origin
@@ -98,6 +99,7 @@ func (f *file) readRows() error {
 			if g.boundColumns < len(t.Columns) {
 				g.bindNewColumns()
 			}
+			g.validateRow()
 		}
 		if err := f.readRow(); err != nil {
 			return fmt.Errorf("line %d: %w", t.Line, err)
@@ -178,6 +180,7 @@ func (f *file) ensureID(r *record) bool {
 	id, isMessage := f.substituteID()
 	switch {
 	case isMessage && id != nil && f.side.pass.useSubstituteIDs:
+		f.validateCell(roleID, id)
 		r.id, _ = canonicalize(id) // a rounded id matches nothing
 		r.hasSubstituteID = true
 		return true

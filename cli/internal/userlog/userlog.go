@@ -24,6 +24,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/assay-project/assay/cli/internal/userlog/internal/extsort"
 	"github.com/assay-project/assay/cli/internal/userlog/internal/timestamp"
 )
@@ -43,6 +45,10 @@ type Options struct {
 	Sent, Read []string
 	Events     string    // path of a file that lists incidents with their times
 	Stdin      io.Reader // the input for the path "-"
+
+	// Encoding is the encoding of files without a byte order mark; nil means UTF-8. SentEncoding and
+	// ReadEncoding override it for one side.
+	Encoding, SentEncoding, ReadEncoding encoding.Encoding
 
 	// SentColumns and ReadColumns override column detection. The value is a list of assignments
 	// ("id=order,time=3"), the roles in column order ("partition,offset,id"), or a `kcat -f`
@@ -171,10 +177,10 @@ func (c *checkPass) configure() (err error) {
 			return fmt.Errorf("--zone: %w", err)
 		}
 	}
-	if c.sent, err = c.newSide("sent", c.Sent, c.SentColumns); err != nil {
+	if c.sent, err = c.newSide("sent", c.Sent, c.SentColumns, c.SentEncoding); err != nil {
 		return err
 	}
-	c.read, err = c.newSide("read", c.Read, c.ReadColumns)
+	c.read, err = c.newSide("read", c.Read, c.ReadColumns, c.ReadEncoding)
 	return err
 }
 

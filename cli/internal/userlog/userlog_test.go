@@ -14,7 +14,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
 
@@ -193,10 +192,8 @@ func TestEncodings(t *testing.T) {
 	require.NoError(t, err)
 	for name, text := range map[string]string{
 		"BOM": "\ufeff" + sent, "CRLF": strings.ReplaceAll(sent, "\n", "\r\n"), "CR": strings.ReplaceAll(sent, "\n", "\r"), "NFD": norm.NFD.String(sent),
-		"UTF-16":      must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(sent)),
-		"UTF-16 bare": must(unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().String(sent)),
-		"Windows":     must(charmap.Windows1252.NewEncoder().String(sent)),
-		"gzip":        compressed.String(), "zstd": string(z.EncodeAll([]byte(sent), nil)), "no line end": strings.TrimSpace(sent),
+		"UTF-16": must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(sent)),
+		"gzip":   compressed.String(), "zstd": string(z.EncodeAll([]byte(sent), nil)), "no line end": strings.TrimSpace(sent),
 	} {
 		r, err := checkTexts(t, Options{}, text, read)
 		require.NoError(t, err, name)

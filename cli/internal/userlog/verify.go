@@ -104,6 +104,9 @@ func fixedSupport(s support) func(*checkPass) support { return func(*checkPass) 
 // both the result and a question.
 func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 	c, err := runPass(ctx, opts, in, interpretation{})
+	if err := c.firstEncodingErr(); err != nil {
+		return nil, err
+	}
 	if c, err = c.chooseLayouts(err); err != nil {
 		return nil, err
 	}
@@ -120,6 +123,9 @@ func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 				return nil, err
 			}
 		}
+	}
+	if err := c.firstEncodingErr(); err != nil {
+		return nil, err
 	}
 	if c.matches == 0 && c.read.rows > 0 {
 		return nil, c.sent.first.explainUnevenRows(c.read.first.explainUnevenRows(c.errNoMatch()))

@@ -23,7 +23,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/internal/files/userfile"
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // This file gets OAUTHBEARER tokens with the client credentials grant (KIP-768). It does not use
@@ -85,7 +85,7 @@ func (p *clientProperties) newTokenFetcher(jaas map[string]string) (tokenFetcher
 	case err == nil && address.Scheme == "file":
 		return func(context.Context) (string, time.Duration, error) {
 			b, err := readSettingsFile(p.resolvePath(cmp.Or(address.Path, address.Opaque)))
-			return strings.TrimSpace(userfile.DecodeText(b)), 0, withoutPath(err)
+			return strings.TrimSpace(string(textfile.Decode(b, nil))), 0, withoutPath(err)
 		}, nil
 	case err != nil, address.Scheme != "http" && address.Scheme != "https":
 		return nil, p.errorf("OAUTHBEARER needs %s (want an https, http or file URL)", endpointKey)

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
+	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/files/userfile"
 )
 
@@ -24,11 +25,11 @@ import (
 type clientProperties struct {
 	path string
 	dir  string // the first directory that relative paths are resolved against
-	// values holds the values as written. The Java client resolves backslash escapes and librdkafka
-	// does not, so Java's keys are read with javaValue, and librdkafka's keys with rawValue.
-	values         map[string]string
-	variables      map[string]string // values from config.providers, by "${...}"
-	utf8WithoutBOM bool              // the file's encoding
+	// values holds the values as written. The Java client decodes them as ISO 8859-1 and resolves
+	// backslash escapes, whereas librdkafka takes the bytes. So Java's keys are read with javaValue,
+	// and librdkafka's keys with rawValue.
+	values    map[string]string
+	variables map[string]string // values from config.providers, by "${...}"
 }
 
 // readProperties reads a client.properties file. If path is empty, the result has no settings.
@@ -64,9 +65,8 @@ func readSettingsFile(path string) ([]byte, error) {
 // parse is stricter than Java about lines that are not settings. Such a line is often the rest of
 // sasl.jaas.config, after a line that lacks its backslash.
 func (p *clientProperties) parse(b []byte) error {
-	p.utf8WithoutBOM = userfile.DecodeText(b) == string(b)
 	validKey := regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
-	for _, entry := range userfile.ParseProperties(b, clientContinuation) {
+	for _, entry := range userfile.ParseProperties(string(textfile.Decode(b, nil)), clientContinuation) {
 		switch {
 		case strings.HasPrefix(entry.Key, "["): // some files start with [default]
 		case !validKey.MatchString(entry.Key):
@@ -108,22 +108,10 @@ func (p *clientProperties) errorf(format string, args ...any) error {
 // rawValue returns the value of a key as librdkafka reads it.
 func (p *clientProperties) rawValue(key string) string { return p.expand(p.values[key]) }
 
-// javaValue returns the value of a key as Java's clients read it.
-func (p *clientProperties) javaValue(key string) string { return p.decodeJavaValue(p.values[key]) }
-
-func (p *clientProperties) decodeJavaValue(raw string) string {
-	return strings.TrimSpace(p.expand(userfile.Unescape(raw)))
-}
-
-// latin1Value is like javaValue, but decodes a UTF-8 file as ISO 8859-1, as Kafka's tools do.
-// Escapes and values from config providers are not affected.
-func (p *clientProperties) latin1Value(key string) string {
-	return p.decodeJavaValue(regexp.MustCompile(`\$\{[^}]*\}|[^[:ascii:]]+`).ReplaceAllStringFunc(p.values[key], func(text string) string {
-		if _, provided := p.variables[userfile.Unescape(text)]; p.utf8WithoutBOM && !provided {
-			text, _ = charmap.ISO8859_1.NewDecoder().String(text) // every byte is valid
-		}
-		return text
-	}))
+// javaValue returns the value of a key as Kafka's tools read it: see Utils.loadProps.
+func (p *clientProperties) javaValue(key string) string {
+	text, _ := charmap.ISO8859_1.NewDecoder().String(p.values[key]) // every byte is valid
+	return strings.TrimFunc(p.expand(userfile.Unescape(text)), func(r rune) bool { return r <= ' ' })
 }
 
 // formatForError formats a setting whose value is a name, such as a class, for an error message. It

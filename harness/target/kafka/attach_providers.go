@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/files/userfile"
 )
 
@@ -81,10 +82,10 @@ func (p *clientProperties) lookupProviderValue(prefix, path, key string) (string
 		return "", fmt.Errorf("the environment variable %s is not set", leadingName(key))
 	case "DirectoryConfigProvider":
 		b, err := p.readProviderFile(prefix, filepath.Join(path, filepath.Base(key)))
-		return userfile.DecodeText(b), err
-	case "FileConfigProvider":
+		return string(textfile.Decode(b, nil)), err
+	case "FileConfigProvider": // unlike other properties, Kafka reads these as UTF-8
 		b, err := p.readProviderFile(prefix, path)
-		for _, entry := range slices.Backward(userfile.ParseProperties(b, userfile.Backslash)) {
+		for _, entry := range slices.Backward(userfile.ParseProperties(string(textfile.Decode(b, nil)), userfile.Backslash)) {
 			if entry.Key == key {
 				return userfile.Unescape(entry.Raw), nil
 			}

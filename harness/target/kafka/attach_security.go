@@ -13,7 +13,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -32,11 +31,6 @@ import (
 type securityConfig struct {
 	tls  *tls.Config    // nil for plaintext
 	sasl sasl.Mechanism // nil without SASL
-	// Java reads properties as ISO 8859-1, but other tools read UTF-8. If the credentials differ
-	// between the two encodings, sasl uses ISO 8859-1 and saslUTF8 uses UTF-8. checkBroker sets
-	// useUTF8 when a broker accepts only the latter.
-	saslUTF8 sasl.Mechanism
-	useUTF8  *atomic.Bool
 }
 
 // securityConfig builds the TLS and SASL configuration from the client properties.
@@ -59,10 +53,7 @@ func (p *clientProperties) securityConfig() (sec securityConfig, err error) {
 	if !strings.HasPrefix(protocol, "SASL") {
 		return sec, nil
 	}
-	if sec.sasl, err = p.saslMechanism(p.latin1Value(jaasKey)); err == nil && p.latin1Value(jaasKey) != p.javaValue(jaasKey) {
-		sec.useUTF8 = new(atomic.Bool)
-		sec.saslUTF8, err = p.saslMechanism(p.javaValue(jaasKey))
-	}
+	sec.sasl, err = p.saslMechanism(p.javaValue(jaasKey))
 	return sec, err
 }
 
@@ -79,9 +70,6 @@ func (sec securityConfig) handshake(ctx context.Context, conn net.Conn, address 
 	}
 	if sec.sasl == nil {
 		return conn, nil
-	}
-	if sec.saslUTF8 != nil && sec.useUTF8.Load() {
-		sec.sasl = sec.saslUTF8
 	}
 	authenticate := func(ctx context.Context, conn net.Conn) (time.Duration, error) {
 		return sec.authenticate(ctx, conn, address)
@@ -182,11 +170,6 @@ func (sec securityConfig) authFailedError() error {
 // the error explains the cause in one sentence; a client library would hide it behind retries.
 func (sec securityConfig) checkBroker(ctx context.Context, dial target.DialFunc, address string) (*brokerInfo, error) {
 	resp, err := sec.fetchBrokerInfo(ctx, dial, address)
-	if errors.Is(err, errCredentials) && sec.saslUTF8 != nil {
-		if resp, err = (securityConfig{tls: sec.tls, sasl: sec.saslUTF8}).fetchBrokerInfo(ctx, dial, address); err == nil {
-			sec.useUTF8.Store(true)
-		}
-	}
 	if opErr, ok := errors.AsType[*net.OpError](err); ok && opErr.Op == "dial" {
 		return nil, fmt.Errorf("it cannot be reached: %w", opErr.Err)
 	}

@@ -51,8 +51,9 @@ func TestCredentialSyntaxVariants(t *testing.T) {
 		strings.ReplaceAll(librdkafka, "=", " : ") + "pw":                            "pw",
 		strings.ReplaceAll(librdkafka, "\n", "\r") + "pw":                            "pw",
 		librdkafka + "old\nsasl.password=" + `a\b#c\` + "\nsession.timeout.ms=45000": `a\b#c\`,
-		librdkafka + "p\xe4": "pä",
-		librdkafka + `"pw"`:  `"pw"`,
+		librdkafka + "pä": "pä",
+		head + jaas + "username=me password=\"p\xe4\";": "pä",
+		librdkafka + `"pw"`:                             `"pw"`,
 		librdkafka + `"pw"` + "\nsecurity.protocol='SASL_PLAINTEXT'\nsasl.mechanisms=\"PLAIN\"": "pw",
 		head + `sasl.jaas.config="M required username=\"me\" password=\"pw\";"`:                 "pw",
 		string(utf16File): "pä",
@@ -189,7 +190,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add([]byte("sasl.mechanism=PLAIN\nsasl.jaas.config=M required username=\"\\u00e4\" \\\n password='\\\\'\\"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		if p := (&clientProperties{values: make(map[string]string)}); p.parse(b) == nil {
-			_, _ = p.saslMechanism(p.latin1Value(jaasKey))
+			_, _ = p.saslMechanism(p.javaValue(jaasKey))
 		}
 	})
 }

@@ -223,14 +223,12 @@ func (s *certStore) addJKS(b []byte, pw storePasswords) error {
 	return nil
 }
 
-// addPEM reads PEM blocks. It also accepts PEM without line breaks, as found in a properties file.
+// addPEM reads PEM blocks. It first puts each boundary on a line of its own, because PEM in a
+// properties file has no line breaks.
 func (s *certStore) addPEM(b []byte, pw storePasswords) (err error) {
-	b = bytes.ReplaceAll(b, []byte("\ufeff"), nil) // a byte order mark would hide the next block
-	if block, _ := pem.Decode(b); block == nil {
-		b = regexp.MustCompile(`\s*-----(BEGIN|END) [A-Z0-9 ]+-----\s*`).ReplaceAllFunc(b, func(mark []byte) []byte {
-			return fmt.Appendf(nil, "\n%s\n", bytes.TrimSpace(mark))
-		})
-	}
+	b = regexp.MustCompile(`\s*-----(BEGIN|END) [A-Z0-9 ]+-----\s*`).ReplaceAllFunc(b, func(mark []byte) []byte {
+		return fmt.Appendf(nil, "\n%s\n", bytes.TrimSpace(mark))
+	})
 	for block, rest := pem.Decode(b); block != nil && err == nil; block, rest = pem.Decode(rest) {
 		switch {
 		case block.Type == "CERTIFICATE":

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/files/userfile"
 )
 
@@ -34,7 +35,7 @@ func readAuthConfig(r target.Remote) (authConfig, error) {
 	if err != nil {
 		return authConfig{}, fmt.Errorf("--client-config: %w", err)
 	}
-	a, err := parseCLIContext([]byte(userfile.DecodeText(text)), r.Dir)
+	a, err := parseCLIContext(textfile.Decode(text, nil), r.Dir)
 	if err != nil {
 		return authConfig{}, fmt.Errorf("--client-config %s: %w", r.ClientConfig, err)
 	}

@@ -12,11 +12,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/server"
-	"github.com/assay-project/assay/internal/files/userfile"
+	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/files/yamlfile"
 )
 
@@ -63,7 +66,11 @@ type definition struct {
 // Parse returns the target that a file describes. With verify, it also renders every template
 // once, so that mistakes are reported before a run. Errors name the line.
 func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err error) {
-	d := &definition{path: f.Path, source: userfile.DecodeText(f.Text)}
+	source := textfile.Decode(f.Text, nil)
+	if !verify && !utf8.Valid(source) { // a stored run of a release that accepted ISO 8859-1
+		source = textfile.Decode(source, charmap.ISO8859_1)
+	}
+	d := &definition{path: f.Path, source: string(source)}
 	if d.file, err = yamlfile.Decode[file](d.source); err != nil {
 		return nil, fmt.Errorf("%w (see docs/target-file.md)", err)
 	}

@@ -1,3 +1,5 @@
+// Package userfile reads users' files: Java properties, and PEM files for TLS. It is independent of
+// any system's settings.
 package userfile
 
 import (
@@ -29,11 +31,10 @@ func Backslash(line string) (head string, continues bool) {
 // SingleLine is the Continuation of formats in which a backslash is an ordinary character.
 func SingleLine(string) (head string, continues bool) { return "", false }
 
-// ParseProperties splits a file into its entries, in order, as java.util.Properties.load does. It
-// also accepts the encodings of DecodeText, and any Unicode space as indentation. Every line is
-// valid.
-func ParseProperties(file []byte, continuation Continuation) (all []Property) {
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(DecodeText(file)), "\n")
+// ParseProperties splits a file's text into its entries, in order, as java.util.Properties.load
+// does. It also accepts any Unicode space as indentation. Every line is valid.
+func ParseProperties(text string, continuation Continuation) (all []Property) {
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
 	var entry string
 	var start int
 	for i, line := range append(lines, "") { // the empty line ends a continued last entry

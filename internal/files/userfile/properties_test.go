@@ -14,22 +14,19 @@ func TestPropertiesFollowJava(t *testing.T) {
 		"a=1\\\\\nb=2\\ \nc=3":       {{"a", `1\`, 1}, {"b", "2 ", 2}, {"c", "3", 3}},
 		"a\\\n b=1":                  {{"ab", "1", 1}},
 		`a\=\ b=\t\:\ud83d\ude00`:    {{"a= b", "\t:\U0001F600", 1}},
-		"\ufeffa=ä":                  {{"a", "ä", 1}},
-		"a=\xe4":                     {{"a", "ä", 1}},
-		"\xff\xfea\x00=\x00\xe4\x00": {{"a", "ä", 1}},
 	} {
-		got := ParseProperties([]byte(file), Backslash)
+		got := ParseProperties(file, Backslash)
 		for i := range got {
 			got[i].Raw = Unescape(got[i].Raw)
 		}
 		require.Equal(t, want, got, "%q", file)
 	}
-	require.Equal(t, []Property{{"a", `1\`, 1}, {"b", "2", 2}}, ParseProperties([]byte("a=1\\\nb=2"), SingleLine))
+	require.Equal(t, []Property{{"a", `1\`, 1}, {"b", "2", 2}}, ParseProperties("a=1\\\nb=2", SingleLine))
 }
 
 // A broker does not continue a line after "\ ", so the setting on the next line is in effect.
 func TestSettingAfterEscapedSpace(t *testing.T) {
-	all := ParseProperties([]byte("log.dirs=C:\\ \nunclean=tru\\u0065\n"), Backslash)
+	all := ParseProperties("log.dirs=C:\\ \nunclean=tru\\u0065\n", Backslash)
 	require.Len(t, all, 2)
 	require.Equal(t, Property{"unclean", "true", 2}, Property{all[1].Key, Unescape(all[1].Raw), all[1].Line})
 }

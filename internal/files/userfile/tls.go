@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // Path is a file name together with the setting that specifies it. An empty Name means that no file
@@ -28,7 +30,7 @@ func (p Path) read(dir string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the file for %q: %w", p.Setting, errors.Unwrap(err))
 	}
-	return text, nil
+	return textfile.Decode(text, nil), nil
 }
 
 // LoadTLSConfig builds a client's TLS configuration from PEM files: the CA certificates, which

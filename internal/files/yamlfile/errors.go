@@ -106,7 +106,7 @@ func syntaxError(text string, err error) *Error {
 		e.Problem = "invalid UTF-8 (save the file as UTF-8)"
 		return e
 	}
-	if line, ok := locateSyntaxError(text, e.Problem); ok {
+	if line, ok := locateSyntaxError(text); ok {
 		e.Line = line
 	}
 	if strings.HasPrefix(e.Problem, "unknown anchor") { // its name may be an unquoted password
@@ -119,13 +119,10 @@ func syntaxError(text string, err error) *Error {
 
 // locateSyntaxError finds the line of a syntax error: the end of the shortest prefix that fails in
 // the same way. The library gives the start of the enclosing block, or no line.
-func locateSyntaxError(text, problem string) (line int, ok bool) {
+func locateSyntaxError(text string) (line int, ok bool) {
 	// A blank line 0 makes the messages comparable: the library treats its first line specially.
-	text = "\n" + strings.TrimPrefix(text, "\ufeff")
+	text = "\n" + text
 	message, consumed := firstError(text)
-	if parseLibraryError(message).Problem != problem {
-		return 0, false // UTF-16
-	}
 	lines := strings.SplitAfter(text, "\n")
 	// Each probe parses the input again, so only the last lines that the parser read are searched.
 	const window = 255
@@ -157,7 +154,7 @@ func findCopyPasteMistake(text string, errorLine int) (line int, cause string) {
 	lines := strings.Split(text, "\n")
 	examined := 0
 	for line = min(errorLine, len(lines)); line > 0 && examined < 2; line-- {
-		switch content := strings.TrimLeft(lines[line-1], " \r\ufeff"); {
+		switch content := strings.TrimLeft(lines[line-1], " \r"); {
 		case content == "" || content[0] == '#':
 			continue
 		case content[0] == '\t':

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // ErrEmpty means that the input has only white space, comments and empty documents.
@@ -22,6 +24,7 @@ func Documents(text string) ([]*yaml.Node, error) {
 	if err := checkSize(text); err != nil {
 		return nil, err
 	}
+	text = string(textfile.Decode([]byte(text), nil))
 	var roots []*yaml.Node
 	var size expansion
 	decoder := yaml.NewDecoder(strings.NewReader(text))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/files/filelock"
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 const (
@@ -40,7 +41,7 @@ func read(file string) (h *History, damaged []byte, err error) {
 		return nil, nil, err
 	}
 	h = new(History)
-	content := bytes.TrimPrefix(b, []byte("\ufeff"))
+	content := textfile.Decode(b, nil)
 	switch err := json.Unmarshal(content, h); {
 	case err == nil:
 		return h, nil, nil

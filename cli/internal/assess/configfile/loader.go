@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+
 	"github.com/assay-project/assay/harness/target"
-	"github.com/assay-project/assay/internal/files/userfile"
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 const (
@@ -74,7 +77,11 @@ type source struct {
 var terminalEscape = lazyRegexp(`\x1b\[[0-9;]*[mK]|\x1a$`)
 
 func newSource(path string, content []byte) source {
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(userfile.DecodeText(content))
+	var enc encoding.Encoding
+	if filepath.Ext(path) == ".properties" {
+		enc = charmap.ISO8859_1 // as Java reads them
+	}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(content, enc)))
 	return source{path: path, name: filepath.Base(path), text: terminalEscape.ReplaceAllString(text, "")}
 }
 

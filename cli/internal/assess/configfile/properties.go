@@ -41,7 +41,7 @@ var (
 )
 
 func parseProperties(src source) (all []entry) {
-	for _, p := range userfile.ParseProperties([]byte(src.text), userfile.Backslash) {
+	for _, p := range userfile.ParseProperties(src.text, userfile.Backslash) {
 		exact := userfile.Unescape(p.Raw)
 		text := strings.TrimRightFunc(exact, unicode.IsSpace)
 		all = append(all, entry{p.Key, Value{Text: text, At: src.at(p.Line), Padded: text != exact}})

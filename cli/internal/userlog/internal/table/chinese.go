@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/text/encoding/simplifiedchinese"
 )
 
 // This file reads Chinese logs, which have full-width punctuation and no spaces between words.
@@ -36,29 +34,6 @@ func translateLabel(label string) string {
 // mentionsMessages reports whether a text has a Chinese word for sending or receiving.
 func mentionsMessages(text []byte) bool {
 	return containsAny(text, "发送", "投递", "发布", "收到", "接收", "消费")
-}
-
-// isGBK reports whether the start of a file is in GBK, the encoding of Chinese Windows. Its
-// non-ASCII bytes come in runs, whereas those of Western encodings are mostly isolated.
-func isGBK(head []byte) bool {
-	const twoCharacters = 4
-	if head = head[:bytes.LastIndexAny(head, "\r\n")+1]; utf8.Valid(head) || mentionsMessages(head) {
-		return false
-	}
-	run, inRuns, nonASCII := 0, 0, 0
-	for _, c := range head {
-		if c >= utf8.RuneSelf {
-			run, nonASCII = run+1, nonASCII+1
-			continue
-		}
-		if run >= twoCharacters {
-			inRuns += run
-		}
-		run = 0
-	}
-	invalid := len(head) - len(bytes.ToValidUTF8(head, nil)) // a truncated UTF-8 character causes only a few
-	decoded, err := simplifiedchinese.GB18030.NewDecoder().Bytes(head)
-	return err == nil && 2*inRuns > nonASCII && 4*invalid > nonASCII && !containsAny(decoded, string(utf8.RuneError))
 }
 
 // normalizeChinese rewrites "发送成功，订单号：5" as "发送成功 orderId=5". Payloads

@@ -9,21 +9,21 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/text/encoding/simplifiedchinese"
-	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding"
+
+	"github.com/assay-project/assay/internal/files/textfile"
 )
 
 // Sizes in bytes.
 const (
-	headSize     = 256 << 10 // the prefix used to detect the format
-	encodingSize = 64 << 10  // the prefix used to detect the encoding
+	headSize = 256 << 10 // the prefix used to detect the format
 	// MaxRecordSize limits the length of a line or JSON value.
 	MaxRecordSize = 16 << 20
 )
 
-// newDecodingReader decompresses r, and converts UTF-16 and GBK to UTF-8.
-func newDecodingReader(r io.Reader) (io.Reader, error) {
-	in := bufio.NewReaderSize(r, encodingSize)
+// newDecodingReader decompresses r, and decodes it to UTF-8.
+func newDecodingReader(r io.Reader, enc encoding.Encoding) (io.Reader, error) {
+	in := bufio.NewReaderSize(r, 64<<10)
 	head, _ := in.Peek(4) // the next read reports the error
 	hasMagic := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	var err error
@@ -35,39 +35,13 @@ func newDecodingReader(r io.Reader) (io.Reader, error) {
 	case hasMagic("PK\x03\x04"), hasMagic("\xd0\xcf\x11\xe0"):
 		return nil, errors.New("it is a spreadsheet or a ZIP archive: save it as CSV, or unpack it")
 	default:
-		return newUTF8Reader(in), nil
+		r = in
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decompressing: %w", err)
 	}
-	return newUTF8Reader(bufio.NewReaderSize(r, encodingSize)), nil
+	return textfile.NewReader(r, enc), nil
 }
-
-func newUTF8Reader(in *bufio.Reader) io.Reader {
-	head, _ := in.Peek(4)
-	head = append(bytes.Clone(head), 1, 1, 1, 1)
-	switch {
-	case string(head[:3]) == "\xef\xbb\xbf":
-		_, _ = in.Discard(3) // cannot fail for buffered bytes
-	case string(head[:2]) == "\xff\xfe", head[1] == 0 && head[3] == 0 && head[0] != 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Reader(in)
-	case string(head[:2]) == "\xfe\xff", head[0] == 0 && head[2] == 0 && head[1] != 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder().Reader(in)
-	}
-	head, err := in.Peek(encodingSize)
-	if err != nil && !errors.Is(err, io.EOF) { // Peek has consumed the error
-		return failingReader{err}
-	}
-	if isGBK(head) {
-		return simplifiedchinese.GB18030.NewDecoder().Reader(in)
-	}
-	return in
-}
-
-// failingReader is a reader that returns an error.
-type failingReader struct{ err error }
-
-func (f failingReader) Read([]byte) (int, error) { return 0, f.err }
 
 // input is a buffer whose content can be parsed in place.
 type input struct {

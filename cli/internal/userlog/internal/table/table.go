@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/assay-project/assay/cli/internal/userlog/internal/timestamp"
 )
 
@@ -27,6 +29,8 @@ const (
 
 // Layout holds the caller's hints for parsing a file.
 type Layout struct {
+	// Encoding applies unless the file has a byte order mark. nil means UTF-8.
+	Encoding encoding.Encoding
 	// IsKnownName reports whether name is a recognized column name. Such names distinguish a header
 	// from data, and labels from other words.
 	IsKnownName func(name string) bool
@@ -106,7 +110,7 @@ type Table struct {
 // Open detects the format of a file, and reads the sample. Errors refer to the file as "it", so the
 // caller should prefix them with its name.
 func Open(r io.Reader, layout Layout) (*Table, error) {
-	r, err := newDecodingReader(r)
+	r, err := newDecodingReader(r, layout.Encoding)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +122,8 @@ func Open(r io.Reader, layout Layout) (*Table, error) {
 	}
 	head := t.in.rest
 	if bytes.Count(head, []byte{0}) > 2+len(head)/50 {
-		return nil, errors.New("it is not text (want CSV, JSON or lines of text, optionally gzipped)")
+		return nil, errors.New("it is not text (want CSV, JSON or lines of text, optionally gzipped; " +
+			"for UTF-16 without a byte order mark, use --encoding utf-16le or utf-16be)")
 	}
 	t.in.crLineEndings = bytes.Count(head, []byte("\r")) > bytes.Count(head, []byte("\r\n"))+1 ||
 		!bytes.Contains(head, []byte("\n"))

@@ -1,0 +1,134 @@
+package userlog
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/simplifiedchinese"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/assay-project/assay/internal/files/textfile"
+)
+
+func encode(t *testing.T, enc encoding.Encoding, text string) string {
+	text, err := enc.NewEncoder().String(text)
+	require.NoError(t, err)
+	return text
+}
+
+func numbered(prefix string, n int) (ids []string) {
+	for i := range n {
+		ids = append(ids, fmt.Sprint(prefix, i))
+	}
+	return ids
+}
+
+func TestLogsInOtherEncodingsNeedTheFlag(t *testing.T) {
+	gbk, western := simplifiedchinese.GBK, charmap.Windows1252
+	umlauts := numbered("ääää-", 9000)
+	chineseLast := append(numbered("order-", 9000), numbered("订单-", 10)...)
+	chineseFirst := slices.Clone(chineseLast)
+	slices.Reverse(chineseFirst)
+	for name, c := range map[string]struct {
+		sent, read []string
+		opts       Options
+		findings   []string
+		err        string // without the flag
+	}{
+		"one of two ids that differ in one byte is lost": {
+			slices.Concat(umlauts, []string{"ä-1", "ö-1", "z-1"}), slices.Concat(umlauts, []string{"ä-1", "z-1"}),
+			Options{Encoding: western}, []string{"lost ö-1"}, `sent: line 2: the id "\xe4\xe4\xe4\xe4-0"`,
+		},
+		"GBK after the sample": {chineseLast, chineseLast, Options{ReadEncoding: gbk}, nil, "read: line 9002: the id"},
+		"GBK in the sample":    {chineseFirst, chineseFirst, Options{ReadEncoding: gbk}, nil, "read: line 2: the id"},
+		"one side overrides":   {chineseLast, chineseLast, Options{Encoding: gbk, ReadEncoding: unicode.UTF8}, nil, "sent: line 9002"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			save := func(side encoding.Encoding, text string) string {
+				return encode(t, cmp.Or(side, c.opts.Encoding, unicode.UTF8), text)
+			}
+			sent := save(c.opts.SentEncoding, "id,ack\n"+strings.Join(c.sent, ",true\n")+",true\n")
+			read := save(c.opts.ReadEncoding, "id\n"+strings.Join(c.read, "\n")+"\n")
+			_, err := checkTexts(t, Options{ReadToEnd: true}, sent, read)
+			require.ErrorContains(t, err, c.err)
+			require.ErrorContains(t, err, "--encoding")
+			c.opts.ReadToEnd = true
+			r, err := checkTexts(t, c.opts, sent, read)
+			require.NoError(t, err)
+			require.Equal(t, c.findings, listFindings(r))
+		})
+	}
+}
+
+// Decoders replace invalid input with U+FFFD, which would make different cells equal.
+func TestUsedCellsMustBeValidText(t *testing.T) {
+	const ids = "id\na-1\na-2\n"
+	for _, c := range []struct {
+		sent, read, want string
+		opts             Options
+	}{
+		{sent: "\ufeffid\n\xe4-1\n\xf6-1\n", read: ids, want: "sent: line 2: the id"},
+		{sent: "id\n\ufffd-1\n", read: ids, want: "sent: line 2: the id"},
+		{sent: "\xff\xfei\x00d\x00\n\x00\x00\xdc1\x00\n\x00", read: ids, want: "sent: line 2: the id"},
+		{sent: ids + "a-\x81\n", read: ids, want: "sent: line 4: the id", opts: Options{Encoding: simplifiedchinese.GBK}},
+		{sent: ids + strings.Repeat("x", 200) + "\xe4\n", read: ids, want: "sent: line 4: the id"},
+		{sent: ids, read: `{"id":"a-1"}` + "\n" + `{"id":"\u0061-` + "\xe4\"}\n", want: "read: line 2: the id"},
+		{sent: "id,key\na-1,\xe4\na-2,\xf6\n", read: ids, want: "--columns key="},
+		{sent: ids, read: "id,topic\na-1,t\na-2,\xe4\n", want: "read: line 3: the topic"},
+		{sent: ids, read: "id,group\na-1,\xe4\na-2,\xf6\n", want: "read: line 2: the group"},
+		{sent: "id,status\na-1,ok\na-2,\xb3\xc9\xb9\xa6\n", read: ids, want: "sent: line 3: the status"},
+		{sent: "sent id=a-1\n\xb7\xa2\xcb\xcd\xca\xa7\xb0\xdc id=a-3\nsent id=a-2\n", read: ids, want: "sent: line 2: the event"},
+	} {
+		_, err := checkTexts(t, c.opts, c.sent, c.read)
+		assert.ErrorIs(t, err, textfile.ErrInvalid, "%q", c.sent)
+		assert.ErrorContains(t, err, c.want)
+	}
+}
+
+func TestUnusedCellsMayHoldAnyBytes(t *testing.T) {
+	for _, format := range []struct{ header, line string }{
+		{"id,Gr\xf6\xdfe\n", "a-#,M\xfcller #\n"},
+		{"id,payload\n", "a-#,\xff\x81#\n"},
+		{"order,customer\n", "a-#,M\xfcller-#\n"},
+		{"", `{"id":"a-#","note":"\t` + "\xe4#\"}\n"},
+		{"", "id=a-# customer=M\xfcller\n"},
+	} {
+		write := func(ids string) string {
+			text := format.header
+			for _, id := range ids {
+				text += strings.ReplaceAll(format.line, "#", string(id))
+			}
+			return text
+		}
+		assert.Equal(t, "exit 3, 4 sent, 3 read, [lost a-2]", summarizeCheck(t, write("1234"), write("134")), "%q", format)
+	}
+}
+
+// A log that is read in the wrong encoding may be refused, but never gives another result.
+func TestMissingFlagNeverChangesTheResult(t *testing.T) {
+	text, err := os.ReadFile("testdata/formats.txt")
+	require.NoError(t, err)
+	for _, scenario := range strings.Split(strings.ReplaceAll(string(text), `\t`, "\t"), "\n== ")[1:] {
+		head, files, _ := strings.Cut(scenario, "-- sent\n")
+		sent, read, _ := strings.Cut(files, "-- read\n")
+		if strings.Contains(head, "\nerror ") {
+			continue // the error text includes the temporary path
+		}
+		want := summarizeCheck(t, sent, read)
+		for _, enc := range []encoding.Encoding{simplifiedchinese.GBK, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)} {
+			for _, pair := range [][2]string{{encode(t, enc, sent), read}, {sent, encode(t, enc, read)}} {
+				if got := summarizeCheck(t, pair[0], pair[1]); !strings.Contains(got, "--encoding") {
+					assert.Equal(t, want, got, "%s%v", head, enc)
+				}
+			}
+		}
+	}
+}
