@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -38,24 +39,12 @@ func (c *ClusterConfig) collectEvents() (_ *eventlog.Collector, save func(), err
 		}
 		recording, err := collector.Finish(c.historyStart())
 		if err == nil && len(recording.Files) > 0 {
-			err = saveEventLog(recording, filepath.Join(dir, histories.EventsFile), c.Run.Path(histories.EventsFile))
+			err = atomicfile.Stream(c.Run.Path(histories.EventsFile), 0o644, func(w io.Writer) error { return mergeEvents(w, recording) })
 		}
 		if err != nil {
 			c.warn("the run was checked without the nodes' events: " + judge.OneLine(err))
 		}
 	}, nil
-}
-
-// saveEventLog writes the event log to tempPath, and renames it to path once it is complete.
-func saveEventLog(r eventlog.Recording, tempPath, path string) error {
-	f, err := os.Create(tempPath)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(mergeEvents(f, r), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tempPath, path)
 }
 
 // mergeEvents writes the events of all nodes in the order of their times, on the history's clock.

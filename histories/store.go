@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // Names inside a run directory.
@@ -165,30 +167,9 @@ func (r *Run) WriteJSON(name string, v any) error {
 	return r.WriteFile(name, append(b, '\n'))
 }
 
-// WriteFile atomically writes the named file in the run's directory, using a temporary file and a
-// rename.
-func (r *Run) WriteFile(name string, content []byte) (err error) {
-	f, err := os.CreateTemp(r.dir, "."+filepath.Base(name)+"-*")
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(f.Name()) // best effort; the original error is returned
-		}
-	}()
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Chmod(0o644)
-	}
-	cerr := f.Close()
-	if err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), r.Path(name))
-	}
-	if err != nil {
+// WriteFile atomically writes the named file in the run's directory.
+func (r *Run) WriteFile(name string, content []byte) error {
+	if err := atomicfile.Replace(r.Path(name), 0o644, content); err != nil {
 		return fmt.Errorf("writing %s: %w", r.Path(name), err)
 	}
 	return nil

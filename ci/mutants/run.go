@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // run evaluates the mutants in a working directory. Each binary is built when it is first needed.
@@ -112,5 +113,5 @@ func (t *tool) save(s score) error {
 	}
 	var page strings.Builder
 	s.writeMarkdown(&page)
-	return errors.Join(series.WriteJSON(t.out+".json", s), series.WriteFile(t.out+".md", []byte(page.String())))
+	return errors.Join(series.WriteJSON(t.out+".json", s), atomicfile.Write(t.out+".md", []byte(page.String())))
 }

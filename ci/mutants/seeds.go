@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // seedsFile lists the seed that last caught each broker mutant, one "ID SEED" per line.
@@ -60,7 +61,7 @@ func writeSeeds(dir string, all []*mutant, results []result) error {
 			b = fmt.Appendln(b, m.ID, seed)
 		}
 	}
-	return series.WriteFile(filepath.Join(dir, seedsFile), b)
+	return atomicfile.Write(filepath.Join(dir, seedsFile), b)
 }
 
 // writeSeedsFromScores calls writeSeeds with the results in the score files that match a pattern.

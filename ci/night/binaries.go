@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // binariesDir is the subdirectory of the output that has the binaries under test.
@@ -47,7 +47,7 @@ func (r *runner) snapshotBinaries(dir string) error {
 }
 
 func writeExecutable(file string, content []byte) error {
-	return errors.Join(series.WriteFile(file, content), os.Chmod(file, 0o755))
+	return errors.Join(atomicfile.Write(file, content), os.Chmod(file, 0o755))
 }
 
 // failureDirs returns the retained directories of the violations and harness errors.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -45,9 +46,9 @@ func TestMergeKeepsEachBuildThatRecordedAFailure(t *testing.T) {
 		}
 		require.NoError(t, series.WriteJSON(st.path("plan.json"), p))
 		require.NoError(t, st.writeResult(&r))
-		require.NoError(t, series.WriteFile(st.path(r.Outcomes[0].Runs[0], "verdict.json"), nil))
+		require.NoError(t, atomicfile.Write(st.path(r.Outcomes[0].Runs[0], "verdict.json"), nil))
 		if build != "removed" { // like an artifact, it is not executable
-			require.NoError(t, series.WriteFile(st.path(binariesDir, "assay"), []byte(build)))
+			require.NoError(t, atomicfile.Write(st.path(binariesDir, "assay"), []byte(build)))
 		}
 		shards = append(shards, string(st))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -26,9 +27,9 @@ func TestViolationOfAnotherJobIsRemembered(t *testing.T) {
 			dir := t.TempDir()
 			require.NoError(t, exec.CommandContext(t.Context(), "tar", "-xzf", "../released/testdata/runs/"+c.archive, "-C", dir).Run())
 			t.Chdir(dir)
-			require.NoError(t, series.WriteFile(c.group+"/run/report.html", nil))
-			require.NoError(t, series.WriteFile(workflowFile, []byte("jobs: {shard: {}, findings: {}}")))
-			require.NoError(t, series.WriteFile("jobs.json", []byte(allJobsPassed)))
+			require.NoError(t, atomicfile.Write(c.group+"/run/report.html", nil))
+			require.NoError(t, atomicfile.Write(workflowFile, []byte("jobs: {shard: {}, findings: {}}")))
+			require.NoError(t, atomicfile.Write("jobs.json", []byte(allJobsPassed)))
 			require.NoError(t, store("shard").writeResult(new(swarmResult("isr", series.Pass))))
 
 			for night, heading := range []string{"New", "Ongoing", "No longer seen"} {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
 
@@ -298,6 +299,6 @@ func TestRunRetentionIsBounded(t *testing.T) {
 
 func TestGroupOfAnOlderHuntLinksItsMarkdownReport(t *testing.T) {
 	st := store(t.TempDir())
-	require.NoError(t, series.WriteFile(st.path("group", "report.md"), nil))
+	require.NoError(t, atomicfile.Write(st.path("group", "report.md"), nil))
 	require.Equal(t, "group/report.md", st.reportIn("group"))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/markup"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/trends/memory"
@@ -79,8 +80,8 @@ func (s *summary) write(st store) (markdown string, err error) {
 	if err := errors.Join(md.Execute(&plain, s), page.Execute(&html, s), report.WriteJUnit(&junit, s.junit())); err != nil {
 		return "", err
 	}
-	return plain.String(), errors.Join(series.WriteFile(st.path("summary.md"), plain.Bytes()),
-		series.WriteFile(st.path("index.html"), html.Bytes()), series.WriteFile(st.path("junit.xml"), junit.Bytes()))
+	return plain.String(), errors.Join(atomicfile.Write(st.path("summary.md"), plain.Bytes()),
+		atomicfile.Write(st.path("index.html"), html.Bytes()), atomicfile.Write(st.path("junit.xml"), junit.Bytes()))
 }
 
 // junit returns a test suite with the answers, one with the jobs, and one for each row of each

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -64,7 +65,7 @@ func TestKilledCommandHidesNoViolation(t *testing.T) {
 func TestMergeKeepsOtherFiles(t *testing.T) {
 	shard, out := store(t.TempDir()), store(t.TempDir())
 	require.NoError(t, series.WriteJSON(shard.path("plan.json"), planForDay(0, memory.History{})))
-	require.NoError(t, series.WriteFile(out.path("runs", "mine"), nil))
+	require.NoError(t, atomicfile.Write(out.path("runs", "mine"), nil))
 	require.ErrorContains(t, out.merge(t.Context(), []string{string(shard)}), "is not from an earlier merge")
 	require.FileExists(t, out.path("runs", "mine"))
 }

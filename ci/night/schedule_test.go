@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -140,7 +141,7 @@ func TestCommandLineSelectsTheSchedule(t *testing.T) {
 // --resume and --merge find the item that was killed by planning the run again.
 func TestPlanFileWithoutAScheduleKeepsItsOrder(t *testing.T) {
 	st := store(t.TempDir())
-	require.NoError(t, series.WriteFile(st.path("plan.json"), []byte(`{"budget_ns":1800000000000,"seed":7000000,"shard":1,"shards":4}`)))
+	require.NoError(t, atomicfile.Write(st.path("plan.json"), []byte(`{"budget_ns":1800000000000,"seed":7000000,"shard":1,"shards":4}`)))
 	p, _, err := st.load()
 	require.NoError(t, err)
 	var ids []string

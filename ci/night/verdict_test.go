@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/experiment/matrix"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 	"github.com/assay-project/assay/report"
 )
@@ -43,7 +44,7 @@ func mergeWithFiles(t *testing.T, r result, files map[string]string) (exit int, 
 	all := map[string]string{workflowFile: "jobs: {shard: {}, findings: {}, night: {}}", "jobs.json": allJobsPassed}
 	maps.Copy(all, files)
 	for name, content := range all {
-		require.NoError(t, series.WriteFile(name, []byte(content)))
+		require.NoError(t, atomicfile.Write(name, []byte(content)))
 	}
 	var printed strings.Builder
 	exit, _ = runCommand(t.Context(), strings.Fields("--merge shard --jobs-file jobs.json --past past.json --out out"), &printed)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/fixed"
-	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
@@ -92,7 +92,7 @@ func writePlan(file string, plan *yaml.Node) error {
 	if err != nil {
 		return err
 	}
-	return series.WriteFile(file, text)
+	return atomicfile.Write(file, text)
 }
 
 // Measure runs the sides of a finding. If ctx is canceled, it returns the partial result.

@@ -17,8 +17,8 @@ import (
 	mdtext "github.com/yuin/goldmark/text"
 	"github.com/yuin/goldmark/util"
 
-	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 const pageFile = "report.html" // in the directory of a group
@@ -69,7 +69,7 @@ func (h *hunter) writePage(g *Group, report string) error {
 	if err != nil {
 		return err
 	}
-	return series.WriteFile(h.path(g.ID, pageFile), page.Bytes())
+	return atomicfile.Write(h.path(g.ID, pageFile), page.Bytes())
 }
 
 // relativePath converts a path in the output directory to one from the group's directory. Links to the

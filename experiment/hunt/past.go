@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -144,7 +144,7 @@ func (h *hunter) updatePast() {
 	}
 	r.pastErr = err
 	r.setVerdict(h.err) // the summary ends with it
-	r.pastErr = cmp.Or(err, series.WriteFile(h.path(summaryFile), []byte(r.markdownSummary())))
+	r.pastErr = cmp.Or(err, atomicfile.Write(h.path(summaryFile), []byte(r.markdownSummary())))
 	r.setVerdict(h.err)
 }
 

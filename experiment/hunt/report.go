@@ -19,8 +19,8 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
-	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
@@ -44,7 +44,7 @@ func (h *hunter) writeReport(g *Group) error {
 	m.writeReproduction(g)
 	m.writeOccurrences(g)
 	m.writeOtherSymptoms(g, h.result.Groups)
-	return cmp.Or(series.WriteFile(h.path(g.Report), []byte(m.String())), h.writePage(g, m.String()))
+	return cmp.Or(atomicfile.Write(h.path(g.Report), []byte(m.String())), h.writePage(g, m.String()))
 }
 
 func (m *markdown) writeReproduction(g *Group) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/nemesis/planfile"
 )
@@ -91,7 +91,7 @@ func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	if g.isViolation() {
 		p.Command += " --symptom " + g.Symptom.id()
 	}
-	if err = series.WriteFile(su.path(p.Plan), []byte(p.planText)); err != nil {
+	if err = atomicfile.Write(su.path(p.Plan), []byte(p.planText)); err != nil {
 		return err
 	}
 	p.spec.Plan, err = su.catalog.ReadPlan(su.path(p.Plan))

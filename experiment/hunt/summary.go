@@ -17,6 +17,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/markup"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
@@ -348,7 +349,7 @@ func writeIndex(file string, r *Result) error {
 	if err := page.Execute(&b, r); err != nil {
 		return err
 	}
-	return series.WriteFile(file, b.Bytes())
+	return atomicfile.Write(file, b.Bytes())
 }
 
 // gapSections splits the sorted coverage gaps (items that no run reached) by mode and kind.

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 const (
@@ -42,7 +42,7 @@ func copyTarget(groupDir string, f *target.UserFile) (string, error) {
 		}
 	}
 	copied := filepath.Join(targetDir, filepath.Base(f.Path)) // the file's name is part of a symptom's ID
-	return copied, series.WriteFile(filepath.Join(groupDir, copied), f.Text)
+	return copied, atomicfile.Write(filepath.Join(groupDir, copied), f.Text)
 }
 
 // namedFiles returns the paths that start at a target file's directory: those after {{.dir}}, and programs.

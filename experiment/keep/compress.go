@@ -7,10 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
@@ -57,17 +57,11 @@ func compressFile(path string) error {
 		return err
 	}
 	defer in.Close()
-	out, err := os.CreateTemp(filepath.Dir(path), ".packing-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(out.Name())                      // a no-op after the rename
-	z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
-	_, err = io.Copy(z, in)
-	if err = errors.Join(err, z.Close(), out.Chmod(0o644), out.Sync(), out.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(out.Name(), path+histories.PackedSuffix); err != nil {
+	if err := atomicfile.Stream(path+histories.PackedSuffix, 0o644, func(w io.Writer) error {
+		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+		_, err := io.Copy(z, in)
+		return errors.Join(err, z.Close())
+	}); err != nil {
 		return err
 	}
 	return os.Remove(path)

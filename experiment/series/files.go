@@ -8,17 +8,12 @@ import (
 	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
-// WriteFile replaces a file atomically, and creates its directory if necessary. Even after a
-// crash, a reader finds either the old content or the new.
-func WriteFile(file string, b []byte) error { return atomicfile.Write(file, b) }
-
-// WriteJSON is WriteFile for the indented JSON of v.
 func WriteJSON(file string, v any) error {
 	b, err := json.MarshalIndent(v, "", " ")
 	if err != nil {
 		return err
 	}
-	return WriteFile(file, append(b, '\n'))
+	return atomicfile.Write(file, append(b, '\n'))
 }
 
 // ReadJSON reads a JSON file into v. A missing file is fs.ErrNotExist.

@@ -29,7 +29,7 @@ type layer struct {
 // folderOrder.
 var layers = []layer{
 	{root: "histories/histtest", allowed: []string{"histories"}, reason: "it makes histories for tests"},
-	{root: "histories/jepsen", allowed: []string{"=histories", "internal/files/textfile"}, reason: "it reads and writes a format, and checks nothing", thirdParty: true},
+	{root: "histories/jepsen", allowed: []string{"=histories"}, reason: "it reads and writes a format, and checks nothing", thirdParty: true},
 	{root: "histories", allowed: []string{"internal/files/atomicfile", "internal/files/textfile"}, reason: "every checker imports it, so it only reads and writes files"},
 
 	{root: "checker/recorded", allowed: []string{"histories", "checker/internal/epochs", "checker/timeline", "internal/files/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
@@ -103,6 +103,9 @@ var utilities = []string{
 	"internal/output", "internal/process/goflags", "internal/records/crashsteps", "=internal/records/disktrace", "internal/records/earlyack",
 	"internal/records/payload", "internal/records/serverlog", "internal/trends/semver", "internal/trends/stats",
 }
+
+// fileUtilities may be imported by every package that may import other modules.
+var fileUtilities = []string{"internal/files/atomicfile", "internal/files/textfile", "internal/files/yamlfile"}
 
 func isUtility(pkg string) bool {
 	return slices.ContainsFunc(utilities, func(utility string) bool { return isUnder(pkg, utility) })
@@ -184,7 +187,7 @@ func (l layer) checkImport(pkg, imp string) string {
 		}
 		return ""
 	}
-	if isUtility(local) || (local == "internal/files/yamlfile" || local == "internal/files/textfile") && l.thirdParty {
+	if isUtility(local) || slices.Contains(fileUtilities, local) && l.thirdParty {
 		return ""
 	}
 	if slices.Contains(orderExceptions, local) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // removeTimeout bounds the removal of one topic.
@@ -66,14 +68,8 @@ func (r *cleanupRecord) save() error {
 	if err != nil {
 		return err
 	}
-	_ = os.MkdirAll(filepath.Dir(path), 0o700) // OpenFile reports any failure
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err == nil {
-		err = errors.Join(json.NewEncoder(f).Encode(r), f.Sync(), f.Close())
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
+	_ = os.MkdirAll(filepath.Dir(path), 0o700) // Stream reports any failure
+	err = atomicfile.Stream(path, 0o600, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) })
 	if err != nil {
 		return fmt.Errorf("recording the changes that the run makes to the cluster: "+
 			"%w (set XDG_STATE_HOME to use another directory)", err)

@@ -2,13 +2,14 @@ package rocketmq
 
 import (
 	"archive/zip"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
 // This file unpacks RocksDB's native library once, into the user's cache. A RocketMQ 5 broker loads
@@ -77,14 +78,8 @@ func unpackOnce(f *zip.File, dir string) error {
 		return err
 	}
 	defer content.Close()
-	partial, err := os.CreateTemp(dir, ".partial")
-	if err != nil {
+	return atomicfile.Stream(path, 0o644, func(w io.Writer) error {
+		_, err := io.Copy(w, content)
 		return err
-	}
-	defer os.Remove(partial.Name())
-	_, err = io.Copy(partial, content)
-	if err := errors.Join(err, partial.Chmod(0o644), partial.Sync(), partial.Close()); err != nil {
-		return err
-	}
-	return os.Rename(partial.Name(), path)
+	})
 }

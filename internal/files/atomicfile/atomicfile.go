@@ -1,30 +1,25 @@
-// Package atomicfile replaces files atomically.
+// Package atomicfile replaces files atomically. Even after a crash, a reader finds either the old
+// content or the new.
 package atomicfile
 
 import (
-	"crypto/rand"
-	"errors"
+	"io"
 	"os"
 	"path/filepath"
 )
 
-// Write replaces a file atomically, and creates its directory if necessary. Even after a
-// crash, a reader finds either the old content or the new.
+// Write replaces a file that everyone may read, and creates its directory if necessary.
 func Write(file string, b []byte) error {
-	dir := filepath.Dir(file)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, ".new-"+rand.Text()), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
-	if err != nil {
+	return Replace(file, 0o644, b)
+}
+
+// Replace replaces a file in an existing directory.
+func Replace(file string, perm os.FileMode, b []byte) error {
+	return Stream(file, perm, func(w io.Writer) error {
+		_, err := w.Write(b)
 		return err
-	}
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	})
 }
