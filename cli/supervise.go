@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 // supervisedEnv is the environment variable that marks a supervised child process. The child writes
@@ -67,7 +68,7 @@ func (a *app) supervise(child *exec.Cmd, clean func(context.Context) error) int 
 	child.Stdin, child.Stdout, child.Stderr = a.stdin, a.stdout, a.stderr
 	child.ExtraFiles = []*os.File{pipeWriter}
 	child.Env = append(child.Environ(), supervisedEnv+"=1")
-	child.SysProcAttr = childProcAttr() // the child then receives Ctrl-C only once, from the supervisor
+	child.SysProcAttr = osproc.ChildAttr(true) // the child then receives Ctrl-C only once, from the supervisor
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 // Command is a subprocess that reports its result as one JSON object.
@@ -52,13 +53,13 @@ func (c Command) Run(ctx context.Context) Output {
 	cmd.Env = append(cmd.Environ(), c.Env...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if c.Isolate {
-		cmd.SysProcAttr = newProcessGroupAttr()
+		cmd.SysProcAttr = osproc.ChildAttr(true)
 		runtime.LockOSThread() // the child dies with the thread that started it
 		defer runtime.UnlockOSThread()
 	}
 	err := cmd.Run()
 	if c.Isolate && cmd.Process != nil && ctx.Err() != nil {
-		killGroup(cmd.Process.Pid)
+		osproc.KillChildGroup(cmd.Process.Pid)
 	}
 	out := Output{Exit: -1, Status: fmt.Sprint(err), Stdout: stdout.Bytes(), Stderr: stderr.String()}
 	switch {

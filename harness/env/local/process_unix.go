@@ -5,11 +5,13 @@
 package local
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"syscall"
 
 	"github.com/assay-project/assay/internal/nodes/machine"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 // supported reports whether this system has Unix signals and process groups.
@@ -18,6 +20,12 @@ const supported = true
 func killGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGKILL) }
 func freezeGroup(pgid int) error { return syscall.Kill(-pgid, syscall.SIGSTOP) }
 func thawGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGCONT) }
+
+// sysProcAttr puts a node in its own process group. Only Linux kills it when this process dies, so
+// elsewhere Clean has to kill orphaned nodes.
+func sysProcAttr() *syscall.SysProcAttr {
+	return cmp.Or(osproc.ChildAttr(true), &syscall.SysProcAttr{Setpgid: true})
+}
 
 // terminate asks a process to exit gracefully.
 func terminate(p *os.Process, signal string) error { return p.Signal(machine.StopSignal(signal)) }

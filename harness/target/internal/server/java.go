@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 // FindJava returns the path of the java executable: in JAVA_HOME if that is set, and otherwise on
@@ -145,7 +146,7 @@ func (r TrainingRun) Run(ctx context.Context, args []string, exercise func(ctx c
 	if exercise == nil {
 		return runTool(ctx, cmd)
 	}
-	cmd.SysProcAttr = killWithParentAttr()
+	cmd.SysProcAttr = osproc.ChildAttr(false)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

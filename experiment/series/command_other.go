@@ -1,9 +1,0 @@
-//go:build !linux
-
-package series
-
-import "syscall"
-
-func newProcessGroupAttr() *syscall.SysProcAttr { return nil }
-
-func killGroup(int) {}
