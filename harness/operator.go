@@ -194,3 +194,13 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	}
 }
+
+// Retry calls attempt until it succeeds or ctx is done, and returns its last error. It waits for
+// interval between attempts.
+func Retry(ctx context.Context, interval time.Duration, attempt func() error) error {
+	for {
+		if err := attempt(); err == nil || !Sleep(ctx, interval) {
+			return err
+		}
+	}
+}

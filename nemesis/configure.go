@@ -137,7 +137,7 @@ func (f *configureFault) applySetting(ctx context.Context, c harness.Cluster, s 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	result := changeResult{Setting: s, impactSeq: f.Nodes.currentImpactSeq()}
-	result.err = retry(ctx, func() error {
+	result.err = harness.Retry(ctx, pollInterval, func() error {
 		err := configurer.Configure(ctx, s)
 		if err != nil && !errors.Is(err, harness.ErrNotApplied) {
 			f.Nodes.markSettingIndeterminate(s.Name, s.Value)

@@ -74,15 +74,6 @@ func without[T comparable](all []T, exclude ...T) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return slices.Contains(exclude, x) })
 }
 
-// retry calls attempt until it succeeds or ctx is done, and returns the last error.
-func retry(ctx context.Context, attempt func() error) error {
-	for {
-		if err := attempt(); err == nil || !harness.Sleep(ctx, pollInterval) {
-			return err
-		}
-	}
-}
-
 // InjectEach injects a sustained fault into all nodes concurrently and returns a combined Undo. The
 // Undo is never nil: if one injection fails, the others must still be healed.
 func InjectEach(ctx context.Context, nodes []harness.NodeID, inject func(context.Context, harness.NodeID) (harness.Undo, error)) (harness.Undo, error) {

@@ -106,7 +106,7 @@ func (f *reassignFault) undo(s harness.Stage, effect harness.Effect) harness.Und
 func (f *reassignFault) drainNode(ctx context.Context, c harness.Cluster, n harness.NodeID, onAccepted func()) harness.Effect {
 	r, _ := harness.Can[harness.Reassigner](c) // Supports has checked both
 	p, _ := harness.Can[harness.Partitioned](c)
-	err := retry(ctx, func() error {
+	err := harness.Retry(ctx, pollInterval, func() error {
 		err := r.Reassign(ctx, without(dataNodes(c), n))
 		if err != nil && !errors.Is(err, harness.ErrNotApplied) {
 			f.Nodes.mayUndoHeal.Store(true)
@@ -118,7 +118,7 @@ func (f *reassignFault) drainNode(ctx context.Context, c harness.Cluster, n harn
 	}
 	onAccepted()
 	moved := make(map[int32]bool)
-	_ = retry(ctx, func() error { // partitions that do not move in time are not counted
+	_ = harness.Retry(ctx, pollInterval, func() error { // partitions that do not move in time are not counted
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		all, err := p.Partitions(ctx)
@@ -139,7 +139,7 @@ func (f *reassignFault) finalHeal(ctx context.Context, s harness.Stage) error {
 	r, _ := harness.Can[harness.Reassigner](s.Cluster)
 	ctx, cancel := context.WithTimeout(ctx, adminRetryTimeout)
 	defer cancel()
-	return retry(ctx, func() error {
+	return harness.Retry(ctx, pollInterval, func() error {
 		err := r.Reassign(ctx, dataNodes(s.Cluster))
 		if err != nil {
 			waits.Explain(ctx, "reverting the reassignment: "+err.Error())

@@ -232,10 +232,7 @@ func (c *cluster) resumeJVMs(ctx context.Context) error {
 
 // retry calls attempt until it succeeds or waitTimeout expires.
 func retry(ctx context.Context, attempt func() error) error {
-	for end := time.Now().Add(waitTimeout); ; {
-		err := attempt()
-		if err == nil || time.Now().After(end) || !harness.Sleep(ctx, 10*time.Millisecond) {
-			return err
-		}
-	}
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	return harness.Retry(ctx, 10*time.Millisecond, attempt)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/client"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/process/owner"
 )
 
@@ -173,18 +174,14 @@ func removeContainer(ctx context.Context, e *engine, id string) error {
 }
 
 // retryWhileBusy retries a removal while the engine reports that the resource is busy.
-func retryWhileBusy(ctx context.Context, remove func() error) error {
-	for {
-		err := remove()
-		if !isBusy(err) {
+func retryWhileBusy(ctx context.Context, remove func() error) (err error) {
+	_ = harness.Retry(ctx, 50*time.Millisecond, func() error { // err has the last result
+		if err = remove(); isBusy(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+		return nil
+	})
+	return err
 }
 
 // sweeper removes resources concurrently and collects the results.

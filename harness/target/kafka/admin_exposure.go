@@ -47,7 +47,7 @@ func (s *system) MoveCoordinators(ctx context.Context, n harness.NodeID) (roles 
 	if err != nil {
 		return 0, err
 	}
-	err = retryUntilSuccess(ctx, func() (pending error) {
+	err = harness.Retry(ctx, retryBackoff, func() (pending error) {
 		roles = 0
 		v := s.fetchView(ctx)
 		for _, p := range []*partitionState{v.offsets, v.transactions} {

@@ -22,15 +22,6 @@ var (
 	_ harness.Configurer  = (*adminClient)(nil)
 )
 
-// retryUntilSuccess calls attempt until it succeeds or ctx is done, and returns its last result.
-func retryUntilSuccess(ctx context.Context, attempt func() error) error {
-	for {
-		if err := attempt(); err == nil || !harness.Sleep(ctx, retryBackoff) {
-			return err
-		}
-	}
-}
-
 // CreateTopic implements harness.TopicMaker. Metadata propagates asynchronously, so it waits until
 // every responding broker knows the topic.
 func (ac *adminClient) CreateTopic(ctx context.Context, topic harness.Topic) error {
@@ -42,7 +33,7 @@ func (ac *adminClient) CreateTopic(ctx context.Context, topic harness.Topic) err
 	if err := topics.Create(ctx, cl, topic); err != nil || !slices.Contains(topics.Living(), topic) {
 		return err
 	}
-	return retryUntilSuccess(ctx, func() error {
+	return harness.Retry(ctx, retryBackoff, func() error {
 		for n, m := range ac.fetchView(ctx).brokers {
 			if !slices.ContainsFunc(m.Topics, func(t kmsg.MetadataResponseTopic) bool {
 				first, ok := topics.NumberIn(t, 0)
@@ -95,7 +86,7 @@ func (ac *adminClient) Transfer(ctx context.Context, _ int, n harness.NodeID) er
 	}
 	electionCtx, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 	defer cancel()
-	err = retryUntilSuccess(electionCtx, func() error {
+	err = harness.Retry(electionCtx, retryBackoff, func() error {
 		_, _, err := ac.config.Topics.Balance(ctx, via)
 		for _, p := range ac.fetchView(ctx).parts {
 			if p.live && reordered[p.topicPartition] != nil && p.Leader != id {

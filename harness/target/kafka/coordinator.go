@@ -51,7 +51,7 @@ func (ac *adminClient) findCoordinator(ctx context.Context, find coordinatorLook
 // creates the topic on the first FindCoordinator request, and cannot do so while too few brokers
 // are up, so an early fault would otherwise block the consumer group.
 func (s *system) awaitCoordinator(ctx context.Context) error {
-	return retryUntilSuccess(ctx, func() error {
+	return harness.Retry(ctx, retryBackoff, func() error {
 		if s.findCoordinator(ctx, s.config.Topics.Coordinator) != "" {
 			return nil
 		}
