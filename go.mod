@@ -11,6 +11,7 @@ require (
 	github.com/florianl/go-nfqueue/v2 v2.0.3
 	github.com/gofrs/flock v0.13.1
 	github.com/google/nftables v0.3.0
+	github.com/google/renameio/v2 v2.0.2
 	github.com/google/uuid v1.6.0
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/hashicorp/go-hclog v1.6.3
@@ -39,8 +40,6 @@ require (
 	maragu.dev/gomponents v1.4.0
 	pgregory.net/rapid v1.3.0
 )
-
-require github.com/google/renameio/v2 v2.0.2 // indirect
 
 require (
 	dario.cat/mergo v1.0.2 // indirect

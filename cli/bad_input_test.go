@@ -284,5 +284,5 @@ func TestErrorsAndWarningsHaveNoControlCharacters(t *testing.T) {
 	var res experiment.Result
 	res.Warnings = []string{"n2\u009b2J"}
 	a.printWarnings(&res)
-	require.Contains(t, stderr.String(), ": n1\ufffd[2J\n\tfailed\nnote: n2\ufffd2J\n")
+	require.Contains(t, stderr.String(), ": n1 [2J\n\tfailed\nnote: n2 2J\n")
 }

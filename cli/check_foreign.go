@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
 
@@ -268,11 +268,7 @@ func foreignOpText(op *jepsen.Op) string {
 func (a *app) foreignResultText(h *jepsen.History, res *models.Result, out *foreignResult, inferred bool) string {
 	var b strings.Builder
 	paragraph := func(indent int, format string, args ...any) {
-		// Strip control characters, so that the file cannot inject terminal escape sequences.
-		text := strings.Join(strings.FieldsFunc(fmt.Sprintf(format, args...), unicode.IsControl), " ")
-		for _, line := range report.Wrap(text, report.Width-indent) {
-			fmt.Fprintf(&b, "%*s%s\n", indent, "", line)
-		}
+		b.WriteString(wrapIndented(indent, text.Printable(fmt.Sprintf(format, args...))))
 	}
 	var found []string
 	for _, an := range res.Anomalies {

@@ -27,6 +27,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
 )
@@ -265,7 +266,7 @@ func (a *app) printf(format string, args ...any) error {
 // printError prints an error on standard error. It wraps the message only on a terminal, so that
 // scripts and logs get a single line.
 func (a *app) printError(message string) {
-	text := a.programName() + ": " + replaceControls(strings.TrimSuffix(message, "\n")) + "\n"
+	text := a.programName() + ": " + text.Printable(strings.TrimSuffix(message, "\n"), '\n', '\t') + "\n"
 	if a.errTerm.Width > 0 {
 		text = wrapLongLines(text)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // historyTailer reads a growing history file incrementally, and keeps the statistics for the
@@ -131,8 +132,5 @@ func (t *historyTailer) line(total time.Duration, width int) string {
 	if faults := t.activeFaults(); len(faults) > 0 {
 		line += "  faults: " + strings.Join(faults, ", ")
 	}
-	if r := []rune(line); len(r) > width {
-		line = string(r[:width-3]) + "..."
-	}
-	return line
+	return text.Shorten(line, width-len("..."))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/keep"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/nemesis/plans"
@@ -329,7 +330,7 @@ func (a *app) printRunResult(f *runFlags, res *experiment.Result) error {
 // printWarnings writes a result's warnings to standard error, because its JSON omits them.
 func (a *app) printWarnings(res *experiment.Result) {
 	for _, w := range res.Warnings {
-		fmt.Fprint(a.stderr, wrapLongLines("note: "+replaceControls(w)+"\n"))
+		fmt.Fprint(a.stderr, wrapLongLines("note: "+text.Printable(w, '\n', '\t')+"\n"))
 	}
 }
 

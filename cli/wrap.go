@@ -4,28 +4,26 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/assay-project/assay/report"
 )
 
-// wrapIndented wraps text to 80 columns, and indents each line by the given number of spaces.
+// wrapIndented wraps text to 80 columns, and indents each line by the given number of spaces. It
+// returns "" if text is blank.
 func wrapIndented(spaces int, text string) string {
-	var b strings.Builder
-	for _, line := range report.Wrap(strings.TrimSpace(text), 80-spaces) {
-		b.WriteString(strings.Repeat(" ", spaces) + line + "\n")
+	if strings.TrimSpace(text) == "" {
+		return ""
 	}
-	return b.String()
+	return wrapHanging(strings.Repeat(" ", spaces), text)
 }
 
 // wrapLabeled is like wrapIndented, but puts a label in the margin of the first line. It returns ""
 // if text is blank.
 func wrapLabeled(label, text string) string {
-	const width = 10
 	if strings.TrimSpace(text) == "" {
 		return ""
 	}
-	return fmt.Sprintf("  %-*s", width-2, label) + wrapIndented(width, text)[width:]
+	return wrapHanging(fmt.Sprintf("  %-8s", label), text)
 }
 
 // wrapHanging wraps text after a prefix, with a hanging indent of the prefix's length.
@@ -55,15 +53,4 @@ func wrapLongLines(text string) string {
 // printWrapped is like printf, but wraps long lines.
 func (a *app) printWrapped(format string, args ...any) error {
 	return a.printf("%s", wrapLongLines(fmt.Sprintf(format, args...)))
-}
-
-// replaceControls replaces the control characters other than tabs and newlines. Text from a user's
-// files or cluster could otherwise send escape sequences to the terminal.
-func replaceControls(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
 }

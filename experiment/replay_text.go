@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -100,14 +101,7 @@ func writeStates(b *strings.Builder, groups [][]harness.NodeState) {
 
 // abbreviateLine truncates a long line for display.
 func abbreviateLine(line string) string {
-	const maxLen = 200
-	switch {
-	case line == "":
-		return "(end of file)"
-	case len(line) > maxLen:
-		return line[:maxLen] + "..."
-	}
-	return line
+	return text.Shorten(cmp.Or(line, "(end of file)"), 200)
 }
 
 // Share formats "k of n" with the 95% confidence interval of the proportion (Wilson 1927).

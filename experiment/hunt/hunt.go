@@ -21,7 +21,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/internal/scratch"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/internal/output/markup"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -175,7 +175,7 @@ func (h *hunter) fail(err error) {
 // logf reports an event. The caller holds the lock.
 func (h *hunter) logf(format string, args ...any) {
 	if h.Log != nil {
-		h.Log(markup.Printable(fmt.Sprintf(format, args...)))
+		h.Log(text.Printable(fmt.Sprintf(format, args...)))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/experiment/internal/steplearn"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -130,7 +131,7 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		hasFailed := s.Exit == judge.ExitInvalid || s.Exit == judge.ExitError
 		switch {
 		case lr.needsMoreNodes(ctx, run):
-			lr.entries[0].finish(statusNotApplicable, "a single node did not work: "+shorten(s.Error, 300))
+			lr.entries[0].finish(statusNotApplicable, "a single node did not work: "+text.Shorten(s.Error, 300))
 			h.learnCrashes(lr, run)
 			return os.RemoveAll(s.Run)
 		case hasFailed, !run.isControl() && !lr.missedItsSteps(run):
@@ -231,7 +232,7 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 		e.Status, e.Why = statusNotRun, took.Reason
 	default:
 		e.attempts++
-		e.Status, e.Why = statusNoVerdict, cmp.Or(took.Reason, unprotected, shorten(series.Reason(s), 300))
+		e.Status, e.Why = statusNoVerdict, cmp.Or(took.Reason, unprotected, text.Shorten(series.Reason(s), 300))
 		missedState := !took.TookPlace && (took.Expired != "" || e.isCrash() && took.Episode > 0) // the same cluster would miss it again
 		e.isDone = e.attempts >= maxAttempts || e.isControl() || missedState
 	}

@@ -22,10 +22,3 @@ func (m *markdown) linef(format string, args ...any) {
 }
 
 func (m *markdown) codeBlock(lines ...string) { m.WriteString(markup.CodeBlock(lines...)) }
-
-func shorten(s string, limit int) string {
-	if runes := []rune(s); len(runes) > limit {
-		return string(runes[:limit]) + "..."
-	}
-	return s
-}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/internal/output/markup"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
@@ -72,7 +71,7 @@ func (r *Recurrence) Text(s *judge.Summary) string {
 	var b strings.Builder
 	list := func(label string, symptoms map[string]string) {
 		for _, id := range slices.Sorted(maps.Keys(symptoms)) {
-			fmt.Fprintf(&b, "%s %s: %s\n", label, id, markup.Printable(symptoms[id]))
+			fmt.Fprintf(&b, "%s %s: %s\n", label, id, text.Printable(symptoms[id]))
 		}
 	}
 	list("matching symptom", r.Matching)

@@ -85,7 +85,7 @@ func (m *markdown) writeOccurrences(g *Group) {
 		if o.Run != "" {
 			dir = g.relativePath(o.Run)
 		}
-		m.linef("| %s | %d | %s | %s | %s |", o.Kind, o.Seed, o.describeSize(), dir, shorten(o.Summary, 300))
+		m.linef("| %s | %d | %s | %s | %s |", o.Kind, o.Seed, o.describeSize(), dir, text.Shorten(o.Summary, 300))
 	}
 }
 
@@ -331,7 +331,7 @@ func describeEffect(fault *judge.FaultRecord) string {
 	for _, node := range fault.Nodes {
 		effect = strings.ReplaceAll(effect, node+": "+node+" ", node+" ")
 	}
-	return shorten(effect, 400)
+	return text.Shorten(effect, 400)
 }
 
 func (su *setup) writeFaultLegend(m *markdown, res *experiment.Result, used map[string]bool) {

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/trends/memory"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -34,7 +35,7 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 	for _, name := range slices.Sorted(maps.Keys(p.Options)) {
 		isDrawn := p.Options[name] != "" && slices.Contains(drawn[name], p.Options[name]) // drawing "" leaves an option unset
 		if !isDrawn && !h.maySet(c, name, p.Options[name]) {
-			return s, fmt.Errorf("its plan has %s=%s, which this hunt does not use", name, shorten(p.Options[name], 100))
+			return s, fmt.Errorf("its plan has %s=%s, which this hunt does not use", name, text.Shorten(p.Options[name], 100))
 		}
 		s.Options[name] = p.Options[name]
 	}

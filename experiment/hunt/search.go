@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/records/serverlog"
 )
 
@@ -211,7 +212,7 @@ func (h *hunter) addProblem(run *completedRun, s *judge.Summary) (err error) {
 		return nil
 	}
 	r.Problems = append(r.Problems, p)
-	h.logf("seed %d: %s: %s", s.Seed, s.Verdict, shorten(p.Why, 200))
+	h.logf("seed %d: %s: %s", s.Seed, s.Verdict, text.Shorten(p.Why, 200))
 	if s.Run == "" || len(r.Problems) > maxProblemRuns {
 		return nil
 	}

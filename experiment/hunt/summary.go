@@ -77,7 +77,7 @@ func (g *Group) notes() (notes []string) {
 		addf("the guarantee is not known to forbid this, but it fails --fail-on %s", g.FailOn)
 	}
 	if g.NoVerdict != "" {
-		addf("no violation is proven, but its run had no verdict: %s", shorten(g.NoVerdict, 300))
+		addf("no violation is proven, but its run had no verdict: %s", text.Shorten(g.NoVerdict, 300))
 	}
 	if g.Overloaded && g.Symptom.Class.IsLiveness() {
 		addf("the test machine had no idle CPU, which can cause a stall; confirm this failure on an idle machine")
@@ -215,7 +215,7 @@ func formatOptions(options map[string]string) string {
 // Text returns the result for a terminal, with the verdict last.
 func (r *Result) Text() string {
 	var b strings.Builder
-	linef := func(format string, args ...any) { b.WriteString(markup.Printable(fmt.Sprintf(format, args...)) + "\n") }
+	linef := func(format string, args ...any) { b.WriteString(text.Printable(fmt.Sprintf(format, args...)) + "\n") }
 	if r.Past != nil {
 		b.WriteString(r.Past.Text() + "\n")
 	}
@@ -246,7 +246,7 @@ func (r *Result) Text() string {
 		linef("%s", unmatched)
 	}
 	for _, p := range r.Problems {
-		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), shorten(p.Why, 300))
+		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), text.Shorten(p.Why, 300))
 	}
 	for _, use := range r.Exemptions {
 		linef("exemption %s", describeExemption(use))
@@ -340,7 +340,7 @@ func writeIndex(file string, r *Result) error {
 		"list": r.List.table, "crashes": r.List.crashes, "pairs": formatOptions, "sections": gapSections, "events": r.reachedEvents,
 		"runs": (*Group).describeRuns, "notes": (*Group).notes, "size": Occurrence.describeSize, "exemption": describeExemption,
 		"groups": r.reported, "noGroups": r.describeNoGroups, "unmatched": r.describeUnmatchedIDs,
-		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": shorten, "count": text.Count[int],
+		"status": r.status, "recurrence": (*Reproducer).describeRecurrence, "shorten": text.Shorten, "count": text.Count[int],
 	}).Parse(indexTemplate)
 	if err != nil {
 		return err

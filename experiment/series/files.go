@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/internal/files/atomicfile"
 )
 
+// WriteJSON is atomicfile.Write for the indented JSON of v.
 func WriteJSON(file string, v any) error {
 	b, err := json.MarshalIndent(v, "", " ")
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"strconv"
 	"strings"
+
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // Value is an EDN or JSON value in canonical EDN form, so that equal values are equal strings. One
@@ -133,10 +135,4 @@ func (v Value) Int() (int64, bool) {
 }
 
 // Short returns v, truncated for use in a message.
-func (v Value) Short() string {
-	const maxLen = 60
-	if len(v) <= maxLen {
-		return string(v)
-	}
-	return strings.ToValidUTF8(string(v[:maxLen]), "") + "..."
-}
+func (v Value) Short() string { return text.Shorten(string(v), 60) }

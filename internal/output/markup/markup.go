@@ -4,14 +4,15 @@ package markup
 import (
 	"regexp"
 	"strings"
-	"unicode"
+
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // CodeBlock returns a Markdown code block whose fence does not occur in its lines.
 func CodeBlock(lines ...string) string {
 	var body strings.Builder
 	for _, line := range lines {
-		body.WriteString(Printable(line) + "\n")
+		body.WriteString(text.Printable(line) + "\n")
 	}
 	fence := "```"
 	for strings.Contains(body.String(), fence) {
@@ -24,17 +25,7 @@ var markupPattern = regexp.MustCompile("[\\\\`*\\[\\]<>|&~#$@]|\\b_+|_+\\b")
 
 // EscapeMarkdown returns Markdown that shows s literally, in one line.
 func EscapeMarkdown(s string) string {
-	return markupPattern.ReplaceAllStringFunc(Printable(s), func(match string) string {
+	return markupPattern.ReplaceAllStringFunc(text.Printable(s), func(match string) string {
 		return `\` + strings.Join(strings.Split(match, ""), `\`)
 	})
-}
-
-// Printable replaces line breaks, terminal escapes and other control characters with spaces.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, s)
 }

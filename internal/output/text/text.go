@@ -3,9 +3,11 @@
 package text
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Integer is any type that holds a count.
@@ -68,4 +70,26 @@ func ShellWord(s string) string {
 func LastLine(s string) string {
 	s = strings.TrimSpace(s)
 	return s[strings.LastIndex(s, "\n")+1:]
+}
+
+// Shorten cuts s after limit runes, and marks the cut with "...". The result is valid UTF-8.
+func Shorten(s string, limit int) string {
+	s = strings.ToValidUTF8(s, "\ufffd")
+	for i := range s {
+		if limit--; limit < 0 {
+			return s[:i] + "..."
+		}
+	}
+	return s
+}
+
+// Printable replaces line breaks, terminal escapes and other unprintable characters with spaces,
+// except those in keep. Text from a user's files or cluster could otherwise control the terminal.
+func Printable(s string, keep ...rune) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) || slices.Contains(keep, r) {
+			return r
+		}
+		return ' '
+	}, s)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestFormats(t *testing.T) {
@@ -29,4 +30,14 @@ func TestFormats(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, c.got)
 	}
+}
+
+func TestShorten(t *testing.T) {
+	for s, want := range map[string]string{"": "", "äöü": "äöü", "äöüß": "äöü...", "a\xe4": "a\ufffd"} {
+		require.Equal(t, want, Shorten(s, 3))
+	}
+}
+
+func TestPrintable(t *testing.T) {
+	require.Equal(t, "ä [0m   \n", Printable("ä\x1b[0m\u009b\u202e\t\n", '\n'))
 }

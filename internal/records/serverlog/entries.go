@@ -106,9 +106,9 @@ func (e Entry) Full() string {
 	if record, ok := parseRecord(first); ok {
 		first = record.String()
 	}
-	lines := []string{shorten(first, maxEntryLine)}
+	lines := []string{text.Shorten(first, maxEntryLine)}
 	for _, line := range e.Continuation {
-		lines = append(lines, shorten(line, maxEntryLine))
+		lines = append(lines, text.Shorten(line, maxEntryLine))
 	}
 	return e.join(lines)
 }

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 const (
@@ -31,15 +33,7 @@ type Line struct {
 }
 
 // Quote returns the text, shortened for a report.
-func (l Line) Quote() string { return shorten(strings.TrimSpace(l.Text), maxQuote) }
-
-// shorten cuts a text after limit bytes, and makes it valid UTF-8.
-func shorten(text string, limit int) string {
-	if len(text) <= limit {
-		return strings.ToValidUTF8(text, "\uFFFD")
-	}
-	return strings.TrimSuffix(strings.ToValidUTF8(text[:limit], "\uFFFD"), "\uFFFD") + "..."
-}
+func (l Line) Quote() string { return text.Shorten(strings.TrimSpace(l.Text), maxQuote) }
 
 func head(line string) string { return line[:min(len(line), maxHead)] }
 

@@ -147,7 +147,7 @@ func (r *Report) pageLink(e Entry) string {
 // Text returns the report for a terminal.
 func (r *Report) Text() string {
 	var b strings.Builder
-	line := func(s string) { b.WriteString(strings.TrimRight(markup.Printable(s), " ") + "\n") }
+	line := func(s string) { b.WriteString(strings.TrimRight(text.Printable(s), " ") + "\n") }
 	for _, warning := range r.Warnings {
 		line("Warning: " + warning)
 	}

@@ -254,7 +254,7 @@ func (s *Result) timeline(m *Message) [][]string {
 func eventRows(events []Event) [][]string {
 	rows := [][]string{{"time", "event"}}
 	for _, e := range events {
-		rows = append(rows, []string{text.Seconds(report.Ms(e.AtMS), 3), report.Sanitize(e.Text)})
+		rows = append(rows, []string{text.Seconds(report.Ms(e.AtMS), 3), text.Printable(e.Text)})
 	}
 	return rows
 }

@@ -20,7 +20,7 @@ func (s *Result) Text(w io.Writer, term report.Terminal) error {
 		p.Section("The service's last lines")
 	}
 	for _, line := range s.LastLines {
-		p.Line("  %s", report.Sanitize(line))
+		p.Line("  %s", text.Printable(line))
 	}
 	p.List("Inconclusive", s.Unknown)
 	for _, f := range s.findings() {
@@ -43,7 +43,7 @@ func (s *Result) Text(w io.Writer, term report.Terminal) error {
 }
 
 func printAnomaly(p *report.Printer, a *Anomaly) {
-	p.Section(report.Sanitize(a.title()))
+	p.Section(text.Printable(a.title()))
 	p.Paragraph(2, a.Story)
 	p.Paragraph(2, "Usual remedy: "+a.Remedy)
 }
@@ -61,7 +61,7 @@ func (s *Result) MessageText(w io.Writer, m *Message, term report.Terminal) erro
 	if m.Class != "" {
 		title += " (" + hyphensToSpaces(m.Class) + ")"
 	}
-	p.Section(report.Sanitize(title))
+	p.Section(text.Printable(title))
 	p.IndentedTable(s.timeline(m), 2)
 	return p.Flush(w)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/records/serverlog"
 	"github.com/assay-project/assay/report"
 )
@@ -94,7 +95,7 @@ func (r *Recording) Window(ctx context.Context, q report.WindowQuery) (*report.W
 }
 
 func inputEntry(m *Message, e Event) report.WindowEntry {
-	return report.WindowEntry{AtMS: float64(e.AtMS), Kind: report.KindOp, Text: report.Sanitize(m.ID + ": " + e.Text)}
+	return report.WindowEntry{AtMS: float64(e.AtMS), Kind: report.KindOp, Text: text.Printable(m.ID + ": " + e.Text)}
 }
 
 // complete adds the faults and the logs to a window. focus may be nil.
@@ -110,7 +111,7 @@ func (r *Recording) complete(ctx context.Context, b *report.WindowBuilder, focus
 		return nil, err
 	}
 	addFault := func(atMS int64, what string) {
-		report.WindowBuilders{b}.Add(report.WindowEntry{AtMS: float64(atMS), Kind: report.KindFault, Text: report.Sanitize(what)}, report.ClassFault)
+		report.WindowBuilders{b}.Add(report.WindowEntry{AtMS: float64(atMS), Kind: report.KindFault, Text: text.Printable(what)}, report.ClassFault)
 	}
 	for _, round := range r.Result.Rounds {
 		if round.Inputs > 0 {
@@ -138,12 +139,12 @@ func (r *Recording) addLogs(ctx context.Context, b *report.WindowBuilder, paths 
 	}
 	var marks map[string]serverlog.Marks
 	if err := json.Unmarshal(r.LogMarks, &marks); err != nil {
-		return []string{report.Sanitize(fmt.Sprintf("The service's log is omitted, because its times cannot be read: %v.", err))}
+		return []string{text.Printable(fmt.Sprintf("The service's log is omitted, because its times cannot be read: %v.", err))}
 	}
 	for _, node := range slices.Sorted(maps.Keys(marks)) {
 		log := instanceLog{files: r.Files, node: node, path: paths[node], marks: marks[node]}
 		if problem := log.addTo(ctx, b, focus); problem != "" {
-			notes = append(notes, report.Sanitize(fmt.Sprintf("The log of %s %s.", node, problem)))
+			notes = append(notes, text.Printable(fmt.Sprintf("The log of %s %s.", node, problem)))
 		}
 	}
 	return append(notes, "A log line has the time at which assay saw it, which is late if the service buffers its output.")
@@ -203,7 +204,7 @@ func newLogFocus(m *Message) *logFocus {
 	if len(m.Events) == 0 {
 		return nil
 	}
-	return &logFocus{id: regexp.MustCompile(regexp.QuoteMeta(report.Sanitize(m.ID)) + `(\D|$)`), events: m.Events}
+	return &logFocus{id: regexp.MustCompile(regexp.QuoteMeta(text.Printable(m.ID)) + `(\D|$)`), events: m.Events}
 }
 
 // rank grows with the time between an entry and the nearest event of the input.

@@ -54,7 +54,7 @@ func headline(r *userlog.Result) string {
 // file formats and ends with the verdict.
 func Text(w io.Writer, r *userlog.Result, term report.Terminal) error {
 	p := report.NewPrinter(term)
-	for _, l := range report.Wrap(report.Sanitize(r.Understood), p.TextWidth()) {
+	for _, l := range report.Wrap(text.Printable(r.Understood), p.TextWidth()) {
 		p.Line("%s", p.Style.Dim(l))
 	}
 	layout := timeLayout(r)
@@ -114,7 +114,7 @@ func groupRows(r *userlog.Result) [][]string {
 		rows[0] = append(rows[0], describeKind(k).name)
 	}
 	for _, g := range r.Groups {
-		row := []string{report.Sanitize(g.Name), text.Thousands(g.Read)}
+		row := []string{text.Printable(g.Name), text.Thousands(g.Read)}
 		for _, k := range kinds {
 			row = append(row, text.Thousands(g.Counts[k]))
 		}

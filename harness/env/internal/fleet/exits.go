@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // Limits on what is kept of the output of a node.
@@ -54,7 +54,7 @@ func lastLines(output string) []string {
 	}
 	lines = lines[max(0, len(lines)-maxLastLines):]
 	for i, line := range lines {
-		runes := []rune(strings.Join(strings.FieldsFunc(line, unicode.IsControl), " "))
+		runes := []rune(text.Printable(line))
 		lines[i] = strings.TrimSpace(string(runes[:min(len(runes), maxLineRunes)]))
 	}
 	return lines
