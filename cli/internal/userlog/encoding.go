@@ -1,7 +1,11 @@
 package userlog
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/assay-project/assay/internal/files/textfile"
 )
@@ -28,17 +32,32 @@ func (f *file) validateRow() {
 	}
 }
 
-// validateCell records the first cell of the file that is not valid text.
+// validateColumnNames validates the names that have no ASCII letter. Such a name may be the Chinese
+// one of a role, so its column is not known to be unused.
+func (f *file) validateColumnNames() {
+	isLetter := func(r rune) bool { return r < utf8.RuneSelf && unicode.IsLetter(r) }
+	for _, c := range f.table.Columns {
+		if c.Parent == nil && !textfile.IsValid([]byte(c.Name)) && !strings.ContainsFunc(c.Name, isLetter) {
+			f.rejectText(fmt.Sprintf("the name of column %d", c.Index+1), "")
+		}
+	}
+}
+
 func (f *file) validateCell(r role, cell []byte) {
 	if isPlainASCII(cell) || f.encodingErr != nil || textfile.IsValid(cell) {
 		return
 	}
-	remedy := fmt.Sprintf("name the file's encoding with --%s-encoding, or with --encoding if all files have it", f.side.name)
+	var otherRemedy string
 	if r != roleID {
-		remedy += fmt.Sprintf("; ignore a binary column with --columns %s=", roleNames[r])
+		otherRemedy = fmt.Sprintf("; ignore a binary column with --columns %s=", roleNames[r])
 	}
-	f.encodingErr = f.wrapErr(fmt.Errorf("line %d: the %s %.60q %w (%s)",
-		f.table.Line, roleNames[r], cell, textfile.ErrInvalid, remedy))
+	f.rejectText(fmt.Sprintf("line %d: the %s %.60q", f.table.Line, roleNames[r], cell), otherRemedy)
+}
+
+// rejectText records the first part of the file that is not valid text.
+func (f *file) rejectText(part, otherRemedy string) {
+	f.encodingErr = cmp.Or(f.encodingErr, fmt.Errorf("%s: %s %w (name the file's encoding with --%s-encoding, "+
+		"or with --encoding if all files have it%s)", f.name(), part, textfile.ErrInvalid, f.side.name, otherRemedy))
 }
 
 // firstEncodingErr returns the error for the first cell that the pass used and that is not valid text.

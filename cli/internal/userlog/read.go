@@ -106,6 +106,7 @@ func (f *file) readRows() error {
 		}
 	}
 	c.Progress.Read.Add(n % progressInterval)
+	f.validateColumnNames()
 	if f.counterpart != nil && f.counterpart.rows == 0 && n > 0 && t.Err() == nil {
 		return f.explainUnevenRows(errors.New("it is used for both --sent and --read, but no line is marked as a read " +
 			"(want a column like event, with values like sent and read)"))
