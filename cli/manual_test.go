@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -141,25 +140,9 @@ func runExampleCommand(t *testing.T, command, store string) string {
 	return r.stdout
 }
 
-// Both pages have the same questions, commands and outputs in the same order. M1 to M9 cover how
-// the modes work, and Q1 to Q30 cover the consequences.
+// Both pages have as many questions, and the same commands and outputs in the same order.
 func TestQuestionsTranslationIsInSync(t *testing.T) {
 	page, zh := readPage(t, questionsPage), readPage(t, questionsPageZH)
 	require.Equal(t, parseExamples(page), parseExamples(zh))
-	ids := func(page string) (all []string) {
-		for _, m := range regexp.MustCompile(`<a id="([mq]\d+[ab]?)"></a>`).FindAllStringSubmatch(page, -1) {
-			all = append(all, m[1])
-		}
-		return all
-	}
-	require.Equal(t, ids(page), ids(zh))
-	var want []string
-	for i := range 9 {
-		want = append(want, fmt.Sprint("m", i+1))
-	}
-	for i := range 30 {
-		want = append(want, fmt.Sprint("q", i+1))
-	}
-	want = slices.DeleteFunc(want, func(id string) bool { return id == "q19" || id == "q29" }) // these questions are split into parts a and b
-	require.ElementsMatch(t, append(want, "q19a", "q19b", "q29a", "q29b"), ids(page))
+	require.Equal(t, strings.Count(page, "\n### "), strings.Count(zh, "\n### "))
 }

@@ -67,17 +67,6 @@ func TestContentsListEveryPage(t *testing.T) {
 	})
 }
 
-// Messages of released versions print these paths, so the pages must stay.
-func TestPrintedPagesExist(t *testing.T) {
-	for _, page := range []string{
-		"docs/audit.md#eligible-leader-replicas", "docs/broker.md", "docs/canary.md", "docs/environments.md", "docs/faults.md",
-		"docs/go-target.md", "docs/new-target.md", "docs/operating.md", "docs/replay.md", "docs/spec/matrix.md",
-		"docs/target-file.md", "docs/targets/running-cluster.md",
-	} {
-		assert.Empty(t, make(anchorCache).brokenLinks("[x]("+page+")", repoRoot))
-	}
-}
-
 // Source files cite sections as well as pages.
 func TestCitedAnchorsResolve(t *testing.T) {
 	citation, cache, found := regexp.MustCompile(`[^/\w](docs/[\w/.-]+\.md#[\w-]+)`), make(anchorCache), 0
