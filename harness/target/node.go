@@ -144,7 +144,7 @@ type Container struct {
 	Command []string
 	Env     []string          // "key=value"
 	Files   map[string][]byte // by absolute path, written before each start; at most about 95 KB
-	Data    string            // absolute path of the node's data; a wipe deletes it
+	Data    string            // absolute path of the node's data; it starts empty, also after a wipe
 	// Initial are files that are written only on an empty disk, by absolute path in Data.
 	Initial map[string][]byte
 	// Format is a complete command line that formats an empty disk, like Process.Format. It may be

@@ -117,7 +117,7 @@ func TestDiskFaultsOutliveTheContainer(t *testing.T) {
 
 func TestDiskCorruptionInThirdPartyImage(t *testing.T) {
 	p := thirdPartyProbes(func(c *target.Container) {
-		c.Build = thirdPartyBuildContext(t, strings.Replace(thirdPartyDockerfile, "VOLUME /cache", "COPY foreign /data/bin/kept\nVOLUME /data", 1))
+		c.Build = thirdPartyBuildContext(t, strings.Replace(thirdPartyDockerfile, "VOLUME /cache", "COPY foreign /data/bin/hidden\nVOLUME /data", 1))
 		c.Files["/data/conf/given"] = []byte("text")
 		c.Log = func(file string) bool { return file == "log" }
 	})
@@ -141,7 +141,7 @@ func TestDiskCorruptionInThirdPartyImage(t *testing.T) {
 	for _, f := range listed.Files {
 		paths = append(paths, f.Path)
 	}
-	require.Equal(t, []string{"bin/kept", "conf/given", "log"}, paths, "files from the image and the target are on the disk")
+	require.Equal(t, []string{"conf/given", "log"}, paths, "the disk has the target's files, and none of the image")
 }
 
 func TestOnlyContainersWithADiskMayMount(t *testing.T) {

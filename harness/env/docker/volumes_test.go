@@ -58,3 +58,21 @@ ENTRYPOINT ["/srv/foreign", "/etc/probe/config.json"]
 		})
 	}
 }
+
+func TestDataDirectoryStartsWithoutTheImagesFiles(t *testing.T) {
+	files := thirdPartyBuildContext(t, thirdPartyDockerfile+"COPY foreign /data/a\nCOPY foreign /data/sub/b\nVOLUME /data/sub\n")
+	f := startFixtureFor(t, thirdPartyProbes(func(c *target.Container) { c.Build = files }), 1)
+	exists := func(path string) bool {
+		_, err := f.cluster.engine.api.ContainerStatPath(t.Context(), f.cluster.nodes[0].name, client.ContainerStatPathOptions{Path: path})
+		return err == nil
+	}
+	for range 2 {
+		f.call("n1", request{Op: "write", N: 1000})
+		require.True(t, exists("/srv/foreign"))
+		require.False(t, exists("/data/a"))
+		require.False(t, exists("/data/sub/b"))
+		_, err := f.cluster.Wipe(t.Context(), "n1")
+		require.NoError(t, err)
+		require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
+	}
+}

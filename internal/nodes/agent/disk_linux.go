@@ -115,7 +115,7 @@ func unmountNestedVolumes(data string) error {
 	return os.Chdir(workDir) // it may have been in such a volume
 }
 
-// moveIntoTree moves the files that the image or the target has put in dir to the same relative
+// moveIntoTree moves the files that the target has put in dir to the same relative
 // paths under tree.
 func moveIntoTree(dir, tree string) error {
 	info, err := os.Stat(dir)
