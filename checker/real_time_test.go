@@ -21,6 +21,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
@@ -53,7 +54,7 @@ func simulate(t *testing.T, mode string, seed uint64) simulated {
 	delete(m, "evidence") // the test chooses the events
 	manifest, err := json.Marshal(m)
 	require.NoError(t, err)
-	return simulated{res, manifest, replay.Outside(res.Recorded())}
+	return simulated{res, manifest, replaytest.Outside(res.Recorded())}
 }
 
 // check stores the run with the given events, which may be nil, and checks it.

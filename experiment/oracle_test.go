@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
@@ -28,7 +28,7 @@ func TestBlackBoxVerdictAgreesWithEventLogs(t *testing.T) {
 		require.Equal(t, whiteBox.Summary.Causes[0].Name, got.Causes[0].Name)
 
 		// The faults cannot reach the first message, which was replicated long before them.
-		forged, first := slices.Clone(replay.Outside(whiteBox.Recorded())), whiteBox.Recorded().Sends[0].Value
+		forged, first := slices.Clone(replaytest.Outside(whiteBox.Recorded())), whiteBox.Recorded().Sends[0].Value
 		for i := range forged {
 			if op := &forged[i]; op.F == histories.Final || op.F == histories.Scan {
 				op.Msgs = slices.DeleteFunc(slices.Clone(op.Msgs), func(m histories.Message) bool { return m.Value == first })
@@ -70,7 +70,7 @@ func checkWithManifestOf(t *testing.T, whiteBox *Result, h histories.History) *R
 // that the results agree.
 func compareBlackBoxCheck(t *testing.T, whiteBox *Result) *Result {
 	t.Helper()
-	blackBox := checkWithManifestOf(t, whiteBox, replay.Outside(whiteBox.Recorded()))
+	blackBox := checkWithManifestOf(t, whiteBox, replaytest.Outside(whiteBox.Recorded()))
 	t.Logf("%s with event logs, %s without: %+v", whiteBox.Summary.Verdict, blackBox.Summary.Verdict, blackBox.Summary.Strength)
 
 	if blackBox.Summary.Exit == judge.ExitInvalid {

@@ -13,7 +13,7 @@ import (
 )
 
 // The schedule for taking samples: observations of each partition's leader, ISR and replica
-// offsets. replay.Outside imitates this schedule.
+// offsets. replaytest.Outside imitates this schedule.
 const (
 	sampleTick           = 250 * time.Millisecond // during and after faults and leader changes
 	externalSampleTick   = 500 * time.Millisecond // replaces sampleTick for a cluster that assay does not manage

@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
@@ -137,7 +137,7 @@ func checkWithoutEventLogs(t *testing.T, whiteBox *experiment.Result) *experimen
 	manifest, err := os.ReadFile(filepath.Join(whiteBox.Summary.Run, histories.ManifestFile))
 	require.NoError(t, err)
 	var history bytes.Buffer
-	require.NoError(t, histories.Write(&history, replay.Outside(whiteBox.Recorded())))
+	require.NoError(t, histories.Write(&history, replaytest.Outside(whiteBox.Recorded())))
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, histories.ManifestFile), manifest, 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, histories.HistoryFile), history.Bytes(), 0o600))

@@ -21,12 +21,11 @@ func TestObservedTerms(t *testing.T) {
 		replay.Observation{Time: 1, Leader: "a", Epoch: new(int64(0)), ISR: []string{"a", "b"}},
 		replay.Observation{Time: 2, Leader: "b", Epoch: new(int64(2)), ISR: []string{"b"}},
 		replay.Observation{Time: 3, Leader: "a", Epoch: new(int64(0)), ISR: []string{"a", "b"}},
-		replay.Observation{Time: 4, Leader: "b", Epoch: new(int64(2)), StartOffset: new(int64(40))},
+		replay.Observation{Time: 4, Leader: "b", Epoch: new(int64(2))},
 	)
 	require.Len(t, g.Terms, 2, "a stale sample is not a leader change")
 	require.Equal(t, []string{"b"}, g.Assignment().ISR)
 	require.Equal(t, replay.Unknown, g.Terms[0].StartOffset)
-	require.EqualValues(t, 40, g.Terms[1].StartOffset)
 	require.Nil(t, g.LeaderOf(1))
 }
 
@@ -35,24 +34,6 @@ func TestObservedLeadersWithoutEpochs(t *testing.T) {
 	require.Len(t, g.Terms, 3)
 	require.Nil(t, g.LeaderOf(replay.Unknown))
 	require.Nil(t, g.Assignment())
-}
-
-func TestNotObservedIsNotAbsent(t *testing.T) {
-	g := observe(
-		replay.Observation{Time: 10, ISR: []string{"a", "b"}, EndOffsets: map[string]int64{"a": 5}},
-		replay.Observation{Time: 20, Leader: "b"},
-		replay.Observation{Time: 30, ISR: []string{}, EndOffsets: map[string]int64{"a": 4}},
-	)
-	for span, want := range map[[2]int64]replay.Presence{
-		{0, 9}: replay.NotObserved, {10, 29}: replay.Present, {11, 29}: replay.NotObserved,
-		{11, 30}: replay.Absent, {10, 30}: replay.NotObserved, {31, 99}: replay.NotObserved,
-	} {
-		require.Equal(t, want, g.SeenInSync("a", span[0], span[1]), span)
-		require.Equal(t, want, g.Replica("a").SeenWithOffset(4, span[0], span[1]), span)
-	}
-	require.Equal(t, replay.NotObserved, g.Replica("b").SeenWithOffset(0, 0, 99))
-	require.Equal(t, replay.NotObserved, g.Replica("c").SeenWithOffset(0, 0, 99))
-	require.Equal(t, replay.NotObserved, observe().SeenInSync("a", 0, 99))
 }
 
 func TestObservedReplicaLacksNothing(t *testing.T) {

@@ -75,3 +75,6 @@ func (k *knownEnd) set(now, offset int64) {
 		k.known, k.changes = offset, append(k.changes, endOffset{now, offset})
 	}
 }
+
+// endOffset is a log end offset at a time.
+type endOffset struct{ time, offset int64 }

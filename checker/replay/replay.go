@@ -85,10 +85,9 @@ type Replica struct {
 	// Resurrected reports that the last restart brought back entries that had been truncated.
 	Resurrected bool
 
-	process  *process
-	past     []pastLog
-	flushed  []positionRange // flushed ranges beyond Durable
-	observed []endOffset     // in order of time
+	process *process
+	past    []pastLog
+	flushed []positionRange // flushed ranges beyond Durable
 }
 
 // Snapshot is the state of a replica at one time. It is unrelated to Raft snapshots.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 )
@@ -29,7 +29,7 @@ func checkBlackBox(ctx context.Context, dir string) (*judge.Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := replay.Outside(run)
+	h := replaytest.Outside(run)
 	for i := range h {
 		h[i] = withoutInternalEvidence(h[i])
 	}

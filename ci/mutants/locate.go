@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -60,7 +61,7 @@ func (t *tool) measureLocations(ctx context.Context, dir string, all []*mutant, 
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
 		}
-		blackBox, err := checkWithoutEventLogs(ctx, replay.Outside(run), runDir, filepath.Join(dir, m.ID, "outside"))
+		blackBox, err := checkWithoutEventLogs(ctx, replaytest.Outside(run), runDir, filepath.Join(dir, m.ID, "outside"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
 		}

@@ -34,6 +34,7 @@ var layers = []layer{
 
 	{root: "checker/recorded", allowed: []string{"histories", "checker/internal/epochs", "checker/timeline", "internal/files/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
 	{root: "checker/timeline", allowed: []string{"histories", "checker/internal/intervals"}, reason: "the timeline describes faults, and checks nothing"},
+	{root: "checker/replay/replaytest", allowed: []string{"=checker/replay", "checker/recorded", "checker/timeline", "histories"}, reason: "it derives histories for tests"},
 	{root: "checker/replay", allowed: []string{"checker/internal/intervals", "histories", "checker/internal/epochs", "checker/recorded", "checker/timeline", "internal/files/rows"}, reason: "the replay derives state, and checks nothing", thirdParty: true},
 	{root: "checker/contract", allowed: []string{"checker/internal/intervals", "=checker", "checker/internal/search", "checker/recorded", "checker/timeline", "histories"}, reason: "a guarantee is data about anomalies and events", thirdParty: true},
 	{root: "checker/judge", allowed: []string{"checker", "histories"}, reason: "verdicts are pure: they depend only on histories, checkers and contracts", thirdParty: true},

@@ -15,7 +15,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	judging "github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/replay"
+	"github.com/assay-project/assay/checker/replay/replaytest"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/harness/target"
@@ -139,6 +139,6 @@ func (s *simulation) checkWithLogs(t *testing.T, run *recorded.Run) judging.Judg
 // checkWithoutLogs checks a history with observations in place of its event logs.
 func (s *simulation) checkWithoutLogs(t *testing.T, run *recorded.Run) judging.Judgement {
 	in := s.input
-	in.History = replay.Outside(run)
+	in.History = replaytest.Outside(run)
 	return judging.Judge(t.Context(), in)
 }

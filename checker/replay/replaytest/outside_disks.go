@@ -1,4 +1,4 @@
-package replay
+package replaytest
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
@@ -20,7 +21,7 @@ type diskMeter struct {
 // affectedLog is a log whose node lost power.
 type affectedLog struct {
 	fault    *histories.Strike
-	replica  *Replica
+	replica  *replay.Replica
 	bytes    int64 // the unflushed bytes, until the restart shows how many were dropped
 	reopened bool
 }
@@ -30,7 +31,7 @@ func newDiskMeter(run *recorded.Run) *diskMeter {
 }
 
 // advance notes the logs that lost power before a time.
-func (m *diskMeter) advance(state *State, now int64) {
+func (m *diskMeter) advance(state *replay.State, now int64) {
 	for ; len(m.upcoming) > 0 && m.upcoming[0].From < now; m.upcoming = m.upcoming[1:] {
 		for _, g := range state.Groups {
 			for _, r := range g.Replicas {
@@ -42,7 +43,7 @@ func (m *diskMeter) advance(state *State, now int64) {
 	}
 }
 
-func (m *diskMeter) onReopen(r *Replica) {
+func (m *diskMeter) onReopen(r *replay.Replica) {
 	for i := range m.affected {
 		if l := &m.affected[i]; l.replica == r && !l.reopened {
 			l.reopened, l.bytes = true, max(r.Prev.End-r.Prev.Log.CommonPrefix(r.Log).End(), 0)
@@ -52,7 +53,7 @@ func (m *diskMeter) onReopen(r *Replica) {
 
 // droppedByHeal returns the measurements, keyed by the history index of each fault's heal
 // operation.
-func (m *diskMeter) droppedByHeal(p Partitions) map[int64]*histories.Dropped {
+func (m *diskMeter) droppedByHeal(o *externalObserver) map[int64]*histories.Dropped {
 	all := make(map[int64]*histories.Dropped)
 	for _, l := range m.affected {
 		if all[l.fault.Heal] == nil {
@@ -65,7 +66,7 @@ func (m *diskMeter) droppedByHeal(p Partitions) map[int64]*histories.Dropped {
 		if l.reopened && l.bytes == 0 {
 			continue
 		}
-		parts := slices.DeleteFunc(slices.Sorted(maps.Keys(p.run.Topics)), func(part int32) bool { return !p.stores(g, part) })
+		parts := slices.DeleteFunc(slices.Sorted(maps.Keys(o.run.Topics)), func(part int32) bool { return !o.stores(g, part) })
 		d.Files = append(d.Files, histories.DroppedFile{
 			Node: node, Path: fmt.Sprintf("log-%x-%d", g.ID.Topic, g.ID.Part), Bytes: l.bytes, Parts: parts,
 		})

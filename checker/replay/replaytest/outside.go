@@ -1,4 +1,6 @@
-package replay
+// Package replaytest hides the event logs of a simulated run, to test the checks that real systems
+// get.
+package replaytest
 
 import (
 	"maps"
@@ -6,6 +8,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
@@ -26,11 +29,12 @@ const (
 func Outside(run *recorded.Run) histories.History {
 	o := &externalObserver{
 		run:      run,
-		state:    New(Contents),
+		state:    replay.New(replay.Contents),
+		topics:   replay.TopicsOf(run.NodeLog()),
 		ends:     make(map[partitionEntry]int64),
 		reported: make(map[partitionTerm]bool),
 	}
-	o.partitions = PartitionsOf(run, TopicsOf(run.NodeLog()))
+	o.partitions = replay.PartitionsOf(run, o.topics)
 	times, disks := sampleTimes(run), newDiskMeter(run)
 	sampleBefore := func(limit int64) {
 		for ; len(times) > 0 && times[0] < limit; times = times[1:] {
@@ -46,7 +50,7 @@ func Outside(run *recorded.Run) histories.History {
 	}
 	sampleBefore(histories.Never)
 
-	h, dropped := make(histories.History, 0, run.Len()+1), disks.droppedByHeal(o.partitions)
+	h, dropped := make(histories.History, 0, run.Len()+1), disks.droppedByHeal(o)
 	for op := range run.Ops() {
 		h = append(h, *op)
 		if d := dropped[op.Index]; d != nil && op.Event != nil {
@@ -75,20 +79,21 @@ func sampleTimes(run *recorded.Run) []int64 {
 }
 
 type partitionEntry struct {
-	*Entry
+	*replay.Entry
 	part int32
 }
 
 type partitionTerm struct {
-	*Term
+	*replay.Term
 	part int32
 }
 
 // externalObserver samples a replayed state.
 type externalObserver struct {
 	run        *recorded.Run
-	state      *State
-	partitions Partitions
+	state      *replay.State
+	topics     replay.Topics
+	partitions replay.Partitions
 	samples    []histories.Observation
 	ends       map[partitionEntry]int64 // cache of endOffset
 	reported   map[partitionTerm]bool
@@ -98,7 +103,7 @@ func (o *externalObserver) sample(now int64) {
 	stops := func(s *histories.Strike) bool {
 		return s.Traits.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly | histories.Freezes)
 	}
-	isDown := func(r *Replica) bool {
+	isDown := func(r *replay.Replica) bool {
 		// After a crash, the replayed log is out of date until the node has opened it again.
 		stillDown := func(s *histories.Strike) bool {
 			return s.To >= now || !s.Traits.Has(histories.Freezes) && r.Opened < s.From
@@ -117,9 +122,9 @@ func (o *externalObserver) sample(now int64) {
 }
 
 // groupOf returns the latest log that stores a partition, or nil.
-func (o *externalObserver) groupOf(part int32) *Group {
+func (o *externalObserver) groupOf(part int32) *replay.Group {
 	for _, g := range slices.Backward(o.state.Groups) {
-		if o.partitions.stores(g, part) && len(g.Terms) > 0 {
+		if o.stores(g, part) && len(g.Terms) > 0 {
 			return g
 		}
 	}
@@ -127,18 +132,18 @@ func (o *externalObserver) groupOf(part int32) *Group {
 }
 
 // stores reports whether a log has the messages of a partition.
-func (p Partitions) stores(g *Group, part int32) bool {
+func (o *externalObserver) stores(g *replay.Group, part int32) bool {
 	if g.ID.Topic == 0 {
-		return int(g.ID.Part) == histories.GroupOf(part, len(p.run.Events.Groups()))
+		return int(g.ID.Part) == histories.GroupOf(part, len(o.run.Events.Groups()))
 	}
-	return p.topics.ByID(g.ID.Topic).ID != 0 && p.Matches(part, g.ID)
+	return o.topics.ByID(g.ID.Topic).ID != 0 && o.partitions.Matches(part, g.ID)
 }
 
 // observe returns the sample of a partition that the running replicas would report.
-func (o *externalObserver) observe(part int32, up []*Replica, now int64) histories.Observation {
+func (o *externalObserver) observe(part int32, up []*replay.Replica, now int64) histories.Observation {
 	sample := histories.Observation{Part: part, Asked: now, Answered: now, Replicas: up[0].Group.Nodes()}
-	var term *Term
-	var assigned *Assignment
+	var term *replay.Term
+	var assigned *replay.Assignment
 	for _, r := range up {
 		if t := r.Term; t != nil && t.Until == histories.Never && (term == nil || t.Epoch > term.Epoch) {
 			term = t
@@ -146,7 +151,7 @@ func (o *externalObserver) observe(part int32, up []*Replica, now int64) histori
 		if a := r.Assignment; a != nil && (assigned == nil || a.Version > assigned.Version) {
 			assigned = a
 		}
-		if end := o.endOffset(r.Log, r.End, part); end != Unknown {
+		if end := o.endOffset(r.Log, r.End, part); end != replay.Unknown {
 			l := histories.ReplicaLog{Node: r.Node, End: end}
 			if last := r.Log.Last(); last != nil {
 				l.Epoch = new(last.Epoch)
@@ -166,7 +171,7 @@ func (o *externalObserver) observe(part int32, up []*Replica, now int64) histori
 
 // newTerms returns the unreported terms that a leader knows: its own, and those with entries in its
 // log.
-func (o *externalObserver) newTerms(current *Term, part int32) (terms []histories.TermStart) {
+func (o *externalObserver) newTerms(current *replay.Term, part int32) (terms []histories.TermStart) {
 	if o.reported[partitionTerm{current, part}] {
 		return nil
 	}
@@ -177,7 +182,7 @@ func (o *externalObserver) newTerms(current *Term, part int32) (terms []historie
 			continue
 		}
 		o.reported[partitionTerm{t, part}] = true
-		if start := o.endOffset(t.Log, t.End, part); start != Unknown {
+		if start := o.endOffset(t.Log, t.End, part); start != replay.Unknown {
 			terms = append(terms, histories.TermStart{Epoch: t.Epoch, Start: start, Leader: t.Leader.Node})
 		}
 	}
@@ -186,12 +191,12 @@ func (o *externalObserver) newTerms(current *Term, part int32) (terms []historie
 
 // endOffset returns a partition's log end offset in a log that reaches a position. It is Unknown if
 // the event log lacks entries that could matter.
-func (o *externalObserver) endOffset(log Log, position int64, part int32) (end int64) {
+func (o *externalObserver) endOffset(log replay.Log, position int64, part int32) (end int64) {
 	if log.End() < position {
-		return Unknown
+		return replay.Unknown
 	}
 	if len(log) > 0 && log[0].From > 0 {
-		end = Unknown
+		end = replay.Unknown
 	}
 	for _, x := range slices.Backward(log) {
 		if cached, ok := o.ends[partitionEntry{x, part}]; ok {
