@@ -38,7 +38,6 @@ func (r *run) runFinalReads(ctx context.Context) error {
 		}
 	}
 	for _, reads := range stages {
-		r.reportProgress(Reading, 0, 0)
 		r.endOffsets.stageStart = time.Now()
 		if err := r.readAll(ctx, reads, nil); err != nil {
 			return err

@@ -60,7 +60,7 @@ func (l *loadDriver) seedForOp(number int64) {
 func (l *loadDriver) waitUntil(ctx context.Context, until time.Duration) bool {
 	for {
 		now := time.Since(l.start)
-		next := min(until, now.Truncate(progressTick)+progressTick)
+		next := min(until, now.Truncate(wakeInterval)+wakeInterval)
 		if l.r.test.Stop != nil {
 			next = min(next, now+stopPollInterval)
 		}
@@ -68,9 +68,6 @@ func (l *loadDriver) waitUntil(ctx context.Context, until time.Duration) bool {
 		select {
 		case <-l.timer.C:
 			l.pollCompletions()
-			if next%progressTick == 0 {
-				l.r.reportProgress(Load, next, l.r.test.Time)
-			}
 		case seed := <-l.bursts:
 			l.issueBurst(seed)
 		case err, ok := <-l.nemesisResult:

@@ -112,7 +112,6 @@ func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Dura
 			return elapsed, nil
 		}
 		waits.Explain(ctx, m.describe())
-		r.reportProgress(Recovering, elapsed, r.test.Recovery)
 		if err := r.repairStuckGroups(ctx, m); err != nil {
 			return elapsed, err
 		}

@@ -75,7 +75,6 @@ type run struct {
 }
 
 func (r *run) execute(ctx context.Context) error {
-	r.reportProgress(Starting, 0, 0)
 	if err := r.runPhases(ctx, r.start); err != nil || r.result.Interrupted {
 		return err
 	}
@@ -179,20 +178,6 @@ func (r *run) stopCluster(ctx context.Context) (err error) {
 // interrupted reports whether the run was asked to end early.
 func (r *run) interrupted(ctx context.Context) bool {
 	return ctx.Err() != nil || r.test.Stop != nil && r.test.Stop()
-}
-
-func (r *run) reportProgress(p Phase, elapsed, total time.Duration) {
-	if r.test.OnProgress == nil {
-		return
-	}
-	pr := Progress{Phase: p, Elapsed: elapsed, Total: total}
-	if r.load != nil {
-		pr.Ops = r.load.ops
-	}
-	if r.test.Nemesis != nil && p == Load {
-		pr.Faults = r.test.Nemesis.Now()
-	}
-	r.test.OnProgress(pr)
 }
 
 // sleep waits for d, and reports whether the run should continue.

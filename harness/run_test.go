@@ -330,30 +330,6 @@ func TestFaultsAreHealedAndRecorded(t *testing.T) {
 	})
 }
 
-func TestProgressIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var seen []harness.Progress
-		r := run(t.Context(), t, fakecluster.New(fakecluster.Options{}, 3), "slow", func(x *harness.Test) {
-			x.OnProgress = func(p harness.Progress) { seen = append(seen, p) }
-		})
-		require.NoError(t, r.err)
-		phases := make(map[harness.Phase]int)
-		faults := 0
-		last := histories.OpCounts{}
-		for _, p := range seen {
-			phases[p.Phase]++
-			faults += len(p.Faults)
-			require.GreaterOrEqual(t, p.Ops.OK, last.OK)
-			last = p.Ops
-		}
-		require.Equal(t, 1, phases[harness.Starting])
-		require.InDelta(t, 20, phases[harness.Load], 1)
-		require.Equal(t, 2, phases[harness.Reading])
-		require.Positive(t, faults)
-		require.EqualValues(t, 2000, last.OK)
-	})
-}
-
 // With two replication groups, each partition is read only from its own group.
 func TestPartitionIsScannedOnlyInItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -54,21 +54,6 @@ func TestFaultsAreHealedOnEveryExitPath(t *testing.T) {
 			requireCleanedUp(t, c)
 		})
 	})
-	t.Run("progress panics", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			c := fakecluster.New(fakecluster.Options{}, 3)
-			r := run(t.Context(), t, c, "none", func(x *harness.Test) {
-				x.Nemesis = newNemesis(t, longKill)
-				x.OnProgress = func(p harness.Progress) {
-					if p.Elapsed > 4*time.Second {
-						panic("no terminal")
-					}
-				}
-			})
-			require.ErrorContains(t, r.err, "no terminal")
-			requireCleanedUp(t, c)
-		})
-	})
 	t.Run("client panics", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var n atomic.Int64
@@ -264,28 +249,39 @@ type noPowerCutCluster struct{ harness.Cluster }
 
 // A run that is asked to stop in any phase ends in that phase.
 func TestInterruptedInEveryPhase(t *testing.T) {
-	for _, phase := range []harness.Phase{harness.Starting, harness.Load, harness.Recovering, harness.Reading} {
+	for _, c := range []struct {
+		phase          string
+		stopAfter      time.Duration // of a run with 20 s of load; the first final read stops it too
+		hasLoad, reads bool
+	}{
+		{"start", 0, false, false},
+		{"load", 5 * time.Second, true, false},
+		{"recovery", 25 * time.Second, true, false},
+		{"final reads", time.Hour, true, true},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			var stop atomic.Bool
-			last := harness.Phase("")
-			c := fakecluster.New(fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
-				s.CaughtUp = s.CaughtUp && phase != harness.Recovering
-				return s
-			}}, 3)
-			r := run(t.Context(), t, c, "none", func(x *harness.Test) {
-				x.Stop = stop.Load
-				x.OnProgress = func(p harness.Progress) {
-					last = p.Phase
-					if p.Phase == phase {
-						stop.Store(true)
-					}
-				}
+			var reading atomic.Bool
+			cluster := fakecluster.New(fakecluster.Options{
+				Unwell: func(s harness.NodeState) harness.NodeState {
+					s.CaughtUp = s.CaughtUp && c.phase != "recovery"
+					return s
+				},
+				Mangle: func(op histories.Op, err error) (histories.Op, error) {
+					reading.CompareAndSwap(false, op.F == histories.Final)
+					return op, err
+				},
+			}, 3)
+			start := time.Now()
+			r := run(t.Context(), t, cluster, "none", func(x *harness.Test) {
+				x.Stop = func() bool { return time.Since(start) >= c.stopAfter || reading.Load() }
 			})
-			require.NoError(t, r.err)
-			require.True(t, r.ex.Interrupted)
-			require.Equal(t, phase, last)
-			require.Len(t, findNotes(r.h, histories.NoteInterrupted), 1)
-			require.Equal(t, "stop", c.Calls()[len(c.Calls())-1])
+			require.NoError(t, r.err, c.phase)
+			require.True(t, r.ex.Interrupted, c.phase)
+			require.Less(t, r.ex.Took, c.stopAfter+2*time.Second, c.phase)
+			require.Equal(t, c.hasLoad, r.ex.Ops.OK > 0, c.phase)
+			require.Equal(t, c.reads, reading.Load(), c.phase)
+			require.Len(t, findNotes(r.h, histories.NoteInterrupted), 1, c.phase)
+			require.Equal(t, "stop", cluster.Calls()[len(cluster.Calls())-1], c.phase)
 		})
 	}
 }

@@ -62,9 +62,6 @@ type Test struct {
 	// Recorder gets every op. Its clock should start with Run.
 	Recorder *histories.Recorder
 	Logger   *slog.Logger // nil: no log
-	// OnProgress is called about once a second, from one goroutine at a time. It must not wait for
-	// anything in a synctest bubble.
-	OnProgress func(Progress)
 	// OnStart is called once the cluster has started. An error ends the run. It may be nil.
 	OnStart func(Cluster) error
 	// OnWait gets a line about each long wait, such as for a start or the recovery. It is called
@@ -94,7 +91,7 @@ const (
 	probeTimeout     = 30 * time.Second // all probes together, with retries
 	cancelGrace      = time.Second      // an op, after its context ended
 	stopPollInterval = 100 * time.Millisecond
-	progressTick     = time.Second
+	wakeInterval     = time.Second // the longest wait of the load between checks for its end
 )
 
 // ErrTest is wrapped by errors about a Test that cannot be run.
@@ -131,26 +128,6 @@ func (t *Test) validate() error {
 		}
 	}
 	return nil
-}
-
-// Phase is a part of a run.
-type Phase string
-
-// The phases of a run, in order.
-const (
-	Starting   Phase = "start"
-	Load       Phase = "load"
-	Recovering Phase = "recovery"
-	Reading    Phase = "final reads"
-)
-
-// Progress is a progress report for a run.
-type Progress struct {
-	Phase   Phase
-	Elapsed time.Duration      // since the start of the phase
-	Total   time.Duration      // the load duration or the recovery timeout; 0 in other phases
-	Ops     histories.OpCounts // completed under load so far
-	Faults  []string           // the active faults
 }
 
 // Execution summarises a run. It is not a verdict: see checker/judge.
