@@ -10,8 +10,6 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-var _ map[contract.Permit]bool // extensions may compare permits
-
 func permitNames(rule contract.Rule, envWarnings ...string) (names []string) {
 	k, _ := contract.Promise{Permitted: rule}.After(contract.Facts{
 		Strikes: []contract.Strike{{}}, Damages: []contract.Damage{{Harm: histories.HarmDisk}}, Caveats: envWarnings,

@@ -2,7 +2,6 @@ package contract
 
 import (
 	"slices"
-	"strings"
 )
 
 // Mechanism is a way in which a system can lose messages. A permit (an exemption for one
@@ -34,7 +33,7 @@ const (
 // the configuration settings on which the permits depend. If the value of one was only assumed, the
 // permits leave their anomalies unspecified instead of allowing them.
 func Through(m Mechanism, permits []Permit, settings ...string) []Permit {
-	return edited(permits, func(p *Permit) { p.Mechanism, p.settings = m, strings.Join(settings, " ") })
+	return edited(permits, func(p *Permit) { p.Mechanism, p.settings = m, settings })
 }
 
 // Through returns a rule whose permits are those of r, limited to mechanism m. See the function
@@ -46,7 +45,7 @@ func (r Rule) Through(m Mechanism, settings ...string) Rule {
 // markUnspecifiedIfAssumed sets Doubtful if the permit depends on an assumed setting, and adds a
 // hint on how to specify that setting.
 func (p *Permit) markUnspecifiedIfAssumed(assumed []string) {
-	for name := range strings.FieldsSeq(p.settings) {
+	for _, name := range p.settings {
 		if slices.Contains(assumed, name) {
 			p.Doubtful = true
 			p.Reason += "; " + name + " was assumed, not read from the cluster: specify it with --set " + name + "=VALUE"
@@ -56,13 +55,7 @@ func (p *Permit) markUnspecifiedIfAssumed(assumed []string) {
 
 // Spare excludes partitions that the permit's mechanism was observed not to affect. The permit does
 // not cover their acknowledged messages.
-func (p *Permit) Spare(parts []int32) {
-	if len(parts) > 0 {
-		p.unaffectedParts = &parts
-	}
-}
+func (p *Permit) Spare(parts []int32) { p.unaffectedParts = parts }
 
 // Spares reports whether Spare has excluded a partition.
-func (p *Permit) Spares(part int32) bool {
-	return p.unaffectedParts != nil && slices.Contains(*p.unaffectedParts, part)
-}
+func (p *Permit) Spares(part int32) bool { return slices.Contains(p.unaffectedParts, part) }
