@@ -10,37 +10,13 @@ import (
 	"github.com/assay-project/assay/systems/internal/ownclient"
 )
 
-// Node describes a node that stores data, with the values that its templates have.
-type Node struct {
-	Name     string         // such as n1
-	Host     string         // its IP address
-	Addr     string         // the host and the port named "client"
-	Observer bool           // its copy does not count
-	Ports    map[string]int // by name
-	Peers    []Node         // the other nodes, whose own Peers are nil
-	Options  map[string]string
-	Secret   string
-	// ConfigDir returns a directory on this machine with a copy of the node's rendered files. It is
-	// removed after the run.
-	ConfigDir func() (string, error)
-}
+// Node describes a node that stores data, with the values that its templates have. Its fields are
+// Name, Host, Addr, Observer, Ports, Peers, Options, Secret and ConfigDir.
+type Node = ownadmin.Node
 
 // NodeOf returns the node that a connect function connects to. ctx must be that function's context.
 // For any other, it returns the zero Node.
-func NodeOf(ctx context.Context) Node {
-	return convertNode(ownadmin.NodeOf(ctx))
-}
-
-func convertNode(n ownadmin.Node) Node {
-	return Node{n.Name, n.Host, n.Addr, n.Observer, n.Ports, convertNodes(n.Peers), n.Options, n.Secret, n.ConfigDir}
-}
-
-func convertNodes(nodes []ownadmin.Node) (converted []Node) {
-	for _, n := range nodes {
-		converted = append(converted, convertNode(n))
-	}
-	return converted
-}
+func NodeOf(ctx context.Context) Node { return ownadmin.NodeOf(ctx) }
 
 // SetupConn is a connection on which a cluster is made usable.
 type SetupConn interface {
@@ -54,9 +30,7 @@ type SetupConn interface {
 // the first node, and to the next after ErrNotApplied. See WithLog for connect.
 func WithSetup[C SetupConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
 	return ProtocolPart{func(p *ownclient.Protocol) {
-		p.Setup = adapt(connect, func(c C) ownclient.SetupFunc {
-			return func(ctx context.Context, joining []ownadmin.Node) error { return c.Setup(ctx, convertNodes(joining)) }
-		})
+		p.Setup = adapt(connect, func(c C) ownclient.SetupFunc { return c.Setup })
 	}}
 }
 

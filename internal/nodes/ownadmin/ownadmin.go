@@ -19,15 +19,19 @@ type Calls struct {
 	Snapshot func(ctx context.Context, n string) error
 }
 
-// Node is a systems.Node.
+// Node describes a node that stores data, with the values that its templates have.
 type Node struct {
-	Name, Host, Addr string
-	Observer         bool
-	Ports            map[string]int
-	Peers            []Node
-	Options          map[string]string
-	Secret           string
-	ConfigDir        func() (string, error)
+	Name     string         // such as n1
+	Host     string         // its IP address
+	Addr     string         // the host and the port named "client"
+	Observer bool           // its copy does not count
+	Ports    map[string]int // by name
+	Peers    []Node         // the other nodes, whose own Peers are nil
+	Options  map[string]string
+	Secret   string
+	// ConfigDir returns a directory on this machine with a copy of the node's rendered files. It is
+	// removed after the run.
+	ConfigDir func() (string, error)
 }
 
 type nodeKey struct{}
