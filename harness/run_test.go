@@ -49,8 +49,10 @@ func run(ctx context.Context, t *testing.T, c harness.Cluster, faults string, co
 	w, err := log.New(log.Config{Partitions: 2})
 	require.NoError(t, err)
 	set := builtinFaults(t)
-	specs, err := set.ParseList(faults)
-	require.NoError(t, err)
+	var specs []string
+	if faults != "" && faults != "none" {
+		specs = strings.Split(faults, ",")
+	}
 	plan, err := set.MakePlan(nemesis.PlanConfig{Seed: 5, Faults: specs, Time: 20 * time.Second, Interval: 5 * time.Second})
 	require.NoError(t, err)
 	n, err := set.New(plan)

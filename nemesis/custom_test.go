@@ -88,8 +88,7 @@ func stallKind() nemesis.Kind {
 func TestCustomFaultsRunLikeBuiltInOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := builtinSet(t, forgetKind(), stallKind())
-		specs, err := set.ParseList("forget,stall:minority/all-at-once")
-		require.NoError(t, err)
+		specs := []string{"forget", "stall:minority/all-at-once"}
 		plan, err := set.MakePlan(nemesis.PlanConfig{Seed: 1, Faults: specs, Time: time.Minute, Interval: 15 * time.Second})
 		require.NoError(t, err)
 		require.Len(t, plan.Strikes, 8)

@@ -72,16 +72,15 @@ func ExampleNewSet() {
 	// promote
 }
 
-// ParseList parses faults in the command-line syntax, and explains any error.
-func ExampleSet_ParseList() {
+// Parse reads a fault in the command-line syntax, and explains any error.
+func ExampleSet_Parse() {
 	set, err := nemesis.NewSet(nemesis.Builtin()...)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println(set.ParseList("kill:leader, partition/alone"))
-	fmt.Println(set.ParseList("kill:king"))
+	_, err = set.Parse("kill:king")
+	fmt.Println(err)
 	// Output:
-	// [kill:leader partition/alone] <nil>
-	// [] fault "kill:king": unknown role "king" of kill (want one, leader, follower, minority, majority, all, isr, out-of-isr, controller, helper, everything, coordinator or txn-coordinator)
+	// fault "kill:king": unknown role "king" of kill (want one, leader, follower, minority, majority, all, isr, out-of-isr, controller, helper, everything, coordinator or txn-coordinator)
 }

@@ -108,8 +108,7 @@ func TestMakePlanRejectsInvalidConfig(t *testing.T) {
 // The faults of the acceptance tests fit into the default time.
 func TestDefaultTimeIsEnough(t *testing.T) {
 	for _, list := range []string{"slow:follower,wipe:leader,promote", "kill,partition,pause", "power:leader"} {
-		specs, err := builtinSet(t).ParseList(list)
-		require.NoError(t, err)
+		specs := strings.Split(list, ",")
 		for seed := range uint64(20) {
 			plan, err := builtinSet(t).MakePlan(nemesis.PlanConfig{Seed: seed, Faults: specs, Time: time.Minute, Interval: 10 * time.Second})
 			require.NoError(t, err)

@@ -228,20 +228,3 @@ func (k *Kind) withClientsHint() string {
 	}
 	return ", or " + withClients + ", alone or after another variant"
 }
-
-// ParseList reads a comma-separated list of faults, as in --nemesis. "none" and the empty string
-// mean no faults. A repeated fault counts once.
-func (s *Set) ParseList(list string) ([]string, error) {
-	if list == "" || list == "none" {
-		return nil, nil
-	}
-	var all []string
-	for text := range strings.SplitSeq(list, ",") {
-		text = strings.TrimSpace(text)
-		if _, err := s.Parse(text); err != nil {
-			return nil, err
-		}
-		all = append(all, text)
-	}
-	return distinct(all), nil
-}

@@ -62,37 +62,17 @@ func TestParseRejectsInvalidFaults(t *testing.T) {
 	}
 }
 
-func TestParseList(t *testing.T) {
-	for list, want := range map[string][]string{
-		"":                        nil,
-		"none":                    nil,
-		"kill":                    {"kill"},
-		"kill, pause:leader,kill": {"kill", "pause:leader"},
-	} {
-		got, err := builtinSet(t).ParseList(list)
-		require.NoError(t, err)
-		require.Equal(t, want, got)
-	}
-	for _, list := range []string{"kill,", ",", "kill,none"} {
-		_, err := builtinSet(t).ParseList(list)
-		require.Error(t, err, list)
-	}
-}
-
-func FuzzParseList(f *testing.F) {
-	f.Add("slow:follower,wipe:leader,promote")
+// Every accepted spec can be built, and the fault's name equals the spec.
+func FuzzParse(f *testing.F) {
+	f.Add("slow:follower")
 	f.Add("partition:leader/alone/with-clients")
-	// Every accepted spec can be built, and the fault's name equals the spec.
-	f.Fuzz(func(t *testing.T, list string) {
-		specs, err := builtinSet(t).ParseList(list)
-		if err != nil {
+	f.Fuzz(func(t *testing.T, spec string) {
+		if _, err := builtinSet(t).Parse(spec); err != nil {
 			return
 		}
-		faults, err := builtinSet(t).Faults(specs...)
+		faults, err := builtinSet(t).Faults(spec)
 		require.NoError(t, err)
-		for i, fault := range faults {
-			require.Equal(t, specs[i], fault.Name())
-		}
+		require.Equal(t, spec, faults[0].Name())
 	})
 }
 

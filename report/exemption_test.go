@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
 )
 
 func TestReportsNameTheExemption(t *testing.T) {
@@ -17,7 +18,7 @@ func TestReportsNameTheExemption(t *testing.T) {
 	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "exemption: x/failover: the leader changed\n")
 
 	var shown, page strings.Builder
-	require.NoError(t, AnomalyText(&shown, d, smallHistory(), 1, Terminal{}))
+	require.NoError(t, NewRecording(d, recorded.Of(smallHistory()), nil).WriteAnomaly(&shown, 1, Terminal{}))
 	require.Contains(t, shown.String(), "exemption: x/failover: the leader changed\nsource: KIP-1\n")
 	require.NoError(t, HTML(&page, d, smallHistory(), Figures{}))
 	for _, name := range []string{"x/failover", "x/other"} {

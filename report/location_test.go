@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -21,7 +22,7 @@ func TestLocationIsShownInOrderAndEscaped(t *testing.T) {
 	d.Upgrade()
 	var summary, anomaly, page, allowed strings.Builder
 	require.NoError(t, Text(&summary, d, &Stats{}, Terminal{}))
-	require.NoError(t, AnomalyText(&anomaly, d, histories.History{}, 1, Terminal{}))
+	require.NoError(t, NewRecording(d, recorded.Of(histories.History{}), nil).WriteAnomaly(&anomaly, 1, Terminal{}))
 	require.NoError(t, HTML(&page, d, histories.History{}, Figures{}))
 	for _, out := range []string{summary.String(), anomaly.String(), page.String()} {
 		require.Regexp(t, `(?s)on n2, in episode 3.*it had it.*n2 logged.*an election.*a gap`, out)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/internal/output/text"
@@ -118,7 +119,7 @@ func TestTextFitsTheTerminal(t *testing.T) {
 		}
 		for _, term := range []Terminal{{}, {Width: 80}, {Width: 200}} {
 			var anomaly strings.Builder
-			require.NoError(t, AnomalyText(&anomaly, d, smallHistory(), 1, term))
+			require.NoError(t, NewRecording(d, recorded.Of(smallHistory()), nil).WriteAnomaly(&anomaly, 1, term))
 			_, trace := renderTrace(t, smallHistory(), 4, term)
 			summary := renderSummary(t, d, smallHistory(), term)
 			for line := range strings.Lines(summary + anomaly.String() + trace) {
@@ -234,7 +235,7 @@ func TestTextStripsControlCharacters(t *testing.T) {
 	d.Findings[0].Witnesses = []int64{6}
 	d.Findings[0].Explanation = d.Summary.Anomalies[0].Explanation
 	var b strings.Builder
-	require.NoError(t, AnomalyText(&b, d, h, 1, Terminal{}))
+	require.NoError(t, NewRecording(d, recorded.Of(h), nil).WriteAnomaly(&b, 1, Terminal{}))
 	_, trace := renderTrace(t, h, 6, Terminal{})
 	b.WriteString(renderSummary(t, d, h, Terminal{}) + trace)
 	require.NotContains(t, b.String(), "\x1b")
@@ -259,11 +260,11 @@ func TestSeedsTextGolden(t *testing.T) {
 
 func TestAnomalyTextGolden(t *testing.T) {
 	var b strings.Builder
-	require.NoError(t, AnomalyText(&b, permittedDocument(), smallHistory(), 1, Terminal{}))
+	require.NoError(t, NewRecording(permittedDocument(), recorded.Of(smallHistory()), nil).WriteAnomaly(&b, 1, Terminal{}))
 	requireGolden(t, "anomaly", b.String())
-	require.ErrorContains(t, AnomalyText(&b, permittedDocument(), smallHistory(), 2, Terminal{}), "1 to 1")
-	require.ErrorContains(t, AnomalyText(&b, permittedDocument(), smallHistory(), 0, Terminal{}), "1 to 1")
-	require.ErrorContains(t, AnomalyText(&b, &Document{}, smallHistory(), 1, Terminal{}), "has no anomalies")
+	require.ErrorContains(t, NewRecording(permittedDocument(), recorded.Of(smallHistory()), nil).WriteAnomaly(&b, 2, Terminal{}), "1 to 1")
+	require.ErrorContains(t, NewRecording(permittedDocument(), recorded.Of(smallHistory()), nil).WriteAnomaly(&b, 0, Terminal{}), "1 to 1")
+	require.ErrorContains(t, NewRecording(&Document{}, recorded.Of(smallHistory()), nil).WriteAnomaly(&b, 1, Terminal{}), "has no anomalies")
 }
 
 // The overall outage is uninformative if some partitions are unavailable while others accept
@@ -322,7 +323,7 @@ func TestStructuredEventFieldsDoNotChangeText(t *testing.T) {
 		_, trace := renderTrace(t, b.History(), 10, Terminal{})
 		var text strings.Builder
 		d := &Document{Findings: []Finding{{Anomaly: checker.Anomaly{Witnesses: []int64{0, 6}}}}, Summary: judge.Summary{Anomalies: []judge.AnomalySummary{{}}}}
-		require.NoError(t, AnomalyText(&text, d, b.History(), 1, Terminal{}))
+		require.NoError(t, NewRecording(d, recorded.Of(b.History()), nil).WriteAnomaly(&text, 1, Terminal{}))
 		return trace + text.String()
 	}
 	require.Equal(t, render(false), render(true))

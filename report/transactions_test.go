@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/report"
@@ -38,7 +39,7 @@ func TestTransactionWitnesses(t *testing.T) {
 	d.Upgrade()
 	var summary, detail, page strings.Builder
 	require.NoError(t, report.Text(&summary, d, &report.Stats{}, report.Terminal{}))
-	require.NoError(t, report.AnomalyText(&detail, d, b.History(), 1, report.Terminal{}))
+	require.NoError(t, report.NewRecording(d, recorded.Of(b.History()), nil).WriteAnomaly(&detail, 1, report.Terminal{}))
 	require.NoError(t, report.HTML(&page, d, b.History(), report.Figures{}))
 	for output, wants := range map[*strings.Builder][]string{
 		&summary: {

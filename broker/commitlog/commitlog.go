@@ -254,9 +254,6 @@ func (l *Log) End() int64 { return l.Tail().Position }
 // LastEpoch returns the epoch of the last frame, 0 for an empty log.
 func (l *Log) LastEpoch() uint32 { return l.Tail().Epoch }
 
-// Chain returns the chain hash of the whole log, or 0 for an empty log.
-func (l *Log) Chain() uint64 { return l.Tail().Chain }
-
 // Flushed returns the position up to which the log is durable. It never advances after a failed
 // sync.
 func (l *Log) Flushed() int64 {

@@ -363,7 +363,7 @@ func TestFollowerCrash(t *testing.T) {
 			require.GreaterOrEqual(t, l.End(), flushedEnd)
 			chain, err := leader.ChainAt(l.End())
 			require.NoError(t, err)
-			require.Equal(t, chain, l.Chain())
+			require.Equal(t, chain, l.Tail().Chain)
 			for i := range 3 {
 				raw, _, err := leader.ReadRaw(l.End(), leader.End(), 300)
 				require.NoError(t, err)

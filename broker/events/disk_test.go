@@ -68,7 +68,7 @@ func TestDiskEmitsLogEvents(t *testing.T) {
 
 	firstEnd := w.append(t)
 	require.Equal(t, int32(2), w.emitted[0].Leader)
-	require.Equal(t, w.log.Chain(), w.emitted[0].Chain)
+	require.Equal(t, w.log.Tail().Chain, w.emitted[0].Chain)
 	kinds, ends := w.drainEvents()
 	require.Equal(t, []events.Kind{events.Appended}, kinds)
 	require.Equal(t, []int64{firstEnd}, ends)

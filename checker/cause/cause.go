@@ -29,14 +29,6 @@ import (
 	"github.com/assay-project/assay/internal/records/serverlog"
 )
 
-// Of returns the causes of a run's anomalies, starting with the cause that decides the verdict. It
-// returns at least one cause if there is an anomaly. j must come from judge.Judge, and run must
-// include its node events. options are the effective settings, or nil if they are unknown. They
-// only add detail to a sentence.
-func Of(run *recorded.Run, j *judge.Judgement, options map[string]string) (causes []judge.Cause) {
-	return Explain(run, j, System{Options: options})
-}
-
 // System describes the system under test. Every field is optional.
 type System struct {
 	Options  map[string]string // the effective settings
@@ -60,16 +52,11 @@ type LogSpan struct {
 	Recovered bool  // the node restarted from a disk that had lost data
 }
 
-// Explain is like Of, but takes a fuller description of the system. For a run without event logs,
-// it can identify more causes, and it adds remedies and server log lines.
-func Explain(run *recorded.Run, j *judge.Judgement, system System) (causes []judge.Cause) {
-	return Analyze(context.Background(), run, j, system).Causes
-}
-
 // Analysis holds the incidents of a run. The zero value has none.
 type Analysis struct {
 	Incidents []judge.Incident
-	// Causes summarizes the same anomalies by cause, as Of does.
+	// Causes summarizes the same anomalies by cause, starting with the one that decides the verdict.
+	// There is at least one if there is an anomaly.
 	Causes []judge.Cause
 	// ByEvent is the analysis from which hunts derive group IDs. It leaves out the proofs that only some
 	// runs of a bug have. Early acknowledgements explain nothing else in it: each lost message has the
@@ -81,8 +68,8 @@ type Analysis struct {
 	messages  map[int64]*grouping.Member // by value; see grouping.Grouping.Messages
 }
 
-// Analyze derives the incidents of a run. Its arguments are those of Explain. If ctx ends first, the
-// incidents are marked as unanalyzed.
+// Analyze derives the incidents of a run. j must come from judge.Judge, and run must include its
+// node events. If ctx ends first, the incidents are marked as unanalyzed.
 func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system System) (result Analysis) {
 	if len(j.Anomalies) == 0 {
 		return Analysis{}

@@ -170,7 +170,7 @@ func TestCausesFromEventLogs(t *testing.T) {
 			s := newScenario()
 			c.build(s)
 			run, j := s.finishAndCheck(t)
-			causes := cause.Of(run, j, map[string]string{"replication": "async", "flush": "async"})
+			causes := cause.Analyze(t.Context(), run, j, cause.System{Options: map[string]string{"replication": "async", "flush": "async"}}).Causes
 			require.Len(t, causes, 1)
 			require.Contains(t, causes[0].Text, c.text)
 			require.Equal(t, c.name, causes[0].Name)
@@ -186,22 +186,26 @@ func TestCausesFromEventLogs(t *testing.T) {
 
 func TestRunWithoutAnomaliesHasNoCauses(t *testing.T) {
 	_, j := newScenario().finishAndCheck(t, 7)
-	require.Nil(t, cause.Of(nil, j, nil), "the run must not be accessed")
+	require.Nil(t, cause.Analyze(t.Context(), nil, j, cause.System{}).Causes, "the run must not be accessed")
 }
 
 func TestCustomAnomalyClassGetsASentence(t *testing.T) {
 	s := newScenario()
 	s.extraAnomalies = []checker.Anomaly{{Class: "gap", Explanation: "a user's checker found 100% of something"}}
 	run, j := s.finishAndCheck(t, 7)
-	causes := cause.Of(run, j, nil)
+	causes := cause.Analyze(t.Context(), run, j, cause.System{}).Causes
 	require.Len(t, causes, 1)
 	require.Equal(t, "A user's checker found 100% of something; the cause could not be determined.", causes[0].Text)
 }
 
 func TestPanicDuringAnalysisYieldsUnknownCause(t *testing.T) {
 	_, j := newScenario().finishAndCheck(t)
-	causes := cause.Of(nil, j, nil)
+	causes := cause.Analyze(t.Context(), nil, j, cause.System{}).Causes
 	require.Len(t, causes, 1)
 	require.Equal(t, cause.NotKnown, causes[0].Name)
 	require.Contains(t, causes[0].Text, "1 lost-write, and the search for the cause crashed")
+}
+
+func explain(run *recorded.Run, j *judge.Judgement, system cause.System) []judge.Cause {
+	return cause.Analyze(context.Background(), run, j, system).Causes
 }

@@ -143,7 +143,7 @@ func TestLocations(t *testing.T) {
 			s.History()[s.Len()-2].Event.Episode = 2
 			s.events = nil
 			run, j := s.finishAndCheck(t, c.final...)
-			got := cause.Explain(run, j, cause.System{Logs: logs})[0]
+			got := explain(run, j, cause.System{Logs: logs})[0]
 			l := got.Location
 			require.NotNil(t, l, got.Text)
 			require.Equal(t, c.where, fmt.Sprintf("%v %d-%d %v", l.Nodes, l.Intact.AtMS/1000, l.Damaged.AtMS/1000, l.Faults), "%+v", l)
@@ -170,7 +170,7 @@ func TestLossesFromOneElectionShareACause(t *testing.T) {
 		s.events = nil
 		run, j := s.finishAndCheck(t)
 		var got []string
-		for _, c := range cause.Of(run, j, nil) {
+		for _, c := range cause.Analyze(t.Context(), run, j, cause.System{}).Causes {
 			got = append(got, fmt.Sprint(c.Name, " ", c.Count))
 		}
 		require.ElementsMatch(t, want, got)

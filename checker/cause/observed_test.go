@@ -65,7 +65,7 @@ func (f failover) explain(t *testing.T) judge.Cause {
 	for i := range j.Anomalies {
 		j.Anomalies[i].Permitted = !f.violation
 	}
-	return cause.Explain(run, j, cause.System{
+	return explain(run, j, cause.System{
 		Options: f.options,
 		Remedies: contract.Remedies{
 			Flush: []string{"sync=always"}, Ack: []string{"wait=1"}, MinISR: []string{"isr=2"}, Election: []string{"unclean=false"},
@@ -82,7 +82,7 @@ func TestStallReportsBrokerErrorCode(t *testing.T) {
 	failed.Code = "NOT_ENOUGH_REPLICAS"
 	s.extraAnomalies = []checker.Anomaly{{Class: checker.Stall, Explanation: "no progress", Witnesses: []int64{failed.Index}}}
 	run, j := s.finishAndCheck(t, 7)
-	require.Contains(t, cause.Of(run, j, nil)[0].Text, "1 send failed with NOT_ENOUGH_REPLICAS")
+	require.Contains(t, cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0].Text, "1 send failed with NOT_ENOUGH_REPLICAS")
 }
 
 func TestPowerLossAfterWhichNoNodeLeads(t *testing.T) {
@@ -97,7 +97,7 @@ func TestPowerLossAfterWhichNoNodeLeads(t *testing.T) {
 		run, j := s.finishAndCheck(t)
 		system := cause.System{Options: map[string]string{"sync": "2m"}, Copies: 2}
 		system.Remedies.Flush = []string{"sync=always"}
-		require.Equal(t, want, cause.Explain(run, j, system)[0].Name)
+		require.Equal(t, want, explain(run, j, system)[0].Name)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestOnlyANewEpochProvesThatARestartedNodeLed(t *testing.T) {
 		s.sampleLeader(5*time.Second, "n2", 0, histories.TermStart{Epoch: 3, Leader: "n2"})
 		s.events = nil
 		run, j := s.finishAndCheck(t)
-		require.Equal(t, want, cause.Explain(run, j, cause.System{})[0].Name, "epoch %d", epoch)
+		require.Equal(t, want, explain(run, j, cause.System{})[0].Name, "epoch %d", epoch)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestLossIsAttributedToMissingTopic(t *testing.T) {
 		s.At(8 * time.Second).Did(note)
 		s.events = nil
 		run, j := s.finishAndCheck(t, final...)
-		return cause.Of(run, j, nil)[0]
+		return cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0]
 	}
 	got := explain(0)
 	require.Equal(t, cause.TopicGone, got.Name)
@@ -208,6 +208,6 @@ func TestStallIsAttributedToMissingTopicOnlyIfTheyOverlap(t *testing.T) {
 		failures = append(failures, failAt(3))
 		s.extraAnomalies = []checker.Anomaly{{Class: checker.Stall, Explanation: "no progress", Witnesses: failures[:until+1]}}
 		run, j := s.finishAndCheck(t)
-		require.Equal(t, want, cause.Of(run, j, nil)[0].Name)
+		require.Equal(t, want, cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0].Name)
 	}
 }

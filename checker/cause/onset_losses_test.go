@@ -18,7 +18,7 @@ import (
 func (s *scenario) firstLocation(t *testing.T, system cause.System, final ...int64) string {
 	s.events = nil
 	run, j := s.finishAndCheck(t, final...)
-	got := cause.Explain(run, j, system)[0]
+	got := explain(run, j, system)[0]
 	require.NotNil(t, got.Location, got.Text)
 	return fmt.Sprintf("%v %d-%d", got.Location.Nodes, got.Location.Intact.AtMS/1000, got.Location.Damaged.AtMS/1000)
 }
@@ -108,5 +108,5 @@ func TestDeletionsInSeparateFieldsDoNotChangeGroupIDs(t *testing.T) {
 	l := analysis.Causes[0].Location
 	require.EqualValues(t, 4000, l.Damaged.AtMS)
 	require.Contains(t, fmt.Sprint(l.Events), "n1 logged: "+deleted)
-	require.Equal(t, cause.Of(run, j, nil)[0].Location.Damaged, analysis.ByEvent.Causes[0].Location.Damaged)
+	require.Equal(t, cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0].Location.Damaged, analysis.ByEvent.Causes[0].Location.Damaged)
 }

@@ -79,7 +79,7 @@ func explainReassignment(t *testing.T, change func(*reassignment)) []judge.Cause
 	observe(7, r.elected)
 	s.events = nil
 	run, j := s.finishAndCheck(t)
-	return cause.Explain(run, j, cause.System{Options: r.options, Quote: func(span cause.LogSpan) string { return "line of " + span.Node }})
+	return explain(run, j, cause.System{Options: r.options, Quote: func(span cause.LogSpan) string { return "line of " + span.Node }})
 }
 
 func TestRemovedReplicaIsElected(t *testing.T) {

@@ -96,7 +96,7 @@ func TestPredecessorIsNotNamedAsSuccessor(t *testing.T) {
 	s.events = nil
 	run, j := s.finishAndCheck(t, 7, 8)
 
-	c := cause.Of(run, j, nil)[0]
+	c := cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0]
 	require.Equal(t, []int64{9}, c.Values)
 	require.Equal(t, "1 message was lost: at 4.0 s n2 acknowledged message 9 at offset 1 of partition 0; "+
 		"at 4.0 s n2 acknowledged message 9 at offset 1, although at 1.8 s n1 acknowledged message 8 at offset 1; "+
@@ -120,7 +120,7 @@ func TestDeposedPredecessorIsNotNamedAsSuccessor(t *testing.T) {
 		s.events = nil
 		run, j := s.finishAndCheck(t, 7, 8)
 
-		c := cause.Of(run, j, nil)[0]
+		c := cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0]
 		require.Equal(t, []int64{9}, c.Values)
 		require.Equal(t, cause.NotKnown, c.Name, c.Text)
 	}
@@ -241,7 +241,7 @@ func TestStallNamesItsNodeStartAndFirstError(t *testing.T) {
 				s.events = nil
 			}
 			run, j := s.finishAndCheck(t, 7)
-			l := cause.Explain(run, j, cause.System{Logs: c.logs})[0].Location
+			l := explain(run, j, cause.System{Logs: c.logs})[0].Location
 			require.Equal(t, c.nodes, l.Nodes)
 			require.Equal(t, c.startMS, l.Damaged.AtMS)
 			if c.logs != nil {
@@ -271,7 +271,7 @@ func TestStallIgnoresErrorsOutsideItsPeriod(t *testing.T) {
 		s.events = nil
 		run, j := s.finishAndCheck(t, 7)
 		system := cause.System{Logs: logOf(c.lines)}
-		l := cause.Explain(run, j, system)[0].Location
+		l := explain(run, j, system)[0].Location
 		require.Greater(t, l.Damaged.AtMS, int64(2000), name)
 		require.Contains(t, describeSteps(cause.NewTimelines(run, nil, system).Of(&s.extraAnomalies[0], nil)), c.want, name)
 		if l.Damaged.AtMS > 4000 {

@@ -59,8 +59,7 @@ func jsonWithoutTimings(t *testing.T, j *judge.Judgement) string {
 	t.Helper()
 	permits := make([]string, 0)
 	for _, a := range j.Report.Anomalies() {
-		_, why := j.Permits(&a)
-		permits = append(permits, why)
+		permits = append(permits, fmt.Sprint(j.Exemption(&a)))
 	}
 	for i := range j.Report.Results {
 		j.Report.Results[i].Took = 0

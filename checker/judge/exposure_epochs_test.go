@@ -180,7 +180,7 @@ func TestAnEpochMayBeGrantedThreeTimes(t *testing.T) {
 func TestTheCauseOfADeduplicatedSendIsTheReusedEpoch(t *testing.T) {
 	s := newEpochScenario(func(*epochScenario) {})
 	j := s.deduplicate(contract.Promise{}, s.loss)
-	got := cause.Of(recorded.Of(s.History()), &j, nil)[0]
+	got := cause.Analyze(t.Context(), recorded.Of(s.History()), &j, cause.System{}).Causes[0]
 	assert.Equal(t, cause.LostCoordinatorState, got.Name)
 	require.Contains(t, got.Text, "granted the same epoch to two producers")
 }

@@ -203,7 +203,7 @@ func TestCausesOfATornTransaction(t *testing.T) {
 	} {
 		run := txnRun{map[int64]string{3: "hidden"}, c.protocol, c.late}
 		j := run.judge(contract.Promise{}, markerLoss(func(l *checker.Loss) { l.Transactions = c.late == nil }))
-		got := cause.Of(recorded.Of(run.history()), &j, nil)[0]
+		got := cause.Analyze(t.Context(), recorded.Of(run.history()), &j, cause.System{}).Causes[0]
 		assert.Equal(t, []any{c.exit, c.want, []int64{3}}, []any{j.Exit, got.Name, got.Txns}, c.name)
 		assert.Equal(t, c.want == cause.LateRequest, got.Remedy != "", c.name)
 	}
@@ -216,7 +216,7 @@ func TestOneCauseExplainsSeveralClasses(t *testing.T) {
 	held := h[slices.IndexFunc(h, func(op histories.Op) bool { return op.F == histories.Heal })].Event.Late
 	held.Requests = append(held.Requests, late)
 	j := judgeWith(judge.Input{History: h, NoScans: true}, txn.New(txn.Config{}))
-	causes := cause.Of(recorded.Of(h), &j, nil)
+	causes := cause.Analyze(t.Context(), recorded.Of(h), &j, cause.System{}).Causes
 	require.Len(t, causes, 1)
 	require.Len(t, causes[0].Repeats, 1)
 	assert.Equal(t, checker.AbortedRead, causes[0].Repeats[0].Class)
@@ -265,7 +265,7 @@ func TestALostMarkerWithoutEventLogs(t *testing.T) {
 		b.Final(3, 0, 0).Next(2).OK(2, histtest.Msgs(0, 1)...)
 		b.Final(4, 0, 0).Stable(2).OK(2)
 		j := judgeWith(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
-		assert.Equal(t, want, cause.Of(recorded.Of(b.History()), &j, nil)[0].Name)
+		assert.Equal(t, want, cause.Analyze(t.Context(), recorded.Of(b.History()), &j, cause.System{}).Causes[0].Name)
 	}
 }
 

@@ -66,9 +66,9 @@ func TestCheckersAndExemptionsUseSameFinalLog(t *testing.T) {
 	got := judge.Judge(t.Context(), judge.Input{History: partialReadHistory().h, Promise: lossyGuarantee(), Rules: allCheckers})
 	lost, rolledBack := make(map[int64]bool), make(map[int64]bool)
 	for _, a := range got.Report.Anomalies() {
-		ok, why := got.Permits(&a)
-		require.True(t, ok, "%s of %v: %s", a.Class, a.Values, a.Explanation)
-		require.Contains(t, why, "losses are allowed")
+		why, permitted, doubtful := got.Exemption(&a)
+		require.True(t, permitted && !doubtful, "%s of %v: %s", a.Class, a.Values, a.Explanation)
+		require.Contains(t, why.String(), "losses are allowed")
 		for _, v := range a.Values {
 			lost[v] = lost[v] || a.Class == checker.LostWrite
 			rolledBack[v] = rolledBack[v] || a.Class == checker.RolledBackRead

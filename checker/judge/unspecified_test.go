@@ -25,8 +25,8 @@ func TestUnspecifiedAnomalyMakesVerdictUnknown(t *testing.T) {
 	require.Equal(t, []string{"1 duplicate may or may not be allowed: the documentation is silent [all groups, 0.0s to the end]"}, j.Unknown)
 	require.Equal(t, []judge.Reason{judge.ReasonUnspecified}, j.Reasons)
 	require.True(t, j.Anomalies[0].Doubtful)
-	permitted, _ := j.Permits(&reportsDuplicate.Anomalies[0])
-	require.False(t, permitted)
+	_, _, doubtful := j.Exemption(&reportsDuplicate.Anomalies[0])
+	require.True(t, doubtful)
 
 	j = checkUnder(contract.Doubtful(duplicates), reportsDuplicate, reportsPhantom)
 	require.Equal(t, judge.ExitInvalid, j.Exit)

@@ -11,11 +11,6 @@ import (
 // Never is the Return time of an operation that did not complete, or whose outcome is unknown.
 const Never = histories.Never
 
-// Between returns the fault injections that were active at some time within [from, to], in ns.
-func (v *Run) Between(from, to int64) []histories.Strike {
-	return slices.DeleteFunc(slices.Clone(v.Strikes), func(s histories.Strike) bool { return s.From > to || s.To < from })
-}
-
 // Recovered reports whether the harness recorded that the cluster became healthy after the faults.
 func (v *Run) Recovered() bool {
 	n := v.Events.Recovery()

@@ -79,8 +79,7 @@ func TestHealsAreMatchedToInjections(t *testing.T) {
 		{Fault: "promote", Name: "promote", Role: "one", Nodes: []string{"n3"}, Harm: histories.HarmLeadership, Traits: histories.Promotes,
 			Outcome: histories.OutcomeEffective, Instant: true, Inject: 2, Heal: histories.Unset, From: 3e6, To: 3e6, Effect: "seen"},
 	}, v.Strikes)
-	require.Len(t, v.Between(10e6, 11e6), 1)
-	require.Equal(t, "kill n2 at 0.002s", v.Between(10e6, 11e6)[0].String())
+	require.Equal(t, "kill n2 at 0.002s", v.Strikes[1].String())
 }
 
 // countingReader counts how often it is read.

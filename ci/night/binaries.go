@@ -73,9 +73,6 @@ func (s store) importBinary(from store, shard int, done results) error {
 		return nil
 	}
 	binary, err := os.ReadFile(from.path(binariesDir, "assay"))
-	if errors.Is(err, fs.ErrNotExist) { // older versions removed it
-		return nil
-	}
 	if err != nil {
 		return err
 	}

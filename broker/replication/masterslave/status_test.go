@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/masterslave/protocol"
 )
 
@@ -16,7 +17,7 @@ func TestStatusReportsPartitionOffsets(t *testing.T) {
 		cl.startWithTopic()
 		cl.produceAcked(1, 7)
 		cl.awaitHealthy(0)
-		queryOffsets := func(id int32, topics ...string) []protocol.Holding {
+		queryOffsets := func(id int32, topics ...string) []replication.Holding {
 			s, err := QueryStatus(context.Background(), cl.Admin.Dial, cl.Members[id-1].Peer, topics...)
 			require.NoError(t, err)
 			return s.Holds

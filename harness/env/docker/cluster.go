@@ -24,9 +24,6 @@ import (
 // create a resource after Stop has listed the resources to remove.
 const engineCallTimeout = 30 * time.Second
 
-// ErrStopped is returned (wrapped) when a cluster is used after Stop.
-var ErrStopped = fleet.ErrStopped
-
 // Config describes a cluster in containers. Target, Config and RunID are required.
 type Config struct {
 	Target *target.Target

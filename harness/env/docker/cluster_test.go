@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/testing/trials"
@@ -44,11 +45,11 @@ func TestStartAndStop(t *testing.T) {
 	require.Empty(t, leftovers(t, second.cluster.runID))
 	t.Logf("first start %v, three nodes ready with a cached image %v, teardown %v, image %d bytes", coldStart, warmStart, stopTime, image.Size)
 
-	require.ErrorIs(t, second.cluster.Start(t.Context()), ErrStopped)
+	require.ErrorIs(t, second.cluster.Start(t.Context()), fleet.ErrStopped)
 	_, err = second.cluster.Kill(t.Context(), "n1")
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 	_, err = second.cluster.dial(t.Context(), "tcp", "127.0.0.1:1")
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 }
 
 func TestClientReachesNode(t *testing.T) {
@@ -108,7 +109,7 @@ func TestStopDuringWipe(t *testing.T) {
 	<-time.After(100 * time.Millisecond)
 	require.NoError(t, f.cluster.Stop(context.Background()))
 	if err := <-wiped; err != nil {
-		require.ErrorIs(t, err, ErrStopped)
+		require.ErrorIs(t, err, fleet.ErrStopped)
 	}
 	require.Empty(t, leftovers(t, f.cluster.runID))
 }

@@ -30,7 +30,7 @@ func (p *Project) modify(ctx context.Context, fn func(context.Context) error) er
 	p.changeMu.Lock()
 	defer p.changeMu.Unlock()
 	if p.removed {
-		return ErrStopped
+		return fleet.ErrStopped
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*engineCallTimeout)
 	defer cancel()

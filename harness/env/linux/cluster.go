@@ -24,9 +24,6 @@ import (
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
-// ErrStopped is returned (wrapped) when a cluster is used after Stop.
-var ErrStopped = fleet.ErrStopped
-
 // Config describes a cluster. New requires Target, and Start also requires Dir and LogDir.
 type Config struct {
 	Target *target.Target

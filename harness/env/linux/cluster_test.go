@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
@@ -45,7 +46,7 @@ func TestNodeEnvironmentIsIsolated(t *testing.T) {
 	require.NoError(t, tc.Stop(context.Background()))
 	require.FileExists(t, filepath.Join(tc.cfg.LogDir, "n1", "own.log"))
 	_, err = tc.Kill(t.Context(), "n1")
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 }
 
 func TestStartReportsCauseOfFailure(t *testing.T) {

@@ -24,9 +24,6 @@ import (
 // maxStartAttempts limits the attempts to start a cluster when other processes take its ports.
 const maxStartAttempts = 5
 
-// ErrStopped is returned (wrapped) when a cluster is used after Stop.
-var ErrStopped = fleet.ErrStopped
-
 // Config describes a cluster of processes. Target and RunID are required.
 type Config struct {
 	Target *target.Target

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 )
@@ -54,14 +55,14 @@ func TestStartAndStop(t *testing.T) {
 	require.NoError(t, tc.cluster.Stop(context.Background()))
 	tc.requireNoLeftovers()
 	require.NoError(t, tc.cluster.Stop(context.Background()), "Stop is idempotent")
-	require.ErrorIs(t, tc.cluster.starter.start(exec.Command("true")), ErrStopped, "the thread that starts nodes has ended")
-	require.ErrorIs(t, tc.cluster.Start(t.Context()), ErrStopped)
+	require.ErrorIs(t, tc.cluster.starter.start(exec.Command("true")), fleet.ErrStopped, "the thread that starts nodes has ended")
+	require.ErrorIs(t, tc.cluster.Start(t.Context()), fleet.ErrStopped)
 	_, err = tc.cluster.Kill(t.Context(), "n1")
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 	_, err = tc.cluster.Open(t.Context(), 0)
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 	_, err = probes.place.Dial(t.Context(), "tcp", probes.addr("n1"))
-	require.ErrorIs(t, err, ErrStopped)
+	require.ErrorIs(t, err, fleet.ErrStopped)
 }
 
 func TestNodeWorkingDirectoryAndEnvironment(t *testing.T) {
@@ -278,7 +279,7 @@ func TestStopDuringStart(t *testing.T) {
 			}
 			require.NoError(t, <-stops)
 			require.NoError(t, <-stops)
-			require.ErrorIs(t, <-started, ErrStopped)
+			require.ErrorIs(t, <-started, fleet.ErrStopped)
 			tc.requireNoLeftovers()
 		})
 	}
@@ -298,7 +299,7 @@ func TestStopCancelsOperationInProgress(t *testing.T) {
 	}()
 	require.Eventually(t, func() bool { return tc.process("n1").Asked.Load() }, testTimeout, time.Millisecond)
 	require.NoError(t, tc.cluster.Stop(context.Background()))
-	require.ErrorIs(t, <-shutdownErr, ErrStopped)
+	require.ErrorIs(t, <-shutdownErr, fleet.ErrStopped)
 }
 
 func TestStopKillsStrayChildProcesses(t *testing.T) {

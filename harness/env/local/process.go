@@ -152,7 +152,7 @@ func (s *starter) start(cmd *exec.Cmd) error {
 	case s.requests <- req:
 		return <-req.done
 	case <-s.closed:
-		return ErrStopped
+		return fleet.ErrStopped
 	}
 }
 

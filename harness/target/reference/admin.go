@@ -191,7 +191,7 @@ func describeDegradation(s protocol.Status) string {
 
 // replicaOffsets converts the partition offsets that a node reports to the history's format. It
 // omits topics with unknown ids.
-func (a *Admin) replicaOffsets(n harness.NodeID, epoch int32, holds []protocol.Holding) []histories.Held {
+func (a *Admin) replicaOffsets(n harness.NodeID, epoch int32, holds []replication.Holding) []histories.Held {
 	var all []histories.Held
 	for _, h := range holds {
 		if part, ok := a.Topics.Number(h.Topic, h.Partition); ok {

@@ -121,9 +121,6 @@ func (logs Index) Unusual(q Query) []Excerpt {
 	return best
 }
 
-// Unusual is Index.Unusual for a single query.
-func (logs Logs) Unusual(q Query) []Excerpt { return NewIndex(logs).Unusual(q) }
-
 // collect returns the candidates in one log, and adds all its lines to usages.
 func (q *Query) collect(node string, log iter.Seq[indexedEntry], usages map[string]templateUsage) (found []Excerpt) {
 	index := make(map[string]int) // position in found, by template

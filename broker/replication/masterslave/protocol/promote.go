@@ -49,9 +49,9 @@ type PromoteAnswer struct {
 	Error    string // why the node did not record it, such as a network or disk failure
 	Counted  bool   // the node counts toward the election quorum
 	Joining  bool
-	Position int64     // its log end
-	Epoch    int32     // the epoch of its last frame
-	Holds    []Holding // its partition offsets for the requested topics
+	Position int64                 // its log end
+	Epoch    int32                 // the epoch of its last frame
+	Holds    []replication.Holding // its partition offsets for the requested topics
 }
 
 // maxAttempts limits the election attempts of a promotion.

@@ -22,34 +22,34 @@ const (
 // Status is a node's response to a status request. Positions are byte positions in the group's log,
 // and Committed is the high watermark.
 type Status struct {
-	Cluster     string           `json:"cluster"`
-	Node        int32            `json:"node"`
-	Group       int32            `json:"group"`
-	Epoch       int32            `json:"epoch"`  // the highest recorded epoch, or 0
-	Leader      int32            `json:"leader"` // the node to which Epoch is assigned, even if it has not taken over; -1 for epoch 0
-	Role        Role             `json:"role"`
-	Joining     bool             `json:"joining"`            // the disk was empty, or the log has lost acknowledged data
-	Unproven    bool             `json:"unproven,omitempty"` // the log may have lost acknowledged data
-	Serving     bool             `json:"serving"`            // the node serves consumer reads
-	Ready       bool             `json:"ready"`              // the startup phase is over
-	Failed      string           `json:"failed,omitempty"`
-	Full        string           `json:"full,omitempty"` // the out-of-space error, while the disk is too full for new messages
-	Refused     string           `json:"refused,omitempty"`
-	Refusing    bool             `json:"refusing,omitempty"` // the leader rejects acks=all writes because followers lag
-	Degraded    bool             `json:"degraded,omitempty"` // the leader acknowledges without replication because followers lag
-	LastEpoch   int32            `json:"last_epoch"`         // the epoch of the last frame
-	End         int64            `json:"end"`
-	Chain       uint64           `json:"chain"` // the hash of the log up to End; equal hashes mean equal logs
-	Flushed     int64            `json:"flushed"`
-	Committed   int64            `json:"committed"`
-	Copies      int              `json:"copies"`
-	Members     []int32          `json:"members"` // the group's node IDs in configuration order, which determines each epoch's leader
-	Groups      int32            `json:"groups"`
-	Topics      int              `json:"topics"`
-	Incarnation uint64           `json:"incarnation"` // a random ID of this process, which changes on restart
-	Followers   []FollowerStatus `json:"followers,omitempty"`
-	Holds       []Holding        `json:"holds,omitempty"` // partition offsets for the requested topics
-	Heard       []Heard          `json:"heard,omitempty"` // the last reported positions of the group's other nodes
+	Cluster     string                `json:"cluster"`
+	Node        int32                 `json:"node"`
+	Group       int32                 `json:"group"`
+	Epoch       int32                 `json:"epoch"`  // the highest recorded epoch, or 0
+	Leader      int32                 `json:"leader"` // the node to which Epoch is assigned, even if it has not taken over; -1 for epoch 0
+	Role        Role                  `json:"role"`
+	Joining     bool                  `json:"joining"`            // the disk was empty, or the log has lost acknowledged data
+	Unproven    bool                  `json:"unproven,omitempty"` // the log may have lost acknowledged data
+	Serving     bool                  `json:"serving"`            // the node serves consumer reads
+	Ready       bool                  `json:"ready"`              // the startup phase is over
+	Failed      string                `json:"failed,omitempty"`
+	Full        string                `json:"full,omitempty"` // the out-of-space error, while the disk is too full for new messages
+	Refused     string                `json:"refused,omitempty"`
+	Refusing    bool                  `json:"refusing,omitempty"` // the leader rejects acks=all writes because followers lag
+	Degraded    bool                  `json:"degraded,omitempty"` // the leader acknowledges without replication because followers lag
+	LastEpoch   int32                 `json:"last_epoch"`         // the epoch of the last frame
+	End         int64                 `json:"end"`
+	Chain       uint64                `json:"chain"` // the hash of the log up to End; equal hashes mean equal logs
+	Flushed     int64                 `json:"flushed"`
+	Committed   int64                 `json:"committed"`
+	Copies      int                   `json:"copies"`
+	Members     []int32               `json:"members"` // the group's node IDs in configuration order, which determines each epoch's leader
+	Groups      int32                 `json:"groups"`
+	Topics      int                   `json:"topics"`
+	Incarnation uint64                `json:"incarnation"` // a random ID of this process, which changes on restart
+	Followers   []FollowerStatus      `json:"followers,omitempty"`
+	Holds       []replication.Holding `json:"holds,omitempty"` // partition offsets for the requested topics
+	Heard       []Heard               `json:"heard,omitempty"` // the last reported positions of the group's other nodes
 
 	// FlushedEpoch is the epoch of the last flushed frame, or 0 if it is unknown.
 	FlushedEpoch int32 `json:"flushed_epoch,omitempty"`
@@ -80,9 +80,6 @@ type Heard struct {
 
 	FlushedEpoch int32 `json:"flushed_epoch,omitempty"` // see Status
 }
-
-// Holding contains a node's offsets for one topic partition.
-type Holding = replication.Holding
 
 // logTip describes how up to date a log is, like the last term and index in Raft section 5.4.1.
 type logTip struct {
