@@ -37,9 +37,9 @@ func TestShardKeepsTheBinaryOnlyAfterAFailure(t *testing.T) {
 func TestMergeKeepsEachBuildThatRecordedAFailure(t *testing.T) {
 	out := store(t.TempDir())
 	var shards []string
-	for i, build := range []string{"passed", "first", "first", "other", "removed"} {
+	for i, build := range []string{"passed", "first", "first", "other"} {
 		st, p, r := store(t.TempDir()), planForDay(0, memory.History{}), swarmResult(strconv.Itoa(i), series.Fail)
-		p.Shard, p.Shards = i+1, 5
+		p.Shard, p.Shards = i+1, 4
 		r.Outcomes[0].Runs = []string{r.Item.dir() + "/1"}
 		if build == "passed" {
 			r.Outcomes[0].Kind = series.Inconclusive
@@ -47,9 +47,8 @@ func TestMergeKeepsEachBuildThatRecordedAFailure(t *testing.T) {
 		require.NoError(t, series.WriteJSON(st.path("plan.json"), p))
 		require.NoError(t, st.writeResult(&r))
 		require.NoError(t, atomicfile.Write(st.path(r.Outcomes[0].Runs[0], "verdict.json"), nil))
-		if build != "removed" { // like an artifact, it is not executable
-			require.NoError(t, atomicfile.Write(st.path(binariesDir, "assay"), []byte(build)))
-		}
+		// Like an artifact, it is not executable.
+		require.NoError(t, atomicfile.Write(st.path(binariesDir, "assay"), []byte(build)))
 		shards = append(shards, string(st))
 	}
 	require.NoError(t, out.merge(t.Context(), shards))

@@ -30,6 +30,10 @@ func forEachReleasedHistory(t *testing.T, test func(t *testing.T, file string, h
 			history, warning := memory.Load(file)
 			require.Empty(t, warning)
 			require.NotEmpty(t, history.Problems)
+			var entries struct{ Failed, Problems, Nights []json.RawMessage } // format 1 has Failed
+			require.NoError(t, json.Unmarshal(stored, &entries))
+			require.Len(t, history.Problems, len(entries.Failed)+len(entries.Problems))
+			require.Len(t, history.Nights, len(entries.Nights))
 			test(t, file, *history)
 		})
 	}
