@@ -31,6 +31,7 @@ func TestCheckEncodingFlags(t *testing.T) {
 		"both --encoding windows-1252":        {3, "ö-1"},
 		"history.edn":                         {1, "is not valid text (name the file's encoding with --encoding)"},
 		"history.edn --encoding windows-1252": {3, `"ö"`},
+		"utf16 --as register":                 {1, "UTF-16 without a byte order mark: use --encoding"},
 		"native --encoding gbk":               {1, "--encoding does not apply to an assay history"},
 	} {
 		got := runCLI(t, append([]string{"check"}, strings.Fields(line)...)...)

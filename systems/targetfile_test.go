@@ -233,3 +233,11 @@ func TestTargetFileHasNoStepDownLimit(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, guarantee.StepsDown)
 }
+
+// Only the copy in a stored run may be ISO 8859-1, which earlier releases accepted.
+func TestTargetFileMustBeUTF8UnlessStored(t *testing.T) {
+	text := minimalTarget + "# Gr\xf6\xdfe\n"
+	require.ErrorContains(t, validateTarget(t, text), "line 4: invalid UTF-8")
+	_, err := systems.Catalog().ParseTarget(target.UserFile{Path: "broker.yaml", Text: []byte(text)}, false)
+	require.NoError(t, err)
+}
