@@ -77,12 +77,12 @@ packages-except = $$($(GO) list ./... | grep -vE "^$$($(GO) list -m)/($(1))(/|$$
 
 # The race detector makes tests eight times slower. So this pass runs the fast suite, without the packages whose
 # goroutines share little memory. `make race` runs everything.
-PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/env/docker|internal/archtest|internal/testing/forge|report|systems$$|userlog
+PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/env/docker|internal/archtest|internal/testing/forge|report|systems$$
 integration-race:
-	$(RACE) $(JOBS) $(call packages-except,$(PLAIN)|broker/replication/masterslave/protocol)
+	$(RACE) $(JOBS) ./cli/internal/externaltest $(call packages-except,$(PLAIN)|broker/replication/masterslave/protocol)
 
 # Every package that has no pass of its own, with containers and namespaces. The LONG packages start first.
-LONG = ./cli ./experiment ./harness/env/docker ./systems/internal/externaltest ./ci/mutants ./ci/released \
+LONG = ./cli ./experiment ./harness/env/docker ./cli/internal/externaltest ./experiment/replay ./ci/mutants ./ci/released \
 	./cli/internal/service ./harness/env/linux ./systems
 integration-harness:
 	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside)

@@ -36,6 +36,7 @@ import (
 	"testing"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/internal/testing/reprocmd"
 	"github.com/assay-project/assay/internal/testing/testcache"
 )
@@ -99,7 +100,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 	}
 	spec.Gate = o.addConditions(spec.Gate)
 	if path := os.Getenv(ReplayEnv); path != "" {
-		return replay(t, o, path, spec.Gate)
+		return replayRun(t, o, path, spec.Gate)
 	}
 	hasDefaultStore := spec.Complete && spec.Store == experiment.Default().Store
 	if spec.Store == "" || hasDefaultStore {
@@ -150,8 +151,8 @@ func dependsOnMoreThanCode(spec *experiment.Spec) bool {
 	return hasRandomSeed || readsFiles || spec.Keep == experiment.KeepAlways
 }
 
-// replay reruns a recorded run and returns the result of checking it.
-func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experiment.Result {
+// replayRun reruns a recorded run and returns the result of checking it.
+func replayRun(t *testing.T, o *options, path string, gate experiment.Gate) *experiment.Result {
 	t.Helper()
 	const maxAttempts = 20
 	childArgs := append([]string{"-test.run=" + reprocmd.Pattern(t), "-test.timeout=0"}, reprocmd.OwnArgs()...)
@@ -165,12 +166,12 @@ func replay(t *testing.T, o *options, path string, gate experiment.Gate) *experi
 	if o.script != nil {
 		t.Fatalf("assay: %s=%s: a replay would not run this test's script, so unset %[1]s", ReplayEnv, path)
 	}
-	var r *experiment.Replay
+	var r *replay.Result
 	out := supervise(t, recorded.Seed, func(ctx context.Context) (out outcome) {
 		ctx, cancel := stopBeforeDeadline(ctx, t, o.catalog.IsVirtual(recorded.Env))
 		defer cancel()
 		defer reapContainersOnCrash(&recorded)()
-		r, out.err = o.catalog.Replay(ctx, path, experiment.ReplayOptions{
+		r, out.err = replay.Run(ctx, o.catalog, path, replay.Options{
 			Tries: maxAttempts, Store: os.Getenv(StoreEnv), Hooks: experiment.Hooks{Child: childArgs},
 		})
 		if out.stopped = context.Cause(ctx); out.err != nil || out.stopped != nil {

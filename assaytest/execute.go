@@ -2,7 +2,6 @@ package assaytest
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,49 +27,31 @@ func (out outcome) withHistory() outcome {
 	return out
 }
 
-// execute runs the experiment in a synctest bubble if its environment uses virtual time, and
-// otherwise in real time.
+// execute runs the experiment as `assay run` does, except that a simulation stays in this process.
 func execute(ctx context.Context, t *testing.T, o *options, spec experiment.Spec) (out outcome) {
-	c := o.catalog
-	fitted, stopped, err := fit(ctx, t, c, spec)
+	// Probing an environment may build the program of the nodes.
+	resolveCtx, cancel := stopBeforeDeadline(ctx, t, false)
+	r, err := o.catalog.Resolve(resolveCtx, spec)
+	stopped := context.Cause(resolveCtx)
+	cancel()
 	if stopped != nil || err != nil {
 		return outcome{err: err, stopped: stopped}
 	}
-	virtual := c.IsVirtual(fitted.Env)
-	ctx, cancel := stopBeforeDeadline(ctx, t, virtual)
+	ctx, cancel = stopBeforeDeadline(ctx, t, r.IsVirtual())
 	defer cancel()
-	script := newScriptRun(t, o.script, &fitted)
-	hooks := script.hooks(spec.Seed)
-	if virtual {
-		out.res, out.err = c.RunWithin(spec, hooks, func(record func(context.Context)) {
-			defer script.recoverDeadlock()
-			synctest.Test(t, func(t *testing.T) { record(followInBubble(t.Context(), ctx)) })
-		})
-	} else {
-		defer reapContainersOnCrash(&fitted)()
-		out.res, out.err = c.Run(ctx, spec, hooks)
+	script := newScriptRun(t, o.script, &r.Spec)
+	hooks := script.hooks(r.Seed)
+	hooks.Bubble = func(record func(context.Context)) {
+		defer script.recoverDeadlock()
+		synctest.Test(t, func(t *testing.T) { record(followInBubble(t.Context(), ctx)) })
 	}
+	defer reapContainersOnCrash(&r.Spec)()
+	out.res, out.err = r.Run(ctx, hooks)
 	out.script = script.result
 	if out.res == nil || out.res.Summary.Interrupted {
 		out.stopped = context.Cause(ctx)
 	}
 	return out
-}
-
-// fit adapts a spec to its target, since a real system does not run in the default environment.
-// Probing the other environments may build the node program. Catalog.Fit takes no context, so the
-// probes are given this one, which announces the build and ends it before the test's deadline.
-func fit(ctx context.Context, t *testing.T, c experiment.Catalog, spec experiment.Spec) (_ experiment.Spec, stopped, err error) {
-	ctx, cancel := stopBeforeDeadline(ctx, t, false)
-	defer cancel()
-	c.Environments = slices.Clone(c.Environments)
-	for i := range c.Environments {
-		if available := c.Environments[i].Available; available != nil {
-			c.Environments[i].Available = func(context.Context) error { return available(ctx) }
-		}
-	}
-	spec, err = c.Fit(spec)
-	return spec, context.Cause(ctx), err
 }
 
 // followInBubble returns a child of inside, the context of a synctest bubble, that also ends when

@@ -11,6 +11,8 @@ import (
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
+	"github.com/assay-project/assay/experiment/shrink"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/linux"
 	"github.com/assay-project/assay/histories"
@@ -180,8 +182,8 @@ func TestScriptedRunIsNotRepeatedWithoutItsScript(t *testing.T) {
 	require.Equal(t, "slow:follower", checked.Summary.Nemesis)
 	require.Contains(t, checked.Summary.Reproduce, rerun)
 
-	_, replayErr := c.Replay(t.Context(), run, experiment.ReplayOptions{})
-	_, shrinkErr := c.Shrink(t.Context(), run, experiment.ShrinkOptions{})
+	_, replayErr := replay.Run(t.Context(), c, run, replay.Options{})
+	_, shrinkErr := shrink.Run(t.Context(), c, run, shrink.Options{})
 	_, planErr := c.ReadPlan(run)
 	_, rerunErr := experiment.RerunSpec(run)
 	for _, err := range []error{replayErr, shrinkErr, planErr, rerunErr} {

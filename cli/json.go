@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/experiment/fixed"
 	"github.com/assay-project/assay/experiment/hunt"
+	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -52,7 +54,7 @@ func (a *app) printJSONError(args []string, failure error) error {
 	case args[command] == "run":
 		return a.printJSON(s)
 	case args[command] == "hunt":
-		spec := a.parseRunFlagsLeniently(args).spec
+		spec := a.parseRunFlagsLeniently(args).Spec
 		spec.Seed = s.Seed
 		return a.printJSON(hunt.FailedResult(spec, failure))
 	case args[command] == "service":
@@ -68,7 +70,7 @@ func (a *app) printJSONError(args []string, failure error) error {
 	case args[command] == "cluster":
 		return a.printJSON(testcluster.Reply{Error: message})
 	case args[command] == "replay":
-		return a.printJSON(newReplayResult(&experiment.Replay{}, failure))
+		return a.printJSON(newReplayResult(&replay.Result{}, failure))
 	case slices.Contains([]string{"contract", "explain", "list", "version"}, args[command]):
 		return a.printJSON(map[string]string{"error": message})
 	case args[command] == "shrink":
@@ -83,7 +85,7 @@ func (a *app) printJSONError(args []string, failure error) error {
 
 // parseRunFlagsLeniently extracts the flags of `assay run` from a command line that may be invalid.
 // It skips unknown flags and invalid values.
-func (a *app) parseRunFlagsLeniently(args []string, ignored ...string) *runFlags {
+func (a *app) parseRunFlagsLeniently(args []string, ignored ...string) experiment.Resolved {
 	f := &runFlags{spec: a.catalog.Default()}
 	isSet := make(map[string]bool)
 	var cmd cobra.Command
@@ -113,19 +115,19 @@ func (a *app) parseRunFlagsLeniently(args []string, ignored ...string) *runFlags
 		}
 	}
 	f.pinExplicitFlags(func(flag string) bool { return isSet[flag] })
-	if adjusted, err := a.catalog.Fit(f.spec); err == nil {
-		f.spec = adjusted
-	}
-	return f
+	f.spec.Plan = experiment.PlanFile{} // it may be a pipe, which only the run may read
+	f.spec.Nemesis = f.nemesis
+	resolved, _ := a.catalog.Resolve(context.Background(), f.spec) // the command reports the error
+	return resolved
 }
 
 // summaryFromArgs returns a summary with the run parameters from a command line, so that a JSON
 // error identifies the run that failed.
 func (a *app) summaryFromArgs(args []string) judge.Summary {
-	f := a.parseRunFlagsLeniently(args)
+	spec := a.parseRunFlagsLeniently(args)
 	return judge.Summary{
-		Seed: cmp.Or(f.spec.Seed, a.seed), Env: f.spec.Env, Target: f.spec.Target, Version: f.spec.Options[target.OptVersion],
-		Mode: a.catalog.ModeOf(&f.spec), Set: f.spec.Options, Workload: f.spec.Workload, Nemesis: strings.Join(f.nemesis, ","),
+		Seed: cmp.Or(spec.Seed, a.seed), Env: spec.Env, Target: spec.Target, Version: spec.Options[target.OptVersion],
+		Mode: spec.EffectiveMode(), Set: spec.Options, Workload: spec.Workload, Nemesis: strings.Join(spec.Nemesis, ","),
 	}
 }
 

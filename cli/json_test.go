@@ -9,7 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
+	"github.com/assay-project/assay/experiment/rundiff"
 	"github.com/assay-project/assay/harness"
 )
 
@@ -75,9 +76,9 @@ func TestReplayJSON(t *testing.T) {
 }
 
 func TestReplayJSONOfDivergence(t *testing.T) {
-	r := &experiment.Replay{
+	r := &replay.Result{
 		Runs: 2, Same: 1, Exact: true, States: [][]harness.NodeState{nil, {{Node: "n2", Up: true, Role: "leader", Epoch: 3, End: 9, Committed: 8}}},
-		First: &experiment.Difference{File: "history.jsonl", Line: 7, At: time.Second, Want: "a", Got: "b", Run: "runs/x"},
+		First: &rundiff.Difference{File: "history.jsonl", Line: 7, At: time.Second, Want: "a", Got: "b", Run: "runs/x"},
 	}
 	b, err := json.Marshal(newReplayResult(r, nil))
 	require.NoError(t, err)

@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
 func (a *app) replayCommand() *cobra.Command {
-	opts := experiment.ReplayOptions{Tries: 20}
+	opts := replay.Options{Tries: 20}
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "replay [RUN]",
@@ -59,11 +59,11 @@ one with a fix. In those cases, use --runs to count how many replays show the sa
 	return cmd
 }
 
-func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOptions, asJSON bool) error {
+func (a *app) replay(ctx context.Context, path string, opts replay.Options, asJSON bool) error {
 	ctx, stop := a.cancelOnSignal(ctx, "stopping")
 	defer stop()
 	opts.Hooks = a.hooks()
-	r, err := a.catalog.Replay(ctx, path, opts)
+	r, err := replay.Run(ctx, a.catalog, path, opts)
 	if r != nil && asJSON {
 		if err != nil {
 			a.printError(oneLine(err))
@@ -83,7 +83,7 @@ func (a *app) replay(ctx context.Context, path string, opts experiment.ReplayOpt
 
 // divergenceReason returns the suffix of a DIVERGED line. It distinguishes a different outcome from
 // a replay that is merely not byte-identical.
-func divergenceReason(r *experiment.Replay, exit int) string {
+func divergenceReason(r *replay.Result, exit int) string {
 	switch {
 	case exit == judge.ExitValid, r.Interrupted:
 		return ""
@@ -98,7 +98,7 @@ func divergenceReason(r *experiment.Replay, exit int) string {
 }
 
 // replayVerdict reports whether the replays matched the run. runs is the value of --runs.
-func replayVerdict(r *experiment.Replay, runs int) (verdict string, exit int) {
+func replayVerdict(r *replay.Result, runs int) (verdict string, exit int) {
 	switch {
 	case r.Interrupted:
 		return "INTERRUPTED", judge.ExitUnknown

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
 )
 
-// replayResult is the JSON form of experiment.Replay, which describes the fields.
+// replayResult is the JSON form of replay.Result, which describes the fields.
 type replayResult struct {
 	Verdict     string            `json:"verdict"` // reproduced, diverged, interrupted or error
 	Exit        int               `json:"exit"`
@@ -49,7 +49,7 @@ type replayNode struct {
 }
 
 // newReplayResult describes the replays that completed. failure is the error that ended them, or nil.
-func newReplayResult(r *experiment.Replay, failure error) replayResult {
+func newReplayResult(r *replay.Result, failure error) replayResult {
 	verdict, exit := replayVerdict(r, r.Asked.Runs)
 	result := replayResult{
 		Verdict: strings.ToLower(verdict), Exit: exit, Replays: r.Runs, Identical: r.Identical, SameOutcome: r.Same,

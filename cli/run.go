@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/cli/internal/canary"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/keep"
 	"github.com/assay-project/assay/histories"
@@ -64,10 +65,14 @@ are derived from --seed.`,
 				return err
 			}
 			f.spec.Gate = f.gate.Gate
-			if err := a.catalog.Validate(f.spec); err != nil {
+			resolved, err := a.catalog.Resolve(cmd.Context(), f.spec)
+			if err != nil {
 				return err
 			}
-			return a.run(cmd.Context(), &f)
+			if err := resolved.Validate(); err != nil {
+				return err
+			}
+			return a.run(cmd.Context(), &f, resolved)
 		},
 	}
 	f.bind(cmd, a.catalog.EnvironmentNames())
@@ -248,7 +253,7 @@ func parseNemesis(faults []string) ([]string, error) {
 	return list, nil
 }
 
-func (a *app) run(ctx context.Context, f *runFlags) error {
+func (a *app) run(ctx context.Context, f *runFlags, resolved experiment.Resolved) error {
 	ignoreSIGPIPE()
 	a.printSeed(f)
 	a.pruneStore(f)
@@ -257,10 +262,10 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	progress := a.newProgress(f, f.seeds, "seeds")
 	defer progress.stop()
 	if f.spec.Env == experiment.EnvExternal {
-		f.spec.Remote.Seen = progress.printClusterChange
+		resolved.Remote.Seen = progress.printClusterChange
 	}
 	if f.seeds > 1 {
-		return a.runSeeds(ctx, f, progress)
+		return a.runSeeds(ctx, f, resolved, progress)
 	}
 	shown := false
 	show := func(res *experiment.Result) error {
@@ -280,7 +285,7 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 	if !slices.Contains(f.spec.Nemesis, nemesis.SwarmCrashSteps) { // only the end of a series has its result
 		hooks.Removing = func(res *experiment.Result) error { writeErr = show(res); return writeErr }
 	}
-	res, err := a.catalog.Run(ctx, f.spec, hooks)
+	res, err := resolved.Run(ctx, hooks)
 	progress.stop()
 	if err != nil {
 		return a.reportHarnessFailure(f, res, err)
@@ -297,7 +302,9 @@ func (a *app) run(ctx context.Context, f *runFlags) error {
 
 // hooks returns the hooks that are common to all runs of this process.
 func (a *app) hooks() experiment.Hooks {
-	return experiment.Hooks{Cluster: a.clusters.add, Stderr: a.stderr, Version: buildVersion(), Command: os.Args}
+	return experiment.Hooks{
+		Cluster: a.clusters.add, Monitor: canary.NewMonitor, Stderr: a.stderr, Version: buildVersion(), Command: os.Args,
+	}
 }
 
 // infoWriter returns the writer for informational lines. With --json it is standard error, because
@@ -347,10 +354,10 @@ func (a *app) reportHarnessFailure(f *runFlags, res *experiment.Result, err erro
 	return exitError(judge.ExitError)
 }
 
-func (a *app) runSeeds(ctx context.Context, f *runFlags, p *progress) error {
+func (a *app) runSeeds(ctx context.Context, f *runFlags, resolved experiment.Resolved, p *progress) error {
 	hooks := a.hooks()
 	hooks.Finished, hooks.Stderr = p.recordVerdict, p.wrapWriter(a.stderr)
-	summary, err := a.catalog.RunSeeds(ctx, f.spec, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
+	summary, err := resolved.RunSeeds(ctx, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
 	p.stop()
 	if err != nil {
 		return err

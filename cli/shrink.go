@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/shrink"
 	"github.com/assay-project/assay/report"
 )
 
 func (a *app) shrinkCommand() *cobra.Command {
-	opts := experiment.ShrinkOptions{Replay: 20}
+	opts := shrink.Options{Replay: 20}
 	asJSON := false
 	cmd := &cobra.Command{
 		Use:   "shrink [RUN]",
@@ -77,7 +77,7 @@ type shrinkResult struct {
 }
 
 // runSize holds the quantities that shrinking tries to reduce. It is the JSON form of
-// experiment.Size.
+// shrink.Size.
 type runSize struct {
 	Injections            int   `json:"strikes"`
 	Sends                 int   `json:"sends"`
@@ -87,25 +87,25 @@ type runSize struct {
 	LoadMS                int64 `json:"load_ms"`
 }
 
-func newRunSize(s experiment.Size) runSize {
+func newRunSize(s shrink.Size) runSize {
 	return runSize{
 		Injections: s.Strikes, Sends: s.Sends, SendsBetweenWitnesses: s.Between, Clients: s.Clients, Nodes: s.Nodes,
 		LoadMS: s.Time.Milliseconds(),
 	}
 }
 
-func (a *app) shrink(ctx context.Context, path string, opts experiment.ShrinkOptions, asJSON bool) error {
+func (a *app) shrink(ctx context.Context, path string, opts shrink.Options, asJSON bool) error {
 	ctx, stop := a.cancelOnSignal(ctx, "stopping; the smallest run so far will be saved")
 	defer stop()
 	opts.Hooks = a.hooks()
 	start, last := time.Now(), ""
-	opts.Smaller = func(s experiment.Size, attempts int) {
+	opts.Smaller = func(s shrink.Size, attempts int) {
 		if text := s.String(); text != last {
 			last = text
 			fmt.Fprint(a.stderr, wrapHanging(fmt.Sprintf("%3.0f s, %3d runs: ", time.Since(start).Seconds(), attempts), text))
 		}
 	}
-	s, err := a.catalog.Shrink(ctx, path, opts)
+	s, err := shrink.Run(ctx, a.catalog, path, opts)
 	if s == nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (a *app) shrink(ctx context.Context, path string, opts experiment.ShrinkOpt
 
 // printShrinkResult prints a summary of the search, and then the report of the smallest run, so
 // that the verdict comes last.
-func (a *app) printShrinkResult(s *experiment.Shrunk) error {
+func (a *app) printShrinkResult(s *shrink.Shrunk) error {
 	fmt.Fprint(a.stdout, wrapHanging("", fmt.Sprintf("the smallest of %d runs with this failure: %v", s.Tries, s.Failure)),
 		wrapHanging("  before  ", s.Before.String()), wrapHanging("  after   ", s.After.String()))
 	if s.Runs > 1 {

@@ -35,12 +35,12 @@ func (a *app) environmentsToSupervise(args []string) []experiment.Environment {
 	if len(args) == 0 || !slices.Contains([]string{"run", "compare", "hunt"}, args[0]) || os.Getenv(supervisedEnv) != "" {
 		return nil
 	}
-	spec := a.parseRunFlagsLeniently(args).spec
+	spec := a.parseRunFlagsLeniently(args)
 	if mode, _, several := strings.Cut(spec.Mode, ","); several { // a comparison uses the environment of its first mode
-		spec = a.parseRunFlagsLeniently(append(slices.Clip(args), "--mode", mode)).spec
+		spec = a.parseRunFlagsLeniently(append(slices.Clip(args), "--mode", mode))
 	}
 	if args[0] == "hunt" { // its --mode and --workload are lists
-		spec = a.parseRunFlagsLeniently(args, "mode", "workload").spec
+		spec = a.parseRunFlagsLeniently(args, "mode", "workload")
 	}
 	var envs []experiment.Environment
 	for _, env := range a.catalog.Environments {

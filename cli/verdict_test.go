@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/fixed"
+	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
@@ -66,20 +66,20 @@ func TestRunsPrintVerdictLast(t *testing.T) {
 
 func TestReplayVerdict(t *testing.T) {
 	for _, c := range []struct {
-		replay  experiment.Replay
+		replay  replay.Result
 		verdict string
 		exit    int
 	}{
-		{experiment.Replay{Exact: true, Runs: 2, Identical: 2}, "REPRODUCED", 0},
-		{experiment.Replay{Exact: true, Runs: 2, Identical: 1, Same: 2}, "DIVERGED: same outcome, but not byte-identical", 2},
+		{replay.Result{Exact: true, Runs: 2, Identical: 2}, "REPRODUCED", 0},
+		{replay.Result{Exact: true, Runs: 2, Identical: 1, Same: 2}, "DIVERGED: same outcome, but not byte-identical", 2},
 		{
-			experiment.Replay{Exact: true, Runs: 2, Same: 2, OtherBuild: true},
+			replay.Result{Exact: true, Runs: 2, Same: 2, OtherBuild: true},
 			"DIVERGED: same outcome, but not byte-identical (recorded by another build)", 2,
 		},
-		{experiment.Replay{Exact: true, Runs: 2, Until: 1}, "DIVERGED: not byte-identical", 2},
-		{experiment.Replay{Runs: 2, Same: 2}, "REPRODUCED", 0},
-		{experiment.Replay{Runs: 2, Same: 1}, "DIVERGED: the outcome differs in 1 of 2 replays", 2},
-		{experiment.Replay{Runs: 1, Same: 1, Interrupted: true}, "INTERRUPTED", 2},
+		{replay.Result{Exact: true, Runs: 2, Until: 1}, "DIVERGED: not byte-identical", 2},
+		{replay.Result{Runs: 2, Same: 2}, "REPRODUCED", 0},
+		{replay.Result{Runs: 2, Same: 1}, "DIVERGED: the outcome differs in 1 of 2 replays", 2},
+		{replay.Result{Runs: 1, Same: 1, Interrupted: true}, "INTERRUPTED", 2},
 	} {
 		verdict, exit := replayVerdict(&c.replay, 2)
 		require.Equal(t, c.verdict, verdict+divergenceReason(&c.replay, exit))

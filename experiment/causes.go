@@ -20,7 +20,7 @@ func (c Catalog) describeSystem(in *checkInput, guarantee *contract.Promise) cau
 	if in.dir != nil && m.Env != EnvSim { // a simulation's clock does not begin at m.Start
 		system.Logs, system.PartitionNames = serverLogs(in.dir, m.Start), partitionNames(in.run, m.Workload)
 	}
-	t, err := c.targetOf(recordedTarget(m))
+	t, err := c.TargetOf(recordedTarget(m))
 	if err != nil {
 		return system
 	}

@@ -51,7 +51,7 @@ func TestHistoryIsIndexedOnce(t *testing.T) {
 	require.NoError(t, res.writeHTML(io.Discard))
 
 	run := res.Recorded()
-	require.NotEmpty(t, spy.got.Nodes, "a checker gets the events of the nodes")
+	require.NotZero(t, spy.got.NodeLog().Len(), "a checker gets the events of the nodes")
 	require.Same(t, &run.Sends[0], &spy.got.Sends[0], "checkers and reports have the same run")
 	require.Positive(t, run.Passes())
 	require.LessOrEqual(t, run.Passes(), maxPasses)

@@ -31,11 +31,11 @@ func (c Catalog) Compare(ctx context.Context, spec Spec, configs []Configuration
 	if err := seeds.validate(); err != nil {
 		return nil, err
 	}
-	comp, err := c.prepareComparison(spec, configs)
+	comp, err := c.prepareComparison(ctx, spec, configs)
 	if err != nil {
 		return nil, err
 	}
-	if err := comp.forEachSide(func(_ int, s *side) error { return s.ensureReady(ctx, hooks) }); err != nil {
+	if err := comp.forEachSide(func(_ int, s *side) error { return s.Ready(ctx, hooks) }); err != nil {
 		return nil, err
 	}
 	start := time.Now()
@@ -46,7 +46,7 @@ func (c Catalog) Compare(ctx context.Context, spec Spec, configs []Configuration
 	pool := series.Pool[int, *Result]{
 		Jobs: seeds.jobs(comp.sides[0].env),
 		Run: func(ctx context.Context, i int) *Result {
-			res := c.runSeed(ctx, comp.sides[i%n].spec, i/n, hooks)
+			res := comp.sides[i%n].spec.runSeed(ctx, i/n, hooks)
 			warnings.print(fmt.Sprintf("configuration %d: ", i%n+1), res.Warnings)
 			return &Result{Document: res.Document, Stats: res.Stats} // drop the history, because the pool may buffer this result
 		},
@@ -105,7 +105,7 @@ func (c *comparison) result(seeds Seeds) *Compared {
 }
 
 // faultsText lists the faults of --nemesis or --plan.
-func (p *resolvedSpec) faultsText() string {
+func (p *Prepared) faultsText() string {
 	spec := Spec{Nemesis: p.Nemesis}
 	if p.Plan.Plan != nil {
 		spec.Nemesis = nemesis.FaultsOf(p.plan)

@@ -78,7 +78,7 @@ func TestCompareRunsSameFaultsOnEachMode(t *testing.T) {
 func TestCompareExpandsAllToCommonFaults(t *testing.T) {
 	spec := Default()
 	spec.Nemesis, spec.Seed = []string{"all"}, 3
-	c, err := Standard().prepareComparison(spec, masterSlaveAndDLedger())
+	c, err := Standard().prepareComparison(t.Context(), spec, masterSlaveAndDLedger())
 	require.NoError(t, err)
 	require.Equal(t, []string{"promote", "add", "remove"}, c.omittedFaults)
 	require.Contains(t, c.sides[0].Nemesis, "transfer")
@@ -93,7 +93,7 @@ func TestCompareExpandsAllToCommonFaults(t *testing.T) {
 func TestCompareAppliesPlanToAllSides(t *testing.T) {
 	spec := Default()
 	spec.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill", At: time.Second, For: time.Second}}}}
-	c, err := Standard().prepareComparison(spec, masterSlaveAndDLedger())
+	c, err := Standard().prepareComparison(t.Context(), spec, masterSlaveAndDLedger())
 	require.NoError(t, err)
 	require.Equal(t, "kill", c.result(Seeds{N: 1}).Nemesis)
 	spec.Plan.Plan.Strikes[0].Fault = "promote"
@@ -109,7 +109,7 @@ func TestComparisonExitCode(t *testing.T) {
 		{judge.ExitInvalid, judge.ExitUnknown, 3},
 		{judge.ExitInvalid, judge.ExitError, 1},
 	} {
-		comp, err := Standard().prepareComparison(Default(), masterSlaveAndDLedger())
+		comp, err := Standard().prepareComparison(t.Context(), Default(), masterSlaveAndDLedger())
 		require.NoError(t, err)
 		for i, exit := range []int{c.a, c.b} {
 			s := judge.Summary{Exit: exit, Verdict: judge.VerdictName(exit)}

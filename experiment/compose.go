@@ -31,7 +31,7 @@ const (
 // settingAllowedHosts is the name under which a history records Remote.ComposeAllowHosts.
 const settingAllowedHosts = "compose-allow-host"
 
-// composeDownError means that the Compose cluster is not running yet. Catalog.prepare stops with
+// composeDownError means that the Compose cluster is not running yet. Prepare stops with
 // this error, because its remaining steps must inspect the cluster.
 type composeDownError struct{ config external.Config }
 
@@ -45,14 +45,14 @@ type composeCluster struct {
 	notes     []string
 }
 
-// startCompose starts the Compose cluster of a spec, unless it has none or it is already running.
+// startCompose starts the Compose cluster of the spec, unless it has none or it is already running.
 // Without an error, the caller must call remove.
-func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove func(), err error) {
-	if s.Remote.Compose == "" || s.Remote.project != nil {
+func (r *Resolved) startCompose(ctx context.Context, hooks Hooks) (remove func(), err error) {
+	if r.Remote.Compose == "" || r.Remote.project != nil {
 		return func() {}, nil
 	}
 	var down *composeDownError
-	if _, err := c.prepare(*s); !errors.As(err, &down) {
+	if _, err := r.Prepare(); !errors.As(err, &down) {
 		return func() {}, err
 	}
 	if err := checkOffline(ctx, down.config); err != nil {
@@ -64,14 +64,14 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 			err = errors.New("interrupted while waiting for " + cmp.Or(tracker.Aborted(), "the cluster to start"))
 		}
 		if err != nil {
-			err = fmt.Errorf("--compose %s: %w", s.Remote.Compose, err)
+			err = fmt.Errorf("--compose %s: %w", r.Remote.Compose, err)
 		}
 	}()
-	project, err := docker.OpenProject(ctx, s.Remote.Compose, s.Remote.ComposeOverrides...)
+	project, err := docker.OpenProject(ctx, r.Remote.Compose, r.Remote.ComposeOverrides...)
 	if err != nil {
 		return nil, err
 	}
-	if err := project.AllowHosts(s.Remote.ComposeAllowHosts...); err != nil {
+	if err := project.AllowHosts(r.Remote.ComposeAllowHosts...); err != nil {
 		return nil, errors.Join(err, project.Remove(ctx))
 	}
 	stderr, release := cmp.Or(hooks.Stderr, io.Discard), func() {}
@@ -87,9 +87,9 @@ func (c Catalog) startCompose(ctx context.Context, s *Spec, hooks Hooks) (remove
 		}
 	}
 	fmt.Fprintln(stderr, "starting Compose project", project.Name())
-	s.Remote.project = &composeCluster{Project: project}
+	r.Remote.project = &composeCluster{Project: project}
 	defer tracker.Report(func(line string) { fmt.Fprintln(stderr, line) })()
-	if err := s.Remote.project.start(trackedCtx, down.config); err != nil {
+	if err := r.Remote.project.start(trackedCtx, down.config); err != nil {
 		for _, note := range project.Notes() { // isolating the project may have caused the failure
 			fmt.Fprintln(stderr, "note:", note)
 		}
@@ -213,7 +213,7 @@ func (c *composeCluster) probe(ctx context.Context, cfg external.Config, addrs [
 }
 
 // useCompose directs a run at the Compose cluster, if the spec has one.
-func (p *resolvedSpec) useCompose(cfg *external.Config) error {
+func (p *Prepared) useCompose(cfg *external.Config) error {
 	switch c := p.Remote.project; {
 	case p.Remote.Compose == "":
 	case p.Remote.Operator != "":

@@ -8,13 +8,63 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/nemesis"
 )
+
+// Configured is a Resolved with its components, effective options and guarantee.
+type Configured struct {
+	Resolved
+
+	// Set by lookUpComponents.
+	env         Environment
+	target      *target.Target
+	workloadDef Workload
+	faults      *nemesis.Set
+
+	// Set by configure.
+	config     target.Config     // the target's mode and effective options
+	options    map[string]string // effective options of target, workload and environment
+	envOptions map[string]string // nil: not in effect, see Environment.OnDemand
+	guarantee  contract.Promise
+	workload   harness.Workload
+}
+
+// Configure derives the effective options and the guarantee. It makes no random choice and no plan.
+func (r Resolved) Configure() (*Configured, error) {
+	p, err := r.configured()
+	if err != nil {
+		return nil, err
+	}
+	return &p.Configured, nil
+}
+
+func (r Resolved) configured() (*Prepared, error) {
+	p, err := r.lookUpComponents()
+	if err != nil {
+		return nil, err
+	}
+	return p, p.configure()
+}
+
+// TargetDef returns the target that the spec names.
+func (c *Configured) TargetDef() *target.Target { return c.target }
+
+// TargetConfig returns the mode, the node count and the effective options of the target.
+func (c *Configured) TargetConfig() target.Config { return c.config }
+
+// EffectiveOptions returns the values of all options of the target, the workload and the
+// environment. The caller must not change them.
+func (c *Configured) EffectiveOptions() map[string]string { return c.options }
+
+// Guarantee returns what the configuration guarantees.
+func (c *Configured) Guarantee() *contract.Promise { return &c.guarantee }
 
 // configure derives the effective options, the guarantee and the workload. For an existing cluster,
 // it first reads that cluster's configuration.
-func (p *resolvedSpec) configure() (err error) {
+func (p *Prepared) configure() (err error) {
 	defer harness.Guard("a catalog entry", &err)
 	defaultMode := p.target.Modes[0].Name
 	p.config = target.Config{
@@ -39,7 +89,7 @@ func (p *resolvedSpec) configure() (err error) {
 }
 
 // checkProgram rejects a --program that would not be used.
-func (p *resolvedSpec) checkProgram() error {
+func (p *Prepared) checkProgram() error {
 	switch {
 	case p.Program == "" || p.needsServer():
 		return nil
@@ -51,7 +101,7 @@ func (p *resolvedSpec) checkProgram() error {
 
 // makeWorkload creates the workload, and rejects it if the target's clients lack one of its
 // operations.
-func (p *resolvedSpec) makeWorkload() (err error) {
+func (p *Prepared) makeWorkload() (err error) {
 	supported := p.target.FunctionsIn(p.config.Mode)
 	config := WorkloadConfig{Options: p.options, NoScans: !p.target.Scans(p.config), Functions: supported}
 	if p.workload, err = p.workloadDef.New(config); err != nil {

@@ -3,6 +3,7 @@
 package experiment
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,24 +29,24 @@ func (s *Spec) hasCrashEpisodes() bool {
 	})
 }
 
-// runSeries calls run once, unless the spec has nemesis.SwarmCrashSteps. It then continues with the episodes that
-// each run suggests. It returns the first run that does not pass, or else the last with the most severe verdict.
-func (c Catalog) runSeries(spec Spec, run func(Spec) (*Result, error)) (*Result, error) {
-	res, err := run(spec)
-	if err != nil || !slices.Contains(spec.Nemesis, nemesis.SwarmCrashSteps) {
+// runCrashSteps makes a first run, and continues with the episodes that each run suggests. It
+// returns the first run that does not pass, or else the last with the most severe verdict.
+func (r Resolved) runCrashSteps(ctx context.Context, hooks Hooks) (*Result, error) {
+	res, err := r.runOnce(ctx, hooks)
+	if err != nil {
 		return res, err
 	}
-	spec.Options = steplearn.SameOptions(spec.Options, &res.Summary, Drawable())
+	r.Options = steplearn.SameOptions(r.Options, &res.Summary, Drawable())
 	series := crashSeries{result: res}
 	for series.learn(res); series.result.hasPassed() && len(series.queue) > 0; {
-		if spec.Nemesis = series.nextVariants(c, spec); len(spec.Nemesis) == 0 {
+		if r.Nemesis = series.nextVariants(r); len(r.Nemesis) == 0 {
 			continue
 		}
-		next, err := run(spec)
+		next, err := r.runOnce(ctx, hooks)
 		if err != nil {
 			return next, err
 		}
-		series.record(spec.Nemesis, next)
+		series.record(r.Nemesis, next)
 		series.learn(next)
 	}
 	return series.finish(), nil
@@ -55,7 +56,7 @@ func (r *Result) hasPassed() bool {
 	return !r.Summary.Interrupted && (r.Summary.Exit == judge.ExitValid || r.Summary.Exit == judge.ExitPermitted)
 }
 
-// crashSeries is the progress of runSeries.
+// crashSeries is the progress of runCrashSteps.
 type crashSeries struct {
 	result           *Result // stands for the runs so far
 	learner          steplearn.Learner
@@ -68,11 +69,11 @@ func (s *crashSeries) learn(res *Result) {
 }
 
 // nextVariants takes episodes from the queue, and returns those that the guarantee covers.
-func (s *crashSeries) nextVariants(c Catalog, spec Spec) (variants []string) {
+func (s *crashSeries) nextVariants(spec Resolved) (variants []string) {
 	for len(s.queue) > 0 && len(variants) < crashEpisodesPerRun {
 		name := s.queue[0].Name()
 		s.queue, spec.Nemesis = s.queue[1:], append(slices.Clip(variants), nemesis.Swarm+"/"+name)
-		if episodes, err := c.DecisiveEpisodes(spec); err == nil && episodes[len(episodes)-1].Omitted != "" {
+		if episodes, err := spec.DecisiveEpisodes(); err == nil && episodes[len(episodes)-1].Omitted != "" {
 			s.untested = append(s.untested, name)
 		} else { // the run reports an error
 			variants = spec.Nemesis
@@ -95,7 +96,7 @@ func (s *crashSeries) record(variants []string, res *Result) {
 		}
 	}
 	hidesAnomalies := s.result.Summary.Exit == judge.ExitPermitted && res.Summary.Exit == judge.ExitValid
-	if !hidesAnomalies && !steplearn.OnlyMissedSteps(&res.Summary, res.gaps) {
+	if !hidesAnomalies && !steplearn.OnlyMissedSteps(&res.Summary, res.Gaps) {
 		s.result = res
 	}
 }
@@ -107,7 +108,7 @@ func (s *crashSeries) finish() *Result {
 		return res
 	}
 	if len(s.tested) == 0 {
-		markInconclusive(res, judge.ReasonNoFaultEffect, "no crash at a disk step was tested")
+		res.MarkInconclusive(judge.ReasonNoFaultEffect, "no crash at a disk step was tested")
 	} else {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("this is one run of a series, which passed %s: %s",
 			text.Count(len(s.tested), "crash step"), strings.Join(s.tested, ", ")))

@@ -11,7 +11,7 @@ import (
 func TestSeriesHasItsMostSevereVerdict(t *testing.T) {
 	const name = "crash@sync=log"
 	run := func(exit int, tookPlace bool, gaps ...judge.Reason) *Result {
-		res := &Result{gaps: gaps}
+		res := &Result{Gaps: gaps}
 		res.Summary.Exit = exit
 		res.Summary.Episodes = []judge.EpisodeRecord{{Scenario: name, TookPlace: tookPlace, Writes: judge.EpisodeWrites{Protected: 1}}}
 		return res

@@ -72,16 +72,21 @@ func TestHarnessPanicCleansUpContainers(t *testing.T) {
 			p, err := Standard().prepare(s)
 			require.NoError(t, err)
 			p.workload = c.workload(p.workload)
-			run, m, err := p.createRun(Hooks{})
+			newCluster := p.env.New
+			p.env.New = func(cfg ClusterConfig) (harness.Cluster, func() error, error) {
+				cluster, closeLogs, err := newCluster(cfg)
+				require.NoError(t, err)
+				return c.cluster(cluster.(*docker.Cluster)), closeLogs, nil
+			}
+			rec, err := p.Record(t.Context(), Hooks{})
 			require.NoError(t, err)
-			cluster, closeLogs, err := p.newCluster(run, false)
-			require.NoError(t, err)
-			out := p.execute(t.Context(), run, c.cluster(cluster.(*docker.Cluster)))
-			require.NoError(t, closeLogs())
-			require.Empty(t, dockertest.Leftovers(t, docker.LabelRun, runID(run)))
-			require.ErrorContains(t, out.err, wantErr)
+			run := rec.Dir
+			require.Empty(t, dockertest.Leftovers(t, docker.LabelRun, RunID(run)))
+			require.ErrorContains(t, rec.Outcome.Err, wantErr)
 
-			res, err := p.finishRun(t.Context(), run, m, out, Hooks{})
+			res, err := rec.Check(t.Context())
+			require.NotNil(t, res)
+			require.NoError(t, rec.Save(res))
 			require.ErrorContains(t, err, wantErr)
 			require.Equal(t, judge.ExitError, res.Summary.Exit)
 			require.Len(t, res.Summary.Faults, 3)

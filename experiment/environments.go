@@ -146,7 +146,7 @@ func realTimeFactory(build func(c ClusterConfig, id, logDir string, log *slog.Lo
 			return nil, nil, fmt.Errorf("creating the environment log: %w", err)
 		}
 		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: c.forwardWarning}))
-		cluster, err := build(c, runID(c.Run), c.Run.NodesDir(), log)
+		cluster, err := build(c, RunID(c.Run), c.Run.NodesDir(), log)
 		return cluster, func() error {
 			saveEvents()
 			return f.Close()

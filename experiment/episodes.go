@@ -20,12 +20,12 @@ import (
 // usesEpisodes reports whether the random plans of --nemesis swarm and the built-in fault scenarios
 // run as episodes. The steps of an upgrade have fixed times, so a run with an upgrade does not use
 // episodes.
-func (p *resolvedSpec) usesEpisodes() bool {
+func (p *Prepared) usesEpisodes() bool {
 	return !p.env.Virtual && p.Env != EnvExternal && p.UpgradeTo == ""
 }
 
 // episodePlan generates the swarm plan of a run in real time.
-func (p *resolvedSpec) episodePlan(swarm nemesis.SwarmConfig) (plan harness.Plan, err error) {
+func (p *Prepared) episodePlan(swarm nemesis.SwarmConfig) (plan harness.Plan, err error) {
 	cfg := nemesis.EpisodeConfig{SwarmConfig: swarm, Reached: p.Reached}
 	if cfg.Timeouts, err = p.timeouts(); err != nil {
 		return plan, err
@@ -72,7 +72,7 @@ func withAbsoluteTimes(injections []harness.Strike) []harness.Strike {
 }
 
 // checkEpisodes rejects a given plan with episodes where they cannot run.
-func (p *resolvedSpec) checkEpisodes(plan harness.Plan) error {
+func (p *Prepared) checkEpisodes(plan harness.Plan) error {
 	switch {
 	case !plan.Episodic():
 	case p.Env == EnvExternal:
@@ -133,6 +133,6 @@ func (r *Result) reportEpisodes(plan *harness.Plan, writes map[int]judge.Episode
 	}
 	tested := slices.ContainsFunc(s.Episodes, func(e judge.EpisodeRecord) bool { return e.TookPlace })
 	if !generated && !tested && s.Exit == judge.ExitValid {
-		markInconclusive(r, judge.ReasonNoFaultEffect, "no episode of the plan took place")
+		r.MarkInconclusive(judge.ReasonNoFaultEffect, "no episode of the plan took place")
 	}
 }

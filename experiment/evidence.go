@@ -62,13 +62,13 @@ func requireEvidence(res *Result, run *histories.Run, m *harness.Manifest) {
 	if m == nil {
 		exists := func(name string) bool { return fileExists(run.Recorded(name)) }
 		if wasRun := exists(histories.VerdictFile) || slices.ContainsFunc(evidenceFiles[:], exists); wasRun {
-			markInconclusive(res, judge.ReasonMissingEvidence, "the run's "+histories.ManifestFile+" is missing")
+			res.MarkInconclusive(judge.ReasonMissingEvidence, "the run's "+histories.ManifestFile+" is missing")
 		}
 		return
 	}
 	for _, name := range evidenceFiles {
 		if problem := evidenceProblem(res, run, m, name); problem != "" {
-			markInconclusive(res, judge.ReasonMissingEvidence, "the run recorded "+name+", but "+problem)
+			res.MarkInconclusive(judge.ReasonMissingEvidence, "the run recorded "+name+", but "+problem)
 		}
 	}
 }

@@ -99,9 +99,9 @@ func TestInvalidSpecCreatesNoFiles(t *testing.T) {
 	s.Nodes = 0
 	_, err := Standard().Run(t.Context(), s, Hooks{})
 	require.Error(t, err)
-	_, err = Standard().RunSeeds(t.Context(), s, Seeds{N: 2, Jobs: 1}, Hooks{})
+	_, err = Standard().runSeeds(t.Context(), s, Seeds{N: 2, Jobs: 1}, Hooks{})
 	require.Error(t, err)
-	_, err = Standard().RunSeeds(t.Context(), Default(), Seeds{N: 0, Jobs: 1}, Hooks{})
+	_, err = Standard().runSeeds(t.Context(), Default(), Seeds{N: 0, Jobs: 1}, Hooks{})
 	require.Error(t, err)
 	require.NoDirExists(t, s.Store)
 }
@@ -198,7 +198,7 @@ func TestUnreachableDockerFailsEarly(t *testing.T) {
 	res, err := Standard().Run(t.Context(), s, Hooks{})
 	require.Nil(t, res)
 	require.ErrorContains(t, err, "cannot reach the Docker engine at unix:///nowhere/docker.sock")
-	_, err = Standard().RunSeeds(t.Context(), s, Seeds{N: 3, Jobs: 1}, Hooks{})
+	_, err = Standard().runSeeds(t.Context(), s, Seeds{N: 3, Jobs: 1}, Hooks{})
 	require.ErrorContains(t, err, "cannot reach the Docker engine")
 	left, err := filepath.Glob(filepath.Join(s.Store, "*"))
 	require.NoError(t, err)
@@ -376,4 +376,16 @@ func TestFaultIsListedIfAnyTargetSupportsIt(t *testing.T) {
 	without, err := Standard().FaultEntries()
 	require.NoError(t, err)
 	require.Equal(t, without, with)
+}
+
+// recordLossy runs an experiment that loses messages, as its configuration allows.
+func recordLossy(t *testing.T) *Result {
+	t.Helper()
+	res, err := Standard().Run(t.Context(), Spec{
+		Seed: 3, Nodes: 2, Time: 20 * time.Second, Interval: 5 * time.Second, Store: t.TempDir(), Keep: KeepAlways,
+		Options: map[string]string{"replication": "async"}, Nemesis: []string{"slow:follower", "wipe:leader", "promote"},
+	}, Hooks{})
+	require.NoError(t, err)
+	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, res.Why())
+	return res
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/experiment/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/harness/target"

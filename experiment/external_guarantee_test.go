@@ -87,7 +87,7 @@ func TestEachInternalTopicIsCheckedByItsOwnSettings(t *testing.T) {
 }
 
 func TestTxnWorkloadDeletesNoRecordsOfAnExistingCluster(t *testing.T) {
-	p := resolvedSpec{target: kafka.Target(), workloadDef: txnWorkload(), options: map[string]string{"trims": "true"}}
+	p := Prepared{Configured: Configured{target: kafka.Target(), workloadDef: txnWorkload(), options: map[string]string{"trims": "true"}}}
 	p.config.Mode = "kraft"
 	require.NoError(t, p.makeWorkload())
 	p.target = asExternalTarget(p.target)

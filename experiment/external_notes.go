@@ -43,7 +43,7 @@ func (c Catalog) withholdGuessedRisks(r *Result, m *harness.Manifest) {
 	guessed := func(o harness.Option) bool {
 		return slices.Contains(assumed, o.Name) && m.Options[o.Name] != cmp.Or(o.VendorDefault, o.Default)
 	}
-	if t, err := c.targetOf(recordedTarget(m)); err == nil && slices.ContainsFunc(t.Options, guessed) {
+	if t, err := c.TargetOf(recordedTarget(m)); err == nil && slices.ContainsFunc(t.Options, guessed) {
 		r.Summary.NotPromised = nil
 		r.Warnings = append(r.Warnings, "it is unknown which failures can lose data, because the cluster did not report "+
 			text.And(assumed))

@@ -38,7 +38,7 @@ func (c Catalog) rulesForRun(m *harness.Manifest, assume map[string]string, run 
 	if err != nil {
 		return in, err
 	}
-	t, err := c.targetOf(recordedTarget(m))
+	t, err := c.TargetOf(recordedTarget(m))
 	if err != nil {
 		return in, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/internal/live"
+	"github.com/assay-project/assay/experiment/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
@@ -30,14 +30,14 @@ type Gate struct {
 	MaxUnavailable time.Duration
 }
 
-// failOnNonlinearizable is the value of --fail-on that requires a linearizable history.
-const failOnNonlinearizable = string(checker.Nonlinearizable)
+// FailOnNonlinearizable is the value of --fail-on that requires a linearizable history.
+const FailOnNonlinearizable = string(checker.Nonlinearizable)
 
-// linearizabilityCondition is the name of its condition in a gate's result.
-const linearizabilityCondition = "fail-on " + failOnNonlinearizable
+// LinearizabilityCondition is the name of its condition in a gate's result.
+const LinearizabilityCondition = "fail-on " + FailOnNonlinearizable
 
 // noteOnlyNonlinearizable is the detail of a passed --fail-on any if the history is not linearizable.
-const noteOnlyNonlinearizable = "not linearizable; to fail on that, add --fail-on " + failOnNonlinearizable
+const noteOnlyNonlinearizable = "not linearizable; to fail on that, add --fail-on " + FailOnNonlinearizable
 
 // anomalyKind is any other value of --fail-on.
 type anomalyKind struct {
@@ -63,7 +63,7 @@ func anomalyKinds() map[string]anomalyKind {
 
 // Validate rejects unknown kinds and negative limits.
 func (g Gate) Validate() error {
-	known := append(slices.Sorted(maps.Keys(anomalyKinds())), failOnNonlinearizable)
+	known := append(slices.Sorted(maps.Keys(anomalyKinds())), FailOnNonlinearizable)
 	for _, kind := range g.FailOn {
 		if !slices.Contains(known, kind) {
 			return fmt.Errorf("--fail-on %q (want %s)", kind, harness.OneOf(known))
@@ -99,13 +99,13 @@ func (r *Result) applyGate(g Gate) {
 	s := &r.Summary
 	gate := &judge.GateResult{Status: judge.GatePassed, Verdict: s.Verdict}
 	for _, kind := range g.FailOn {
-		if kind == failOnNonlinearizable {
+		if kind == FailOnNonlinearizable {
 			addCondition(gate, r.checkLinearizable())
 			continue
 		}
 		c := r.checkFailOn(kind)
 		missesViolation := kind == "any" && c.Status == judge.GatePassed && s.Linearizability.Result == checker.NotLinearizable
-		if missesViolation && !slices.Contains(g.FailOn, failOnNonlinearizable) {
+		if missesViolation && !slices.Contains(g.FailOn, FailOnNonlinearizable) {
 			c.Detail = noteOnlyNonlinearizable
 		}
 		addCondition(gate, c)
@@ -203,7 +203,7 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 // checkLinearizable requires a linearizable history, whether or not that is guaranteed.
 func (r *Result) checkLinearizable() judge.GateCondition {
 	l := r.Summary.Linearizability
-	c := judge.GateCondition{Name: linearizabilityCondition, Value: l.Violations}
+	c := judge.GateCondition{Name: LinearizabilityCondition, Value: l.Violations}
 	switch l.Result {
 	case checker.NotLinearizable:
 		c.Status, c.Detail = judge.GateFailed, l.String()
@@ -217,7 +217,7 @@ func (r *Result) checkLinearizable() judge.GateCondition {
 
 // checkMaxUnavailable compares the longest outage with a limit.
 func (r *Result) checkMaxUnavailable(limit time.Duration) judge.GateCondition {
-	a := r.availability
+	a := r.Availability
 	if a == nil {
 		a = live.MeasureAvailability(r.Recorded())
 	}
@@ -256,7 +256,7 @@ func (r *Result) passIfConclusive(detail string) (judge.GateStatus, string) {
 	if r.Summary.Exit == judge.ExitError {
 		return judge.GateUnknown, "the harness failed"
 	}
-	for _, reason := range r.gaps {
+	for _, reason := range r.Gaps {
 		if reason != judge.ReasonUnspecified {
 			return judge.GateUnknown, fmt.Sprintf("%s, but the run is inconclusive (%s)", detail, reason)
 		}

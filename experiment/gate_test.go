@@ -43,7 +43,7 @@ func TestGateOnAnomalies(t *testing.T) {
 			s.Anomalies = []judge.AnomalySummary{{Class: c.class, Count: 1, Permitted: c.before != invalid}}
 		}
 		if c.gap != "" {
-			r.gaps = []judge.Reason{c.gap}
+			r.Gaps = []judge.Reason{c.gap}
 		}
 		r.applyGate(Gate{FailOn: []string{c.kind}})
 		require.Equal(t, c.status, s.Gate.Status, name)

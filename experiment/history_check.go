@@ -103,7 +103,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	input.History, input.Err, input.Interrupted = run, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)
-		lifecycleOf(m.Env).adjustCheck(m, &input)
+		input.UnverifiedFaults = m.Env == EnvExternal && !m.Compose
 		if in.dir != nil {
 			disktrace.Attach(run, readDiskTrace(in.dir, m))
 		}
@@ -123,9 +123,10 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	}
 	j := judge.Judge(ctx, input)
 	j.Fill(&res.Summary)
-	res.gaps = j.Gaps
-	if m := in.manifest; m != nil {
-		lifecycleOf(m.Env).describeCluster(m, &j, res)
+	res.Gaps = j.Gaps
+	if m := in.manifest; m != nil && m.Env == EnvExternal {
+		res.describeCluster(m, &j)
+		res.reportSkippedFaults(m.Nemesis)
 	}
 	if m := in.manifest; m != nil && m.Plan.Episodic() {
 		res.reportEpisodes(&m.Plan, j.EpisodeWrites, slices.Contains(m.Nemesis, nemesis.Swarm))
@@ -188,7 +189,7 @@ func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in jud
 	if m == nil {
 		return c.rulesFromAssumptions(assume)
 	}
-	t, err := c.targetOf(recordedTarget(m))
+	t, err := c.TargetOf(recordedTarget(m))
 	if err != nil {
 		return judge.Input{}, missingComponentError(err)
 	}
@@ -199,7 +200,9 @@ func (c Catalog) rulesFor(m *harness.Manifest, assume map[string]string) (in jud
 	if err := c.checkModeAndOptions(t, w, m); err != nil {
 		return judge.Input{}, missingComponentError(err)
 	}
-	t = lifecycleOf(m.Env).adjustTarget(t)
+	if m.Env == EnvExternal {
+		t = asExternalTarget(t)
+	}
 	config := target.Config{Mode: m.Mode, Nodes: m.Nodes, Options: m.Options}
 	guarantee, err := t.Promise(config)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -26,8 +27,11 @@ func writeRun(t *testing.T, change func(m *harness.Manifest)) (dir string) {
 	p, err := Standard().prepare(Default())
 	require.NoError(t, err)
 	p.Store = t.TempDir()
-	run, m, err := p.createRun(Hooks{})
+	run, err := histories.NewStore(p.Store).Create(histories.RunName{Time: time.Now(), Mode: p.config.Mode, Workload: p.Workload})
 	require.NoError(t, err)
+	rec := Recording{Prepared: *p, Dir: run}
+	require.NoError(t, rec.writeManifest(time.Now()))
+	m := rec.Manifest
 	if change != nil {
 		change(m)
 	}
@@ -72,12 +76,12 @@ func TestCheckRejectsUnknownComponents(t *testing.T) {
 // In manifest formats 1 and 2, the node count includes dedicated controllers.
 func TestOldManifestNodeCountIsConverted(t *testing.T) {
 	for format, want := range map[int]int{2: 3, harness.ManifestFormat: 6} {
-		_, m, spec, err := readRecordedSpec(writeRun(t, func(m *harness.Manifest) {
+		saved, err := OpenSaved(writeRun(t, func(m *harness.Manifest) {
 			m.Format, m.Nodes, m.Options["controllers"] = format, 6, "3"
 			m.Recording.Spec = []byte(`{"nodes":6,"options":{"controllers":"3"}}`)
 		}))
 		require.NoError(t, err)
-		require.Equal(t, []int{want, want}, []int{m.Nodes, spec.Nodes})
+		require.Equal(t, []int{want, want}, []int{saved.Manifest.Nodes, saved.Spec.Nodes})
 	}
 }
 

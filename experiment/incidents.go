@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/internal/summaries"
+	"github.com/assay-project/assay/experiment/summaries"
 	"github.com/assay-project/assay/report"
 )
 
@@ -63,9 +63,9 @@ func (c Catalog) addIncidents(ctx context.Context, path string, stored *report.D
 	res, err := c.Judge(ctx, path, JudgeOptions{})
 	switch {
 	case err != nil:
-		addUnanalyzed(stored, "the run could not be checked again to find their incidents: "+judge.OneLine(err))
+		AddUnanalyzed(stored, "the run could not be checked again to find their incidents: "+judge.OneLine(err))
 	case !adoptIncidents(stored, &res.Document):
-		addUnanalyzed(stored, "this version counts or decides the anomalies differently; `assay check` lists its incidents")
+		AddUnanalyzed(stored, "this version counts or decides the anomalies differently; `assay check` lists its incidents")
 	}
 }
 
@@ -101,7 +101,7 @@ func adoptIncidents(stored, current *report.Document) bool {
 		inc.Finding = storedNumber[inc.Finding]
 	}
 	stored.Findings, stored.Summary.Incidents = findings, current.Summary.Incidents
-	addUnanalyzed(stored, "they are not in the saved history")
+	AddUnanalyzed(stored, "they are not in the saved history")
 	return true
 }
 
@@ -121,9 +121,9 @@ func keyOf(f *report.Finding) findingKey {
 	return key
 }
 
-// addUnanalyzed adds incidents for the anomalies that a verdict counts and its incidents lack, and
+// AddUnanalyzed adds incidents for the anomalies that a verdict counts and its incidents lack, and
 // assigns the findings without an incident to them. reason is as for cause.Unanalyzed.
-func addUnanalyzed(d *report.Document, reason string) {
+func AddUnanalyzed(d *report.Document, reason string) {
 	s := &d.Summary
 	var missing []judge.AnomalySummary
 	for _, a := range s.Anomalies {

@@ -136,7 +136,7 @@ func TestStoredVerdictKeepsItsOwnRulings(t *testing.T) {
 		stored.Findings[i].Permitted = true
 	}
 	require.False(t, adoptIncidents(stored, &checkTwoWipes(t).Document))
-	addUnanalyzed(stored, "no reason")
+	AddUnanalyzed(stored, "no reason")
 	requireLinkedFindings(t, stored)
 	require.Equal(t, []judge.IncidentAnomalies{{Class: checker.LostWrite, Ruling: judge.Allowed, Count: 1203}}, stored.Summary.Incidents[0].Anomalies)
 }
@@ -144,7 +144,7 @@ func TestStoredVerdictKeepsItsOwnRulings(t *testing.T) {
 func TestCanaryCountsTheAnomaliesOfOtherWindows(t *testing.T) {
 	res := checkTwoWipes(t)
 	res.Summary.Anomalies[0].Count += 5
-	addUnanalyzed(&res.Document, "they are in other windows")
+	AddUnanalyzed(&res.Document, "they are in other windows")
 	require.Len(t, res.Summary.Incidents, 3)
 	require.Equal(t, "The run has 5 lost-write, and they are in other windows.", res.Summary.Incidents[2].Cause.Text)
 }

@@ -21,50 +21,49 @@ type limitsError struct {
 
 func (e *limitsError) Error() string { return e.reason }
 
-// Probe starts and stops a spec's cluster to learn Spec.Limits, if its target reports any. It
-// returns nil if that fails, because a run reports the failure with its logs.
-func (c Catalog) Probe(ctx context.Context, s Spec, hooks Hooks) []harness.Limit {
-	p, err := c.prepare(s)
-	if err != nil {
-		return nil
-	}
-	idle, _ := p.idleCluster() // prepare has checked the error
+// Probe starts and stops the cluster to learn Spec.Limits, if its target reports any. It returns
+// nil if that fails, because a run reports the failure with its logs.
+func (p *Prepared) Probe(ctx context.Context, hooks Hooks) []harness.Limit {
+	idle, _ := p.idleCluster() // Prepare has checked the error
 	if _, ok := harness.Can[harness.Limited](idle); !ok {
 		return nil
 	}
-	if p.Store, err = os.MkdirTemp("", "assay-probe-"); err != nil {
-		return nil
-	}
-	defer os.RemoveAll(p.Store)
-	run, _, err := p.createRun(hooks)
+	store, err := os.MkdirTemp("", "assay-probe-")
 	if err != nil {
 		return nil
 	}
-	p.isProbe = true
-	if found, ok := errors.AsType[*limitsError](p.record(ctx, run, noDebug, hooks).err); ok {
+	defer os.RemoveAll(store)
+	probe := *p
+	probe.Store = store
+	rec, err := probe.Record(ctx, Hooks{Cluster: hooks.Cluster, Stderr: hooks.Stderr, isProbe: true})
+	if err != nil {
+		return nil
+	}
+	if found, ok := errors.AsType[*limitsError](rec.Outcome.Err); ok {
 		return found.limits
 	}
 	return nil
 }
 
-// checkLimits returns a limitsError if the run must be resolved again for a cluster that has started.
-func (p *resolvedSpec) checkLimits(c harness.Cluster) error {
+// checkServerLimits returns a limitsError if the run must be prepared again for a cluster that has
+// started.
+func (r *Recording) checkServerLimits(c harness.Cluster) error {
 	limited, ok := harness.Can[harness.Limited](c)
-	if !ok || p.Limits != nil {
+	if !ok || r.Limits != nil {
 		return nil
 	}
 	limits := limited.Limits()
-	if i := slices.IndexFunc(limits, p.exceeds); i >= 0 {
+	if i := slices.IndexFunc(limits, r.exceeds); i >= 0 {
 		return &limitsError{limits[i].Reason, limits}
 	}
-	if p.isProbe {
+	if r.hooks.isProbe {
 		return &limitsError{limits: limits}
 	}
 	return nil
 }
 
 // exceeds reports whether a limit rules out the experiment.
-func (p *resolvedSpec) exceeds(l harness.Limit) bool {
+func (p *Prepared) exceeds(l harness.Limit) bool {
 	value := p.options[l.Option]
 	switch {
 	case l.Workloads != nil && !slices.Contains(l.Workloads, p.Workload), l.Uncertain && p.isStated(l.Option):
@@ -76,7 +75,7 @@ func (p *resolvedSpec) exceeds(l harness.Limit) bool {
 }
 
 // isStated reports whether the user chose an option's value, with --set or in the target file.
-func (p *resolvedSpec) isStated(option string) bool {
+func (p *Prepared) isStated(option string) bool {
 	var file struct{ Options map[string]any }
 	if p.TargetFile != nil {
 		if root, err := yamlfile.Document(string(p.TargetFile.Text)); err == nil {
@@ -87,9 +86,9 @@ func (p *resolvedSpec) isStated(option string) bool {
 	return isSet || file.Options[option] != nil
 }
 
-// fallBack resolves the experiment again with a limit's fallback, as if the user had set it, so
+// fallBack prepares the experiment again with a limit's fallback, as if the user had set it, so
 // that the manifest and the command record it. It rejects the user's own choice.
-func (p *resolvedSpec) fallBack(l harness.Limit) (*resolvedSpec, error) {
+func (p *Prepared) fallBack(l harness.Limit) (*Prepared, error) {
 	switch {
 	case l.Option == "":
 		return nil, fmt.Errorf("the %s workload is %w: %s", p.Workload, harness.ErrUnsupported, l.Reason)
@@ -99,7 +98,7 @@ func (p *resolvedSpec) fallBack(l harness.Limit) (*resolvedSpec, error) {
 	}
 	s := p.requested
 	s.Options = withOption(s.Options, l.Option, l.Fallback)
-	adapted, err := p.catalog.prepare(s)
+	adapted, err := s.Prepare()
 	if err != nil {
 		return nil, err
 	}

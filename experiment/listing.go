@@ -28,7 +28,7 @@ func (c Catalog) EnvironmentEntries() []Entry {
 
 // For returns the catalog restricted to one target and the workloads that it supports.
 func (c Catalog) For(name string) (Catalog, error) {
-	t, err := c.targetOf(Spec{Target: name})
+	t, err := c.TargetOf(Spec{Target: name})
 	if err != nil {
 		return c, err
 	}
@@ -154,12 +154,12 @@ func (c Catalog) idleClusters(env Environment) []harness.Cluster {
 	var all []harness.Cluster
 	for _, t := range c.Targets {
 		for _, m := range t.Modes {
-			p := resolvedSpec{
+			p := Prepared{Configured: Configured{
 				env:        env,
 				envOptions: make(map[string]string),
 				target:     t,
 				config:     target.Config{Mode: m.Name, Nodes: nodesFor(t, m.Name, nodes)},
-			}
+			}}
 			for _, o := range env.Options {
 				p.envOptions[o.Name] = o.Default
 			}

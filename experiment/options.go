@@ -41,7 +41,7 @@ func hasOption(all []harness.Option, mode, name string) bool {
 }
 
 // setOptions assigns each option to its owner, and derives the effective options and guarantee.
-func (p *resolvedSpec) setOptions() error {
+func (p *Prepared) setOptions() error {
 	p.options = make(map[string]string)
 	for _, o := range p.workloadDef.Options {
 		p.options[o.Name] = o.Default
@@ -91,7 +91,7 @@ func (e Environment) usesOptions(set map[string]string) bool {
 }
 
 // useEnvOptions enables the environment's options.
-func (p *resolvedSpec) useEnvOptions() {
+func (p *Prepared) useEnvOptions() {
 	p.envOptions = make(map[string]string)
 	for _, o := range p.env.Options {
 		if _, set := p.options[o.Name]; !set {
@@ -103,7 +103,7 @@ func (p *resolvedSpec) useEnvOptions() {
 
 // setOption applies one --set option. An option of another environment is only a warning, so that
 // an experiment can be repeated in any environment.
-func (p *resolvedSpec) setOption(key, value string) error {
+func (p *Prepared) setOption(key, value string) error {
 	others := slices.Concat(p.workloadDef.Options, p.env.Options)
 	i := slices.IndexFunc(others, func(o harness.Option) bool { return o.Name == key && o.In(p.config.Mode) })
 	fixedValue, limited := p.target.Only[key]
@@ -127,7 +127,7 @@ func (p *resolvedSpec) setOption(key, value string) error {
 
 // disableUnsupportedFeatures disables the log workload's features that the cluster does not
 // support, so that the manifest records the values in effect.
-func (p *resolvedSpec) disableUnsupportedFeatures(c harness.Cluster) {
+func (p *Prepared) disableUnsupportedFeatures(c harness.Cluster) {
 	disable := func(key, value, reason string) {
 		if given, ok := p.requested.Options[key]; ok && given != value {
 			p.warnings = append(p.warnings, fmt.Sprintf("%s=%s had no effect: target %s %s", key, given, p.target.Name, reason))
@@ -147,7 +147,7 @@ func (p *resolvedSpec) disableUnsupportedFeatures(c harness.Cluster) {
 }
 
 // explainUnknownOption returns the error for an unknown key. An invalid mode takes precedence.
-func (p *resolvedSpec) explainUnknownOption(key string) error {
+func (p *Prepared) explainUnknownOption(key string) error {
 	if _, err := p.target.Effective(target.Config{Mode: p.config.Mode, Nodes: p.Nodes}); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 // overridesNote lists the settings for which assay, not the user, departs from the vendor's
 // defaults. It is empty for an existing cluster, and for a target that states no defaults.
-func (p *resolvedSpec) overridesNote() string {
+func (p *Prepared) overridesNote() string {
 	if p.Env == EnvExternal {
 		return ""
 	}

@@ -93,7 +93,7 @@ func readPlanFile(path string) ([]byte, error) {
 }
 
 // timeouts returns the target's timeouts under the effective options.
-func (p *resolvedSpec) timeouts() (t harness.Timeouts, err error) {
+func (p *Prepared) timeouts() (t harness.Timeouts, err error) {
 	if p.target.Timeouts == nil {
 		return t, nil
 	}
@@ -119,7 +119,7 @@ func (f *PlanFile) parseSource() (*planfile.File, error) {
 }
 
 // resolveGivenPlan returns the plan of --plan, with its relative times resolved for the target.
-func (p *resolvedSpec) resolveGivenPlan() (harness.Plan, error) {
+func (p *Prepared) resolveGivenPlan() (harness.Plan, error) {
 	file, err := p.Plan.parseSource()
 	if file == nil {
 		return *p.Plan.Plan, err
@@ -147,7 +147,7 @@ func (p *resolvedSpec) resolveGivenPlan() (harness.Plan, error) {
 
 // warnOfMismatch warns if the run may not test what the plan was written for. That is not an error:
 // the same plan without the feature is a useful control.
-func (p *resolvedSpec) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts) error {
+func (p *Prepared) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts) error {
 	c, err := p.idleCluster()
 	if err != nil {
 		return err

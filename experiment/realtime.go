@@ -23,7 +23,7 @@ import (
 const minRealTimeGap = 100 * time.Millisecond
 
 // adaptPlanToRealTime removes or replaces the parts of a plan that only a simulation supports.
-func (p *resolvedSpec) adaptPlanToRealTime() {
+func (p *Prepared) adaptPlanToRealTime() {
 	warn := func(format string, args ...any) { p.warnings = append(p.warnings, fmt.Sprintf(format, args...)) }
 	if p.plan.Hardware != nil {
 		p.plan.Hardware = nil

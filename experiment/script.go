@@ -28,22 +28,19 @@ type scriptRun struct {
 	failure error
 }
 
-var errScriptOnExisting = errors.New("a script does not run on an existing cluster or a Compose project " +
-	"(want an environment in which assay starts the nodes)")
-
-// useScript makes a script, if there is one, the source of the run's faults.
-func (p *resolvedSpec) useScript(script *Script) error {
+// checkScript rejects a script that cannot be the source of the run's faults.
+func (r Resolved) checkScript(hooks Hooks) error {
 	switch {
-	case script == nil:
+	case hooks.Script == nil:
 		return nil
-	case p.Env == EnvExternal:
-		return errScriptOnExisting
-	case len(p.Nemesis) > 0 || p.Plan.Plan != nil || p.UpgradeTo != "":
+	case r.Env == EnvExternal || r.Remote.Compose != "":
+		return errors.New("a script does not run on an existing cluster or a Compose project " +
+			"(want an environment in which assay starts the nodes)")
+	case len(r.Nemesis) > 0 || r.Plan.Plan != nil || r.UpgradeTo != "":
 		return errors.New("the script chooses the faults, so omit Nemesis, Plan and UpgradeTo")
-	case p.env.Virtual && !p.inProcess:
-		return errors.New("a script cannot run in a simulation's child process (use RunWithin)")
+	case r.IsVirtual() && hooks.Bubble == nil:
+		return errors.New("a script cannot run in a simulation's child process (set Hooks.Bubble)")
 	}
-	p.script = &scriptRun{Script: script}
 	return nil
 }
 

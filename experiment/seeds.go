@@ -10,8 +10,8 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/experiment/summaries"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -19,27 +19,27 @@ import (
 // one per CPU and real-time runs are sequential.
 type Seeds struct{ N, Jobs int }
 
-// RunSeeds runs an experiment with consecutive seeds from spec.Seed, and returns one summary with
+// RunSeeds runs an experiment with consecutive seeds from r.Seed, and returns one summary with
 // the worst exit code. A seed with a harness error gets exit code 1, and the others continue.
 // Cancelling ctx stops all runs. An error means that no seed could be run.
-func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hooks) (judge.Summary, error) {
+func (r Resolved) RunSeeds(ctx context.Context, seeds Seeds, hooks Hooks) (judge.Summary, error) {
 	if err := seeds.validate(); err != nil {
 		return judge.Summary{}, err
 	}
-	remove, err := lifecycleOf(spec.Env).provision(ctx, c, &spec, hooks)
+	remove, err := r.startCompose(ctx, hooks)
 	if err != nil {
 		return judge.Summary{}, err
 	}
 	defer remove()
-	p, err := c.prepare(spec)
+	p, err := r.Prepare()
 	if err != nil {
 		return judge.Summary{}, err
 	}
-	if err := p.ensureReady(ctx, hooks); err != nil {
+	if err := p.Ready(ctx, hooks); err != nil {
 		return judge.Summary{}, err
 	}
-	if p.requested.Limits = c.Probe(ctx, spec, hooks); p.requested.Limits != nil {
-		if err := c.Validate(p.requested); err != nil {
+	if p.requested.Limits = p.Probe(ctx, hooks); p.requested.Limits != nil {
+		if err := p.requested.Validate(); err != nil {
 			return judge.Summary{}, err
 		}
 	}
@@ -48,7 +48,7 @@ func (c Catalog) RunSeeds(ctx context.Context, spec Spec, seeds Seeds, hooks Hoo
 	pool := series.Pool[int, judge.Summary]{
 		Jobs: seeds.jobs(p.env),
 		Run: func(ctx context.Context, i int) judge.Summary {
-			res := c.runSeed(ctx, p.requested, i, hooks)
+			res := p.requested.runSeed(ctx, i, hooks)
 			warnings.print("", res.Warnings)
 			return res.Summary
 		},
@@ -89,9 +89,10 @@ func (h Hooks) notifyFinished(_ int, s judge.Summary) {
 }
 
 // runSeed runs the i-th seed. An error is returned as a result with exit code 1.
-func (c Catalog) runSeed(ctx context.Context, spec Spec, i int, hooks Hooks) *Result {
-	spec.Seed += uint64(i)
-	res, err := c.Run(ctx, spec, Hooks{
+func (r Resolved) runSeed(ctx context.Context, i int, hooks Hooks) *Result {
+	r.Seed += uint64(i)
+	res, err := r.Run(ctx, Hooks{
+		Monitor: hooks.Monitor,
 		Version: hooks.Version,
 		Command: hooks.Command,
 		Cluster: hooks.Cluster,
@@ -99,7 +100,7 @@ func (c Catalog) runSeed(ctx context.Context, spec Spec, i int, hooks Hooks) *Re
 	})
 	if res == nil {
 		res = &Result{}
-		res.Summary.Seed = spec.Seed
+		res.Summary.Seed = r.Seed
 		res.Summary.Fail(err)
 	}
 	return res
@@ -107,8 +108,8 @@ func (c Catalog) runSeed(ctx context.Context, spec Spec, i int, hooks Hooks) *Re
 
 // summarizeSeeds merges the summaries of the seeds that ran. If fewer ran than requested, the
 // result is marked as interrupted.
-func (p *resolvedSpec) summarizeSeeds(all []judge.Summary, requested Seeds) judge.Summary {
-	sum := mergeSummaries(&p.requested, all, p.requested.command(p.catalog, requested.flags()...))
+func (p *Prepared) summarizeSeeds(all []judge.Summary, requested Seeds) judge.Summary {
+	sum := mergeSummaries(&p.requested.Spec, all, p.requested.command(p.catalog, requested.flags()...))
 	sum.Target, sum.Version = p.target.Name, p.options[target.OptVersion]
 	sum.Mode, sum.Inexact = p.config.Mode, p.catalog.Inexact(p.Env)
 	sum.Gate = mergeGates(all, requested.N)

@@ -12,7 +12,7 @@ import (
 // serverEvents counts the target's events in a run. It returns nil if they cannot be observed.
 func (c Catalog) serverEvents(in *checkInput) map[string]int {
 	m := in.manifest
-	t, err := c.targetOf(recordedTarget(m))
+	t, err := c.TargetOf(recordedTarget(m))
 	hasLogs := in.dir != nil && m.Env != EnvExternal
 	if err != nil || t.Events == nil || !hasLogs {
 		return nil

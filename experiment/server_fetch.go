@@ -11,8 +11,9 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// ensureReady checks that the environment is available, and fetches the target's executable.
-func (p *resolvedSpec) ensureReady(ctx context.Context, hooks Hooks) error {
+// Ready checks that the environment is available, and fetches the target's executable. The
+// experiment then has the version that was found.
+func (p *Prepared) Ready(ctx context.Context, hooks Hooks) error {
 	if err := p.env.checkAvailable(ctx); err != nil {
 		return err
 	}
@@ -20,7 +21,7 @@ func (p *resolvedSpec) ensureReady(ctx context.Context, hooks Hooks) error {
 }
 
 // fetch locates or downloads the server executable of each version that the experiment uses.
-func (p *resolvedSpec) fetch(ctx context.Context, hooks Hooks) error {
+func (p *Prepared) fetch(ctx context.Context, hooks Hooks) error {
 	if err := p.fetchInitial(ctx, hooks); err != nil {
 		return err
 	}
@@ -29,7 +30,7 @@ func (p *resolvedSpec) fetch(ctx context.Context, hooks Hooks) error {
 
 // fetchInitial locates or downloads the initial version's executable, if that is still necessary.
 // It then pins the experiment to the version that it found.
-func (p *resolvedSpec) fetchInitial(ctx context.Context, hooks Hooks) (err error) {
+func (p *Prepared) fetchInitial(ctx context.Context, hooks Hooks) (err error) {
 	if !p.needsServer() || p.config.Program != "" {
 		return nil
 	}
@@ -42,11 +43,10 @@ func (p *resolvedSpec) fetchInitial(ctx context.Context, hooks Hooks) (err error
 	spec := p.requested
 	spec.Options = withOption(spec.Options, target.OptVersion, location.Version)
 	if location.Version != p.options[target.OptVersion] { // the options and the guarantee may depend on the version
-		resolved, err := p.catalog.prepare(spec)
+		resolved, err := spec.Prepare()
 		if err != nil {
 			return fmt.Errorf("%s has version %s: %w", location.From, location.Version, err)
 		}
-		resolved.inProcess, resolved.killOnCancel, resolved.replayOf, resolved.runtimeSeed = p.inProcess, p.killOnCancel, p.replayOf, p.runtimeSeed
 		*p = *resolved
 	}
 	p.requested.Options, p.config.Program, p.server = spec.Options, location.Path, location
@@ -55,9 +55,9 @@ func (p *resolvedSpec) fetchInitial(ctx context.Context, hooks Hooks) (err error
 
 // withCacheHint returns the error of a run. If a fetched server failed before the first operation,
 // it names the cache entry: a damaged one would fail every later run too.
-func (p *resolvedSpec) withCacheHint(out outcome) error {
-	if out.err == nil || !p.server.Cached || out.Interrupted || out.Ops != (histories.OpCounts{}) {
-		return out.err
+func (p *Prepared) withCacheHint(out Outcome) error {
+	if out.Err == nil || !p.server.Cached || out.Interrupted || out.Ops != (histories.OpCounts{}) {
+		return out.Err
 	}
-	return fmt.Errorf("%w (if the cached server is damaged, delete %s to fetch it again)", out.err, p.server.From)
+	return fmt.Errorf("%w (if the cached server is damaged, delete %s to fetch it again)", out.Err, p.server.From)
 }

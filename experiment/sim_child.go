@@ -39,13 +39,6 @@ type childRequest struct {
 	View debugOptions `json:"view"`
 }
 
-// childResponse is the result of the simulation.
-type childResponse struct {
-	harness.Execution
-	States  [][]harness.NodeState // node states by replication group, if debugOptions requested them
-	Stopped time.Duration         // virtual time at which the run was stopped; 0: it completed
-}
-
 // debugOptions select the extra output and the stopping point of a replay. They must not affect the
 // execution, so their text encoding has a fixed length, and a run does the same work whether or not
 // they are set.
@@ -58,8 +51,10 @@ type debugOptions struct {
 // neverStop is the debugOptions.until of a run that continues to its end.
 const neverStop = time.Duration(math.MaxInt64)
 
-// noDebug selects a complete run without extra output.
-var noDebug = debugOptions{until: neverStop}
+func (r *Recording) debugOptions() debugOptions {
+	replay := cmp.Or(r.hooks.Replay, &ReplayHooks{})
+	return debugOptions{trace: replay.Trace, until: cmp.Or(replay.Until, neverStop), states: replay.States}
+}
 
 // MarshalText encodes the options as three fixed-width numbers.
 func (debug debugOptions) MarshalText() ([]byte, error) {
@@ -76,53 +71,53 @@ func (debug *debugOptions) UnmarshalText(text []byte) error {
 }
 
 // runChild runs a simulation in a child process, which records the history itself.
-func (p *resolvedSpec) runChild(ctx context.Context, run *histories.Run, debug debugOptions, hooks Hooks) outcome {
+func (r *Recording) runChild(ctx context.Context) Outcome {
 	// The child gets the seed's random choices as explicit settings, so that a rerun with this
 	// run's plan executes identically.
-	spec := explicitSpec(p.requested, &harness.Manifest{
-		Nodes:      p.Nodes,
-		Options:    p.options,
-		Randomized: p.randomized,
-		Plan:       p.plan,
-		Load:       p.loadProfile(),
+	spec := explicitSpec(r.requested.Spec, &harness.Manifest{
+		Nodes:      r.Nodes,
+		Options:    r.options,
+		Randomized: r.randomized,
+		Plan:       r.plan,
+		Load:       r.loadProfile(),
 	})
 	spec.Store, spec.Keep = ".", KeepAlways // the child ignores these, and they vary between runs
-	body, err := json.Marshal(childRequest{Spec: spec, View: debug})
+	body, err := json.Marshal(childRequest{Spec: spec, View: r.debugOptions()})
 	if err != nil {
-		return outcome{err: err}
+		return Outcome{Err: err}
 	}
 	req := sim.Request{
 		Handler: simHandler,
 		Body:    body,
-		Dir:     run.Dir(),
-		Seed:    cmp.Or(p.runtimeSeed, p.Seed),
-		Args:    hooks.Child,
-		Stderr:  hooks.Stderr,
-		Abandon: p.killOnCancel,
+		Dir:     r.Dir.Dir(),
+		Seed:    cmp.Or(r.Manifest.Recording.Draws, r.Seed),
+		Args:    r.hooks.Child,
+		Stderr:  r.hooks.Stderr,
+		Abandon: r.hooks.Abandon,
 	}
-	if hooks.Build != nil {
-		req.Program, req.Env = hooks.Build.Program, hooks.Build.Env
+	if r.hooks.Build != nil {
+		req.Program, req.Env = r.hooks.Build.Program, r.hooks.Build.Env
 	}
 	resp, err := sim.Spawn(ctx, req, nil)
 	if panicErr, ok := errors.AsType[*sim.PanicError](err); ok {
-		return recordPanic(run, panicErr.Panic, err.Error())
+		return recordPanic(r.Dir, panicErr.Panic, err.Error())
 	}
 	if err != nil {
-		return outcome{err: err}
+		return Outcome{Err: err}
 	}
-	var out outcome
-	if err := json.Unmarshal(resp, &out.childResponse); err != nil {
-		out.err = fmt.Errorf("reading the simulation result: %w", err)
+	var out Outcome
+	if err := json.Unmarshal(resp, &out); err != nil {
+		out.Err = fmt.Errorf("reading the simulation result: %w", err)
 	}
 	return out
 }
 
 // recordPanic appends to a simulation's history the node panic that crashed the child process. It
 // writes the stack to panicFile.
-func recordPanic(run *histories.Run, p harness.Panic, stack string) (out outcome) {
+func recordPanic(run *histories.Run, p harness.Panic, stack string) (out Outcome) {
 	h, _, err := histories.ReadFile(run.HistoryPath())
 	if err != nil {
-		return outcome{err: err}
+		return Outcome{Err: err}
 	}
 	note := p.Note()
 	if n := len(h); n > 0 {
@@ -133,17 +128,20 @@ func recordPanic(run *histories.Run, p harness.Panic, stack string) (out outcome
 		content = append(histories.AppendOp(content, op), '\n')
 	}
 	out.Took = time.Duration(note.Time)
-	out.err = errors.Join(run.WriteFile(histories.HistoryFile, content), run.WriteFile(panicFile, []byte(stack+"\n")))
+	out.Err = errors.Join(run.WriteFile(histories.HistoryFile, content), run.WriteFile(panicFile, []byte(stack+"\n")))
 	return out
 }
 
 // handleChildRequest is the child's side of runChild, inside the synctest bubble.
-func (c Catalog) handleChildRequest(ctx context.Context, body json.RawMessage, _ func(json.RawMessage)) (json.RawMessage, error) {
+func (c Catalog) handleChildRequest(ctx context.Context, body json.RawMessage, _ func(json.RawMessage)) (_ json.RawMessage, err error) {
 	var req childRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
 	}
-	p, err := c.prepare(req.Spec)
+	if c, err = c.withTargetFile(&req.Spec); err != nil {
+		return nil, err
+	}
+	p, err := Resolved{Spec: req.Spec, catalog: c}.Prepare() // the parent has resolved it
 	if err != nil {
 		return nil, err
 	}
@@ -151,9 +149,11 @@ func (c Catalog) handleChildRequest(ctx context.Context, body json.RawMessage, _
 	if err != nil {
 		return nil, err
 	}
-	out := p.runInProcess(ctx, run, req.View, Hooks{})
-	if out.err != nil {
-		return nil, out.err
+	rec := &Recording{Prepared: *p, Dir: run}
+	rec.monitor = unmonitored{rec}
+	out := rec.runInProcess(ctx, req.View)
+	if out.Err != nil {
+		return nil, out.Err
 	}
-	return json.Marshal(out.childResponse)
+	return json.Marshal(out)
 }

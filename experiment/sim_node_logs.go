@@ -7,7 +7,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/assay-project/assay/experiment/internal/replay"
+	"github.com/assay-project/assay/experiment/rundiff"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
@@ -52,7 +52,7 @@ type logFile struct {
 
 // Write implements io.Writer. slog gives it one line at a time.
 func (f logFile) Write(p []byte) (int, error) {
-	if !f.debug && replay.IsDebugLine(p) {
+	if !f.debug && rundiff.IsDebugLine(p) {
 		return len(p), nil
 	}
 	return f.File.Write(p)

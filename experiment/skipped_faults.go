@@ -28,7 +28,7 @@ func (r *Result) reportSkippedFaults(requested []string) {
 	}
 	for i := range events.Notes {
 		if n := &events.Notes[i]; n.Note == histories.NoteFaultsHalted {
-			markInconclusive(r, judge.ReasonNoFaultEffect, "the remaining faults were skipped, because "+n.Err)
+			r.MarkInconclusive(judge.ReasonNoFaultEffect, "the remaining faults were skipped, because "+n.Err)
 		}
 	}
 	// In a verdict, an allowed anomaly normally takes precedence over an untested fault. On an
@@ -38,6 +38,6 @@ func (r *Result) reportSkippedFaults(requested []string) {
 		return slices.ContainsFunc(events.Strikes, func(s histories.Strike) bool { return s.Fault == fault && s.Felt() })
 	})
 	if len(untested) > 0 && r.Summary.Exit == judge.ExitPermitted {
-		markInconclusive(r, judge.ReasonNoFaultEffect, "the run did not test "+text.And(untested))
+		r.MarkInconclusive(judge.ReasonNoFaultEffect, "the run did not test "+text.And(untested))
 	}
 }

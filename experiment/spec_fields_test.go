@@ -84,7 +84,7 @@ func TestEveryFieldIsUsedOrRejected(t *testing.T) {
 		"CheckTimeout":        {with: Spec{CheckTimeout: time.Second}},
 		"Keep":                {with: Spec{Keep: KeepAlways}},
 		"Store":               {with: Spec{Store: "elsewhere"}},
-		"Gate.FailOn":         {with: Spec{Gate: Gate{FailOn: []string{failOnNonlinearizable}}}},
+		"Gate.FailOn":         {with: Spec{Gate: Gate{FailOn: []string{FailOnNonlinearizable}}}},
 		"Gate.MaxUnavailable": {with: Spec{Gate: Gate{MaxUnavailable: time.Second}}},
 		"Seed":                {Spec{Nemesis: swarm, Seed: 1}, Spec{Nemesis: swarm}},
 		"Pinned":              {Spec{Nemesis: swarm, Pinned: []string{settingInterval}}, Spec{Nemesis: swarm}},
@@ -130,12 +130,10 @@ func requireRejectedEverywhere(t *testing.T, s Spec) {
 	t.Helper()
 	c := Standard()
 	require.Error(t, c.Validate(s))
-	_, readyErr := c.Ready(t.Context(), s, Hooks{})
 	_, runErr := c.Run(t.Context(), s, Hooks{})
-	_, withinErr := c.RunWithin(s, Hooks{}, nil)
-	_, seedsErr := c.RunSeeds(t.Context(), s, Seeds{N: 1}, Hooks{})
+	_, seedsErr := c.runSeeds(t.Context(), s, Seeds{N: 1}, Hooks{})
 	_, compareErr := c.Compare(t.Context(), s, []Configuration{{}, {Mode: "isr"}}, Seeds{N: 1}, Hooks{})
-	require.NotContains(t, []error{readyErr, runErr, withinErr, seedsErr, compareErr}, nil)
+	require.NotContains(t, []error{runErr, seedsErr, compareErr}, nil)
 }
 
 func TestConflictingFieldsAreRejected(t *testing.T) {

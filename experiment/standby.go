@@ -15,13 +15,13 @@ const ownClientMode, ownStandbyClients = "custom", 10
 // standbyClientCount returns the number of standby clients for the run. Simulations and the
 // reference broker get none, because extra operations would change the results of recorded seeds. A
 // run with one client gets none, because it must stay sequential.
-func (p *resolvedSpec) standbyClientCount() int {
+func (r *Recording) standbyClientCount() int {
 	switch {
-	case p.env.Virtual, p.target.Name == reference.Name, p.Clients == 1, !p.hasFaults():
+	case r.env.Virtual, r.target.Name == reference.Name, r.Clients == 1, !r.hasFaults():
 		return 0
-	case p.Env == EnvExternal:
+	case r.Env == EnvExternal:
 		return externalStandbyClients
-	case p.config.Mode == ownClientMode:
+	case r.config.Mode == ownClientMode:
 		return ownStandbyClients
 	}
 	return standbyClients

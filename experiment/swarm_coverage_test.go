@@ -37,7 +37,7 @@ type choiceCoverage map[string]bool
 func (c choiceCoverage) addPossible(choice string) { c[choice] = c[choice] || false }
 
 // recordChoices marks the options and faults of one seed as covered.
-func (c choiceCoverage) recordChoices(t *testing.T, p *resolvedSpec) {
+func (c choiceCoverage) recordChoices(t *testing.T, p *Prepared) {
 	for _, o := range slices.Concat(p.target.Options, p.workloadDef.Options) {
 		value, ok := p.options[o.Name]
 		if !ok || !o.In(p.config.Mode) {
@@ -63,7 +63,7 @@ func (c choiceCoverage) recordChoices(t *testing.T, p *resolvedSpec) {
 }
 
 // addSupportedFaults adds the faults, roles, variants and triggers that a seed's cluster supports.
-func (c choiceCoverage) addSupportedFaults(t *testing.T, p *resolvedSpec) {
+func (c choiceCoverage) addSupportedFaults(t *testing.T, p *Prepared) {
 	cluster, err := p.idleCluster()
 	require.NoError(t, err)
 	for _, info := range p.faults.Infos() {
@@ -131,7 +131,7 @@ func TestSwarmCoversEveryChoice(t *testing.T) {
 	var uncovered []string
 	seenEarly := make(map[string]bool)
 	for _, mode := range catalog.Targets[0].Modes {
-		c, pairs := make(choiceCoverage), pairCoverage{make(map[string][]*resolvedSpec), make(map[[2]string]bool)}
+		c, pairs := make(choiceCoverage), pairCoverage{make(map[string][]*Prepared), make(map[[2]string]bool)}
 		for seed := uint64(1); seed <= seeds; seed++ {
 			s := swarmSpec(seed)
 			s.Mode = mode.Name

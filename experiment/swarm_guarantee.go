@@ -75,13 +75,13 @@ func mildestFault() contract.Facts {
 // forecast predicts from a plan which faults and damage a run will have, in the form that a
 // guarantee evaluates (contract.Facts).
 type forecast struct {
-	*resolvedSpec
+	*Prepared
 	idle    harness.Cluster
 	members map[int][]string
 }
 
-func (p *resolvedSpec) newForecast(idle harness.Cluster) *forecast {
-	f := &forecast{resolvedSpec: p, idle: idle, members: make(map[int][]string)}
+func (p *Prepared) newForecast(idle harness.Cluster) *forecast {
+	f := &forecast{Prepared: p, idle: idle, members: make(map[int][]string)}
 	for g, nodes := range harness.GroupsOf(idle) {
 		members := mapSlice(nodes, func(n harness.NodeID) string { return string(n) })
 		f.members[g] = slices.DeleteFunc(members, func(n string) bool { return slices.Contains(p.guarantee.Observers, n) })

@@ -144,19 +144,18 @@ func TestSwarmVariesServerPropertiesThatTheUserLeftOpen(t *testing.T) {
 
 func TestRecommendedOptionsGetOnlyFaultsThatTheyCover(t *testing.T) {
 	catalog := systems.Catalog()
-	s, _, err := catalog.Safest(realSystemSpec("kafka", "", ""))
-	require.NoError(t, err)
+	s := safest(t, realSystemSpec("kafka", "", ""))
 	s.Nemesis = []string{nemesis.Swarm}
 	runs := 0
 	for s.Seed = 10; s.Seed < 20; s.Seed++ {
-		recommended := catalog.Recommended(s)
+		recommended := s.Recommended()
 		if recommended == nil {
 			continue
 		}
 		runs++
 		maps.Copy(s.Options, recommended)
 		require.NotEqual(t, "1", s.Options["flush.messages"])
-		plan, within, err := catalog.Forecast(s)
+		plan, within, err := catalog.Forecast(s.Spec)
 		require.NoError(t, err)
 		require.NotEmpty(t, plan.Strikes)
 		require.True(t, within, "seed %d", s.Seed)
@@ -165,10 +164,18 @@ func TestRecommendedOptionsGetOnlyFaultsThatTheyCover(t *testing.T) {
 }
 
 func TestSafestKafkaVariesNodesButNotTheTransactionProtocol(t *testing.T) {
-	catalog, s := systems.Catalog(), realSystemSpec("kafka", "", "")
-	s.Workload = "txn"
-	s, _, err := catalog.Safest(s)
-	require.NoError(t, err)
+	spec := realSystemSpec("kafka", "", "")
+	spec.Workload = "txn"
+	s := safest(t, spec)
 	require.NotContains(t, s.Pinned, "nodes")
 	require.Equal(t, "auto", s.Options["transaction.protocol"])
+}
+
+func safest(t *testing.T, s experiment.Spec) experiment.Resolved {
+	t.Helper()
+	r, err := systems.Catalog().ResolveOffline(s)
+	require.NoError(t, err)
+	r, _, err = r.Safest()
+	require.NoError(t, err)
+	return r
 }

@@ -15,11 +15,11 @@ import (
 // pairCoverage records which choices occur together in the seeds of a mode. A choice is a setting,
 // written NAME=VALUE, or a fault name.
 type pairCoverage struct {
-	examples map[string][]*resolvedSpec // the first seeds that made each choice
-	covered  map[[2]string]bool         // each pair is in alphabetical order
+	examples map[string][]*Prepared // the first seeds that made each choice
+	covered  map[[2]string]bool     // each pair is in alphabetical order
 }
 
-func (c *pairCoverage) recordChoices(t *testing.T, p *resolvedSpec) {
+func (c *pairCoverage) recordChoices(t *testing.T, p *Prepared) {
 	// Skip values outside the swarm lists. They come from a preset, and occur only with its other
 	// settings.
 	var all []string
@@ -67,7 +67,7 @@ func (c *pairCoverage) canCombine(t *testing.T, chosen, other string) bool {
 	if isSetting && (strings.HasPrefix(chosen, name+"=") || !strings.Contains(chosen, "=")) {
 		return false // a setting has one value, and the reverse call handles a fault
 	}
-	return slices.ContainsFunc(c.examples[chosen], func(p *resolvedSpec) bool {
+	return slices.ContainsFunc(c.examples[chosen], func(p *Prepared) bool {
 		if !isSetting {
 			cluster, err := p.idleCluster()
 			require.NoError(t, err)
@@ -77,7 +77,7 @@ func (c *pairCoverage) canCombine(t *testing.T, chosen, other string) bool {
 				return err == nil && spec.Name == name && faults[0].Supports(cluster) == nil
 			})
 		}
-		r := randomizer{catalog: p.catalog, spec: p.Spec, target: p.target, workload: p.workloadDef, mode: p.config.Mode, options: p.Options}
+		r := randomizer{spec: p.Resolved, target: p.target, workload: p.workloadDef, mode: p.config.Mode, options: p.Options}
 		if name == settingNodes {
 			r.spec.Nodes, _ = strconv.Atoi(value)
 			return r.validate(nil) == nil

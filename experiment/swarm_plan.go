@@ -12,7 +12,7 @@ import (
 // swarmPlan generates the random fault plan of a run with --nemesis swarm. onScenario, if not nil,
 // is called for each scenario (a predefined sequence of faults) that the generator includes in
 // full.
-func (p *resolvedSpec) swarmPlan(onScenario func(scenario string)) (harness.Plan, error) {
+func (p *Prepared) swarmPlan(onScenario func(scenario string)) (harness.Plan, error) {
 	c, err := p.idleCluster()
 	if err != nil {
 		return harness.Plan{}, err
@@ -41,7 +41,7 @@ func (p *resolvedSpec) swarmPlan(onScenario func(scenario string)) (harness.Plan
 // their impact and whether they affect the leader. Three of four seeds avoid the faults under which
 // the configuration may lose acknowledged messages, because a run that allows every loss finds no
 // bug. For the other seeds, it returns nil.
-func (p *resolvedSpec) faultsToAvoid() func(impact histories.Harm, leader bool) bool {
+func (p *Prepared) faultsToAvoid() func(impact histories.Harm, leader bool) bool {
 	if nemesis.Even(p.Seed, "spares") >= 0.75 {
 		return nil
 	}

@@ -27,7 +27,7 @@ func TestParentAndChildMakeSameRandomChoices(t *testing.T) {
 	for seed := range uint64(30) {
 		parent, err := Standard().prepare(swarmSpec(seed))
 		require.NoError(t, err, "seed %d", seed)
-		b, err := json.Marshal(childRequest{Spec: parent.requested})
+		b, err := json.Marshal(childRequest{Spec: parent.requested.Spec})
 		require.NoError(t, err)
 		var req childRequest
 		require.NoError(t, json.Unmarshal(b, &req))
@@ -178,7 +178,7 @@ func TestJobCountDoesNotAffectResults(t *testing.T) {
 	results := func(jobs int) []judge.SeedSummary {
 		s := swarmSpec(1)
 		s.Store, s.Time, s.Rate = t.TempDir(), 10*time.Second, 30
-		sum, err := Standard().RunSeeds(t.Context(), s, Seeds{N: 3, Jobs: jobs}, Hooks{})
+		sum, err := Standard().runSeeds(t.Context(), s, Seeds{N: 3, Jobs: jobs}, Hooks{})
 		require.NoError(t, err)
 		require.Len(t, sum.Seeds, 3)
 		for i := range sum.Seeds {

@@ -108,9 +108,9 @@ func (f *fakeCatalog) spec(t *testing.T, name string, set ...string) Spec {
 func TestDefaultsAdaptToTarget(t *testing.T) {
 	f := newFakeCatalog()
 	fitted := func(s Spec) string {
-		s, err := f.Fit(s)
+		r, err := f.Resolve(t.Context(), s)
 		require.NoError(t, err)
-		return fmt.Sprint(s.Env, " ", s.Nodes, " ", s.Workload)
+		return fmt.Sprint(r.Env, " ", r.Nodes, " ", r.Workload)
 	}
 	s := f.spec(t, "pair")
 	require.Equal(t, "sim 3 log", fitted(Default()))
@@ -158,7 +158,9 @@ func TestRunRecordsFetchedVersion(t *testing.T) {
 		require.Contains(t, rechecked.Settings, want)
 	}
 
-	_, err = f.Replay(t.Context(), res.Summary.Run, ReplayOptions{Tries: 1})
+	saved, err := OpenSaved(res.Summary.Run)
+	require.NoError(t, err)
+	_, err = f.Run(t.Context(), saved.Spec, Hooks{})
 	require.NoError(t, err)
 	require.Equal(t, []target.Wanted{{}, {Version: "1.5.0"}}, f.fetched)
 	require.Equal(t, f.started[0].Config, f.started[1].Config)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/experiment/internal/canary"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -28,15 +27,6 @@ func lostTopicWarnings(notes []histories.Noted) (warnings []string) {
 	describe(histories.NoteTopicGone, "the topic of partition %s was gone: healthy brokers kept denying that it exists")
 	describe(histories.NoteTopicReplaced, "the topic of partition %s was gone, and was created again under the same name")
 	return warnings
-}
-
-// topicIsEvidence reports whether a run's last topic should be kept. A canary's result may describe
-// an earlier topic.
-func (p *resolvedSpec) topicIsEvidence(res *Result) bool {
-	if !p.isCanary() {
-		return slices.ContainsFunc(res.Summary.Anomalies, canary.JustifiesKeepingTopic) && !wholeTopicGone(res.run)
-	}
-	return p.live.Canary.TopicIsEvidence()
 }
 
 // wholeTopicGone reports whether nothing is left of a run's topic that could serve as evidence.

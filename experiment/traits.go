@@ -9,13 +9,13 @@ import (
 
 // planHasTrait reports whether the fault plan has a fault with one of the traits. Traits are bit
 // flags that describe what a fault does, such as crashing a node or shifting its clock.
-func (p *resolvedSpec) planHasTrait(traits histories.Traits) bool {
+func (p *Prepared) planHasTrait(traits histories.Traits) bool {
 	return slices.ContainsFunc(p.plan.Strikes, func(s harness.Strike) bool { return p.faults.Traits(s.Fault).Has(traits) })
 }
 
 // environmentTraits returns the traits of the planned faults, except those on single messages, which a
 // proxy injects.
-func (p *resolvedSpec) environmentTraits() (all histories.Traits) {
+func (p *Prepared) environmentTraits() (all histories.Traits) {
 	for _, s := range p.plan.Strikes {
 		if traits := p.faults.Traits(s.Fault); !traits.Has(histories.SelectsMessages) {
 			all |= traits
@@ -26,9 +26,9 @@ func (p *resolvedSpec) environmentTraits() (all histories.Traits) {
 
 // shiftsClocks reports whether the plan has a clock fault. Real servers must be prepared for one
 // before they start.
-func (p *resolvedSpec) shiftsClocks() bool { return p.planHasTrait(histories.ShiftsClock) }
+func (p *Prepared) shiftsClocks() bool { return p.planHasTrait(histories.ShiftsClock) }
 
 // workloadPerforms reports whether the workload has an operation type, such as histories.CommitTxn.
-func (p *resolvedSpec) workloadPerforms(function string) bool {
+func (p *Prepared) workloadPerforms(function string) bool {
 	return slices.ContainsFunc(p.workload.Functions(), func(f harness.Function) bool { return f.Name == function })
 }

@@ -141,7 +141,7 @@ func withChange(s Spec, change judge.SpecChange) Spec {
 }
 
 // fitDelayedSyncs omits the scenario's steps for the leader and the followers if a cluster lacks those roles.
-func (p *resolvedSpec) fitDelayedSyncs(steps []harness.Strike) []harness.Strike {
+func (p *Prepared) fitDelayedSyncs(steps []harness.Strike) []harness.Strike {
 	c, err := p.idleCluster()
 	if err != nil {
 		return steps // adaptToCluster reports it

@@ -27,7 +27,7 @@ const (
 
 // configureUpgrade validates --upgrade-to. The guarantee remains that of the initial version: see
 // target.Upgrades.
-func (p *resolvedSpec) configureUpgrade() error {
+func (p *Prepared) configureUpgrade() error {
 	if p.UpgradeTo == "" {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (s *Spec) upgrade() *target.Location {
 
 // checkUpgradeOrder rejects a version that is not newer than the initial one. A cluster that was
 // created by a newer version may use formats that the older one cannot read.
-func (p *resolvedSpec) checkUpgradeOrder(to string) error {
+func (p *Prepared) checkUpgradeOrder(to string) error {
 	from := strings.TrimPrefix(p.config.Options[target.OptVersion], "v")
 	if from == to || semver.Compare(to, from) < 0 {
 		return fmt.Errorf("--upgrade-to %s is not newer than the initial version %s: name the older one with --target %s@VERSION",
@@ -85,7 +85,7 @@ func (p *resolvedSpec) checkUpgradeOrder(to string) error {
 }
 
 // fetchUpgrade locates or downloads the newer version's executable, if that is still necessary.
-func (p *resolvedSpec) fetchUpgrade(ctx context.Context, hooks Hooks) (err error) {
+func (p *Prepared) fetchUpgrade(ctx context.Context, hooks Hooks) (err error) {
 	if p.config.Upgrade == nil || p.config.Upgrade.Path != "" || !p.needsServer() {
 		return nil
 	}
@@ -109,13 +109,13 @@ func isUpgrade(fault string) bool {
 
 // randomFaults returns the faults of --nemesis that are scheduled at random. planUpgrade schedules
 // the upgrade.
-func (p *resolvedSpec) randomFaults() []string {
+func (p *Prepared) randomFaults() []string {
 	return slices.DeleteFunc(slices.Clone(p.Nemesis), func(f string) bool { return p.UpgradeTo != "" && f == nemesis.Upgrade })
 }
 
 // planUpgrade spreads the restarts of a rolling upgrade and its rollback over the run, unless the
 // plan already has upgrade steps.
-func (p *resolvedSpec) planUpgrade(c harness.Cluster) error {
+func (p *Prepared) planUpgrade(c harness.Cluster) error {
 	if p.UpgradeTo == "" {
 		return nil
 	}

@@ -32,8 +32,8 @@ func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided
 	}
 }
 
-// markInconclusive records a gap in the evidence. The verdict becomes UNKNOWN, unless it is worse.
-func markInconclusive(res *Result, code judge.Reason, explanation string) {
-	res.gaps = append(res.gaps, code)
-	worsenVerdict(&res.Summary, judge.ExitUnknown, []judge.Reason{code}, explanation)
+// MarkInconclusive records a gap in the evidence. The verdict becomes UNKNOWN, unless it is worse.
+func (r *Result) MarkInconclusive(code judge.Reason, explanation string) {
+	r.Gaps = append(r.Gaps, code)
+	worsenVerdict(&r.Summary, judge.ExitUnknown, []judge.Reason{code}, explanation)
 }

@@ -19,7 +19,7 @@ func TestSeriesPrintsEachWarningOnce(t *testing.T) {
 		}
 		const note = "assay overrides pair's defaults (in parentheses): log.flush=1 (9)\n"
 		var out strings.Builder
-		_, err := f.RunSeeds(t.Context(), f.spec(t, "pair"), Seeds{N: 2}, Hooks{Stderr: &out})
+		_, err := f.runSeeds(t.Context(), f.spec(t, "pair"), Seeds{N: 2}, Hooks{Stderr: &out})
 		require.NoError(t, err)
 		require.Equal(t, 1, strings.Count(out.String(), note), out.String())
 

@@ -37,7 +37,9 @@ func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
 				Target: c.target, Mode: c.mode, Nodes: c.nodes, Options: c.set, Env: "linux", Seed: seed + 1,
 				Nemesis: []string{nemesis.SwarmDecisive},
 			}
-			episodes, err := systems.Catalog().DecisiveEpisodes(spec)
+			r, err := systems.Catalog().Resolve(t.Context(), spec)
+			require.NoError(t, err, c)
+			episodes, err := r.DecisiveEpisodes()
 			require.NoError(t, err, c)
 			var omitted, reasons []string
 			for _, e := range slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted == "" }) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/systems"
@@ -163,9 +164,9 @@ func sampleConfigurations(t *testing.T, system *target.Target) (all []configurat
 	}
 	catalog := systems.Catalog()
 	for _, mode := range system.Modes {
-		s := catalog.Default()
-		s.Target, s.Mode = system.Name, mode.Name
-		s, _, err := catalog.Safest(s)
+		s, err := catalog.ResolveOffline(experiment.Spec{Target: system.Name, Mode: mode.Name})
+		require.NoError(t, err)
+		s, _, err = s.Safest()
 		require.NoError(t, err)
 		require.NoError(t, add(target.Config{Mode: mode.Name, Nodes: s.Nodes, Options: s.Options}, "with its safest settings"))
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/systems"
 )
 
@@ -12,9 +13,9 @@ func TestSafestSettings(t *testing.T) {
 	type options = map[string]string
 	c := systems.Catalog()
 	safest := func(target string, given options) options {
-		s := c.Default()
-		s.Target, s.Options = target, given
-		s, _, err := c.Safest(s)
+		s, err := c.ResolveOffline(experiment.Spec{Target: target, Options: given})
+		require.NoError(t, err, target)
+		s, _, err = s.Safest()
 		require.NoError(t, err, target)
 		return s.Options
 	}
@@ -35,9 +36,9 @@ func TestSafestSettings(t *testing.T) {
 func TestSafestKeyedProducersDoNotReroute(t *testing.T) {
 	c := systems.Catalog()
 	for want, given := range map[string]map[string]string{"strict": nil, "normal": {"order": "normal"}} {
-		s := c.Default()
-		s.Target, s.Workload, s.Options = "kafka", "keyed", given
-		s, _, err := c.Safest(s)
+		s, err := c.ResolveOffline(experiment.Spec{Target: "kafka", Workload: "keyed", Options: given})
+		require.NoError(t, err)
+		s, _, err = s.Safest()
 		require.NoError(t, err)
 		require.Equal(t, want, s.Options["order"])
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 )
 
@@ -122,7 +121,7 @@ func (s *Side) String() string {
 	if s.Commit != "" && s.Commit != s.Ref {
 		name += " (" + s.Commit + ")"
 	}
-	text := fmt.Sprintf("%s: failed in %s", name, experiment.Share(s.Failed, s.Conclusive()))
+	text := fmt.Sprintf("%s: failed in %s", name, series.Share(s.Failed, s.Conclusive()))
 	if s.Silent > 0 {
 		text += fmt.Sprintf("; %d more are inconclusive, for example %s", s.Silent, s.SilentWhy)
 	}

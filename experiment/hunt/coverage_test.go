@@ -41,7 +41,7 @@ func TestSomeSeedsUseRecommendedOptionsUnlessTheUserSetThem(t *testing.T) {
 		h := &hunter{setup: setup{Options: testOptions(t), catalog: new(fakeSystem).catalog()}}
 		h.Spec.Options = given
 		h.catalog.Targets[0].Modes[0].Recommended = map[string]string{"flush": "async"}
-		c, err := h.newConfiguration("master-slave", "log")
+		c, err := h.newConfiguration(t.Context(), "master-slave", "log")
 		require.NoError(t, err)
 		runs := make(map[string]int)
 		s := c.spec

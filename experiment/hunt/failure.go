@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/internal/records/disktrace"
 	"github.com/assay-project/assay/internal/records/earlyack"
 	"github.com/assay-project/assay/internal/records/serverlog"
@@ -34,9 +35,9 @@ func newFailure(res *experiment.Result, a *report.Finding) failure {
 	return failure{incident: &res.Summary.Incidents[a.Incident-1], anomaly: *a, Symptom: Symptom{Class: a.Class, Detail: symptomDetail(res, a)}}
 }
 
-func (f *failure) identity() experiment.Failure {
+func (f *failure) identity() replay.Failure {
 	rule, why := f.anomaly.Identity()
-	return experiment.Failure{Class: f.Class, Rule: rule, Why: why}
+	return replay.Failure{Class: f.Class, Rule: rule, Why: why}
 }
 
 func (f *failure) location() *judge.Location {

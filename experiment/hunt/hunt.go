@@ -19,7 +19,6 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/experiment/internal/scratch"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/trends/memory"
@@ -185,10 +184,10 @@ const hangTimeout = 15 * time.Minute
 // completedRun is a run whose directory is still in the work directory.
 type completedRun struct {
 	*experiment.Result
-	kind         string          // see Occurrence.Kind
-	spec         experiment.Spec // not set for a shrink attempt
-	config       *Configuration  // set only for a search run
-	problem      *memory.Problem // set only for a rerun of its saved plan
+	kind         string              // see Occurrence.Kind
+	spec         experiment.Resolved // not set for a shrink attempt
+	config       *Configuration      // set only for a search run
+	problem      *memory.Problem     // set only for a rerun of its saved plan
 	duration     time.Duration
 	overloaded   bool
 	assignments  []*assignment // its groups
@@ -218,13 +217,14 @@ func (h *hunter) watchLoad() (overloaded func() bool) {
 
 // runExperiment runs one experiment in the work directory. An error becomes a result with exit code
 // 1.
-func (h *hunter) runExperiment(ctx context.Context, kind string, spec experiment.Spec, hooks experiment.Hooks) *completedRun {
+func (h *hunter) runExperiment(ctx context.Context, kind string, spec experiment.Resolved, hooks experiment.Hooks) *completedRun {
 	start, overloaded := time.Now(), h.watchLoad()
 	spec.Store, spec.Keep = h.path(workDir), experiment.KeepOnFailure
 	limit := hangTimeout + 4*spec.Time
 	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	res, err := h.catalog.Run(scratch.With(timeoutCtx), spec, hooks)
+	hooks.Scratch = true
+	res, err := spec.Run(timeoutCtx, hooks)
 	if res == nil {
 		res = &experiment.Result{}
 		res.Summary.Seed = spec.Seed

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/experiment/shrink"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
@@ -281,10 +282,10 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	shrinkCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	overloaded := h.watchLoad()
-	opts := experiment.ShrinkOptions{
+	opts := shrink.Options{
 		Within: h.Budget, Store: h.path(workDir), Hooks: h.abandoningStuckRuns(h.stoppingAt(g), first.duration),
 		Jobs: 2, // more would waste run time on variants that may not be needed
-		Goal: &experiment.ShrinkGoal{
+		Goal: &shrink.Goal{
 			Failure: first.failure.identity(), Location: first.failure.location(),
 			Matches: func(res *experiment.Result) bool {
 				return h.addShrinkAttempt(ctx, g, &completedRun{Result: res, kind: kindShrink, overloaded: overloaded()})
@@ -303,7 +304,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	if first.Recurred == 0 { // a rare failure would never recur in a majority of runs
 		opts.Need = 1
 	}
-	smallest, err := h.catalog.Shrink(shrinkCtx, h.path(first.Run), opts)
+	smallest, err := shrink.Run(shrinkCtx, h.catalog, h.path(first.Run), opts)
 	h.update(func() error {
 		switch {
 		case smallest != nil && err == nil:

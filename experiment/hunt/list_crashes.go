@@ -65,7 +65,7 @@ func (h *hunter) addCrashes(c *Configuration, nodes int, crash crashTask, names 
 		for _, name := range batch {
 			spec.Nemesis = append(spec.Nemesis, nemesis.Swarm+"/"+name)
 		}
-		episodes, _ := h.catalog.DecisiveEpisodes(spec) // the configuration may need more nodes
+		episodes, _ := spec.DecisiveEpisodes() // the configuration may need more nodes
 		applies := slices.ContainsFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted == "" })
 		if !applies && crash.then != nil {
 			continue
@@ -95,7 +95,7 @@ func (lr *listRun) needsMoreNodes(ctx context.Context, run *completedRun) bool {
 
 // missedItsSteps reports whether no crash episode of a run took place.
 func (lr *listRun) missedItsSteps(run *completedRun) bool {
-	return lr.task.crash != nil && steplearn.OnlyMissedSteps(&run.Summary, run.Gaps())
+	return lr.task.crash != nil && steplearn.OnlyMissedSteps(&run.Summary, run.Gaps)
 }
 
 // learnCrashes adds the episodes that a run of a task suggests.

@@ -54,7 +54,7 @@ func (t *listTask) turn() int {
 	return t.runs
 }
 
-func (t *listTask) spec(seed uint64, entries []*ListEntry) experiment.Spec {
+func (t *listTask) spec(seed uint64, entries []*ListEntry) experiment.Resolved {
 	s := t.config.listSpec
 	s.Seed, s.Nodes, s.Nemesis = seed, t.nodes, nil
 	if t.crash != nil {
@@ -132,7 +132,7 @@ func (h *hunter) addControl(c *Configuration) *listTask {
 func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 	t, spec := h.addControl(c), c.listSpec
 	t.hasWholeList, spec.Nemesis = wholeList, []string{nemesis.SwarmDecisive}
-	episodes, err := h.catalog.DecisiveEpisodes(spec)
+	episodes, err := spec.DecisiveEpisodes()
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 	var inPair []nemesis.DecisiveEpisode
 	if wholeList && !h.isSizeStated() && spec.Nodes > 2 {
 		spec.Nodes = 2
-		inPair, _ = h.catalog.DecisiveEpisodes(spec) // the configuration may need more nodes
+		inPair, _ = spec.DecisiveEpisodes() // the configuration may need more nodes
 	}
 	var pair *listTask
 	for i, e := range episodes {

@@ -27,7 +27,7 @@ const maxAttempts = 2
 type listRun struct {
 	task    *listTask
 	entries []*ListEntry
-	spec    experiment.Spec
+	spec    experiment.Resolved
 }
 
 // isListed reports whether the run belongs to the list.
@@ -110,7 +110,7 @@ func (su *setup) applicable(t *listTask, seed uint64, entries []*ListEntry) []*L
 	if len(entries) == 0 || entries[0].isControl() {
 		return entries
 	}
-	episodes, _ := su.catalog.DecisiveEpisodes(t.spec(seed, entries)) // the run reports an error
+	episodes, _ := t.spec(seed, entries).DecisiveEpisodes() // the run reports an error
 	return slices.DeleteFunc(entries, func(entry *ListEntry) bool {
 		if i := slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == entry.Episode }); i >= 0 {
 			entry.planned = episodes[i]
@@ -279,7 +279,7 @@ func (r *completedRun) wasCheckedInFull() bool {
 // testedTooLittle reports whether a run would be inconclusive without its failures. After a stall, for example, it
 // may not have been read back, and a loss in an earlier episode would be unnoticed.
 func testedTooLittle(res *experiment.Result) bool {
-	return slices.ContainsFunc(res.Gaps(), func(gap judge.Reason) bool {
+	return slices.ContainsFunc(res.Gaps, func(gap judge.Reason) bool {
 		return gap == judge.ReasonMissingEvidence || gap == judge.ReasonTooLittleLoad || gap == judge.ReasonNoFaultEffect
 	})
 }

@@ -117,7 +117,7 @@ func (r *Result) markMatched(g *Group) {
 func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) {
 	g.Report, g.Overloaded = path.Join(g.ID, reportFile), run.overloaded
 	if h.virtual && run.kind == kindSearch {
-		g.Search = h.catalog.Command(run.spec)
+		g.Search = h.catalog.Command(run.spec.Spec)
 	}
 	if g.Reproducer, err = h.saveReproducer(g, run.Result, f, "run"); err != nil {
 		return err

@@ -23,7 +23,7 @@ const pastShare = 0.25
 type planRunner struct {
 	*retest
 	problem  *memory.Problem
-	spec     experiment.Spec
+	spec     experiment.Resolved
 	index    int           // in Observation.Reruns
 	duration time.Duration // expected for the next run
 }

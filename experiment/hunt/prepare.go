@@ -28,30 +28,36 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 	if h.known, err = newKnownFailures(h.Accept); err != nil {
 		return err
 	}
-	if h.Spec, err = h.catalog.Fit(h.Spec); err != nil {
+	resolved, err := h.catalog.Resolve(ctx, h.Spec)
+	if err != nil {
 		return err
 	}
+	h.Spec = resolved.Spec
 	if h.Spec.TargetFile != nil { // the reports' commands run in other directories
 		h.Spec.Target = h.Spec.TargetFile.Path
 	}
 	h.result = newResult(&h.Options)
 	r := h.result
 	r.UnmatchedIDs = slices.DeleteFunc(slices.Clone(h.Accept), func(s string) bool { return !h.known.isGroupID(s) })
-	if err = h.configure(); err != nil {
+	if err = h.configure(ctx, resolved.Modes()); err != nil {
 		return err
 	}
-	if r.Version, err = h.catalog.Ready(ctx, r.Configurations[0].spec, h.Hooks); err != nil {
+	first, err := r.Configurations[0].spec.Prepare()
+	if err != nil {
+		return err
+	}
+	if err = first.Ready(ctx, h.Hooks); err != nil {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return fmt.Errorf("--budget %v ended before the server was ready: %w", h.Budget, err)
 		}
 		return err
 	}
-	if r.Version != "" { // an installed program's version may have other safe settings
+	if r.Version = first.EffectiveOptions()[target.OptVersion]; r.Version != "" { // an installed program's version may have other safe settings
 		h.Spec.Options = maps.Collect(maps.All(h.Spec.Options))
 		h.Spec.Options[target.OptVersion] = r.Version
 	}
-	if h.Spec.Limits = h.catalog.Probe(ctx, r.Configurations[0].spec, h.Hooks); h.Spec.Limits != nil || r.Version != "" {
-		if err = h.configure(); err != nil {
+	if h.Spec.Limits = first.Probe(ctx, h.Hooks); h.Spec.Limits != nil || r.Version != "" {
+		if err = h.configure(ctx, resolved.Modes()); err != nil {
 			return err
 		}
 	}
@@ -85,8 +91,8 @@ func (o *Options) validate() error {
 
 // configure lists the combinations of mode and workload to search. It skips those that conflict
 // with the user's options, but fails if that eliminates a mode or workload that the user requested.
-func (h *hunter) configure() error {
-	modes, workloads, err := h.candidates()
+func (h *hunter) configure(ctx context.Context, targetModes []string) error {
+	modes, workloads, err := h.candidates(targetModes)
 	if err != nil {
 		return err
 	}
@@ -95,7 +101,7 @@ func (h *hunter) configure() error {
 	problems, usable := make(map[string]error), make(map[string]bool) // keyed by flag, or by "" for the whole hunt
 	for _, workload := range workloads {
 		for _, mode := range modes {
-			c, err := h.newConfiguration(mode, workload)
+			c, err := h.newConfiguration(ctx, mode, workload)
 			if err == nil {
 				r.Configurations = append(r.Configurations, c)
 				r.skipped = append(r.skipped, h.limitedOptions(mode, workload)...)
@@ -143,14 +149,11 @@ func withPrefix(prefix string, names []string) (all []string) {
 	return all
 }
 
-func (su *setup) candidates() (modes, workloads []string, err error) {
-	if modes, err = su.catalog.ModesOf(su.Spec); err != nil {
-		return nil, nil, err
-	}
+func (su *setup) candidates(targetModes []string) (modes, workloads []string, err error) {
 	for i := range su.catalog.Workloads {
 		workloads = append(workloads, su.catalog.Workloads[i].Name)
 	}
-	modes, modeErr := selectNames("mode", modes, su.Modes)
+	modes, modeErr := selectNames("mode", targetModes, su.Modes)
 	workloads, err = selectNames("workload", workloads, su.Workloads)
 	return modes, workloads, cmp.Or(modeErr, err)
 }
@@ -184,22 +187,22 @@ func (su *setup) supports(mode, workload string) bool {
 	return su.catalog.Validate(s) == nil
 }
 
-func (su *setup) newConfiguration(mode, workload string) (*Configuration, error) {
-	s, err := su.catalog.Fit(su.specFor(mode, workload))
+func (su *setup) newConfiguration(ctx context.Context, mode, workload string) (*Configuration, error) {
+	s, err := su.catalog.Resolve(ctx, su.specFor(mode, workload)) // the default node count depends on the mode
 	if err == nil && !su.AnySettings {
-		s, _, err = su.catalog.Safest(s)
+		s, _, err = s.Safest()
 	}
 	if err != nil {
 		return nil, err
 	}
-	virtual, listSpec := su.catalog.IsVirtual(s.Env), s
+	virtual, listSpec := s.IsVirtual(), s
 	listSpec.Time = su.catalog.Default().Time // episodes run to their end, and a control is brief
 	listSpec.Pinned = slices.DeleteFunc(slices.Clone(s.Pinned), func(name string) bool { return name == "time" })
 	if !virtual && !su.isTimeStated() { // leave time to rerun a failure
 		s.Time = min(s.Time, max(20*time.Second, (su.Budget/20).Truncate(time.Second)))
 	}
 	s.Nemesis = []string{nemesis.Swarm}
-	if err := su.catalog.Validate(s); err != nil {
+	if err := s.Validate(); err != nil {
 		return nil, err
 	}
 	if !virtual && su.Budget < s.Time*3/2 {
@@ -214,8 +217,8 @@ func (su *setup) newConfiguration(mode, workload string) (*Configuration, error)
 
 // varyDurability gives some seeds the vendor's durability options instead of the safest, and records
 // that in c. The user's options take precedence.
-func (su *setup) varyDurability(c *Configuration, safest experiment.Spec) experiment.Spec {
-	recommended := su.catalog.Recommended(safest)
+func (su *setup) varyDurability(c *Configuration, safest experiment.Resolved) experiment.Resolved {
+	recommended := safest.Recommended()
 	for name := range su.Spec.Options {
 		delete(recommended, name)
 	}
@@ -225,7 +228,7 @@ func (su *setup) varyDurability(c *Configuration, safest experiment.Spec) experi
 	s := safest
 	s.Options = maps.Collect(maps.All(safest.Options))
 	maps.Copy(s.Options, recommended)
-	if su.catalog.Validate(s) != nil { // they conflict with the version or the user's options
+	if s.Validate() != nil { // they conflict with the version or the user's options
 		return safest
 	}
 	c.Recommended = recommended

@@ -32,8 +32,8 @@ type Reproducer struct {
 	// FarLarger counts the recurrences that may be another bug; see Occurrence.FarLarger.
 	FarLarger int `json:"far_larger,omitempty"`
 
-	spec     experiment.Spec // with the plan as read back from the file
-	target   string          // the value of --target in Command, if it is a file
+	spec     experiment.Resolved // with the plan as read back from the file
+	target   string              // the value of --target in Command, if it is a file
 	planText string
 	duration time.Duration
 	failure  failure
@@ -63,10 +63,14 @@ func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 	if !g.isViolation() {
 		spec.Gate = su.Spec.Gate
 	}
+	resolved, err := su.catalog.ResolveOffline(spec) // it states its environment
+	if err != nil {
+		return nil, err
+	}
 	p := &Reproducer{
 		Run: path.Join(g.ID, name), Workload: spec.Workload,
 		Explanation: f.anomaly.Explanation, Faults: len(spec.Plan.Plan.Strikes),
-		spec: spec, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
+		spec: resolved, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
 	p.evidence = su.describeRun(res, f, &spec)
@@ -85,7 +89,7 @@ func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 
 func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {
 	p.Plan, p.spec.Plan.File = path.Join(g.ID, name), name
-	spec := p.spec
+	spec := p.spec.Spec
 	spec.Target = cmp.Or(p.target, spec.Target)
 	p.Command = su.catalog.Command(spec)
 	if g.isViolation() {

@@ -133,9 +133,9 @@ type Configuration struct {
 	// FailsWithoutFaults means that its control run failed and could not be checked in full, so the hunt injects no faults.
 	FailsWithoutFaults bool `json:"fails_without_faults,omitempty"`
 
-	spec     experiment.Spec
-	listSpec experiment.Spec    // for the list of decisive episodes; it has no Nemesis yet
-	learner  *steplearn.Learner // nil unless the list has its crash episodes
+	spec     experiment.Resolved
+	listSpec experiment.Resolved // for the list of decisive episodes; it has no Nemesis yet
+	learner  *steplearn.Learner  // nil unless the list has its crash episodes
 }
 
 // Group is a failure group: the forbidden incidents that share a symptom. Its ID is also the name

@@ -19,12 +19,12 @@ import (
 )
 
 // specOf returns the experiment of a saved plan, or the reason why this hunt does not run it.
-func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
+func (h *hunter) specOf(p *memory.Plan) (experiment.Resolved, error) {
 	c := find(h.result.Configurations, func(c *Configuration) bool {
 		return c.spec.Env == p.Env && c.Mode == p.Mode && c.Workload == p.Workload
 	})
 	if c == nil {
-		return experiment.Spec{}, fmt.Errorf("its plan needs --env %s --mode %s --workload %s", p.Env, p.Mode, p.Workload)
+		return experiment.Resolved{}, fmt.Errorf("its plan needs --env %s --mode %s --workload %s", p.Env, p.Mode, p.Workload)
 	}
 	s := c.spec
 	s.Nemesis = nil
@@ -46,7 +46,7 @@ func (h *hunter) specOf(p *memory.Plan) (experiment.Spec, error) {
 	plan, err := faults.ReadPlan(strings.NewReader(p.Faults), p.Time)
 	if err == nil {
 		s.Plan = experiment.PlanFile{Plan: &plan}
-		err = h.catalog.Validate(s)
+		err = s.Validate()
 	}
 	if err != nil {
 		return s, fmt.Errorf("its plan is not valid: %w", err)

@@ -16,8 +16,8 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/experiment/internal/summaries"
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/experiment/summaries"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/records/serverlog"
 )
@@ -59,13 +59,13 @@ func shardSeed(first uint64, shard series.Shard, i int) uint64 {
 func (h *hunter) nextSeed() uint64 { return shardSeed(h.Spec.Seed, h.Shard, h.startedRuns) }
 
 // nextSearchRun returns the next search run. The configuration is nil if the search is over.
-func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
+func (h *hunter) nextSearchRun() (*Configuration, experiment.Resolved) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := h.result
 	usable := slices.DeleteFunc(slices.Clone(r.Configurations), func(c *Configuration) bool { return c.FailsWithoutFaults })
 	if len(usable) == 0 {
-		return nil, experiment.Spec{}
+		return nil, experiment.Resolved{}
 	}
 	c := usable[(h.startedRuns+max(h.Shard.Index-1, 0))%len(usable)]
 	expected := h.randomTime / time.Duration(max(h.randomRuns, 1))
@@ -73,7 +73,7 @@ func (h *hunter) nextSearchRun() (*Configuration, experiment.Spec) {
 		expected = max(expected, c.spec.Time)
 	}
 	if h.Seeds > 0 && h.startedRuns >= h.Seeds || r.countNewGroups() >= maxGroups || !h.fitsInBudget(expected) {
-		return nil, experiment.Spec{}
+		return nil, experiment.Resolved{}
 	}
 	spec := c.spec
 	spec.Seed, spec.Reached = h.nextSeed(), r.reachedCombinations(c.Mode)
@@ -127,7 +127,7 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 		r.Runs.Undecided++
 		run.config.Runs.Undecided++
 		rest := *s
-		rest.Verdict, rest.Unknown, rest.Reasons = judge.VerdictName(judge.ExitUnknown), s.Incomplete, run.Gaps()
+		rest.Verdict, rest.Unknown, rest.Reasons = judge.VerdictName(judge.ExitUnknown), s.Incomplete, run.Gaps
 		err = errors.Join(err, h.addProblem(run, &rest))
 	}
 	if r.Runs.Error == r.Runs.Total && r.Runs.Total >= max(maxInitialErrors, len(r.Configurations)) {
@@ -144,10 +144,10 @@ func mayHideViolations(res *experiment.Result) bool {
 		return false
 	}
 	hasOwnDoubt := slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return a.Doubtful && a.Follows == "" })
-	if slices.Contains(res.Gaps(), judge.ReasonMissingEvidence) {
+	if slices.Contains(res.Gaps, judge.ReasonMissingEvidence) {
 		return hasOwnDoubt || countViolations(s, checker.Stall) == 0
 	}
-	return hasOwnDoubt || slices.Contains(res.Gaps(), judge.ReasonUndecided)
+	return hasOwnDoubt || slices.Contains(res.Gaps, judge.ReasonUndecided)
 }
 
 func hasPassed(s *judge.Summary) bool {
@@ -201,7 +201,7 @@ func (h *hunter) addExemptionRuns(run *completedRun) (err error) {
 func (h *hunter) addProblem(run *completedRun, s *judge.Summary) (err error) {
 	r := h.result
 	p := &Problem{
-		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(run.spec),
+		Verdict: s.Verdict, Count: 1, Why: series.Reason(s), Reproduce: h.catalog.Command(run.spec.Spec),
 		key: fmt.Sprint(s.Verdict, s.Reasons, serverlog.Template(s.Error)),
 	}
 	if len(r.Problems) >= maxProblems {

@@ -39,7 +39,7 @@ func (h *hunter) keepWithin(limit int64, run *completedRun, name string) (string
 
 // keepRun copies a run to a name in the output directory, and returns the command that repeats it.
 func (su *setup) keepRun(run *completedRun, name string) (command string, err error) {
-	spec := run.spec
+	spec := run.spec.Spec
 	if seedGivesPlan := su.virtual && run.kind == kindSearch; !seedGivesPlan {
 		if spec, err = experiment.RerunSpec(run.Summary.Run); err != nil {
 			return "", err

@@ -83,7 +83,8 @@ var layers = []layer{
 	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},
 	{root: "cli/internal/userlog", allowed: []string{"checker/judge", "internal/files"}, reason: "it depends only on files and exit codes", thirdParty: true},
 	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "internal/files", "internal/process/osproc"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
-	{root: "cli/internal/assess", allowed: []string{"checker/contract", "=experiment", "experiment/findings", "experiment/risks", "=harness", "harness/target", "internal/files"}, reason: "it evaluates guarantees, and runs no experiment", thirdParty: true},
+	{root: "cli/internal/assess", allowed: []string{"checker/contract", "=experiment", "experiment/findings", "=workloads/log", "=harness", "harness/target", "internal/files"}, reason: "it evaluates guarantees, and runs no experiment", thirdParty: true},
+	{root: "cli/internal/canary", allowed: []string{"checker", "=experiment", "experiment/live", "experiment/summaries", "harness", "histories", "=report", "=workloads/log", "internal/files"}, reason: "it monitors a run of experiment", thirdParty: true},
 	{root: "cli/internal/table", allowed: []string{"checker", "=cli/internal/assess", "experiment", "=harness", "=harness/target/reference", "histories", "=report", "internal/files"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli", allowed: []string{"experiment", "report", "checker", "harness", "histories", "nemesis", "broker", "cluster/testcluster", "internal"}, reason: "the command line is built on experiment", thirdParty: true},
 	{root: "systems/internal/ownclient", allowed: []string{"checker/contract", "=harness", "=harness/target", "harness/target/targetfile", "histories", "internal/nodes/ownadmin"}, reason: "a target must not depend on an environment"},
@@ -324,4 +325,16 @@ func TestImportRulesCanFail(t *testing.T) {
 		"workloads/log": {module + "/checker/judge", module + "/checker/order", module + "/harness"},
 		"cmd/assay":     {module + "/cli"},
 	}))
+}
+
+// The side tools are internal to cli, which the compiler enforces. Their libraries must not come
+// back by another path.
+func TestUsersTestsCompileNoCommandLine(t *testing.T) {
+	deps := goList(t, "-deps", module+"/assaytest", module+"/systems", module+"/cluster")
+	require.Contains(t, deps, []string{module + "/experiment"})
+	for _, dep := range deps {
+		for _, forbidden := range []string{module + "/cli", "github.com/prometheus", "github.com/spf13/cobra"} {
+			require.False(t, isUnder(dep[0], forbidden), dep[0])
+		}
+	}
 }

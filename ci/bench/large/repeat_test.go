@@ -19,9 +19,9 @@ func TestRepeatedRunIsValid(t *testing.T) {
 	spec := c.Default()
 	spec.Time, spec.Seed, spec.Store, spec.Keep = 2*time.Second, 1, t.TempDir(), experiment.KeepAlways
 	spec.Options = map[string]string{"remake": "never"}
-	original, err := c.RunWithin(spec, experiment.Hooks{}, func(record func(context.Context)) {
+	original, err := c.Run(t.Context(), spec, experiment.Hooks{Bubble: func(record func(context.Context)) {
 		synctest.Test(t, func(t *testing.T) { record(t.Context()) })
-	})
+	}})
 	require.NoError(t, err)
 	run, err := histories.OpenRun(original.Summary.Run)
 	require.NoError(t, err)

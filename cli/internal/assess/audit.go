@@ -13,7 +13,7 @@ import (
 
 // Audit reports what the topics of the live cluster at s.Remote can lose: the named topics, or all.
 // It only reads. Of the other fields of s, it uses Target and Options.
-func Audit(c experiment.Catalog, ctx context.Context, s experiment.Spec, topics []string) (_ *target.Audit, err error) {
+func Audit(ctx context.Context, c experiment.Catalog, s experiment.Spec, topics []string) (_ *target.Audit, err error) {
 	defer harness.Guard("a catalog entry", &err)
 	t, err := c.Target(s.Target)
 	if err != nil {

@@ -40,7 +40,7 @@ func TestContractReadsApplicationConfigs(t *testing.T) {
 			require.Equal(t, c.want, lossLetters(r.Risks))
 			if c.want == safe {
 				var got []string
-				for _, s := range r.Risks[1].Assumptions() {
+				for _, s := range r.Risks[1].Assumed {
 					got = append(got, s.Name)
 				}
 				require.Equal(t, c.assumed, got)
@@ -50,8 +50,8 @@ func TestContractReadsApplicationConfigs(t *testing.T) {
 	t.Run("unread override of another file", func(t *testing.T) {
 		r, err := evaluateContract(t, "", safeProducer, service+"command: send -X acks=1")
 		require.NoError(t, err)
-		require.NotEmpty(t, r.Risks[0].Assumptions())
-		require.Equal(t, "acks", r.Risks[0].Assumptions()[0].Name)
+		require.NotEmpty(t, r.Risks[0].Assumed)
+		require.Equal(t, "acks", r.Risks[0].Assumed[0].Name)
 	})
 }
 

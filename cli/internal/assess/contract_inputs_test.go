@@ -160,7 +160,7 @@ func TestContractFindsEphemeralStorage(t *testing.T) {
 		require.Equal(t, want, settingOf(r, "ephemeral storage"), file)
 		for _, risk := range []assess.Risk{r.Risks[0], r.Risks[2]} { // a crash, and a power loss
 			require.Equal(t, want == ephemeral, risk.Size == contract.SizeEverything, file)
-			named := slices.ContainsFunc(risk.Assumptions(), func(s target.Setting) bool { return s.Name == "ephemeral storage" })
+			named := slices.ContainsFunc(risk.Assumed, func(s target.Setting) bool { return s.Name == "ephemeral storage" })
 			require.Equal(t, want == assumed, named, file)
 		}
 	}

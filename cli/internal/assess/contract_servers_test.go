@@ -61,7 +61,7 @@ func TestContractOfRedisAndNATSFiles(t *testing.T) {
 			for _, risk := range r.Risks {
 				got.WriteString(map[bool]string{true: "-", false: "L"}[risk.Loses == ""])
 				if risk.Loses == "" && c.system == "nats" {
-					require.Contains(t, fmt.Sprint(risk.Assumptions()), "storage file")
+					require.Contains(t, fmt.Sprint(risk.Assumed), "storage file")
 				}
 			}
 			require.Equal(t, c.system+" "+c.want, r.Target+" "+got.String(), c.files)

@@ -91,6 +91,6 @@ func TestAllowedLossDoesNotHideLargerUncertainLoss(t *testing.T) {
 
 func TestAssumptionAffectingOnlyLossSizeIsReported(t *testing.T) {
 	r := predictionFor(t, "broker.conf: brokerName=shop\nbrokerRole=ASYNC_MASTER").Risks[1]
-	require.Len(t, r.Assumptions(), 1)
-	require.Equal(t, "brokers in the group", r.Assumptions()[0].Name)
+	require.Len(t, r.Assumed, 1)
+	require.Equal(t, "brokers in the group", r.Assumed[0].Name)
 }

@@ -84,5 +84,5 @@ func TestContractEvaluatesTheTransactionLog(t *testing.T) {
 	}
 	r, err := evaluateContract(t, flags, txnProducer)
 	require.NoError(t, err)
-	require.Equal(t, "transaction.state.log.replication.factor", r.Transactions.Log[1].Assumptions()[0].Name)
+	require.Equal(t, "transaction.state.log.replication.factor", r.Transactions.Log[1].Assumed[0].Name)
 }

@@ -120,7 +120,7 @@ func TestContractWarnsOfBugsInTheImagesVersion(t *testing.T) {
 		power := r.Risks[len(r.Risks)-1]
 		require.Empty(t, power.Loses)
 		require.Equal(t, c.warned, slices.Contains(power.Warnings.Findings, "nats-5729"), c.tag)
-		assumed := slices.ContainsFunc(power.Assumptions(), func(s target.Setting) bool { return s.Name == "version" })
+		assumed := slices.ContainsFunc(power.Assumed, func(s target.Setting) bool { return s.Name == "version" })
 		require.Equal(t, strings.HasSuffix(c.version, "3 assumed"), assumed, c.tag)
 	}
 	const dledger = "config: {brokerRole: SYNC_MASTER, enableDLegerCommitLog: true}"

@@ -1,3 +1,6 @@
+// Package assess implements `assay contract`. It predicts the data loss of each configuration in a
+// user's files under common failure scenarios, such as a leader crash, and reports the weakest one
+// with its assumptions and remedies. It runs nothing.
 package assess
 
 import (
@@ -5,7 +8,6 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/experiment/risks"
 	"github.com/assay-project/assay/harness/target"
 )
 
@@ -19,7 +21,7 @@ type Risks struct {
 	Notes   []string          `json:"notes"`
 	Risks   []Risk            `json:"risks"`
 
-	// Catalog.Contract also sets these. Version, Mode, Nodes and Set describe the first configuration.
+	// Contract also sets these. Version, Mode, Nodes and Set describe the first configuration.
 	Configurations []Evaluated `json:"configurations,omitempty"` // messages before offsets, weakest first
 	Offsets        []Risk      `json:"offsets,omitempty"`        // the risks for committed consumer offsets
 	// NotEvaluated are the other systems and containers in the files.
@@ -31,50 +33,69 @@ type Risks struct {
 	Transactions *TransactionRisks `json:"transactions,omitempty"`
 }
 
+// Evaluated is one of the configurations that a Risks report covers, such as a topic with its
+// broker and producer.
+type Evaluated struct {
+	Name     string           `json:"name"`
+	Offsets  bool             `json:"offsets,omitempty"` // it stores consumer offsets, and not messages
+	Settings []target.Setting `json:"settings"`
+	Loses    []string         `json:"loses"` // the failure scenarios in which it can lose data
+}
+
+// TransactionRisks describes the failures that can break the atomicity of a configuration's
+// transactions.
+type TransactionRisks struct {
+	target.Transactions
+	// Log has the results for the transaction log, and Logs its configurations. Both are set only
+	// if files were given and transactions are used.
+	Log  []Risk      `json:"log,omitempty"`
+	Logs []Evaluated `json:"logs,omitempty"`
+}
+
 // Risk describes the possible data loss in one failure scenario, such as the leader losing its
 // disk.
 type Risk struct {
 	contract.Risk
 	Command string `json:"command"`           // injects the failure; empty if assay cannot reproduce the loss
 	Weakest string `json:"weakest,omitempty"` // the name of the configuration that loses data
-	// Assumed holds the result of Assumptions, or is nil. The pointer keeps Risk comparable.
-	Assumed *[]target.Setting `json:"assumptions,omitempty"`
-	// Warnings holds the ways to lose data that Loses does not cover, or is nil. Only Catalog.Contract
+	// Assumed has the assumed settings for which another plausible value changes the risk.
+	Assumed []target.Setting `json:"assumptions,omitempty"`
+	// Warnings holds the ways to lose data that Loses does not cover, or is nil. Only Contract
 	// sets it.
 	Warnings *Warnings `json:"warnings,omitempty"`
-	// Remedy holds the configuration changes that reduce the loss. Only Catalog.Contract sets it,
+	// Remedy holds the configuration changes that reduce the loss. Only Contract sets it,
 	// and only if the target defines Changes.
 	Remedy *Remedy `json:"remedy,omitempty"`
 	// Spec is the experiment that Command runs, or nil.
 	Spec *experiment.Spec `json:"-"`
 }
 
-// Assumptions returns the assumed settings for which another plausible value changes the risk.
-func (r *Risk) Assumptions() []target.Setting {
-	if r.Assumed == nil {
-		return nil
-	}
-	return *r.Assumed
-}
-
 // Of evaluates the guarantee of a spec's configuration in common failure scenarios. It runs nothing.
-func Of(c experiment.Catalog, s experiment.Spec) (*Risks, error) {
-	s = c.WithDefaults(s)
-	p, err := c.ResolveConfigOffline(s)
+func Of(catalog experiment.Catalog, s experiment.Spec) (*Risks, error) {
+	c, err := configure(catalog, s)
 	if err != nil {
 		return nil, err
 	}
-	r := risksHeader(p.RiskConfig(), s.Options)
-	for _, risk := range p.Risks() {
-		spec, command := p.Reproduction(risk.Scenario, s.Env)
+	r := risksHeader(c, s.Options)
+	for _, risk := range c.Risks() {
+		spec, command := reproduction(c, risk.Scenario)
 		r.Risks = append(r.Risks, Risk{Risk: risk, Command: command, Spec: spec})
 	}
 	return r, nil
 }
 
-func risksHeader(r *risks.Resolved, set map[string]string) *Risks {
+// configure returns the effective configuration of a spec, or an error if it is invalid.
+func configure(c experiment.Catalog, s experiment.Spec) (*experiment.Configured, error) {
+	r, err := c.ResolveOffline(s)
+	if err != nil {
+		return nil, err
+	}
+	return r.Configure()
+}
+
+func risksHeader(c *experiment.Configured, set map[string]string) *Risks {
 	return &Risks{
-		Target: r.Target.Name, Version: r.Options[target.OptVersion], Mode: r.Config.Mode, Nodes: r.Nodes,
+		Target: c.TargetDef().Name, Version: c.EffectiveOptions()[target.OptVersion], Mode: c.TargetConfig().Mode, Nodes: c.Nodes,
 		Set: maps.Collect(maps.All(set)), Notes: []string{},
 	}
 }

@@ -52,7 +52,7 @@ func newSheet(data []byte, catalog experiment.Catalog, c Choice) (*Sheet, error)
 		return nil, err
 	}
 	for _, t := range c.Targets {
-		if _, err := catalog.Fit(experiment.Spec{Target: t, Pinned: []string{"env"}}); err != nil {
+		if _, err := catalog.ResolveOffline(experiment.Spec{Target: t}); err != nil {
 			return nil, err
 		}
 	}
