@@ -30,8 +30,7 @@ func CodeOf(err error) histories.Code {
 	if coded, ok := errors.AsType[coder](err); ok {
 		return cmp.Or(coded.ErrorCode(), histories.CodeOther)
 	}
-	uncoded := histories.Op{Err: err.Error()}
-	return cmp.Or(uncoded.ErrorCode(), histories.CodeOther)
+	return cmp.Or(histories.InferCode(err.Error()), histories.CodeOther)
 }
 
 type coder interface {

@@ -18,17 +18,15 @@ const (
 	CodeOffsetNotAvailable Code = "OFFSET_NOT_AVAILABLE"         // the replica expects to serve the offset soon
 )
 
-// ErrorCode returns the code of a client operation's error, or "" if there was no error. Use it
-// instead of Op.Code: it also works for histories before format 4.
+// ErrorCode returns the code of a client operation's error, or "" if there was no error. Unlike
+// Op.Code, it is CodeOther for an error that has no code.
 func (op *Op) ErrorCode() Code {
-	if op.Code != "" || op.Err == "" {
-		return op.Code
+	if op.Code == "" && op.Err != "" {
+		return CodeOther
 	}
-	return legacyCode(op.Err)
+	return op.Code
 }
 
 // IsMismatch reports whether op completes a compare-and-set that found another value than Op.From.
 // Any other failure says nothing about the register.
-func (op *Op) IsMismatch() bool {
-	return op.F == CAS && op.Type == Fail && (op.Code == CodeMismatch || isLegacyMismatch(op.Err))
-}
+func (op *Op) IsMismatch() bool { return op.F == CAS && op.Type == Fail && op.Code == CodeMismatch }

@@ -119,6 +119,10 @@ type Noted struct {
 	Age     int64          // set for NoteUserTopicGone
 	Episode int            // set for NoteEpisode and NoteWaitExpired
 	Err     string
+
+	// PossibleCauses is set in the notes of Events.Unwell. It has Cause or, if that was not recorded,
+	// the causes that Err names.
+	PossibleCauses []Cause
 }
 
 // Node returns the node that the note is about; empty if there is none.
@@ -132,6 +136,8 @@ type Events struct {
 	// The remaining fields collect the NoteObserved notes.
 	Observations map[int32][]Observation     // by partition, in order of Answered
 	Settings     map[string]EffectiveSetting // by name
+
+	unwell []Noted // the result of Unwell
 }
 
 // EventReader builds the Events of a history incrementally. It skips client ops. The zero value is
@@ -171,6 +177,9 @@ func (r *EventReader) Add(op *Op) {
 			r.events.addEvidence(&e)
 			return
 		}
+		if op.Fault == NoteRecovery {
+			r.events.unwell = r.events.reasonsForFailedRecovery(op.Err)
+		}
 		r.events.Notes = append(r.events.Notes, Noted{
 			Note: op.Fault, Index: op.Index, Time: op.Time, Part: op.Part,
 			Nodes: nodesOf(op), Promote: e.Promote, Held: e.Held, Load: e.Load, Exit: e.Exit,
@@ -180,13 +189,20 @@ func (r *EventReader) Add(op *Op) {
 }
 
 func (r *EventReader) addInjection(op *Op, e Event) {
+	r.unhealed = append(r.unhealed, len(r.events.Strikes))
+	r.events.Strikes = append(r.events.Strikes, strikeOf(op, e))
+	r.injectOutcomes = append(r.injectOutcomes, e.Outcome)
+}
+
+// strikeOf returns the unhealed injection that an inject op and its event describe.
+func strikeOf(op *Op, e Event) Strike {
 	s := Strike{
 		Fault: op.Fault, Nodes: nodesOf(op), Harm: e.Harm, Instant: e.Instant, Traits: e.Traits,
 		Scenario: e.Scenario, Episode: e.Episode, Links: e.Links, DiskStop: e.DiskStop,
 		Number: e.Strike, Inject: op.Index, Heal: Unset, From: op.Time, To: Never,
 		Outcome: e.Outcome, Effect: op.Effect, Err: op.Err, Missed: op.Err != "" || e.Outcome == OutcomeSkipped, Held: e.Held,
 	}
-	s.Outcome = s.outcome()
+	s.Outcome = outcomeOrDefault(&s)
 	s.Name, s.Role, s.Shape = SplitFault(op.Fault)
 	if s.Traits.Has(SelectsClients) && !strings.Contains(op.Fault, ":") {
 		s.Role = "all" // the default for faults that target client requests
@@ -194,9 +210,7 @@ func (r *EventReader) addInjection(op *Op, e Event) {
 	if s.Instant {
 		s.To = s.From
 	}
-	r.unhealed = append(r.unhealed, len(r.events.Strikes))
-	r.events.Strikes = append(r.events.Strikes, s)
-	r.injectOutcomes = append(r.injectOutcomes, e.Outcome)
+	return s
 }
 
 // addHeal ends the injection that has the heal's number. A repeated heal has no effect.
@@ -233,7 +247,7 @@ func (r *EventReader) markHealed(pos int, op *Op) {
 		}
 	}
 	s.Effect, s.Err = cmp.Or(op.Effect, s.Effect), cmp.Or(op.Err, s.Err)
-	if s.Outcome = s.outcome(); s.Outcome == OutcomeIndeterminate {
+	if s.Outcome = outcomeOrDefault(s); s.Outcome == OutcomeIndeterminate {
 		s.Unclear, s.Harm = true, HarmMembers
 	}
 }

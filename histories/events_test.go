@@ -374,7 +374,9 @@ func TestMeasuredEffectIsInferredFromText(t *testing.T) {
 		"1": true, "12 packets dropped": true, "0 packets dropped, 3 delayed": true, "n1: 0 packets dropped; n2: 1 packet dropped": true,
 		"n1 lost power and 0 of 0 unsynced bytes in 0 files": true, "n2 killed": true, "0.5 s late": true,
 	} {
-		require.Equal(t, want, (&Strike{Nodes: []string{"n1", "n2"}, Effect: effect}).Felt(), effect)
+		op := NewInject("loss", Event{}, "n1", "n2")
+		op.Effect = effect
+		require.Equal(t, want, EventsOf(History{op}).Strikes[0].Felt(), effect)
 	}
 }
 

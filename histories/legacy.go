@@ -9,9 +9,12 @@ import (
 	"strings"
 )
 
-// This file reads ops that lack the fields of the current format: those of older histories, and those
-// of extensions that were written before the fields existed. It is the only code that may interpret
-// a fault's name or the text of an error. Its tables are closed: new faults and errors record fields.
+// This file upgrades ops that lack the fields of the current format: those of older histories, and
+// those of extensions that do not set them. It is the only code that may interpret a fault's name or
+// the text of an error. Its tables are closed: new faults and errors record fields.
+//
+// A client's op is upgraded when a history is read, or by Upgrade. A fault or a note is upgraded when
+// an EventReader adds it, because its meaning may depend on several ops.
 //
 // Format 1 has no events at all. Formats 2 and 3 have no traits, outcomes or error codes.
 
@@ -82,9 +85,51 @@ func legacyTraits(name, role, variant string) Traits {
 	return cmp.Or(traits, Unclassified)
 }
 
-func legacyHarm(name string) Harm { return legacyFaults[name].harm }
+// Upgrade returns a history that was built in memory as a reader would return it: with the error
+// codes that its clients' messages stand for. It copies h if an op changes.
+func Upgrade(h History) History {
+	var u upgrader
+	isCopy := false
+	for i := range h {
+		code := u.codeOf(&h[i])
+		if code == h[i].Code {
+			continue
+		}
+		if !isCopy {
+			h, isCopy = slices.Clone(h), true
+		}
+		h[i].Code = code
+	}
+	return h
+}
 
-func legacyCode(err string) Code {
+// upgrader derives the error codes of a history's ops. The zero value is ready to use.
+type upgrader struct {
+	afterFault bool // a fault has disturbed a node
+}
+
+// codeOf returns the value of Op.Code for the next op of the history.
+//
+// Before mismatches had a code, a user's client was free to report one after a failed request. So
+// the message of one counts only until the first fault.
+func (u *upgrader) codeOf(op *Op) Code {
+	switch {
+	case op.Process == NemesisProcess:
+		if op.F == Inject && !u.afterFault {
+			s := strikeOf(op, eventWithDefaults(op))
+			u.afterFault = !s.Missed && s.DisturbsNodes()
+		}
+	case op.Err == "":
+	case op.F == CAS && op.Type == Fail && !u.afterFault && isLegacyMismatch(op.Err):
+		return CodeMismatch
+	case op.Code == "":
+		return InferCode(op.Err)
+	}
+	return op.Code
+}
+
+// InferCode returns the code that a phrase in an error message stands for, or "" if there is none.
+func InferCode(err string) Code {
 	for _, known := range [...]struct {
 		phrase string
 		code   Code
@@ -100,7 +145,7 @@ func legacyCode(err string) Code {
 			return known.code
 		}
 	}
-	return CodeOther
+	return ""
 }
 
 // isLegacyMismatch recognizes the error that assay's clients recorded before CodeMismatch existed.
@@ -108,8 +153,11 @@ func isLegacyMismatch(err string) bool {
 	return err == "not applied: the register has a different value" || err == "not applied: the register has another value"
 }
 
-func legacyOutcome(s *Strike) Outcome {
+// outcomeOrDefault returns the recorded outcome of s, or else the one that its texts describe.
+func outcomeOrDefault(s *Strike) Outcome {
 	switch {
+	case s.Outcome != "":
+		return s.Outcome
 	case strings.Contains(s.Effect, MayBeOut):
 		return OutcomeIndeterminate
 	case s.Effect == "" && strings.HasPrefix(s.Err, NoChange):
@@ -212,4 +260,17 @@ func parseLegacyRecoveryError(text string) (notes []Noted) {
 		notes = append(notes, n)
 	}
 	return notes
+}
+
+// causesOf returns the recorded cause of a note, or else all causes that its error message names.
+func causesOf(n *Noted) (causes []Cause) {
+	if n.Cause != "" {
+		return []Cause{n.Cause}
+	}
+	for _, cause := range [...]Cause{CauseCorrupt, CauseDisk, CauseLagging, CauseOperator, CauseOther} {
+		if strings.Contains(n.Err, string(cause)) {
+			causes = append(causes, cause)
+		}
+	}
+	return causes
 }

@@ -18,17 +18,9 @@ const (
 var knownOutcomes = [...]Outcome{OutcomeEffective, OutcomeNoEffect, OutcomeSkipped, OutcomeRejected, OutcomeIndeterminate}
 
 // Refused reports whether the system rejected the fault's request.
-func (s *Strike) Refused() bool { return s.outcome() == OutcomeRejected }
+func (s *Strike) Refused() bool { return s.Outcome == OutcomeRejected }
 
 // Felt reports whether the fault had a measured effect, or may have changed a group's members.
 func (s *Strike) Felt() bool {
-	o := s.outcome()
-	return o == OutcomeEffective || o == OutcomeIndeterminate
-}
-
-func (s *Strike) outcome() Outcome {
-	if s.Outcome == "" { // a Strike literal in code that predates the field
-		return legacyOutcome(s)
-	}
-	return s.Outcome
+	return s.Outcome == OutcomeEffective || s.Outcome == OutcomeIndeterminate
 }

@@ -68,6 +68,7 @@ type scanner struct {
 	bytesDelivered int64  // total length of the lines that forEachLine has delivered
 	sawOp          bool   // at least one op was decoded
 	dec            decoder
+	upgrader       upgrader
 	warnings       Warnings
 }
 
@@ -80,7 +81,11 @@ func newScanner(r io.Reader) (*scanner, error) {
 func (s *scanner) next(op *Op) error {
 	for {
 		line, err := s.readLine()
-		if ok, err := s.handleLine(line, err, op); ok || err != nil {
+		ok, err := s.handleLine(line, err, op)
+		if ok {
+			op.Code = s.upgrader.codeOf(op)
+		}
+		if ok || err != nil {
 			return err
 		}
 	}
@@ -165,7 +170,7 @@ func (s *scanner) readLongLine() ([]byte, error) {
 }
 
 // Read reads and validates a history. The error is a *LineError if one line caused it. A last line
-// that is truncated is only a warning.
+// that is truncated is only a warning. The ops of an older format are upgraded: see Upgrade.
 func Read(r io.Reader) (History, Warnings, error) { return readWithSizeHint(r, 0) }
 
 // maxGrowth limits the factor by which growForAppend grows a slice.

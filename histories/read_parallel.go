@@ -56,6 +56,7 @@ func (s *scanner) forEachOp(fn func(*Op)) error {
 		if err := v.Add(op); err != nil {
 			return &LineError{Line: s.line, Err: err}
 		}
+		op.Code = s.upgrader.codeOf(op)
 		fn(op)
 		return nil
 	})

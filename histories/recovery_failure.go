@@ -18,18 +18,23 @@ const (
 // Unwell returns the recorded reasons why the cluster did not recover after the faults:
 // unresponsive nodes (NoteAway), lagging nodes (NoteLags) and other problems (NoteUnwell). It
 // returns none if the cluster recovered or no reason was recorded.
-func (e *Events) Unwell() (notes []Noted) {
-	recovery := e.Recovery()
-	if recovery == nil || recovery.Err == "" {
+func (e *Events) Unwell() []Noted { return e.unwell }
+
+// reasonsForFailedRecovery returns the value of Unwell after a recovery note with the given error.
+func (e *Events) reasonsForFailedRecovery(recoveryErr string) (notes []Noted) {
+	if recoveryErr == "" {
 		return nil
 	}
 	for _, n := range e.Notes {
-		if n.Index < recovery.Index && slices.Contains([]string{NoteAway, NoteLags, NoteUnwell}, n.Note) {
+		if slices.Contains([]string{NoteAway, NoteLags, NoteUnwell}, n.Note) {
 			notes = append(notes, n)
 		}
 	}
 	if notes == nil {
-		return parseLegacyRecoveryError(recovery.Err)
+		notes = parseLegacyRecoveryError(recoveryErr)
+	}
+	for i := range notes {
+		notes[i].PossibleCauses = causesOf(&notes[i])
 	}
 	return notes
 }

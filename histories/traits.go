@@ -102,12 +102,7 @@ func (t *Traits) UnmarshalText(b []byte) error {
 }
 
 // Has reports whether the fault has at least one of the given traits.
-func (s *Strike) Has(anyOf Traits) bool {
-	if s.Traits == 0 { // a Strike literal in code that predates the field
-		return legacyTraits(s.Name, s.Role, s.Shape).Has(anyOf)
-	}
-	return s.Traits.Has(anyOf)
-}
+func (s *Strike) Has(anyOf Traits) bool { return s.Traits.Has(anyOf) }
 
 // FailsReads reports whether the fault fails disk reads. Unlike a failed sync, that loses no data.
 func (s *Strike) FailsReads() bool { return s.Has(FailsReads) }
@@ -118,10 +113,6 @@ func (s *Strike) CutsClients() bool { return s.Has(CutsClients) }
 // Stops reports whether the nodes are down or paused until the heal, and then return with all their
 // synced data. A node that is only slow or partitioned may keep responding.
 func (s *Strike) Stops() bool {
-	harm := s.Harm
-	if harm == "" && s.Traits == 0 {
-		harm = legacyHarm(s.Name)
-	}
-	intact := harm == "" || harm == HarmNone || harm == HarmUnsynced
+	intact := s.Harm == HarmNone || s.Harm == HarmUnsynced
 	return intact && s.Has(Crashes|StopsCleanly|Freezes) && !s.Has(Restarts)
 }

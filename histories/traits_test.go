@@ -53,12 +53,3 @@ func TestHealKeepsTheOutcomeOfItsInjection(t *testing.T) {
 		require.Equal(t, OutcomeEffective, EventsOf(h).Strikes[0].Outcome, "the heal's own outcome wins")
 	}
 }
-
-func TestUnsetFieldsFallBackToNamesAndText(t *testing.T) {
-	require.True(t, (&Strike{Name: "kill"}).Stops())
-	require.False(t, (&Strike{Name: "wipe"}).Stops())
-	require.True(t, (&Strike{Shape: "ring/with-clients"}).CutsClients())
-	require.True(t, (&Strike{Err: NoChange + ": busy"}).Refused())
-	require.Equal(t, CodeContradiction, (&Op{Err: "poll: " + Contradiction}).ErrorCode())
-	require.Empty(t, (&Op{}).ErrorCode())
-}

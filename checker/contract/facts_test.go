@@ -250,8 +250,9 @@ func TestRejectedFaultCausesNoDamage(t *testing.T) {
 			{"n1 may be out of group 0: context deadline exceeded", "", 1},
 			{"", histories.NoChange + ": group 0 keeps n1: only 1 answers", 0},
 		} {
-			k := histories.Strike{Harm: harm, Nodes: []string{"n1"}, Effect: s.effect, Err: s.err, Heal: 1}
-			f := contract.FactsOf(&histories.Events{Strikes: []histories.Strike{k}})
+			inject, heal := histories.NewInject("remove", histories.Event{Strike: 1, Harm: harm}, "n1"), histories.NewHeal("remove", 1, "n1")
+			heal.Index, heal.Effect, heal.Err = 1, s.effect, s.err
+			f := contract.FactsOf(histories.EventsOf(histories.History{inject, heal}))
 			require.Len(t, f.Damages, s.wantDamages, "%+v", s)
 		}
 	}

@@ -33,7 +33,7 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 	}
 	lostPower := e.Follows(histories.HarmUnsynced)
 	if lostPower || e.Follows(histories.HarmWrites) { // a node that may stay down may also exit
-		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Cause: cmp.Or(e.Cause, histories.CauseOther), Reason: e.Output()}
+		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cmp.Or(e.Cause, histories.CauseOther)}}
 		rulings = append(rulings, policy.Decide(checker.Stall, now, nil))
 	}
 	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time) {

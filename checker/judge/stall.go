@@ -64,7 +64,7 @@ func unhealthyAt(samples []histories.Observation, at int64) bool {
 func (f *runFacts) decideMembers(c contract.Case, notes []histories.Noted, kind string) (all []ruling) {
 	for i := range notes {
 		if n := &notes[i]; n.Note == kind && int(n.Part) == c.Group {
-			c.Down = &contract.Down{Node: n.Node(), Cause: n.Cause, Reason: n.Err, Lags: kind == histories.NoteLags}
+			c.Down = &contract.Down{Node: n.Node(), Causes: n.PossibleCauses, Lags: kind == histories.NoteLags}
 			all = append(all, f.losses.Messages.Decide(checker.Stall, c, nil))
 		}
 	}

@@ -265,6 +265,7 @@ func Of(h histories.Reader) *Run {
 			ops = append(ops, *op)
 		}
 	}
+	ops = histories.Upgrade(ops)
 	var scan prescan
 	for i := range ops {
 		scan.add(&ops[i])

@@ -16,21 +16,6 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// definiteMismatches returns the test for a completion that is certainly a mismatch. Before
-// mismatches had a code, a user's client was free to report one after a failed request. In such a
-// history, they count only until the first fault.
-func definiteMismatches(run *recorded.Run) func(done *histories.Op) bool {
-	hasCodes := false
-	for _, done := range run.Walk() {
-		if hasCodes = done != nil && done.Code == histories.CodeMismatch; hasCodes {
-			break
-		}
-	}
-	return func(done *histories.Op) bool {
-		return done != nil && done.IsMismatch() && (hasCodes || !run.Timeline.Any(timeline.Until(done.Time)))
-	}
-}
-
 // nodeHadExpected reports whether the node of a mismatch had shown the expected value before, with no
 // fault that could take it away. If reads may be stale, only a get shows that: a node may
 // acknowledge a write that it has only forwarded.

@@ -186,7 +186,7 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 }
 
 func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Result) (map[int64]*register, error) {
-	registers, isMismatch := make(map[int64]*register), definiteMismatches(run)
+	registers := make(map[int64]*register)
 	for inv, done := range run.Pairs() {
 		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
 			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
@@ -205,7 +205,7 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 			}
 			registers[inv.Key] = r
 		}
-		a, completed := &access{invoke: inv, done: done, isMismatch: isMismatch(done)}, done != nil
+		a, completed := &access{invoke: inv, done: done, isMismatch: done != nil && done.IsMismatch()}, done != nil
 		guaranteed := !a.isRead() || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
 		a.mustBeCurrent, a.exempt = guaranteed || completed && c.includesExempt, !guaranteed
 		r.accesses = append(r.accesses, a)

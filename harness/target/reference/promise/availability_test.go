@@ -13,9 +13,7 @@ import (
 // Faults on followers allow no outage while enough replicas remain.
 func TestFaultsThatAllowOutage(t *testing.T) {
 	injection := func(fault string, impact histories.Harm) *histories.Strike {
-		s := &histories.Strike{Fault: fault, Harm: impact}
-		s.Name, s.Role, s.Shape = histories.SplitFault(fault)
-		return s
+		return &histories.EventsOf(histories.History{histories.NewInject(fault, histories.Event{Harm: impact})}).Strikes[0]
 	}
 	kill := injection("kill:follower", histories.HarmNone)
 	for _, c := range []struct {

@@ -15,7 +15,7 @@ import (
 // allowed.
 func TestFaultOnLastISRMemberAllowsOutage(t *testing.T) {
 	cfg := promise.Default(promise.ISR, 4)
-	kill := &histories.Strike{Fault: "kill", Name: "kill"}
+	kill := injection("kill")
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 4, Members: 4}))
 	require.False(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 3, Members: 4}))
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: kill, Struck: 1, Lately: 1, Again: true, Members: 4}))
@@ -26,10 +26,10 @@ func TestFaultOnLastISRMemberAllowsOutage(t *testing.T) {
 // A leader that is blocked on its disk remains leader, and any node may lead some partition.
 func TestHangingDiskAllowsOutage(t *testing.T) {
 	cfg := promise.Default(promise.ISR, 3)
-	hang := &histories.Strike{Fault: "disk-slow", Name: "disk-slow", Shape: "hang"}
+	hang := injection("slowdisk/hang")
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Led: true, Members: 3}))
 	require.True(t, cfg.Promise().Silences(contract.Outage{Strike: hang, Struck: 1, Lately: 1, Members: 3}))
-	slow := contract.Outage{Strike: &histories.Strike{Fault: "slowdisk", Name: "slowdisk"}, Struck: 1, Lately: 1, Members: 3}
+	slow := contract.Outage{Strike: injection("slowdisk"), Struck: 1, Lately: 1, Members: 3}
 	cfg.Flush = promise.Async
 	require.False(t, cfg.Promise().Silences(slow), "no acknowledgement waits for a sync")
 	cfg.Flush = promise.Sync
@@ -178,7 +178,7 @@ func TestControllerFailoverHasISRGuarantees(t *testing.T) {
 	equivalent, err := promise.Parse(promise.ISR, 3, map[string]string{"min.insync.replicas": "2", "flush.messages": "1", "auto.leader.rebalance.enable": "false"})
 	require.NoError(t, err)
 	require.True(t, c.Alone)
-	afterTransfer := contract.Outage{Strike: &histories.Strike{Fault: "kill", Name: "kill"}, Struck: 1, Lately: 1, Handed: true, Members: 3}
+	afterTransfer := contract.Outage{Strike: injection("kill"), Struck: 1, Lately: 1, Handed: true, Members: 3}
 	require.True(t, c.Promise().Silences(afterTransfer), "a new leader is the only ISR member")
 	require.False(t, equivalent.Promise().Silences(afterTransfer))
 	c.Alone = false

@@ -236,8 +236,8 @@ func TestReplicaAndReadGuarantees(t *testing.T) {
 func TestTwoLeadersWithoutAPromotion(t *testing.T) {
 	for _, err := range []string{"", "no new leader"} {
 		e := histories.Events{Strikes: []histories.Strike{
-			{Name: "promote", Harm: histories.HarmLeadership, From: 10 * sec, To: 12 * sec, Err: err},
-			{Name: "partition", Harm: histories.HarmNone, From: 11 * sec, To: 20 * sec},
+			{Name: "promote", Harm: histories.HarmLeadership, Traits: histories.Promotes, From: 10 * sec, To: 12 * sec, Err: err},
+			{Name: "partition", Harm: histories.HarmNone, Traits: histories.CutsNetwork, From: 11 * sec, To: 20 * sec},
 		}}
 		_, terms := syncConfig(2, "sync").Promise().After(contract.FactsOf(&e))
 		require.Equal(t, err == "", terms.OneLeader(0, 19*sec, 19*sec), "while the old leader is partitioned")

@@ -19,7 +19,8 @@ func parseFaults(faults string) contract.Facts {
 	for _, fault := range strings.Fields(faults) {
 		name, nodes, _ := strings.Cut(fault, ":")
 		e.Strikes = append(e.Strikes, histories.Strike{
-			Name: name, Nodes: strings.Split(nodes, ","), Harm: histories.HarmNone, Instant: name == "kill" || name == "restart", Inject: 1, Heal: 2, From: 10 * sec, To: 12 * sec,
+			Name: name, Nodes: strings.Split(nodes, ","), Harm: histories.HarmNone, Traits: injection(name).Traits,
+			Instant: name == "kill" || name == "restart", Inject: 1, Heal: 2, From: 10 * sec, To: 12 * sec,
 		})
 	}
 	return contract.FactsOf(e)
@@ -59,4 +60,9 @@ func TestFaultsThatAllowSideOffsetRollback(t *testing.T) {
 			require.False(t, covers(5, 9) || covers(50, 60), "%s: before or after %s", config, fault)
 		}
 	}
+}
+
+// injection returns a built-in fault that destroys no data, with its traits.
+func injection(fault string) *histories.Strike {
+	return &histories.EventsOf(histories.History{histories.NewInject(fault, histories.Event{Harm: histories.HarmNone})}).Strikes[0]
 }

@@ -121,14 +121,14 @@ func TestDivergenceIsAllowedUntilPromotion(t *testing.T) {
 }
 
 // A stall is allowed only if the damage explains it: the damaged node is down with a matching
-// error, or its group cannot acknowledge without it. The exemption ends when the node restarts on a
+// cause, or its group cannot acknowledge without it. The exemption ends when the node restarts on a
 // healthy disk.
 func TestStallMustBeCausedByDamagedNode(t *testing.T) {
-	nodeDown := func(node, reason string) contract.Case {
-		return contract.Case{Seen: 60 * sec, Stall: true, Down: &contract.Down{Node: node, Reason: reason}}
+	nodeDown := func(node string, causes ...histories.Cause) contract.Case {
+		return contract.Case{Seen: 60 * sec, Stall: true, Down: &contract.Down{Node: node, Causes: causes}}
 	}
 	stallAt := func(at int64) contract.Case { return contract.Case{Seen: at * sec, Stall: true} }
-	corrupt := "could not start: the log is corrupt"
+	corrupt := histories.CauseCorrupt
 	for _, c := range []struct {
 		name    string
 		cfg     promise.Config
@@ -138,14 +138,14 @@ func TestStallMustBeCausedByDamagedNode(t *testing.T) {
 	}{
 		{"a flipped bit, and its node is down because of it", syncConfig(2, "sync"), newDamage("corrupt", "n2", false, 10, 0), nodeDown("n2", corrupt), true},
 		{"a flipped bit, and another node is down", syncConfig(2, "sync"), newDamage("corrupt", "n2", false, 10, 0), nodeDown("n1", corrupt), false},
-		{"a flipped bit, and its node is down for another reason", syncConfig(2, "sync"), newDamage("corrupt", "n2", false, 10, 0), nodeDown("n2", "could not start: no such file"), false},
+		{"a flipped bit, and its node is down for another reason", syncConfig(2, "sync"), newDamage("corrupt", "n2", false, 10, 0), nodeDown("n2", histories.CauseOther), false},
 		{"a power loss, and the log is corrupt", syncConfig(2, "async"), newDamage("power", "n1", true, 10, 0), nodeDown("n1", corrupt), false},
 		{"a flipped bit at a follower, and an outage", syncConfig(2, "sync"), newDamage("corrupt", "n2", false, 10, 0), stallAt(60), false},
 		{"a flipped bit at a follower, and every node is needed", syncConfig(3, "sync"), newDamage("corrupt", "n2", false, 10, 0), stallAt(60), true},
 		{"a flipped bit at the leader, and an outage", syncConfig(2, "sync"), newDamage("corrupt", "n1", true, 10, 0), stallAt(60), true},
 		{"fsync fails at the leader", syncConfig(2, "sync"), newDamage("fsync", "n1", true, 10, 0), stallAt(12), true},
 		{"fsync failed, but the leader restarted on a healthy disk", syncConfig(2, "sync"), newDamage("fsync", "n1", true, 10, 0), stallAt(15), false},
-		{"fsync failed, and the leader can no longer start", syncConfig(2, "sync"), newDamage("fsync", "n1", true, 10, 0), nodeDown("n1", "the disk is corrupt"), false},
+		{"fsync failed, and the leader can no longer start", syncConfig(2, "sync"), newDamage("fsync", "n1", true, 10, 0), nodeDown("n1", histories.CauseDisk, corrupt), false},
 		{"the disk of a follower is full", syncConfig(2, "sync"), newDamage("full", "n2", false, 10, 0), stallAt(12), false},
 		{"the disk of a follower is full, and every node is needed", syncConfig(3, "sync"), newDamage("full", "n2", false, 10, 0), stallAt(12), true},
 	} {
