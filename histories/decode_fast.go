@@ -2,9 +2,10 @@ package histories
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"math"
 	"math/bits"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // fastParser is the decoder's fast path, which handles nearly all lines of a run: those with the
@@ -32,6 +33,7 @@ func (d *decoder) decodeOpFast(line []byte, op *Op) bool {
 	if p.consumeKey(`,"msgs":[`) {
 		op.Msgs = p.parseMsgs()
 	}
+	op.Member = p.optionalMember()
 	p.parseTxn(op)
 	if op.Err = p.optionalString(`,"err":"`); op.Err != "" {
 		op.Code = Code(p.optionalString(`,"code":"`))
@@ -39,6 +41,31 @@ func (d *decoder) decodeOpFast(line []byte, op *Op) bool {
 	op.Process, op.Part, op.Producer = int(process), int32(part), int(producer)
 	inRange := min(process, part, producer) >= 0 && max(process, part, producer) <= math.MaxInt32
 	return string(p.rest) == "}\n" && inRange && op.Type != Invalid && op.F != ""
+}
+
+// optionalMember decodes what appendMember writes. Nearly every op of a consumer group has it.
+func (p *fastParser) optionalMember() *Member {
+	name := p.optionalBytes(`,"member":{"name":"`)
+	if name == nil {
+		return nil
+	}
+	m := &Member{
+		Name: p.d.intern(name), Instance: p.optionalString(`,"instance":"`), Protocol: p.optionalString(`,"protocol":"`),
+		Session: p.optionalInt(`,"session":`, 0), ID: p.optionalString(`,"id":"`), Generation: p.optionalInt(`,"generation":`, 0),
+	}
+	if p.consumeKey(`,"parts":[`) {
+		for more := true; more; more = p.consumeByte(',') {
+			part := p.parseInt()
+			if part != int64(int32(part)) {
+				p.rest = nil
+			}
+			m.Parts = append(m.Parts, int32(part))
+		}
+		p.requireByte(']')
+	}
+	m.Told = p.optionalString(`,"told":"`)
+	p.requireByte('}')
+	return m
 }
 
 // parseTxn decodes the fields that appendTxn writes.
@@ -50,11 +77,7 @@ func (p *fastParser) parseTxn(op *Op) {
 			Epoch: p.optionalInt(`,"epoch":`, 0), Protocol: p.optionalInt(`,"protocol":`, 0),
 			Timeout: p.optionalInt(`,"timeout":`, 0),
 		}
-		if len(p.rest) == 0 || p.rest[0] != '}' {
-			p.rest = nil
-			return
-		}
-		p.rest = p.rest[1:]
+		p.requireByte('}')
 	}
 	op.ReadCommitted = p.consumeKey(`,"read_committed":true`)
 	op.LSO, op.Next = p.optionalInt(`,"lso":`, 0), p.optionalInt(`,"next":`, 0)
@@ -83,7 +106,7 @@ func (p *fastParser) optionalLastObject(key string) string {
 		return ""
 	}
 	object := p.rest[:max(0, len(p.rest)-1)]
-	if !json.Valid(object) || object[0] != '{' || object[len(object)-1] != '}' {
+	if !jsontext.Value(object).IsValid() || object[0] != '{' || object[len(object)-1] != '}' {
 		p.rest = nil
 		return ""
 	}
@@ -99,6 +122,21 @@ func (p *fastParser) consumeKey(key string) bool {
 	}
 	p.rest = p.rest[len(key):]
 	return true
+}
+
+// consumeByte consumes c if it comes next.
+func (p *fastParser) consumeByte(c byte) bool {
+	if len(p.rest) == 0 || p.rest[0] != c {
+		return false
+	}
+	p.rest = p.rest[1:]
+	return true
+}
+
+func (p *fastParser) requireByte(c byte) {
+	if !p.consumeByte(c) {
+		p.rest = nil
+	}
 }
 
 func (p *fastParser) requiredInt(key string) int64 {
@@ -119,6 +157,9 @@ func (p *fastParser) parseInt() (n int64) {
 	n, p.rest = cutNumber(p.rest)
 	return n
 }
+
+// maxDigits is the length of the longest int64. Any number of that length fits into a uint64.
+const maxDigits = 19
 
 // cutNumber returns the integer at the start of b, and the rest of b. The rest is nil if there is
 // no valid integer.
@@ -196,11 +237,10 @@ func (p *fastParser) optionalHash(key string) (n uint64) {
 
 // parseMsgs decodes a list of messages after its opening bracket.
 func (p *fastParser) parseMsgs() []Message {
-	rest, msgs := p.rest, p.d.scratch[:0]
-	if len(rest) > 0 && rest[0] == ']' {
-		p.rest = rest[1:]
+	if p.consumeByte(']') {
 		return []Message{}
 	}
+	rest, msgs := p.rest, p.d.scratch[:0]
 	for len(rest) > 0 && rest[0] == '[' {
 		var m Message
 		if m.Offset, rest = cutNumber(rest[1:]); len(rest) == 0 || rest[0] != ',' {

@@ -10,11 +10,11 @@ import (
 )
 
 // This file upgrades ops that lack the fields of the current format: those of older histories, and
-// those of extensions that do not set them. It is the only code that may interpret a fault's name or
-// the text of an error. Its tables are closed: new faults and errors record fields.
+// those of extensions that do not set them. It is the only code that may interpret a fault's name
+// or the text of an error. Its tables are closed: new faults and errors record fields.
 //
-// A client's op is upgraded when a history is read, or by Upgrade. A fault or a note is upgraded when
-// an EventReader adds it, because its meaning may depend on several ops.
+// A client's op is upgraded when a history is read, or by Upgrade. A fault or a note is upgraded
+// when an EventReader adds it, because its meaning may depend on several ops.
 //
 // Format 1 has no events at all. Formats 2 and 3 have no traits, outcomes or error codes.
 

@@ -6,7 +6,7 @@
 // invocation with its completion, and [EventsOf] lists the faults. To write a history, use a
 // [Recorder]. docs/history-format.md describes the files.
 //
-// It finds no anomalies (see package checker) and imports only the standard library. Callers must
+// It finds no anomalies (see package checker) and imports no other package of assay. Callers must
 // not modify an op returned by a Reader.
 package histories
 

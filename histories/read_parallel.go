@@ -83,7 +83,7 @@ func (s *scanner) forEachNodeEvent(fn func(*NodeEvent)) error {
 			return err
 		}
 		if err == nil && !decoded {
-			err = s.dec.decodeNodeEventSlow(line[:len(line)-1], e)
+			err = decodeNodeEventSlow(line[:len(line)-1], e)
 		}
 		if err != nil {
 			return &LineError{Line: s.line, Err: err}

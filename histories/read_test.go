@@ -30,7 +30,7 @@ func TestReadRejectsInvalidHistories(t *testing.T) {
 		line int64
 		want string
 	}{
-		"malformed line":                {first + "nonsense\n", 2, "expected"},
+		"malformed line":                {first + "nonsense\n", 2, "invalid character"},
 		"gap in the indexes":            {first + opLine(2, 5, "ok", 1, "send"), 2, "op 2 where op 1 is expected"},
 		"duplicate index":               {first + opLine(0, 5, "ok", 1, "send"), 2, "op 0 where op 1 is expected"},
 		"does not begin at 0":           {opLine(1, 5, "invoke", 1, "send"), 1, "op 1 where op 0 is expected"},

@@ -30,7 +30,7 @@ type layer struct {
 var layers = []layer{
 	{root: "histories/histtest", allowed: []string{"histories"}, reason: "it makes histories for tests"},
 	{root: "histories/jepsen", allowed: []string{"=histories"}, reason: "it reads and writes a format, and checks nothing", thirdParty: true},
-	{root: "histories", allowed: []string{"internal/files/atomicfile", "internal/files/textfile"}, reason: "every checker imports it, so it only reads and writes files"},
+	{root: "histories", allowed: []string{"internal/files/atomicfile", "internal/files/textfile"}, reason: "every checker imports it, so it only reads and writes files", thirdParty: true},
 
 	{root: "checker/recorded", allowed: []string{"histories", "checker/internal/epochs", "checker/timeline", "internal/files/rows"}, reason: "it holds the records of a run, and checks nothing", thirdParty: true},
 	{root: "checker/timeline", allowed: []string{"histories", "checker/internal/intervals"}, reason: "the timeline describes faults, and checks nothing"},
@@ -288,8 +288,8 @@ func TestReplicationModesAreImportedInOnePlace(t *testing.T) {
 func TestImportRulesCanFail(t *testing.T) {
 	for pkg, imp := range map[string]string{
 		"broker/node":                      module + "/harness",
-		"histories":                        "github.com/stretchr/testify",
-		"histories/histtest":               module + "/checker",
+		"histories":                        module + "/checker",
+		"histories/histtest":               "github.com/stretchr/testify",
 		"checker/order":                    module + "/checker/delivery",
 		"checker/judge":                    module + "/harness",
 		"checker/contract":                 module + "/checker/judge",
