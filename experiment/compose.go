@@ -58,7 +58,7 @@ func (r *Resolved) startCompose(ctx context.Context, hooks Hooks) (remove func()
 	if err := checkOffline(ctx, down.config); err != nil {
 		return nil, err
 	}
-	trackedCtx, tracker := waits.Track(ctx, func() bool { return ctx.Err() != nil })
+	trackedCtx, tracker := waits.Track(ctx)
 	defer func() {
 		if err != nil && ctx.Err() != nil {
 			err = errors.New("interrupted while waiting for " + cmp.Or(tracker.Aborted(), "the cluster to start"))

@@ -109,22 +109,13 @@ func (r *run) runFinalWrites(ctx context.Context) (err error) {
 		return err
 	}
 	w, ok := r.test.Workload.(Settling)
-	if !ok || r.actors == nil || r.interrupted(ctx) {
+	if !ok || r.actors == nil || ctx.Err() != nil {
 		return nil
 	}
 	ctx, end := waits.Begin(ctx, "the workload to finish its open work")
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, actorTimeout)
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
 	defer cancel()
-	watcher.Go(func() {
-		for ctx.Err() == nil {
-			if !r.sleep(ctx, stopPollInterval) {
-				cancel()
-			}
-		}
-	})
 	defer Guard("settling the workload", &err)
 	w.Settle(ctx, r.actors.scene())
 	return nil
@@ -141,7 +132,7 @@ func (a *actorGroup) awaitDone(ctx context.Context) error {
 			return nil
 		default:
 		}
-		if a.r.hasLostQuorum() || !a.r.sleep(ctx, stopPollInterval) {
+		if a.r.hasLostQuorum() || !Sleep(ctx, actorPollInterval) {
 			return nil
 		}
 	}

@@ -3,7 +3,6 @@ package harness_test
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,13 +17,13 @@ import (
 // settlingWorkload is a workload whose Settle takes a minute and then records one op.
 type settlingWorkload struct {
 	harness.Workload
-	settleStarted atomic.Bool
+	onSettle func()
 }
 
 func (*settlingWorkload) Act(context.Context, harness.Scene) {}
 
 func (w *settlingWorkload) Settle(ctx context.Context, s harness.Scene) {
-	w.settleStarted.Store(true)
+	w.onSettle()
 	if harness.Sleep(ctx, time.Minute) {
 		s.NewActor().Did(histories.New(histories.Invoke, 0, histories.Process))
 	}
@@ -33,9 +32,14 @@ func (w *settlingWorkload) Settle(ctx context.Context, s harness.Scene) {
 func TestSettlePrecedesTheFinalReadsAndCanBeInterrupted(t *testing.T) {
 	for _, interrupt := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			r := run(t.Context(), t, fakecluster.New(fakecluster.Options{}, 3), "none", func(test *harness.Test) {
-				w := &settlingWorkload{Workload: test.Workload}
-				test.Workload, test.Stop = w, func() bool { return interrupt && w.settleStarted.Load() }
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			r := run(ctx, t, fakecluster.New(fakecluster.Options{}, 3), "none", func(test *harness.Test) {
+				test.Workload = &settlingWorkload{Workload: test.Workload, onSettle: func() {
+					if interrupt {
+						cancel()
+					}
+				}}
 			})
 			require.NoError(t, r.err)
 			require.Equal(t, interrupt, r.ex.Interrupted)

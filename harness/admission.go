@@ -69,7 +69,7 @@ func (r *run) probeAdmission(ctx context.Context) error {
 			return nil
 		}
 		waits.Explain(ctx, err.Error())
-		if !r.sleep(ctx, recoveryPollInterval) {
+		if !Sleep(ctx, recoveryPollInterval) {
 			return nil
 		}
 	}

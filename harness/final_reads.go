@@ -102,7 +102,7 @@ func (r *run) readOne(ctx context.Context, read FinalRead, newProbe probeFactory
 				continue
 			}
 		}
-		if fr.shouldGiveUp() || !r.sleep(ctx, backoff) {
+		if fr.shouldGiveUp() || !Sleep(ctx, backoff) {
 			return nil
 		}
 		backoff = min(2*backoff, maxFinalBackoff)

@@ -276,7 +276,7 @@ func (l *loadDriver) handleCompletion(c completion) {
 // drain waits up to one op timeout for the ops in flight, and then cancels their contexts. An op
 // that still does not return is abandoned, and its completion is never recorded.
 func (l *loadDriver) drain(ctx context.Context) {
-	if !l.r.interrupted(ctx) && l.err == nil {
+	if ctx.Err() == nil && l.err == nil {
 		l.awaitCompletions(ctx, l.r.test.OpTimeout)
 	}
 	l.cancel()

@@ -61,9 +61,6 @@ func (l *loadDriver) waitUntil(ctx context.Context, until time.Duration) bool {
 	for {
 		now := time.Since(l.start)
 		next := min(until, now.Truncate(wakeInterval)+wakeInterval)
-		if l.r.test.Stop != nil {
-			next = min(next, now+stopPollInterval)
-		}
 		l.timer.Reset(next - now)
 		select {
 		case <-l.timer.C:
@@ -78,7 +75,7 @@ func (l *loadDriver) waitUntil(ctx context.Context, until time.Duration) bool {
 			return false
 		case <-ctx.Done():
 		}
-		if l.err != nil || l.r.interrupted(ctx) {
+		if l.err != nil || ctx.Err() != nil {
 			return false
 		}
 		if l.overtime.ended.Load() {

@@ -79,17 +79,11 @@ func (l *loadDriver) awaitNemesis(ctx context.Context) {
 	timeout := l.r.withStartupTime(healTimeout)
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	poll := time.NewTicker(stopPollInterval)
-	defer poll.Stop()
 	for l.nemesisResult != nil {
 		select {
 		case err, ok := <-l.nemesisResult:
 			l.onNemesisExit(err, ok)
 			continue
-		case <-poll.C:
-			if !l.r.interrupted(ctx) {
-				continue
-			}
 		case <-ctx.Done():
 		case <-timer.C:
 			l.fail(fmt.Errorf("the nemesis was still running %v after the load phase", timeout))

@@ -108,7 +108,7 @@ func (r *run) restartExited(ctx context.Context) error {
 		r.exits.restarted = append(r.exits.restarted, n)
 		wg.Go(func() {
 			defer Guard("starting "+string(n), &errs[i])
-			if err := k.Boot(ctx, n); err != nil && !errors.Is(err, ErrNodeExited) && !r.interrupted(ctx) {
+			if err := k.Boot(ctx, n); err != nil && !errors.Is(err, ErrNodeExited) && ctx.Err() == nil {
 				errs[i] = fmt.Errorf("starting %s after its exit: %w", n, err)
 			}
 		})

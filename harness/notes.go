@@ -50,7 +50,7 @@ func (r *run) nemesisOps() histories.History {
 // recordGroups records the groups and their leaders at the start of the load.
 func (r *run) recordGroups(ctx context.Context) error {
 	g, ok := Can[Groups](r.test.Cluster)
-	if !ok || r.interrupted(ctx) {
+	if !ok || ctx.Err() != nil {
 		return nil
 	}
 	for i, members := range g.Groups() {

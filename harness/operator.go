@@ -143,7 +143,7 @@ func (r *run) repairStuckGroups(ctx context.Context, m *healthMonitor) error {
 			}
 			_, err = stage.Promote(ctx, order)
 		}
-		if err == nil || errors.Is(err, ErrUnsupported) || r.interrupted(ctx) {
+		if err == nil || errors.Is(err, ErrUnsupported) || ctx.Err() != nil {
 			continue
 		}
 		if err := r.recordNote(RefusalNote(i, err)); err != nil {
@@ -191,7 +191,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	case <-timer.C:
-		return true
+		return ctx.Err() == nil
 	}
 }
 

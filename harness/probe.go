@@ -51,7 +51,7 @@ func (r *run) runProbes(ctx context.Context) error {
 	defer end()
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if err := r.readAll(limited, all, s.newProbe); err != nil || r.interrupted(ctx) {
+	if err := r.readAll(limited, all, s.newProbe); err != nil || ctx.Err() != nil {
 		return err
 	}
 	return r.checkFirstWrite()

@@ -41,17 +41,17 @@ func (r *run) runRecovery(ctx context.Context) error {
 		return r.runFinalWrites(ctx)
 	}
 	m := r.newHealthMonitor(g)
-	if err := r.awaitHealthy(ctx, m); err != nil || r.interrupted(ctx) {
+	if err := r.awaitHealthy(ctx, m); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if r.result.Recovered {
 		r.repeatSetup(ctx)
 	}
-	if err := r.runFinalWrites(ctx); err != nil || r.interrupted(ctx) {
+	if err := r.runFinalWrites(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if r.result.Recovered { // wait for the followers to replicate those writes
-		if err := r.awaitHealthy(ctx, m); err != nil || r.interrupted(ctx) {
+		if err := r.awaitHealthy(ctx, m); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func (r *run) runRecovery(ctx context.Context) error {
 // only the first success.
 func (r *run) awaitHealthy(ctx context.Context, m *healthMonitor) error {
 	elapsed, err := r.pollUntilHealthy(ctx, m)
-	if err != nil || r.interrupted(ctx) {
+	if err != nil || ctx.Err() != nil {
 		return err
 	}
 	if err := r.checkCatchUpIsReported(m); err != nil {
@@ -99,7 +99,7 @@ func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Dura
 		}
 		start = start.Add(time.Since(restarting))
 		if err := m.poll(ctx); err != nil {
-			if r.interrupted(ctx) {
+			if ctx.Err() != nil {
 				err = nil
 			}
 			return 0, err
@@ -115,7 +115,7 @@ func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Dura
 		if err := r.repairStuckGroups(ctx, m); err != nil {
 			return elapsed, err
 		}
-		if !r.sleep(ctx, recoveryPollInterval) {
+		if !Sleep(ctx, recoveryPollInterval) {
 			return elapsed, nil
 		}
 	}

@@ -42,7 +42,7 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 		ex.Took = time.Since(start)
 	}()
 	defer Guard("the harness", &err)
-	tracked, tracker := waits.Track(ctx, func() bool { return r.interrupted(ctx) })
+	tracked, tracker := waits.Track(ctx)
 	r.waits = tracker
 	if t.OnWait != nil {
 		defer tracker.Report(t.OnWait)()
@@ -100,7 +100,7 @@ func (r *run) runPhases(ctx context.Context, phases ...func(context.Context) err
 		if r.result.Interrupted { // a nested runPhases call has recorded the interruption
 			return nil
 		}
-		if r.interrupted(ctx) {
+		if ctx.Err() != nil {
 			r.result.Interrupted = true
 			note := histories.NewNote(histories.NoteInterrupted)
 			note.Err = r.waits.Aborted()
@@ -116,7 +116,7 @@ func (r *run) start(ctx context.Context) error {
 	defer end()
 	sctx, cancel := context.WithTimeout(ctx, r.withStartupTime(setupTimeout))
 	defer cancel()
-	if err := r.test.Cluster.Start(sctx); err != nil && !r.interrupted(ctx) {
+	if err := r.test.Cluster.Start(sctx); err != nil && ctx.Err() == nil {
 		r.startupFailed = true
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
@@ -136,7 +136,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if err := r.watchExits(cancel); err != nil {
 		return err
 	}
-	if err := r.test.Workload.Setup(sctx, r.test.Cluster); err != nil && !r.interrupted(ctx) {
+	if err := r.test.Workload.Setup(sctx, r.test.Cluster); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("setting up the workload %s: %w", r.test.Workload.Name(), err)
 	}
 	// Let an external cluster record the faults that it detects.
@@ -173,14 +173,4 @@ func (r *run) stop(ctx context.Context) error {
 func (r *run) stopCluster(ctx context.Context) (err error) {
 	defer Guard("stopping the cluster", &err)
 	return r.test.Cluster.Stop(ctx)
-}
-
-// interrupted reports whether the run was asked to end early.
-func (r *run) interrupted(ctx context.Context) bool {
-	return ctx.Err() != nil || r.test.Stop != nil && r.test.Stop()
-}
-
-// sleep waits for d, and reports whether the run should continue.
-func (r *run) sleep(ctx context.Context, d time.Duration) bool {
-	return Sleep(ctx, d) && !r.interrupted(ctx)
 }

@@ -97,7 +97,7 @@ func (r *run) runWorkloadSampled(ctx context.Context) (err error) {
 	defer func() {
 		stop()
 		running.Wait()
-		if err == nil && !r.interrupted(ctx) {
+		if err == nil && ctx.Err() == nil {
 			s.request()
 			s.sample(ctx)
 		}

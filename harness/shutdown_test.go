@@ -42,18 +42,6 @@ func TestFaultsAreHealedOnEveryExitPath(t *testing.T) {
 			requireCleanedUp(t, c)
 		})
 	})
-	t.Run("asked to stop", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			c := fakecluster.New(fakecluster.Options{}, 3)
-			var stop atomic.Bool
-			time.AfterFunc(5*time.Second, func() { stop.Store(true) })
-			r := run(t.Context(), t, c, "none", func(x *harness.Test) { x.Nemesis, x.Stop = newNemesis(t, longKill), stop.Load })
-			require.NoError(t, r.err)
-			require.True(t, r.ex.Interrupted)
-			require.Less(t, r.elapsed, 7*time.Second)
-			requireCleanedUp(t, c)
-		})
-	})
 	t.Run("client panics", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var n atomic.Int64
@@ -260,6 +248,8 @@ func TestInterruptedInEveryPhase(t *testing.T) {
 		{"final reads", time.Hour, true, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.stopAfter)
+			defer cancel()
 			var reading atomic.Bool
 			cluster := fakecluster.New(fakecluster.Options{
 				Unwell: func(s harness.NodeState) harness.NodeState {
@@ -267,14 +257,14 @@ func TestInterruptedInEveryPhase(t *testing.T) {
 					return s
 				},
 				Mangle: func(op histories.Op, err error) (histories.Op, error) {
-					reading.CompareAndSwap(false, op.F == histories.Final)
+					if op.F == histories.Final {
+						reading.Store(true)
+						cancel()
+					}
 					return op, err
 				},
 			}, 3)
-			start := time.Now()
-			r := run(t.Context(), t, cluster, "none", func(x *harness.Test) {
-				x.Stop = func() bool { return time.Since(start) >= c.stopAfter || reading.Load() }
-			})
+			r := run(ctx, t, cluster, "none", func(*harness.Test) {})
 			require.NoError(t, r.err, c.phase)
 			require.True(t, r.ex.Interrupted, c.phase)
 			require.Less(t, r.ex.Took, c.stopAfter+2*time.Second, c.phase)

@@ -44,7 +44,7 @@ func (r *run) startSnapshots(ctx context.Context) (stop func() error) {
 				window := min(max(r.test.Time/2, planned/2, minSnapshotWindow), maxSnapshotWindow) // a load may outlast Time
 				gap := time.Duration(rng.Int64N(int64(window)))
 				planned += gap
-				if !r.sleep(schedule, gap) {
+				if !Sleep(schedule, gap) {
 					return
 				}
 				errs[i] = r.requestSnapshot(ctx, snapshotter, n)

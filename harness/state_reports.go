@@ -52,7 +52,7 @@ func (r *run) awaitFirstLeader(ctx context.Context, g Groups, group int, members
 			return nil, errNeverServing
 		case timedOut && isSilent:
 			return nil, fmt.Errorf("the target's Groups.State does not set Serving for the leader %s, and gives no Detail", leader.Node)
-		case timedOut || !r.sleep(ctx, recoveryPollInterval):
+		case timedOut || !Sleep(ctx, recoveryPollInterval):
 			return states, nil
 		}
 	}

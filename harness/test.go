@@ -67,10 +67,6 @@ type Test struct {
 	// OnWait gets a line about each long wait, such as for a start or the recovery. It is called
 	// from one goroutine. nil: waits are not reported.
 	OnWait func(line string)
-	// Stop is polled from several goroutines. When it returns true, the run ends early; faults are
-	// healed and the cluster is stopped. Code outside a synctest bubble uses it to interrupt a run
-	// inside. nil: never.
-	Stop func() bool
 	// Enough ends load and faults early when it is closed. Recovery and final reads follow as usual.
 	// nil: never.
 	Enough <-chan struct{}
@@ -84,14 +80,14 @@ const (
 
 // Fixed timeouts and polling intervals.
 const (
-	setupTimeout     = 5 * time.Minute  // Cluster.Start, which may build images, and Workload.Setup
-	stopTimeout      = time.Minute      // Cluster.Stop
-	healTimeout      = 2 * time.Minute  // the nemesis, after the load or after ctx ended
-	finalTimeout     = 30 * time.Second // one final read or scan, with retries
-	probeTimeout     = 30 * time.Second // all probes together, with retries
-	cancelGrace      = time.Second      // an op, after its context ended
-	stopPollInterval = 100 * time.Millisecond
-	wakeInterval     = time.Second // the longest wait of the load between checks for its end
+	setupTimeout      = 5 * time.Minute  // Cluster.Start, which may build images, and Workload.Setup
+	stopTimeout       = time.Minute      // Cluster.Stop
+	healTimeout       = 2 * time.Minute  // the nemesis, after the load or after ctx ended
+	finalTimeout      = 30 * time.Second // one final read or scan, with retries
+	probeTimeout      = 30 * time.Second // all probes together, with retries
+	cancelGrace       = time.Second      // an op, after its context ended
+	actorPollInterval = 100 * time.Millisecond
+	wakeInterval      = time.Second // the longest wait of the load between checks for its end
 )
 
 // ErrTest is wrapped by errors about a Test that cannot be run.
@@ -133,7 +129,7 @@ func (t *Test) validate() error {
 // Execution summarises a run. It is not a verdict: see checker/judge.
 type Execution struct {
 	Ops histories.OpCounts // the ops of the load phase
-	// Interrupted means that ctx or Test.Stop ended the run early. The remaining phases were
+	// Interrupted means that ctx ended the run early. The remaining phases were
 	// skipped, so the recovery and the final reads may be missing or incomplete.
 	Interrupted bool
 	// Recovered: the cluster recovered within the time limit. If not, Unwell says why.

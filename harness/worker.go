@@ -92,7 +92,7 @@ func (w *worker) execute(ctx context.Context, t *task, timer *opTimer) (c comple
 // awaitTurn delays a write while writes are suspended. It returns false if the load ends first.
 func (w *worker) awaitTurn(ctx context.Context, t *task) bool {
 	for w.r.writeSuspensions.Load() > 0 && !w.r.functions[t.op.F].ReadOnly {
-		if !w.r.sleep(ctx, openRetryDelay) {
+		if !Sleep(ctx, openRetryDelay) {
 			return false
 		}
 	}
@@ -113,7 +113,7 @@ func (w *worker) ensureClient(ctx context.Context, t *task) bool {
 			return true
 		}
 		w.r.test.Logger.Log(ctx, level, "no client", "process", t.op.Process, "err", err)
-		if !w.r.sleep(ctx, openRetryDelay) {
+		if !Sleep(ctx, openRetryDelay) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -23,10 +24,12 @@ func TestOpenRejectsNilClient(t *testing.T) {
 
 // A failure to open a client is logged once per op, not once per attempt.
 func TestOpenFailureIsLoggedOnce(t *testing.T) {
-	var log bytes.Buffer
-	attempts := 0
-	r := &run{test: &Test{Cluster: nilClientCluster{}, Logger: slog.New(slog.NewTextHandler(&log, nil)), Stop: func() bool { attempts++; return attempts > 3 }}}
-	w := &worker{r: r}
-	require.False(t, w.ensureClient(t.Context(), &task{}))
-	require.Equal(t, 1, strings.Count(log.String(), "neither a client nor an error"))
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 4*openRetryDelay)
+		defer cancel()
+		var log bytes.Buffer
+		w := &worker{r: &run{test: &Test{Cluster: nilClientCluster{}, Logger: slog.New(slog.NewTextHandler(&log, nil))}}}
+		require.False(t, w.ensureClient(ctx, &task{}))
+		require.Equal(t, 1, strings.Count(log.String(), "neither a client nor an error"))
+	})
 }

@@ -41,9 +41,9 @@ type (
 	waitKey    struct{}
 )
 
-// Track returns a context with a new Tracker. interrupted reports whether the run was interrupted.
-func Track(ctx context.Context, interrupted func() bool) (context.Context, *Tracker) {
-	t := &Tracker{interrupted: interrupted}
+// Track returns a context with a new Tracker. The end of ctx interrupts the run.
+func Track(ctx context.Context) (context.Context, *Tracker) {
+	t := &Tracker{interrupted: func() bool { return ctx.Err() != nil }}
 	return context.WithValue(ctx, trackerKey{}, t), t
 }
 
