@@ -65,7 +65,7 @@ func TestExportCSV(t *testing.T) {
 			delete(missing, row[2])
 		}
 	}
-	h, err := experiment.ReadHistory(dir)
+	h, err := experiment.ReadRecorded(dir)
 	require.NoError(t, err)
 	run, read := recorded.Of(h), 0
 	for _, r := range run.Reads {
@@ -84,7 +84,9 @@ func TestExportCSV(t *testing.T) {
 }
 
 func TestExportCSVEscapesFormulas(t *testing.T) {
-	h, err := experiment.ReadHistory(filepath.Join("..", "histories", "corpus", "runs", "quiet"))
+	stored, err := histories.OpenRun(filepath.Join("..", "histories", "corpus", "runs", "quiet"))
+	require.NoError(t, err)
+	h, _, err := histories.ReadFile(stored.Recorded(histories.HistoryFile))
 	require.NoError(t, err)
 	for topic, want := range map[string]string{"=1+1": "'=1+1", "-a": "'-a", "\t@a": "'\t@a", "'-a": "''-a", "a-b": "a-b"} {
 		for i := range h {

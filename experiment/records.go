@@ -93,8 +93,7 @@ func (m meteredFile) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// ReadRecorded is like ReadHistory, but returns a compact in-memory form that suits very long
-// histories.
+// ReadRecorded reads the history of a run directory, or a history file.
 func ReadRecorded(path string) (*recorded.Run, error) {
 	_, file, err := openRunOrHistory(path)
 	if err != nil {

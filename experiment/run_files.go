@@ -69,16 +69,6 @@ func withStoreHint(dir string, err error) error {
 	return fmt.Errorf("%s is a directory of runs: specify one of them, such as %s", dir, runs[len(runs)-1].Dir())
 }
 
-// ReadHistory reads the history of a run directory, or a history file.
-func ReadHistory(path string) (histories.History, error) {
-	_, file, err := openRunOrHistory(path)
-	if err != nil {
-		return nil, err
-	}
-	h, _, err := histories.ReadFile(file)
-	return h, err
-}
-
 // ReadTopology returns each partition's leaders and each replica's final contents. The path is a
 // history file or a run directory; the node events in a run directory give more exact times.
 func ReadTopology(path string) (*topology.Topology, error) {

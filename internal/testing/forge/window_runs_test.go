@@ -102,9 +102,9 @@ func newSimulation(t *testing.T, res *experiment.Result) *simulation {
 	require.NotZero(t, res.Recorded().NodeLog().Len(), "the run has no event logs")
 	require.NotContains(t, []int{judging.ExitInvalid, judging.ExitError}, res.Summary.Exit,
 		"the unchanged run is not correct: %s\n%s", res.Summary.Reproduce, res.Why())
-	h, err := experiment.ReadHistory(res.Summary.Run)
-	require.NoError(t, err)
 	stored, err := histories.OpenRun(res.Summary.Run)
+	require.NoError(t, err)
+	h, _, err := histories.ReadFile(stored.HistoryPath())
 	require.NoError(t, err)
 	events, err := stored.ReadNodeEvents()
 	require.NoError(t, err)
