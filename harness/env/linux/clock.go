@@ -6,7 +6,7 @@ package linux
 
 import (
 	"context"
-	"debug/buildinfo"
+	"debug/elf"
 	"fmt"
 	"os"
 	"os/exec"
@@ -59,12 +59,18 @@ func (c *clocks) attach(n harness.NodeID, spec *machine.Spec) error {
 	return c.compileShim()
 }
 
+// isGoBinary reports whether a program has the section that Go's linker writes. Stripping keeps it.
 func isGoBinary(program string) bool {
 	path, err := exec.LookPath(program)
-	if err == nil {
-		_, err = buildinfo.ReadFile(path)
+	if err != nil {
+		return false
 	}
-	return err == nil
+	f, err := elf.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return f.Section(".go.buildinfo") != nil
 }
 
 // verify returns an error if one of the nodes has started without reading its clock file.

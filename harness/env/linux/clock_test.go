@@ -3,6 +3,7 @@
 package linux
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,4 +17,12 @@ func TestProgramThatIgnoresItsClockIsRejected(t *testing.T) {
 	err := tc.Start(t.Context())
 	require.ErrorIs(t, err, harness.ErrUnsupported)
 	require.ErrorContains(t, err, "n1 would not see a clock jump")
+}
+
+func TestGoBinariesAreRecognized(t *testing.T) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	require.True(t, isGoBinary(self))
+	require.False(t, isGoBinary("sh"))
+	require.False(t, isGoBinary("no-such-program"))
 }
