@@ -15,12 +15,11 @@ import (
 	"github.com/assay-project/assay/cluster"
 )
 
-// connectWithExpiringSession connects to a broker whose sessions last 3 s. It expects the password
-// in UTF-8.
+// connectWithExpiringSession connects to a broker whose sessions last 3 s.
 func connectWithExpiringSession(t *testing.T) (*cluster.Cluster, net.Conn) {
 	c := cluster.Start(t, cluster.Nodes(1), cluster.User("me", "gehëim"), cluster.Set("connections.max.reauth.ms", "3000"))
 	sec, err := parseSecurityConfig(t, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
-		`sasl.jaas.config=M required username=me password="gehëim";`)
+		`sasl.jaas.config=M required username=me password="geh\u00ebim";`)
 	require.NoError(t, err)
 	_, err = sec.checkBroker(t.Context(), c.Dial, c.Brokers()[0])
 	require.NoError(t, err)
