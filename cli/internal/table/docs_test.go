@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/systems"
 )
 
 var update = flag.Bool("update", false, "regenerate the tables in docs/table.md and docs/table.zh.md")
@@ -23,7 +23,7 @@ const regenerateHint = "make table measures the rows and regenerates the pages"
 // loadStoredTable returns all rows and their latest stored results.
 func loadStoredTable(t *testing.T) (*Sheet, *Table) {
 	t.Helper()
-	s, err := Choose(experiment.Standard(), Choice{Targets: []string{"kafka", "rocketmq", "reference"}, Env: "sim"})
+	s, err := Choose(systems.Catalog(), Choice{Targets: []string{"kafka", "rocketmq", "reference"}, Env: "sim"})
 	require.NoError(t, err)
 	stored, err := s.Merge([]string{"../../../ci/results"})
 	require.NoError(t, err, regenerateHint)

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/internal/trends/stats"
+	"github.com/assay-project/assay/systems"
 )
 
 // TestMain lets the test binary act as a simulation's child process.
@@ -39,7 +40,7 @@ limits:
 
 func smallSheet(t *testing.T, pattern string, targets ...string) *Sheet {
 	t.Helper()
-	s, err := newSheet([]byte(smallTableYAML), experiment.Standard(), Choice{Targets: targets, Env: "sim", Rows: pattern})
+	s, err := newSheet([]byte(smallTableYAML), systems.Catalog(), Choice{Targets: targets, Env: "sim", Rows: pattern})
 	require.NoError(t, err)
 	return s
 }
@@ -168,7 +169,7 @@ func TestMergeJoinsCells(t *testing.T) {
 
 func TestChoose(t *testing.T) {
 	countRows := func(c Choice) int {
-		s, err := Choose(experiment.Standard(), c)
+		s, err := Choose(systems.Catalog(), c)
 		require.NoError(t, err)
 		return s.Len()
 	}
@@ -182,7 +183,7 @@ func TestChoose(t *testing.T) {
 		`matches "ms-*"`:    {Targets: []string{"kafka"}, Rows: "ms-*"},
 		"syntax error":      {Targets: []string{"kafka"}, Rows: "["},
 	} {
-		_, err := Choose(experiment.Standard(), c)
+		_, err := Choose(systems.Catalog(), c)
 		require.ErrorContains(t, err, want)
 	}
 	_, err := parseRows([]byte(strings.Replace(smallTableYAML, "[p-l-a]", "[p-l-b]", 1)))
