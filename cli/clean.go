@@ -87,7 +87,15 @@ func (a *app) clean(ctx context.Context, f *cleanFlags) error {
 		if env.Clean == nil || f.env != "" && env.Name != f.env {
 			continue
 		}
-		leftovers, err := env.Clean(ctx, experiment.CleanOptions{Force: f.force, DryRun: f.dryRun, Targets: a.catalog.Targets})
+		clean := env.Clean
+		if f.dryRun {
+			clean = env.Left
+		}
+		if clean == nil {
+			errs = append(errs, fmt.Errorf("the %s environment does not support --dry-run", env.Name))
+			continue
+		}
+		leftovers, err := clean(ctx, experiment.CleanOptions{Force: f.force, Targets: a.catalog.Targets})
 		errs = append(errs, err)
 		found += len(leftovers)
 		for _, l := range leftovers {

@@ -72,19 +72,21 @@ func dockerEnvironment() Environment {
 			return nil
 		},
 		Clean: cleanDocker,
+		Left: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
+			return dockerLeftovers(docker.Left(ctx, opts.Force))
+		},
 	}
 }
 
-func cleanDocker(ctx context.Context, opts CleanOptions) (_ []Leftover, err error) {
-	var r docker.Report
-	switch {
-	case opts.DryRun:
-		r, err = docker.Left(ctx, opts.Force)
-	case opts.PID != 0:
-		r, err = docker.CleanProcess(ctx, opts.PID)
-	default:
-		r, err = docker.Clean(ctx, opts.Force)
+func cleanDocker(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
+	clean := func() (docker.Report, error) { return docker.Clean(ctx, opts.Force) }
+	if opts.PID != 0 {
+		clean = func() (docker.Report, error) { return docker.CleanProcess(ctx, opts.PID) }
 	}
+	return dockerLeftovers(clean())
+}
+
+func dockerLeftovers(r docker.Report, err error) ([]Leftover, error) {
 	return slices.Concat(leftovers("container", r.Containers), leftovers("volume", r.Volumes),
 		leftovers("network", r.Networks), leftovers("image", r.Images), leftovers("", r.Kept)), err
 }
@@ -100,21 +102,21 @@ func localEnvironment() Environment {
 		New: realTimeFactory(func(c ClusterConfig, id, logDir string, log *slog.Logger) (harness.Cluster, error) {
 			return local.New(local.Config{Target: c.Target, Config: c.Config, RunID: id, LogDir: logDir, Logger: log, Events: c.events})
 		}),
-		Clean: cleanLocal,
+		Clean: func(ctx context.Context, opts CleanOptions) ([]Leftover, error) {
+			clean := local.Clean
+			if opts.PID != 0 {
+				clean = func(ctx context.Context) (removed, kept []string, err error) {
+					return local.CleanProcess(ctx, opts.PID)
+				}
+			}
+			removed, kept, err := clean(ctx)
+			return slices.Concat(leftovers("directory", removed), leftovers("", kept)), err
+		},
+		Left: func(ctx context.Context, _ CleanOptions) ([]Leftover, error) {
+			dead, kept, err := local.Left(ctx)
+			return slices.Concat(leftovers("directory", dead), leftovers("", kept)), err
+		},
 	}
-}
-
-func cleanLocal(ctx context.Context, opts CleanOptions) (_ []Leftover, err error) {
-	var removed, kept []string
-	switch {
-	case opts.DryRun:
-		removed, kept, err = local.Left(ctx)
-	case opts.PID != 0:
-		removed, kept, err = local.CleanProcess(ctx, opts.PID)
-	default:
-		removed, kept, err = local.Clean(ctx)
-	}
-	return slices.Concat(leftovers("directory", removed), leftovers("", kept)), err
 }
 
 // forwardWarning shows the log attribute "warning" with the verdict. An environment may use that

@@ -315,7 +315,7 @@ func TestCleanRetriesFailedHealAndTopicDeletion(t *testing.T) {
 		f.deletionDisabled = false
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, "fixed"), nil, 0o600))
 		c := f.catalog()
-		leftovers, err := c.Environments[slices.Index(c.EnvironmentNames(), experiment.EnvExternal)].Clean(t.Context(), experiment.CleanOptions{DryRun: true})
+		leftovers, err := c.Environments[slices.Index(c.EnvironmentNames(), experiment.EnvExternal)].Left(t.Context(), experiment.CleanOptions{})
 		require.NoError(t, err)
 		require.Len(t, leftovers, 2)
 		require.True(t, f.hasMarker("down.n2"), "a dry run heals nothing")
