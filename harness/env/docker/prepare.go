@@ -30,9 +30,9 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 	preparation := fleet.Preparation{Node: n.ID, IsFormat: !n.hasData.Load(), IsFirst: n.starts == 0}
 	step := agent.Step{Command: desired.Prepare}
 	if preparation.IsFormat {
-		step = agent.Step{Files: desired.Initial, Command: desired.Format}
+		step = agent.Step{IsNewDisk: true, Files: desired.Initial, Command: desired.Format}
 	}
-	if len(step.Files)+len(step.Command) == 0 {
+	if !step.IsNewDisk && len(step.Command) == 0 {
 		return nil
 	}
 	text, err := json.Marshal(step)

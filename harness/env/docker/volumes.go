@@ -37,17 +37,12 @@ func (e *engine) planVolumes(ctx context.Context, n *node) error {
 	}
 	slices.Sort(declared)
 	n.volumes = nil
-	add := func(name, dir string) {
-		// The engine would copy the image's files to a new volume, but the data directory starts empty.
-		options := &mount.VolumeOptions{NoCopy: n.spec.dataDir != "" && strings.HasPrefix(dir+"/", n.spec.dataDir+"/")}
-		n.volumes = append(n.volumes, mount.Mount{Type: mount.TypeVolume, Source: name, Target: dir, VolumeOptions: options})
-	}
 	if n.spec.dataDir != "" {
-		add(n.name, n.spec.dataDir)
+		n.volumes = append(n.volumes, mount.Mount{Type: mount.TypeVolume, Source: n.name, Target: n.spec.dataDir})
 	}
 	for i, dir := range slices.Compact(declared) {
 		if dir != n.spec.dataDir { // a node's name has no dots, so these names are unique
-			add(fmt.Sprint(n.name, ".", i), dir)
+			n.volumes = append(n.volumes, mount.Mount{Type: mount.TypeVolume, Source: fmt.Sprint(n.name, ".", i), Target: dir})
 		}
 	}
 	return nil

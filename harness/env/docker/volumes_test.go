@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"archive/tar"
 	"testing"
 
 	"github.com/moby/moby/client"
@@ -75,4 +76,16 @@ func TestDataDirectoryStartsWithoutTheImagesFiles(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.cluster.Boot(t.Context(), "n1"))
 	}
+}
+
+// A server that starts as root may switch to the user that owns the image's data directory.
+func TestDataDirectoryKeepsTheImagesOwner(t *testing.T) {
+	files := thirdPartyBuildContext(t, thirdPartyDockerfile+"COPY --chown=999:999 foreign /data/a\nUSER 0\n")
+	f := startFixtureFor(t, thirdPartyProbes(func(c *target.Container) { c.Build = files }), 1)
+	copied, err := f.cluster.engine.api.CopyFromContainer(t.Context(), f.cluster.nodes[0].name, client.CopyFromContainerOptions{SourcePath: "/data"})
+	require.NoError(t, err)
+	defer copied.Content.Close()
+	dir, err := tar.NewReader(copied.Content).Next()
+	require.NoError(t, err)
+	require.Equal(t, 999, dir.Uid)
 }

@@ -91,6 +91,9 @@ func runNode(command []string, rulesPath string, stderr io.Writer) error {
 	} else {
 		err = skipEarlierPIDs()
 	}
+	if data := os.Getenv(DataEnv); err == nil && step.IsNewDisk && data != "" {
+		err = emptyDirectory(data)
+	}
 	if err == nil {
 		err = prepareFiles(step, user)
 	}
@@ -149,6 +152,25 @@ func runStep(command []string) (int, error) {
 		return 0, err
 	}
 	return int(machine.ExitStatusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))), nil
+}
+
+// emptyDirectory removes the contents of dir, except for the directories of mount points and the
+// working directory.
+func emptyDirectory(dir string) error {
+	workDir, _ := os.Getwd() // a missing one needs no protection
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if !e.IsDir() {
+			err = errors.Join(err, os.Remove(path))
+			continue
+		}
+		err = errors.Join(err, emptyDirectory(path))
+		if path != workDir {
+			_ = os.Remove(path) // it fails for a directory that must stay
+		}
+	}
+	return err
 }
 
 // prepareFiles writes the step's files and those in FilesEnv. user is nil for root.

@@ -42,8 +42,11 @@ func DecodeFiles(encoded string) (map[string][]byte, error) {
 
 // Step prepares a node's disk at one start of its container.
 type Step struct {
-	Files   map[string][]byte // by absolute path
-	Command []string          // if set, it runs instead of the node, and its writes are synced
+	// IsNewDisk empties the data directory first. The engine gives a new volume the owner and mode
+	// that the image has there, which a server may need, but also its files.
+	IsNewDisk bool
+	Files     map[string][]byte // by absolute path
+	Command   []string          // if set, it runs instead of the node, and its writes are synced
 }
 
 func validateFilePaths(files map[string][]byte) error {
