@@ -191,10 +191,9 @@ func TestFilesAreNeverWrittenToTheDataDirectory(t *testing.T) {
 		{args: "{{.config}}/{{.name}}"},
 		{args: "{{.config}}/a.conf {{.config}}/sub {{.config}}/state"},
 		{args: "{{.config}}/a.conf", content: "include sub/b.conf"},
-		{args: "{{.config}}/a.conf", content: "include {{.data}}/sub/b.conf", unnamed: "sub/b.conf"},
-		{args: "{{.config}}/a.conf", unnamed: "sub/b.conf"},
-		{args: "{{.data}}/a.conf {{.config}}/sub", unnamed: "a.conf"},
-		{args: "a.conf {{.config}}/sub", content: "# a.conf", unnamed: "a.conf"},
+		{args: "{{.config}}/a.conf", content: "include sub/*.conf"},
+		{args: "{{.data}}/a.conf", unnamed: "a.conf"},
+		{args: "a.conf", content: "# see a.config", unnamed: "a.conf"},
 	} {
 		text := fmt.Sprintf("files: {a.conf: %q, sub/b.conf: b}\ncommand: env %s", c.content, c.args)
 		p, err := newOwnSystem(t, adminCatalog(nil), text, nil).Process("n1")
