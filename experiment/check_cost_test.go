@@ -57,3 +57,23 @@ func TestHistoryIsIndexedOnce(t *testing.T) {
 	require.LessOrEqual(t, run.Passes(), maxPasses)
 	t.Logf("%d passes", run.Passes())
 }
+
+// keepingChecker keeps the ops that it reads, as a user's checker may.
+type keepingChecker struct{ kept []*histories.Op }
+
+func (*keepingChecker) Name() string { return "keeper" }
+
+func (k *keepingChecker) Check(_ context.Context, h histories.Reader) checker.Result {
+	k.kept = slices.Collect(h.Ops())
+	return checker.Result{Verdict: checker.Valid}
+}
+
+// If a packed run reused its ops, such a checker would compare each op with itself, and pass.
+func TestCheckerMayKeepItsOps(t *testing.T) {
+	c, keeper := Standard(), &keepingChecker{}
+	c.Workloads[0].Judging = func(contract.Terms) judge.Rules { return judge.Rules{Checkers: []checker.Checker{keeper}} }
+	_, err := c.Judge(t.Context(), writeRun(t, nil), JudgeOptions{})
+	require.NoError(t, err)
+	require.Len(t, keeper.kept, 2)
+	require.Equal(t, []histories.Type{histories.Invoke, histories.OK}, []histories.Type{keeper.kept[0].Type, keeper.kept[1].Type})
+}

@@ -29,9 +29,6 @@ func ReadNodeLog(r io.Reader) (*NodeLog, error) {
 
 // NodeLog returns the events of the nodes; nil without event logs.
 func (v *Run) NodeLog() *NodeLog {
-	if v.Nodes != nil {
-		return &NodeLog{plain: v.Nodes}
-	}
 	return v.log
 }
 
@@ -44,12 +41,11 @@ func (v *Run) CompleteNodeLog() *NodeLog {
 	return nil
 }
 
-// WithNodeLog returns a copy of the run with the given node events. They are available through
-// NodeLog, but not in Nodes.
+// WithNodeLog returns a copy of the run with the given node events.
 func (v *Run) WithNodeLog(l *NodeLog) *Run {
-	clone := v.WithNodes(nil)
+	clone := *v
 	clone.log = l
-	return clone
+	return &clone
 }
 
 // Len returns the number of events.

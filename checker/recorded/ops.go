@@ -127,21 +127,31 @@ func (c *cursor) opAt(i int, buf *histories.Op) *histories.Op {
 // opAt returns a single op. Use a cursor to read many.
 func (v *Run) opAt(i int) *histories.Op { return (&cursor{Run: v}).opAt(i, nil) }
 
-// WithNodes returns a copy of the run with the given node events.
+// WithNodes is like WithNodeLog, for events in memory. nil means that there are no event logs.
 func (v *Run) WithNodes(events []histories.NodeEvent) *Run {
-	clone := *v
-	clone.Nodes, clone.log = events, nil
-	return &clone
+	if events == nil {
+		return v.WithNodeLog(nil)
+	}
+	return v.WithNodeLog(&NodeLog{plain: events})
 }
 
-// Ops iterates over all ops in history order. In a packed run, each op is valid only until the next
-// iteration.
-func (v *Run) Ops() iter.Seq[*histories.Op] {
+// Ops iterates over all ops in history order. The caller may retain them, as a user's checker may
+// do.
+func (v *Run) Ops() iter.Seq[*histories.Op] { return v.walkOps(false) }
+
+// WalkOps is like Ops, but faster for a packed run. Each op is valid only until the next iteration.
+func (v *Run) WalkOps() iter.Seq[*histories.Op] { return v.walkOps(true) }
+
+func (v *Run) walkOps(reuse bool) iter.Seq[*histories.Op] {
 	v.passes.Add(1)
 	return func(yield func(*histories.Op) bool) {
-		c, op := cursor{Run: v}, new(histories.Op)
+		c := cursor{Run: v}
+		var buf *histories.Op
+		if reuse {
+			buf = new(histories.Op)
+		}
 		for i := range v.Len() {
-			if !yield(c.opAt(i, op)) {
+			if !yield(c.opAt(i, buf)) {
 				return
 			}
 		}
@@ -196,8 +206,8 @@ func (v *Run) Invocation(index int64) *histories.Op {
 	return v.opAt(int(v.pairs[i].invoke))
 }
 
-// Passes returns how often Ops, Pairs and Walk were called. A pass over a long run is expensive, so
-// tests bound this number.
+// Passes returns how often Ops, WalkOps, Pairs and Walk were called. A pass over a long run is
+// expensive, so tests bound this number.
 func (v *Run) Passes() int { return int(v.passes.Load()) }
 
 // Len returns the number of ops.

@@ -38,8 +38,7 @@ type packedPart struct {
 }
 
 // ReadPacked is like Of, but reads the history from r, with the errors of histories.Read. The Run
-// takes a third of the memory, and uses a temporary file if it is long. Its Ops are valid only
-// until the next iteration.
+// takes a third of the memory, and uses a temporary file if it is long.
 func ReadPacked(r io.Reader) (*Run, histories.Warnings, error) {
 	p := newPackedOps()
 	warnings, err := histories.ReadEach(r, p.add)

@@ -120,8 +120,8 @@ func TestOfReadsHistoryOnce(t *testing.T) {
 
 	excerpt := Of(h[2:])
 	require.Equal(t, []*histories.Op{nil, nil, &h[2], nil}, []*histories.Op{v.Op(-1), excerpt.Op(1), excerpt.Op(2), v.Op(6)})
-	require.Len(t, v.WithNodes(make([]histories.NodeEvent, 1)).Nodes, 1)
-	require.Nil(t, v.Nodes)
+	require.Equal(t, 1, v.WithNodes(make([]histories.NodeEvent, 1)).NodeLog().Len())
+	require.Nil(t, v.NodeLog())
 }
 
 func TestFinalLogUsesOnlyCompleteReads(t *testing.T) {

@@ -216,9 +216,6 @@ type Run struct {
 	// Nemesis are the ops of the fault injector and the harness, except the periodic samples of
 	// partition state, which are in Events.
 	Nemesis []*histories.Op
-	// Nodes are the events from the nodes' event logs. It is nil without event logs, or if the
-	// events are packed. NodeLog works in both representations.
-	Nodes []histories.NodeEvent
 
 	ops          histories.History
 	packed       *packedOps // instead of ops

@@ -40,7 +40,7 @@ type acknowledgement struct {
 
 // acknowledgedWrites returns a partition's acknowledgements in order of time.
 func (v indexer) acknowledgedWrites(part int32) (all []acknowledgement) {
-	for op := range v.Ops() {
+	for op := range v.WalkOps() {
 		isWrite := op.F == histories.Send || op.F == histories.Put || op.F == histories.CAS
 		if isWrite && op.Type == histories.OK && op.Part == part {
 			all = append(all, acknowledgement{op.Time, op.Node})

@@ -33,8 +33,8 @@ func TestBlackBoxKeepsOnlyTheHarnessEvidence(t *testing.T) {
 	require.NoError(t, err)
 	view, err := readRun(filepath.Join(dir, blackBoxDir))
 	require.NoError(t, err)
-	require.NotEmpty(t, original.Nodes)
-	require.Empty(t, view.Nodes)
+	require.NotZero(t, original.NodeLog().Len())
+	require.Nil(t, view.NodeLog())
 	require.NotEmpty(t, view.Events.Observations)
 
 	timesAndReplicaStates := func(h histories.Reader) (times []int64, states []histories.Held) {

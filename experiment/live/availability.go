@@ -58,7 +58,7 @@ func MeasureAvailability(run *recorded.Run) *Availability {
 	for _, p := range run.Parts {
 		transient[p.ID] = p.Brief || p.Over.Is()
 	}
-	for op := range run.Ops() {
+	for op := range run.WalkOps() {
 		if !transient[op.Part] {
 			a.Observe(op)
 		}

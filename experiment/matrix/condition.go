@@ -147,7 +147,7 @@ func (c *Condition) measure(r *experiment.Result) (float64, bool) {
 // it changed most often.
 func leaderChanges(r *experiment.Result) (maxChanges float64, known bool) {
 	leaders, changes := make(map[int32]string), make(map[int32]float64)
-	for op := range r.Recorded().Ops() {
+	for op := range r.Recorded().WalkOps() {
 		if op.F != histories.Send || op.Type != histories.OK || op.Node == "" {
 			continue
 		}

@@ -46,7 +46,7 @@ func measure(spec experiment.Resolved, h *recorded.Run, anomalies [][]int64) *me
 	}
 	sendsBefore := make([]int, 0, h.Len()+1) // indexed by operation
 	start := int64(-1)
-	for op := range h.Ops() {
+	for op := range h.WalkOps() {
 		sendsBefore = append(sendsBefore, failing.size.Sends)
 		if op.Type != histories.Invoke {
 			continue

@@ -18,7 +18,7 @@ func interimDivergences(ctx context.Context, run *recorded.Run, parts map[int32]
 		return nil
 	}
 	var log histories.History
-	for op := range run.Ops() {
+	for op := range run.WalkOps() {
 		switch {
 		case op.IsInterimScan():
 			log = append(log, *op)

@@ -10,7 +10,7 @@ import (
 // the records that took them.
 func asExpiredLog(run *recorded.Run) *recorded.Run {
 	var log histories.History
-	for op := range run.Ops() {
+	for op := range run.WalkOps() {
 		switch converted := *op; op.F {
 		case histories.Put, histories.Tombstone:
 			converted.F = histories.Send

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -18,7 +19,7 @@ func (groupEvidence) Name() string { return "exactly-once" }
 // Check implements checker.Checker.
 func (groupEvidence) Check(_ context.Context, h histories.Reader) checker.Result {
 	members, lastError, hasInput := false, "", make(map[int64]bool)
-	for op := range h.Ops() {
+	for op := range recorded.Of(h).WalkOps() {
 		switch {
 		case op.F == histories.Process:
 			hasInput[op.Txn] = true

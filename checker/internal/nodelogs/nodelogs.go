@@ -59,11 +59,7 @@ type replica struct {
 }
 
 // cacheKey identifies an event log, because the copies of a run share their derived values.
-type cacheKey struct {
-	packed *recorded.NodeLog
-	plain  *histories.NodeEvent
-	length int
-}
+type cacheKey struct{ log *recorded.NodeLog }
 
 // Of returns the logs of a run, or nil without complete event logs.
 func Of(run *recorded.Run) *Logs {
@@ -71,11 +67,7 @@ func Of(run *recorded.Run) *Logs {
 	if log.Len() == 0 {
 		return nil
 	}
-	key := cacheKey{packed: log}
-	if run.Nodes != nil {
-		key = cacheKey{plain: &run.Nodes[0], length: len(run.Nodes)}
-	}
-	return run.Derived(key, func() any { return build(run) }).(*Logs)
+	return run.Derived(cacheKey{log}, func() any { return build(run) }).(*Logs)
 }
 
 // builder has the state that only the replay needs.

@@ -33,7 +33,7 @@ func newLogGrowths(groups int) []*logGrowth {
 func (c *retentionChecker) growthFromHistory() []*logGrowth {
 	all := newLogGrowths(c.groups)
 	size := make(map[int]int64) // by process: the record bytes of its pending op
-	for op := range c.run.Ops() {
+	for op := range c.run.WalkOps() {
 		state := c.coordinatorEntries(op) * maxStateEntryBytes
 		if op.F != histories.Send && state == 0 || op.Type == histories.Info { // an indeterminate op may be stored at any time
 			continue

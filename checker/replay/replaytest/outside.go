@@ -51,7 +51,7 @@ func Outside(run *recorded.Run) histories.History {
 	sampleBefore(histories.Never)
 
 	h, dropped := make(histories.History, 0, run.Len()+1), disks.droppedByHeal(o)
-	for op := range run.Ops() {
+	for op := range run.WalkOps() {
 		h = append(h, *op)
 		if d := dropped[op.Index]; d != nil && op.Event != nil {
 			event := *op.Event

@@ -92,7 +92,7 @@ func TestAllowedLossHidesNoWrongResponse(t *testing.T) {
 				for _, op := range s.wrongOps(w, trials.Size(2, 8)) {
 					h := slices.Clone(s.h)
 					h[op.Index] = op
-					j := s.checkWithLogs(t, recorded.Of(h).WithNodes(s.indexed.Nodes))
+					j := s.checkWithLogs(t, recorded.Of(h).WithNodes(s.nodeEvents))
 					where := fmt.Sprintf("%s at op %d of %s", w.name, op.Index, s.manifest.Reproduce)
 					assert.Equal(t, judging.ExitInvalid, j.Exit, where)
 					assert.True(t, slices.ContainsFunc(j.Report.Anomalies(), func(a checker.Anomaly) bool {

@@ -126,13 +126,13 @@ func (s *simulation) checkWithAnyLogs(t *testing.T, h histories.History, name st
 		}
 		return all
 	}
-	realTime := slices.Clone(s.indexed.Nodes)
+	realTime := slices.Clone(s.nodeEvents)
 	for i := range realTime {
 		realTime[i].RealTime = true
 	}
 	run := recorded.Of(h)
 	bare := s.checkWithLogs(t, run)
-	for _, events := range [][]histories.NodeEvent{s.indexed.Nodes, realTime} {
+	for _, events := range [][]histories.NodeEvent{s.nodeEvents, realTime} {
 		j := s.checkWithLogs(t, run.WithNodes(events))
 		assert.Subset(t, anomaliesOf(&j), anomaliesOf(&bare), "%s: event logs hide an anomaly", name)
 		if bare.Exit == judging.ExitInvalid {
@@ -213,7 +213,7 @@ func TestRemovalKeepsAllowedLosses(t *testing.T) {
 			s := simulateWithRetention(t, plan.spec(t, "log", 1))
 			h := withLogStart(s.h, histories.Never)
 			s.checkWithAnyLogs(t, h, plan.name)
-			run := recorded.Of(h).WithNodes(s.indexed.Nodes)
+			run := recorded.Of(h).WithNodes(s.nodeEvents)
 			for _, j := range []judging.Judgement{s.checkWithLogs(t, run), s.checkWithoutLogs(t, run)} {
 				require.Equal(t, judging.ExitPermitted, j.Exit, "%v %v", j.Anomalies, j.Unknown)
 				require.Positive(t, j.Report.Count(checker.LostWrite))

@@ -83,6 +83,7 @@ func (p windowPlan) spec(t *testing.T, workload string, seed uint64) experiment.
 
 // simulation is a run of the reference broker with its event logs.
 type simulation struct {
+	nodeEvents []histories.NodeEvent
 	*run
 	indexed  *recorded.Run
 	input    judging.Input     // without a history
@@ -108,7 +109,7 @@ func newSimulation(t *testing.T, res *experiment.Result) *simulation {
 	require.NoError(t, err)
 	events, err := stored.ReadNodeEvents()
 	require.NoError(t, err)
-	s := &simulation{run: &run{name: t.Name(), h: h}, indexed: recorded.Of(h).WithNodes(events)}
+	s := &simulation{run: &run{name: t.Name(), h: h}, indexed: recorded.Of(h).WithNodes(events), nodeEvents: events}
 	require.NoError(t, stored.ReadJSON(histories.ManifestFile, &s.manifest))
 
 	c, m := experiment.Standard(), s.manifest

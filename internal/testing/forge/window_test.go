@@ -175,7 +175,7 @@ func (s *simulation) forgeAt(t *testing.T, c comparison, sites []int, counts tal
 		}
 		forged, err := f.finish()
 		require.NoError(t, err)
-		c.op, c.forged = &s.h[site], recorded.Of(forged.h).WithNodes(s.indexed.Nodes)
+		c.op, c.forged = &s.h[site], recorded.Of(forged.h).WithNodes(s.nodeEvents)
 		attempts--
 		if c.check(t, counts) {
 			wanted--

@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/availability"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -31,7 +32,7 @@ type stallChecker struct {
 // Check implements checker.Checker.
 func (s stallChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	var sends histories.History
-	for op := range h.Ops() {
+	for op := range recorded.Of(h).WalkOps() {
 		if op.F == s.writeFunction || op.Process == histories.NemesisProcess {
 			sends = append(sends, *op)
 		}
