@@ -171,5 +171,4 @@ var commonDecisions = []decision{
 		basis: "They are set from the evidence of a run on an existing cluster."},
 	{fields: "Retention.OffsetFetchesAppend", status: notApplicable, basis: "Only the reference broker writes read barriers to its message log."},
 	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
-	{fields: "Permits", status: notApplicable, basis: "It is the deprecated form of `Permitted`."},
 }
