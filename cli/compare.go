@@ -43,10 +43,11 @@ configuration, --set-b for the second, and so on. --set applies to all configura
 			if err != nil {
 				return err
 			}
-			if err := a.catalog.ValidateComparison(f.spec, configs); err != nil {
+			comparison, err := a.catalog.PrepareComparison(cmd.Context(), f.spec, configs)
+			if err != nil {
 				return err
 			}
-			return a.compare(cmd.Context(), &f.runFlags, configs)
+			return a.compare(cmd.Context(), &f.runFlags, comparison, len(configs))
 		},
 	}
 	f.bind(cmd, a.catalog.EnvironmentNames())
@@ -116,17 +117,17 @@ func (f *compareFlags) configurations() ([]experiment.Configuration, error) {
 	return configs, nil
 }
 
-func (a *app) compare(ctx context.Context, f *runFlags, configs []experiment.Configuration) error {
+func (a *app) compare(ctx context.Context, f *runFlags, comparison *experiment.Comparison, sides int) error {
 	ignoreSIGPIPE()
 	a.printSeed(f)
 	a.pruneStore(f)
 	ctx, stop := a.cancelOnSignal(ctx, "healing and stopping; the runs so far will be compared")
 	defer stop()
-	progress := a.newProgress(f, f.seeds*len(configs), "runs")
+	progress := a.newProgress(f, f.seeds*sides, "runs")
 	defer progress.stop()
 	hooks := a.hooks()
 	hooks.Finished, hooks.Stderr = progress.recordVerdict, progress.wrapWriter(a.stderr)
-	c, err := a.catalog.Compare(ctx, f.spec, configs, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
+	c, err := comparison.Run(ctx, experiment.Seeds{N: f.seeds, Jobs: f.jobs}, hooks)
 	progress.stop()
 	if err != nil {
 		return err

@@ -23,7 +23,8 @@ func parseCompare(t *testing.T, args ...string) ([]experiment.Configuration, err
 	require.NoError(t, f.completeSpec(a.catalog))
 	all, err := f.configurations()
 	require.NoError(t, err)
-	return all, a.catalog.ValidateComparison(f.spec, all)
+	_, err = a.catalog.PrepareComparison(t.Context(), f.spec, all)
+	return all, err
 }
 
 // The output is one JSON object. Each column has the fields of `assay run --json` and the compared

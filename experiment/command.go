@@ -15,6 +15,10 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
+// Command returns the command line that runs the experiment. extra are further flags, such as
+// --seeds.
+func (r Resolved) Command(extra ...string) string { return r.command(r.catalog, extra...) }
+
 // command returns the command line that reproduces the experiment. It has the seed, and every flag
 // that differs from the catalog's default. extra are further flags, such as --seeds.
 func (s *Spec) command(c Catalog, extra ...string) string {

@@ -16,7 +16,7 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-// Compared is the result of Compare. `assay compare --json` prints it.
+// Compared is the result of Comparison.Run. `assay compare --json` prints it.
 type Compared struct {
 	report.Comparison
 	// Plan is the first seed's fault schedule. Those of the other seeds are generated in the same
@@ -24,38 +24,34 @@ type Compared struct {
 	Plan *harness.Plan `json:"plan,omitempty"`
 }
 
-// Compare runs several configurations with the same consecutive seeds from spec.Seed. A harness
+// Run runs the configurations with the same consecutive seeds from the spec's Seed. A harness
 // error is reported in that configuration's column, and the other runs continue. Cancelling ctx
 // stops all runs. An error means that nothing could be run.
-func (c Catalog) Compare(ctx context.Context, spec Spec, configs []Configuration, seeds Seeds, hooks Hooks) (*Compared, error) {
+func (c *Comparison) Run(ctx context.Context, seeds Seeds, hooks Hooks) (*Compared, error) {
 	if err := seeds.validate(); err != nil {
 		return nil, err
 	}
-	comp, err := c.prepareComparison(ctx, spec, configs)
-	if err != nil {
-		return nil, err
-	}
-	if err := comp.forEachSide(func(_ int, s *side) error { return s.Ready(ctx, hooks) }); err != nil {
+	if err := c.forEachSide(func(_ int, s *side) error { return s.Ready(ctx, hooks) }); err != nil {
 		return nil, err
 	}
 	start := time.Now()
 	// All configurations run one seed before any runs the next, so that an interrupted comparison
 	// is still balanced.
-	n := len(comp.sides)
+	n := len(c.sides)
 	warnings := warningLog{out: hooks.Stderr}
 	pool := series.Pool[int, *Result]{
-		Jobs: seeds.jobs(comp.sides[0].env),
+		Jobs: seeds.jobs(c.sides[0].env),
 		Run: func(ctx context.Context, i int) *Result {
-			res := comp.sides[i%n].spec.runSeed(ctx, i/n, hooks)
+			res := c.sides[i%n].spec.runSeed(ctx, i/n, hooks)
 			warnings.print(fmt.Sprintf("configuration %d: ", i%n+1), res.Warnings)
 			return &Result{Document: res.Document, Stats: res.Stats} // drop the history, because the pool may buffer this result
 		},
 		Finished: func(i int, res *Result) { hooks.notifyFinished(i, res.Summary) },
 	}
 	for i, res := range pool.Results(ctx, series.Range(seeds.N*n)) {
-		comp.sides[i%n].add(res)
+		c.sides[i%n].add(res)
 	}
-	out := comp.result(seeds)
+	out := c.result(seeds)
 	out.WallMS = time.Since(start).Milliseconds()
 	return out, nil
 }
@@ -74,7 +70,7 @@ func (s *side) column(seeds Seeds) report.Column {
 	sum := s.summarizeSeeds(s.runs, seeds)
 	if seeds.N == 1 && len(s.runs) == 1 {
 		first := s.runs[0]
-		first.Env, first.Mode, first.Workload, first.Nemesis, first.Reproduce = sum.Env, sum.Mode, sum.Workload, s.faultsText(), s.requested.command(s.catalog)
+		first.Env, first.Mode, first.Workload, first.Nemesis, first.Reproduce = sum.Env, sum.Mode, sum.Workload, s.faultsText(), s.requested.Command()
 		sum = first
 	}
 	sum.Set = s.spec.Options
@@ -84,7 +80,7 @@ func (s *side) column(seeds Seeds) report.Column {
 }
 
 // result builds the comparison report, with one column for each side.
-func (c *comparison) result(seeds Seeds) *Compared {
+func (c *Comparison) result(seeds Seeds) *Compared {
 	first := c.sides[0]
 	out := &Compared{Plan: &first.plan, Comparison: report.Comparison{
 		Seed: c.commonSpec.Seed, Env: c.commonSpec.Env, Workload: c.commonSpec.Workload,
@@ -114,7 +110,7 @@ func (p *Prepared) faultsText() string {
 }
 
 // command returns the command line that reproduces the comparison.
-func (c *comparison) command(seeds Seeds) string {
+func (c *Comparison) command(seeds Seeds) string {
 	spec, extra := c.commonSpec, []string(nil)
 	var modes []string
 	for i, config := range c.configs {

@@ -29,7 +29,7 @@ func TestCompareRunsSameFaultsOnEachMode(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
 	spec := Default()
 	spec.Nemesis, spec.Time, spec.Seed, spec.Keep, spec.Store = []string{"power:leader"}, 20*time.Second, 7, KeepAlways, t.TempDir()
-	c, err := Standard().Compare(t.Context(), spec, masterSlaveAndDLedger(), Seeds{N: 2, Jobs: 2}, Hooks{})
+	c, err := Standard().compare(t.Context(), spec, masterSlaveAndDLedger(), Seeds{N: 2, Jobs: 2}, Hooks{})
 	require.NoError(t, err)
 	require.Len(t, c.Columns, 2)
 	masterSlave, dledger := &c.Columns[0], &c.Columns[1]
@@ -78,7 +78,7 @@ func TestCompareRunsSameFaultsOnEachMode(t *testing.T) {
 func TestCompareExpandsAllToCommonFaults(t *testing.T) {
 	spec := Default()
 	spec.Nemesis, spec.Seed = []string{"all"}, 3
-	c, err := Standard().prepareComparison(t.Context(), spec, masterSlaveAndDLedger())
+	c, err := Standard().PrepareComparison(t.Context(), spec, masterSlaveAndDLedger())
 	require.NoError(t, err)
 	require.Equal(t, []string{"promote", "add", "remove"}, c.omittedFaults)
 	require.Contains(t, c.sides[0].Nemesis, "transfer")
@@ -93,11 +93,12 @@ func TestCompareExpandsAllToCommonFaults(t *testing.T) {
 func TestCompareAppliesPlanToAllSides(t *testing.T) {
 	spec := Default()
 	spec.Plan = PlanFile{File: "p.json", Plan: &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill", At: time.Second, For: time.Second}}}}
-	c, err := Standard().prepareComparison(t.Context(), spec, masterSlaveAndDLedger())
+	c, err := Standard().PrepareComparison(t.Context(), spec, masterSlaveAndDLedger())
 	require.NoError(t, err)
 	require.Equal(t, "kill", c.result(Seeds{N: 1}).Nemesis)
 	spec.Plan.Plan.Strikes[0].Fault = "promote"
-	require.ErrorContains(t, Standard().ValidateComparison(spec, masterSlaveAndDLedger()), "omit this one")
+	_, err = Standard().PrepareComparison(t.Context(), spec, masterSlaveAndDLedger())
+	require.ErrorContains(t, err, "omit this one")
 }
 
 // Allowed anomalies do not fail a comparison. Violations, inconclusive runs and harness errors do.
@@ -109,7 +110,7 @@ func TestComparisonExitCode(t *testing.T) {
 		{judge.ExitInvalid, judge.ExitUnknown, 3},
 		{judge.ExitInvalid, judge.ExitError, 1},
 	} {
-		comp, err := Standard().prepareComparison(t.Context(), Default(), masterSlaveAndDLedger())
+		comp, err := Standard().PrepareComparison(t.Context(), Default(), masterSlaveAndDLedger())
 		require.NoError(t, err)
 		for i, exit := range []int{c.a, c.b} {
 			s := judge.Summary{Exit: exit, Verdict: judge.VerdictName(exit)}
@@ -128,7 +129,7 @@ func TestInterruptedComparison(t *testing.T) {
 	spec.Store = t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	c, err := Standard().Compare(ctx, spec, masterSlaveAndDLedger(), Seeds{N: 1, Jobs: 1}, Hooks{})
+	c, err := Standard().compare(ctx, spec, masterSlaveAndDLedger(), Seeds{N: 1, Jobs: 1}, Hooks{})
 	require.NoError(t, err)
 	require.True(t, c.Interrupted)
 	require.Equal(t, judge.ExitUnknown, c.Exit)

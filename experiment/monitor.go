@@ -31,7 +31,7 @@ type Monitor interface {
 	Complete(res *Result)
 	// Topic says what to do with the run's topic. res is nil if the run could not be checked.
 	Topic(res *Result) TopicFate
-	// Close is called when the run is over.
+	// Close is called last, when the run is over.
 	Close()
 }
 
@@ -45,18 +45,26 @@ const (
 	TopicInUse              // a canary continues on it after a restart
 )
 
+// needsMonitor reports whether r asks for more than a LiveCheck does.
+func (r *Remote) needsMonitor() bool { return r.Canary || r.Metrics != "" }
+
+// checkMonitor rejects a run that needs a Hooks.Monitor, and has none.
+func (r Resolved) checkMonitor(hooks Hooks) error {
+	if r.Remote.needsMonitor() && hooks.Monitor == nil {
+		return errors.New("only the command runs a canary or serves metrics: use assay run with --canary or --metrics")
+	}
+	return nil
+}
+
 // openMonitor returns the monitor that suits the run.
 func (r *Recording) openMonitor() (Monitor, error) {
-	needsCommand := r.Remote.Canary || r.Remote.Metrics != ""
 	switch {
-	case needsCommand && r.guarantee.NoAcks:
+	case r.Remote.needsMonitor() && r.guarantee.NoAcks:
 		return nil, errors.New("--canary and --metrics need acknowledgements to detect a loss or an outage: omit acks=0")
 	case r.Env != EnvExternal || !r.supportsLiveCheck() || r.guarantee.NoAcks:
 		return unmonitored{r}, nil
 	case r.hooks.Monitor != nil:
 		return r.hooks.Monitor(r)
-	case needsCommand:
-		return nil, errors.New("only the command runs a canary or serves metrics: use assay run with --canary or --metrics")
 	}
 	return NewLiveCheck(r), nil
 }

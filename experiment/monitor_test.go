@@ -36,14 +36,14 @@ func TestLiveCheckNeedsAcknowledgements(t *testing.T) {
 // A test gets the live check, because retention could otherwise hide a loss. It is told that it
 // cannot have a canary.
 func TestWithoutTheCommandThereIsALiveCheckButNoCanary(t *testing.T) {
-	for _, remote := range []Remote{{}, {Canary: true}, {Metrics: "0"}} {
-		r := &Recording{}
-		r.Env, r.Workload, r.Remote = EnvExternal, log.Name, remote
-		monitor, err := r.openMonitor()
-		if len(remote.flags()) > 0 {
-			require.ErrorContains(t, err, "use assay run")
-		} else {
-			require.IsType(t, &LiveCheck{}, monitor)
-		}
+	r := &Recording{}
+	r.Env, r.Workload = EnvExternal, log.Name
+	monitor, err := r.openMonitor()
+	require.NoError(t, err)
+	require.IsType(t, &LiveCheck{}, monitor)
+
+	for _, remote := range []Remote{{Canary: true}, {Metrics: "0"}} {
+		_, err := Standard().Run(t.Context(), Spec{Env: EnvExternal, Remote: remote}, Hooks{})
+		require.ErrorContains(t, err, "use assay run")
 	}
 }

@@ -106,7 +106,7 @@ func (r *Recording) writeManifest(start time.Time) error {
 		Versions: harness.Versions{Assay: r.hooks.Version, Go: runtime.Version(), OS: runtime.GOOS + "/" + runtime.GOARCH},
 		Nemesis:  append([]string{}, faults...), Seed: r.Seed, Options: r.options, Randomized: r.randomized, Plan: r.plan,
 		Load:    r.loadProfile(),
-		Command: r.hooks.Command, Reproduce: r.requested.command(r.catalog),
+		Command: r.hooks.Command, Reproduce: r.requested.Command(),
 		Recording: r.replayMetadata(spec), Reachable: r.reachable,
 	}
 	if r.plan.TimeLimit > 0 && len(r.Reached) > 0 { // the plan depends on earlier runs, so the seed alone cannot reproduce it

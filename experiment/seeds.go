@@ -91,13 +91,8 @@ func (h Hooks) notifyFinished(_ int, s judge.Summary) {
 // runSeed runs the i-th seed. An error is returned as a result with exit code 1.
 func (r Resolved) runSeed(ctx context.Context, i int, hooks Hooks) *Result {
 	r.Seed += uint64(i)
-	res, err := r.Run(ctx, Hooks{
-		Monitor: hooks.Monitor,
-		Version: hooks.Version,
-		Command: hooks.Command,
-		Cluster: hooks.Cluster,
-		Stderr:  hooks.Stderr,
-	})
+	hooks.Started, hooks.Removing = nil, nil // they follow a single run
+	res, err := r.Run(ctx, hooks)
 	if res == nil {
 		res = &Result{}
 		res.Summary.Seed = r.Seed
@@ -109,7 +104,7 @@ func (r Resolved) runSeed(ctx context.Context, i int, hooks Hooks) *Result {
 // summarizeSeeds merges the summaries of the seeds that ran. If fewer ran than requested, the
 // result is marked as interrupted.
 func (p *Prepared) summarizeSeeds(all []judge.Summary, requested Seeds) judge.Summary {
-	sum := mergeSummaries(&p.requested.Spec, all, p.requested.command(p.catalog, requested.flags()...))
+	sum := mergeSummaries(&p.requested.Spec, all, p.requested.Command(requested.flags()...))
 	sum.Target, sum.Version = p.target.Name, p.options[target.OptVersion]
 	sum.Mode, sum.Inexact = p.config.Mode, p.catalog.Inexact(p.Env)
 	sum.Gate = mergeGates(all, requested.N)

@@ -132,7 +132,7 @@ func requireRejectedEverywhere(t *testing.T, s Spec) {
 	require.Error(t, c.Validate(s))
 	_, runErr := c.Run(t.Context(), s, Hooks{})
 	_, seedsErr := c.runSeeds(t.Context(), s, Seeds{N: 1}, Hooks{})
-	_, compareErr := c.Compare(t.Context(), s, []Configuration{{}, {Mode: "isr"}}, Seeds{N: 1}, Hooks{})
+	_, compareErr := c.compare(t.Context(), s, []Configuration{{}, {Mode: "isr"}}, Seeds{N: 1}, Hooks{})
 	require.NotContains(t, []error{runErr, seedsErr, compareErr}, nil)
 }
 

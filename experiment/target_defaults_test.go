@@ -185,7 +185,7 @@ func TestServerIsFetchedOnlyWhenNeeded(t *testing.T) {
 
 	s = f.spec(t, "pair")
 	s.Program = "/home/pair"
-	c, err := f.Compare(t.Context(), s, []Configuration{{Options: map[string]string{"version": "1.0.0"}}, {Options: map[string]string{"log.flush": "1"}}}, Seeds{1, 1}, Hooks{})
+	c, err := f.compare(t.Context(), s, []Configuration{{Options: map[string]string{"version": "1.0.0"}}, {Options: map[string]string{"log.flush": "1"}}}, Seeds{1, 1}, Hooks{})
 	require.NoError(t, err)
 	require.Equal(t, "1.0.0 1.5.0 linux", c.Columns[0].Version+" "+c.Columns[1].Version+" "+c.Env)
 	require.Equal(t, "/home/pair", f.started[2].Config.Program)

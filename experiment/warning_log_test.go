@@ -25,7 +25,7 @@ func TestSeriesPrintsEachWarningOnce(t *testing.T) {
 
 		out.Reset()
 		sides := []Configuration{{Options: map[string]string{"log.flush": "2"}}, {Options: map[string]string{"log.size": "2"}}}
-		_, err = f.Compare(t.Context(), f.spec(t, "pair"), sides, Seeds{N: 2}, Hooks{Stderr: &out})
+		_, err = f.compare(t.Context(), f.spec(t, "pair"), sides, Seeds{N: 2}, Hooks{Stderr: &out})
 		require.NoError(t, err)
 		require.Equal(t, 1, strings.Count(out.String(), note), out.String())
 		require.Contains(t, out.String(), "configuration 2: "+note)

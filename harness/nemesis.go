@@ -73,7 +73,7 @@ type Stage struct {
 	Scan func(ctx context.Context) error
 	// Reread polls each partition's recent messages from its leader, and returns their number.
 	// DeleteRecords reads some partitions, deletes all but the last record that it read, and returns
-	// how many partitions confirmed that; the cluster must be a IntrusiveAdmin. Both record their
+	// how many partitions confirmed that; the cluster must be an IntrusiveAdmin. Both record their
 	// ops, return only errors of the harness, and are nil if such ops are not possible during the
 	// load.
 	Reread, DeleteRecords func(ctx context.Context) (int64, error)

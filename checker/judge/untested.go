@@ -120,7 +120,7 @@ func confirmedCopies(a checker.Acknowledgements) int {
 	return *a.MinWritten
 }
 
-// survivedAccidents returns the names of the failure scenarios in which no message may be lost.
+// survivedScenarios returns the names of the failure scenarios in which no message may be lost.
 func survivedScenarios(p *contract.Promise, members []string) map[string]bool {
 	survives := make(map[string]bool)
 	for _, r := range p.Risks(len(members) * max(1, p.Groups)) {

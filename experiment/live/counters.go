@@ -52,126 +52,126 @@ func NewCounters() *Counters {
 
 // BeginOutage counts the time from since until EndOutage as unavailable. It is for periods in which
 // the run cannot connect, so that no client operations reveal the outage.
-func (m *Counters) BeginOutage(since time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.disconnectedSince = since
+func (c *Counters) BeginOutage(since time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.disconnectedSince = since
 }
 
 // EndOutage ends the outage that BeginOutage started.
-func (m *Counters) EndOutage() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	length := time.Since(m.disconnectedSince)
-	m.totals.Unavailable += length
-	m.disconnectedSince = time.Time{}
-	if len(m.unackedSince) > 0 { // the outage of a lost topic continues, and must not count this time again
-		m.countedUntil += length
+func (c *Counters) EndOutage() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	length := time.Since(c.disconnectedSince)
+	c.totals.Unavailable += length
+	c.disconnectedSince = time.Time{}
+	if len(c.unackedSince) > 0 { // the outage of a lost topic continues, and must not count this time again
+		c.countedUntil += length
 	}
 }
 
 // Totals returns the counts so far.
-func (m *Counters) Totals() Totals {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	totals := m.totals
-	if !m.disconnectedSince.IsZero() {
-		totals.Unavailable += time.Since(m.disconnectedSince)
+func (c *Counters) Totals() Totals {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	totals := c.totals
+	if !c.disconnectedSince.IsZero() {
+		totals.Unavailable += time.Since(c.disconnectedSince)
 	}
 	return totals
 }
 
 // CountAnomalies adds the anomalies of one class that a periodic check has found.
-func (m *Counters) CountAnomalies(a *judge.AnomalySummary) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.anomalies[a.Class] += a.Count
+func (c *Counters) CountAnomalies(a *judge.AnomalySummary) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.anomalies[a.Class] += a.Count
 	switch a.Class {
 	case checker.LostWrite:
-		m.totals.Lost += a.Count
-		m.lastLoss = time.Now()
+		c.totals.Lost += a.Count
+		c.lastLoss = time.Now()
 	case checker.Duplicate:
-		m.totals.Duplicated += a.Count
+		c.totals.Duplicated += a.Count
 	}
 }
 
 // Anomalies returns the count of one class.
-func (m *Counters) Anomalies(class checker.Class) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.anomalies[class]
+func (c *Counters) Anomalies(class checker.Class) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.anomalies[class]
 }
 
 // LastLoss returns when a loss was last found, or the zero time.
-func (m *Counters) LastLoss() time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.lastLoss
+func (c *Counters) LastLoss() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastLoss
 }
 
 // LastCheck returns when all partitions were last checked, or else when the run began.
-func (m *Counters) LastCheck() time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.lastCheck
+func (c *Counters) LastCheck() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastCheck
 }
 
-func (m *Counters) markChecked() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.lastCheck = time.Now()
+func (c *Counters) markChecked() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastCheck = time.Now()
 }
 
 // AddUnverified counts n acknowledged messages that could not be checked.
-func (m *Counters) AddUnverified(n int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.totals.Unverified += int64(n)
+func (c *Counters) AddUnverified(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.totals.Unverified += int64(n)
 }
 
 // observe updates the counters with the next operation of the history.
-func (m *Counters) observe(op *histories.Op) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (c *Counters) observe(op *histories.Op) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Duration(op.Time)
-	if !m.loadEnded {
-		m.extendOutages(op)
+	if !c.loadEnded {
+		c.extendOutages(op)
 	}
-	m.loadEnded = m.loadEnded && op.Index > 0 // index 0: the workload has restarted on a new topic
-	m.loadEnded = m.loadEnded || op.F == histories.Note && op.Fault == histories.NoteLoad
+	c.loadEnded = c.loadEnded && op.Index > 0 // index 0: the workload has restarted on a new topic
+	c.loadEnded = c.loadEnded || op.F == histories.Note && op.Fault == histories.NoteLoad
 	if op.F != histories.Send {
 		return
 	}
 	if op.Type == histories.Invoke {
-		m.sendStarts[op.Process] = now
-		if _, waiting := m.unackedSince[op.Part]; !waiting && op.Acks != histories.AcksNone {
-			m.unackedSince[op.Part] = now
+		c.sendStarts[op.Process] = now
+		if _, waiting := c.unackedSince[op.Part]; !waiting && op.Acks != histories.AcksNone {
+			c.unackedSince[op.Part] = now
 		}
 		return
 	}
-	m.totals.Sends.Count(op.Type)
+	c.totals.Sends.Count(op.Type)
 	if op.Type == histories.OK {
-		m.totals.Acknowledged += int64(max(1, len(op.Msgs)))
-		if m.Acknowledged != nil {
-			m.Acknowledged(now - m.sendStarts[op.Process])
+		c.totals.Acknowledged += int64(max(1, len(op.Msgs)))
+		if c.Acknowledged != nil {
+			c.Acknowledged(now - c.sendStarts[op.Process])
 		}
-		delete(m.unackedSince, op.Part)
+		delete(c.unackedSince, op.Part)
 	}
-	delete(m.sendStarts, op.Process)
+	delete(c.sendStarts, op.Process)
 }
 
 // extendOutages counts the current outages up to an operation.
-func (m *Counters) extendOutages(op *histories.Op) {
+func (c *Counters) extendOutages(op *histories.Op) {
 	now := time.Duration(op.Time)
-	oldest, failed := m.readOutages.Observe(op)
+	oldest, failed := c.readOutages.Observe(op)
 	if !failed {
 		oldest = now
 	}
-	for _, since := range m.unackedSince {
+	for _, since := range c.unackedSince {
 		oldest = min(oldest, since)
 	}
 	if now-oldest >= minOutage {
-		m.totals.Unavailable += now - max(oldest, m.countedUntil)
-		m.countedUntil = now
+		c.totals.Unavailable += now - max(oldest, c.countedUntil)
+		c.countedUntil = now
 	}
 }

@@ -64,19 +64,19 @@ type Outages struct{ Writes, Reads []int32 }
 
 // outages returns the current outages. A previously announced outage lasts until an operation
 // succeeds.
-func (m *Counters) outages(now time.Duration, previous Outages) (o Outages) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.loadEnded {
+func (c *Counters) outages(now time.Duration, previous Outages) (o Outages) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.loadEnded {
 		return previous
 	}
-	for _, part := range slices.Sorted(maps.Keys(m.unackedSince)) {
-		if now-m.unackedSince[part] >= minAnnouncedOutage {
+	for _, part := range slices.Sorted(maps.Keys(c.unackedSince)) {
+		if now-c.unackedSince[part] >= minAnnouncedOutage {
 			o.Writes = append(o.Writes, part)
 		}
 	}
-	for _, part := range slices.Sorted(maps.Keys(m.readOutages.failing)) {
-		if p := m.readOutages.failing[part]; p.to-p.from >= minAnnouncedOutage || slices.Contains(previous.Reads, part) {
+	for _, part := range slices.Sorted(maps.Keys(c.readOutages.failing)) {
+		if p := c.readOutages.failing[part]; p.to-p.from >= minAnnouncedOutage || slices.Contains(previous.Reads, part) {
 			o.Reads = append(o.Reads, part)
 		}
 	}

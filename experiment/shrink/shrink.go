@@ -156,7 +156,8 @@ func (s *search) otherEnvCommand() (command string, err error) {
 	if err := spec.Validate(); err != nil {
 		return "", err
 	}
-	return s.catalog.Command(spec.Spec, "--seeds", "5"), nil
+	spec.Keep = s.catalog.Default().Keep
+	return spec.Command("--seeds", "5"), nil
 }
 
 // measureFailureRate repeats the smallest experiment concurrently in real time, and counts the runs

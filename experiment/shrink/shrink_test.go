@@ -85,6 +85,7 @@ func TestShrinkInRealTime(t *testing.T) {
 		require.Equal(t, "power:leader", plan.Plan.Strikes[0].Fault)
 		require.Empty(t, plan.Plan.Load, "a real-time plan must have continuous load")
 		require.True(t, strings.HasPrefix(s.Elsewhere, "assay run ") && !strings.Contains(s.Elsewhere, "--env"), s.Elsewhere)
+		require.Contains(t, s.Elsewhere, "--store "+filepath.Dir(run))
 		require.Len(t, runsInSameStore(t, run), 2, "only the original and the smallest run are kept")
 
 		r, err := replay.Run(t.Context(), c, s.Summary.Run, replay.Options{Runs: 2})

@@ -240,7 +240,7 @@ func (r *Rechecker) trackLogEnd(part int32, log *logContent) {
 	}
 }
 
-// stateOf returns the state of a send. If it is sendLost, missing has its lost messages.
+// stateOf returns the state of a send. If it is live.Lost, missing has its lost messages.
 func (r *Rechecker) stateOf(t *topicReader, log *logContent, a *ackedSend) (result live.SendState, missing *ackedSend) {
 	result, missing = live.Intact, &ackedSend{Part: a.Part, Sent: a.Sent, Acked: a.Acked, Node: a.Node}
 	for i, offset := range a.Offsets {
@@ -283,7 +283,7 @@ func (r *Rechecker) stateOfRemoved(t *topicReader, log *logContent, a *ackedSend
 }
 
 // surplusSends returns the intact sends of a partition that need no further checks. It keeps the
-// newest sends until overlapTime has passed since the restart, and a few older ones at evenly
+// newest sends until live.OverlapTime has passed since the restart, and a few older ones at evenly
 // spaced offsets.
 func (r *Rechecker) surplusSends(acks []*ackedSend, partitions int) (surplus []*ackedSend) {
 	if time.Since(r.began) < live.OverlapTime {
