@@ -2,6 +2,7 @@ package checker_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/assay-project/assay/checker/linear"
 	"github.com/assay-project/assay/checker/lookups"
 	"github.com/assay-project/assay/checker/order"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replicas"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
@@ -96,11 +98,12 @@ func TestCorpus(t *testing.T) {
 			require.Equal(t, g.classes, slices.Compact(classes), "%v", rep.Reasons())
 			require.Equal(t, g.verdict, rep.Verdict.String(), "%v", rep.Reasons())
 
-			f, err := histories.OpenFile(filepath.Join(corpusDir, g.file))
+			f, err := os.ReadFile(filepath.Join(corpusDir, g.file))
 			require.NoError(t, err)
-			streamed := checker.Run(t.Context(), f, checkersFor(h)...)
-			require.NoError(t, f.Err())
-			require.Equal(t, rep.Anomalies(), streamed.Anomalies(), "a streamed history must give the same anomalies")
+			packed, _, err := recorded.ReadPacked(bytes.NewReader(f))
+			require.NoError(t, err)
+			again := checker.Run(t.Context(), packed, checkersFor(h)...)
+			require.Equal(t, rep.Anomalies(), again.Anomalies(), "a packed history must give the same anomalies")
 		})
 	}
 	for _, dir := range []string{"good", "bad", "unknown"} {

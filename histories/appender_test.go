@@ -156,8 +156,5 @@ func TestKilledRecorder(t *testing.T) {
 		h, _, err := ReadFile(path)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, len(h), 1000*(round+1)+1)
-		f, err := OpenFile(path)
-		require.NoError(t, err)
-		require.EqualValues(t, len(h), f.Len())
 	}
 }

@@ -3,8 +3,6 @@ package histories
 import (
 	"bytes"
 	"compress/gzip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -43,11 +41,6 @@ func TestReadToleratesResavedFiles(t *testing.T) {
 			require.Zero(t, w.TornLine)
 			require.Equal(t, strings.Contains(name, "empty") || strings.Contains(name, "Windows") || strings.Contains(name, "other"), strings.Contains(w.String(), "empty line"))
 			require.Equal(t, want, h)
-			path := filepath.Join(t.TempDir(), "h")
-			require.NoError(t, os.WriteFile(path, []byte(file), 0o644))
-			f, err := OpenFile(path)
-			require.NoError(t, err)
-			require.EqualValues(t, len(want), f.Len())
 		})
 	}
 }

@@ -41,14 +41,12 @@ func TestEveryReaderUpgradesErrorCodes(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, text.Bytes(), 0o644))
 	whole, _, err := ReadFile(path)
 	require.NoError(t, err)
-	file, err := OpenFile(path)
-	require.NoError(t, err)
 	var streamed History
 	_, err = ReadEach(&text, func(op *Op) { streamed = append(streamed, *op) })
 	require.NoError(t, err)
 
 	original := slices.Clone(old)
-	for name, h := range map[string]Reader{"ReadFile": whole, "OpenFile": file, "ReadEach": streamed, "Upgrade": Upgrade(old)} {
+	for name, h := range map[string]Reader{"ReadFile": whole, "ReadEach": streamed, "Upgrade": Upgrade(old)} {
 		for op := range h.Ops() {
 			require.Equal(t, want[op.Index], op.ErrorCode(), "%s, op %d", name, op.Index)
 		}

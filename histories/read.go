@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"os"
 	"strings"
-	"sync"
 )
 
 // maxLineBytes limits the length of a line, so that a file in another format cannot exhaust memory.
@@ -232,101 +230,4 @@ func ReadFile(path string) (History, Warnings, error) {
 		return nil, w, fmt.Errorf("reading the history %s: %w", path, err)
 	}
 	return h, w, nil
-}
-
-// File is a history on disk, for histories that do not fit in memory. Every iteration reads the
-// file again, and reuses one Op.
-type File struct {
-	path     string
-	ops      int64
-	warnings Warnings
-
-	mu  sync.Mutex // guards err, which several iterations may set; never held while reading
-	err error
-}
-
-var _ Reader = (*File)(nil)
-
-// OpenFile reads and validates the whole file once. It returns the errors of ReadFile. Ops that are
-// appended to the file later are not seen.
-func OpenFile(path string) (*File, error) {
-	f := &File{path: path}
-	var v Validator
-	err := f.scan(-1, func(op *Op, line int64) error {
-		if err := v.Add(op); err != nil {
-			return &LineError{Line: line, Err: err}
-		}
-		f.ops++
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return f, nil
-}
-
-// Warnings describes the input that OpenFile skipped.
-func (f *File) Warnings() Warnings { return f.warnings }
-
-// Len returns the number of ops.
-func (f *File) Len() int64 { return f.ops }
-
-// Err returns the first error that ended an iteration early. The file was valid when it was opened,
-// so it has been changed since, or its disk fails. Callers must check Err after the last iteration.
-func (f *File) Err() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
-}
-
-// Ops reads the file again, and yields its ops in order. Each op is overwritten by the next one.
-func (f *File) Ops() iter.Seq[*Op] {
-	return func(yield func(*Op) bool) {
-		errStop := errors.New("stop")
-		err := f.scan(f.ops, func(op *Op, _ int64) error {
-			if !yield(op) {
-				return errStop
-			}
-			return nil
-		})
-		if err == nil || errors.Is(err, errStop) {
-			return
-		}
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if f.err == nil {
-			f.err = err
-		}
-	}
-}
-
-// scan calls fn for the first n ops, or for all of them if n < 0, until fn returns an error.
-func (f *File) scan(n int64, fn func(op *Op, line int64) error) error {
-	file, err := os.Open(f.path)
-	if err != nil {
-		return fmt.Errorf("reading a history: %w", err)
-	}
-	defer file.Close()
-	var op Op
-	s, err := newScanner(file)
-	if err != nil {
-		return fmt.Errorf("reading the history %s: %w", f.path, err)
-	}
-	for i := int64(0); n < 0 || i < n; i++ {
-		err := s.next(&op)
-		if errors.Is(err, io.EOF) && n < 0 {
-			f.warnings = s.warnings
-			return nil
-		}
-		if errors.Is(err, io.EOF) {
-			err = fmt.Errorf("the file ends after %d of %d ops", i, n)
-		}
-		if err == nil {
-			err = fn(&op, s.line)
-		}
-		if err != nil {
-			return fmt.Errorf("reading the history %s: %w", f.path, err)
-		}
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package histories
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,8 +19,8 @@ import (
 // parallelFileBytes is a file size at which the last batches are decoded in parallel.
 const parallelFileBytes = (serialBatches + 2*maxDecoders) * batchBytes * 3 / 2
 
-// For a large damaged file, the parallel reader returns the same errors and warnings as OpenFile,
-// which reads line by line.
+// For a large damaged file, the parallel reader returns the same errors and warnings as a serial
+// one, which reads line by line.
 func TestDamagedLongFile(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(maxDecoders))
 	var file []byte
@@ -48,10 +49,12 @@ func TestDamagedLongFile(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, c.file, 0o644))
 		h, warnings, err := ReadFile(path)
 		require.Contains(t, fmt.Sprint(err, warnings), c.want)
-		want, wantErr := OpenFile(path)
-		require.Equal(t, fmt.Sprint(wantErr), fmt.Sprint(err))
-		if err == nil {
-			require.Equal(t, []any{want.Len(), want.Warnings()}, []any{int64(len(h)), warnings})
+		ops, wantWarnings, wantErr := readSerially(t, c.file)
+		if !errors.Is(wantErr, io.EOF) {
+			require.ErrorContains(t, err, wantErr.Error())
+		} else {
+			require.NoError(t, err)
+			require.Equal(t, []any{ops, wantWarnings}, []any{len(h), warnings})
 		}
 	}
 }
@@ -91,5 +94,16 @@ func TestPanicWhileReading(t *testing.T) {
 		err = forEachLine(s, func(_ *decoder, line []byte, _ *int) bool { maybePanic(line, "in the decoder"); return true },
 			func(line []byte, err error, _ *int, _ bool) error { maybePanic(line, "in the caller"); return err })
 		require.ErrorContains(t, err, "the reader crashed: "+panicSite)
+	}
+}
+
+// readSerially counts the ops of a file, one line after the other. At the end, its error is io.EOF.
+func readSerially(t *testing.T, file []byte) (ops int, _ Warnings, _ error) {
+	s, err := newScanner(bytes.NewReader(file))
+	require.NoError(t, err)
+	for ; ; ops++ {
+		if err := s.next(new(Op)); err != nil {
+			return ops, s.warnings, err
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package histories
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -65,9 +64,8 @@ func TestReadRejectsInvalidHistories(t *testing.T) {
 
 			path := filepath.Join(t.TempDir(), "h.jsonl")
 			require.NoError(t, os.WriteFile(path, []byte(tt.file), 0o644))
-			_, ferr := OpenFile(path)
+			_, _, ferr := ReadFile(path)
 			require.ErrorContains(t, ferr, err.Error())
-			_, _, ferr = ReadFile(path)
 			require.ErrorContains(t, ferr, path)
 		})
 	}
@@ -96,16 +94,12 @@ func TestTornTail(t *testing.T) {
 		require.Len(t, h, 1)
 		require.Equal(t, Warnings{TornLine: 2, TornBytes: len(tail)}, w)
 		require.Contains(t, w.String(), "line 2 is truncated")
-		f, err := OpenFile(path)
-		require.NoError(t, err)
-		require.Equal(t, w, f.Warnings())
 		n := 0
-		for _, done := range Pairs(f) {
+		for _, done := range Pairs(h) {
 			require.Nil(t, done, "the operation stays open")
 			n++
 		}
 		require.Equal(t, 1, n)
-		require.NoError(t, f.Err())
 	}
 }
 
@@ -122,38 +116,6 @@ func TestPreallocatedZerosAreIgnored(t *testing.T) {
 	var lineErr *LineError
 	require.ErrorAs(t, err, &lineErr)
 	require.EqualValues(t, 2, lineErr.Line)
-}
-
-func TestFileIteration(t *testing.T) {
-	h := sampleHistory(1000)
-	path := filepath.Join(t.TempDir(), "h.jsonl")
-	var b bytes.Buffer
-	require.NoError(t, Write(&b, h))
-	require.NoError(t, os.WriteFile(path, b.Bytes(), 0o644))
-	f, err := OpenFile(path)
-	require.NoError(t, err)
-	require.Equal(t, int64(len(h)), f.Len())
-	for range 2 { // repeatable
-		var got History
-		for op := range f.Ops() {
-			got = append(got, *op)
-		}
-		require.Equal(t, h, got)
-	}
-	for range f.Ops() {
-		break // stopping early is not an error
-	}
-	require.NoError(t, f.Err())
-
-	require.NoError(t, os.WriteFile(path, b.Bytes()[:b.Len()/2], 0o644))
-	n := 0
-	for range f.Ops() {
-		n++
-	}
-	require.Less(t, n, len(h))
-	require.ErrorContains(t, f.Err(), "ends after")
-	_, err = OpenFile(filepath.Join(t.TempDir(), "none"))
-	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
 func TestPairs(t *testing.T) {

@@ -1,11 +1,13 @@
 package judge_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -130,13 +132,14 @@ func TestResultIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestStreamedHistoryGivesSameResult(t *testing.T) {
+func TestPackedHistoryGivesSameResult(t *testing.T) {
 	for path, h := range loadCorpus(t) {
-		streamed, err := histories.OpenFile(path)
+		file, err := os.ReadFile(path)
+		require.NoError(t, err)
+		packed, _, err := recorded.ReadPacked(bytes.NewReader(file))
 		require.NoError(t, err)
 		first := judge.Judge(t.Context(), judge.Input{History: h, Promise: lossyGuarantee(), Rules: allCheckers})
-		second := judge.Judge(t.Context(), judge.Input{History: streamed, Promise: lossyGuarantee(), Rules: allCheckers})
-		require.NoError(t, streamed.Err())
+		second := judge.Judge(t.Context(), judge.Input{History: packed, Promise: lossyGuarantee(), Rules: allCheckers})
 		require.Equal(t, jsonWithoutTimings(t, &first), jsonWithoutTimings(t, &second), path)
 	}
 }
