@@ -163,6 +163,7 @@ const fileColumn = "@file"
 type columnSpec struct {
 	format    string          // a `kcat -f` format
 	names     map[role]string // a column's name or number; "" disables the role
+	positions int             // the number of leading columns that it lists in order
 	bothSides bool            // it applies to producer and consumer logs, so one may lack a column
 }
 
@@ -180,6 +181,9 @@ func parseSpec(text string) (s columnSpec, err error) {
 		name, column, named := strings.Cut(strings.TrimSpace(item), "=")
 		if !named {
 			column = fmt.Sprint(i + 1)
+		}
+		if !named && name != "" {
+			s.positions = i + 1
 		}
 		r := slices.Index(roleNames[:], strings.ToLower(strings.TrimSpace(name)))
 		if r < 0 && name != "" {

@@ -193,13 +193,15 @@ func (b *binding) fitsRole(r role, c *table.Column) bool {
 		return !inPayload(c) && (r == roleError || len(b.distinctValues(c)) == 0 ||
 			!b.allMatch(c, func(cell string) bool { return cell[0] == '{' }))
 	case roleEvent:
+		// Invalid text may be an event, so its column gets the role, and validateRow rejects it.
+		mayBeEvent := func(cell string) bool { return isEvent(cell) || !b.isSearchable([]byte(cell)) }
 		technical := func(cell string) bool {
-			return isEvent(cell) && !containsName(businessWords+unsentWords+"failed ", cell)
+			return mayBeEvent(cell) && !containsName(businessWords+unsentWords+"failed ", cell)
 		}
 		if b.byRole[roleStatus] != nil && b.matchRatio(c, technical) == 0 {
 			return false
 		}
-		return !inPayload(c) && b.matchRatio(c, isEvent) > 0.3 && len(b.distinctValues(c)) < 50 && b.matchRatio(c, hasDigit) < 0.5
+		return !inPayload(c) && b.matchRatio(c, mayBeEvent) > 0.3 && len(b.distinctValues(c)) < 50 && b.matchRatio(c, hasDigit) < 0.5
 	case roleTime:
 		return len(b.distinctValues(c)) == 0 || b.matchRatio(c, b.side.isTime) > 0.5 ||
 			b.allMatch(c, func(cell string) bool { return strings.Count(cell, "-") == 2 })

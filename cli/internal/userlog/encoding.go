@@ -1,46 +1,83 @@
 package userlog
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	unicodeencoding "golang.org/x/text/encoding/unicode"
+
 	"github.com/assay-project/assay/internal/files/textfile"
 )
 
-// This file finds the cells that show that a log is read in the wrong encoding. Such an id would
-// not match the other log's, or would equal another id, and such words would hide a failed send.
+// This file finds the text that shows that a log is read in the wrong encoding. Such an id would
+// not match the other log's, or would equal another id. Such words would hide a label or a failed
+// send, so text must be valid wherever it is searched, even if nothing is found in it.
 //
-// They do not end a pass, because a pass may try a column that the result does not depend on.
+// Invalid text does not end a pass, because a pass may try a column that the result does not
+// depend on.
 
-// validateRow validates the cells that identify the current row's message, or give its status.
+// validateRow validates the cells of the current row that are compared or searched.
 func (f *file) validateRow() {
-	id := f.rawID(f.table.Row)
-	if len(id) == 0 {
+	row := f.table.Row
+	if id := f.rawID(row); len(id) > 0 {
+		f.validateCell(roleID, id)
+		for _, r := range [...]role{roleKey, roleTopic, rolePartition, roleGroup, roleProducer, roleConsumer} {
+			f.validateCell(r, f.cell(r))
+		}
+		for _, t := range f.classifiers {
+			if t.role == roleStatus || t.role == roleEvent { // any error means failure, whatever its words
+				f.validateCell(t.role, row[t.Index])
+			}
+		}
+	}
+	if c := f.table.TextColumn; c != nil {
+		f.validateLine(f.table.Line, row[c.Index])
+	}
+	if c := f.stepColumn; c != nil && !f.isSearchable(row[c.Index]) {
+		f.validateCell(roleEvent, row[c.Index])
+	}
+}
+
+// validateLine validates a line of text, except for a payload that is JSON or follows a tab.
+func (f *file) validateLine(number int64, line []byte) {
+	if f.encodingErr != nil || f.isSearchable(line) {
 		return
 	}
-	f.validateCell(roleID, id)
-	for _, r := range [...]role{roleKey, roleTopic, rolePartition, roleGroup, roleProducer, roleConsumer} {
-		f.validateCell(r, f.cell(r))
+	if payload := bytes.IndexAny(line, "{\t"); payload < 0 || !f.isSearchable(line[:payload]) {
+		f.rejectText(fmt.Sprintf("line %d: the text %.60q", number, line), "; name utf-8 if only a payload is binary")
 	}
-	for _, t := range f.classifiers {
-		if t.role == roleStatus || t.role == roleEvent { // any error means failure, whatever its words
-			f.validateCell(t.role, f.table.Row[t.Index])
+}
+
+// isSearchable reports whether the words of a text are intact. In a UTF-8 file, U+FFFD hides no
+// word: it is how programs print a binary payload.
+func (b *binding) isSearchable(text []byte) bool {
+	if enc := b.side.encoding; enc == nil || enc == unicodeencoding.UTF8 {
+		return isPlainASCII(text) || utf8.Valid(text)
+	}
+	return textfile.IsValid(text)
+}
+
+// validateColumnNames validates the names that may give their columns a role, unless --columns
+// lists those columns by position.
+func (f *file) validateColumnNames() {
+	for _, c := range f.table.Columns {
+		isSettled := c.Index < f.side.spec.positions || inPayload(c) && f.side.spec.namesID()
+		if !isSettled && !f.isSearchable([]byte(c.Label)) && mayNameRole(c.Label) {
+			f.rejectText(fmt.Sprintf("the name of column %d", c.Index+1),
+				"; or list the roles in the order of the columns, with - for an unused one: --columns id,-")
 		}
 	}
 }
 
-// validateColumnNames validates the names that have no ASCII letter. Such a name may be the Chinese
-// one of a role, so its column is not known to be unused.
-func (f *file) validateColumnNames() {
+// mayNameRole reports whether a name with invalid bytes may be a Chinese label, whose only ASCII
+// letters are a final "ID", or is taken for a known name without those bytes.
+func mayNameRole(name string) bool {
 	isLetter := func(r rune) bool { return r < utf8.RuneSelf && unicode.IsLetter(r) }
-	for _, c := range f.table.Columns {
-		if c.Parent == nil && !textfile.IsValid([]byte(c.Name)) && !strings.ContainsFunc(c.Name, isLetter) {
-			f.rejectText(fmt.Sprintf("the name of column %d", c.Index+1), "")
-		}
-	}
+	return isKnownName(name) || !strings.ContainsFunc(strings.TrimSuffix(strings.ToLower(name), "id"), isLetter)
 }
 
 func (f *file) validateCell(r role, cell []byte) {

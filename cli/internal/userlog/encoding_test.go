@@ -68,6 +68,71 @@ func TestLogsInOtherEncodingsNeedTheFlag(t *testing.T) {
 	}
 }
 
+// Invalid bytes keep a label or an outcome from being recognized, which must not change the
+// verdict.
+func TestSearchedTextMustBeValid(t *testing.T) {
+	// lines writes a line for each of 20 ids. Message 1005 has its own format.
+	lines := func(format, format1005 string) (text string) {
+		for id := 1000; id < 1020; id++ {
+			line := format
+			if id == 1005 {
+				line = format1005
+			}
+			text += strings.ReplaceAll(line, "#", fmt.Sprint(id))
+		}
+		return text
+	}
+	const prefix = "2026-01-01 10:00:00 INFO "
+	const sent, read = prefix + "sent orderId=#\n", prefix + "received orderId=#\n"
+	const groupA, groupB = prefix + "received orderId=# 消费组=ga\n", prefix + "received orderId=# 消费组=gb\n"
+	lost, inDoubt := []string{"lost 1005"}, []string{"in_doubt 1005"}
+	for name, c := range map[string]struct {
+		sent, read string
+		findings   []string
+	}{
+		"a send without a recognized id": {lines(sent, prefix+"发送成功，订单号：#\n"), lines(read, ""), lost},
+		"a read without a recognized id": {lines(sent, sent), lines(read, prefix+"收到消息，订单号：#\n"), nil},
+		"a failure in JSON":              {lines(`{"id":#,"msg":"发送成功"}`+"\n", `{"id":#,"msg":"发送失败"}`+"\n"), lines(read, ""), inDoubt},
+		"one failure in JSON":            {lines(`{"id":#,"msg":"sent"}`+"\n", `{"id":#,"msg":"发送失败"}`+"\n"), lines(read, ""), inDoubt},
+		"an event column":                {"id,type\n" + lines("#,发送成功\n", "#,发送失败\n"), lines(read, ""), inDoubt},
+		"two groups":                     {lines(sent, sent), lines(groupA, groupA) + lines(groupB, groupB), nil},
+		"a loss in one group":            {lines(sent, sent), lines(groupA, groupA) + lines(groupB, ""), lost},
+		"a label within a value":         {lines(sent, sent), lines(read, prefix+"received by=a，订单号：#\n"), nil},
+		"a column name that ends in ID":  {"seq,消息ID\n" + lines("1#,#\n", "1#,#\n"), lines(read, ""), lost},
+		"a nested key":                   {lines(`{"m":{"订单号":#}}`+"\n", `{"m":{"订单号":#}}`+"\n"), lines(read, ""), lost},
+		"a skipped line":                 {lines(sent, sent+"java.io.IOException: 连接中断\n"), lines(read, ""), lost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			gbk := simplifiedchinese.GBK
+			sent, read := encode(t, gbk, c.sent), encode(t, gbk, c.read)
+			_, err := checkTexts(t, Options{}, sent, read)
+			require.ErrorIs(t, err, textfile.ErrInvalid)
+			require.ErrorContains(t, err, "--encoding")
+			r, err := checkTexts(t, Options{Encoding: gbk}, sent, read)
+			require.NoError(t, err)
+			require.Equal(t, c.findings, listFindings(r))
+		})
+	}
+}
+
+func TestFlagsCanDeclareInvalidTextUnused(t *testing.T) {
+	for _, c := range []struct {
+		sent string
+		opts Options
+	}{
+		{"id,\x80\na-1,3\na-2,3\na-3,3\n", Options{SentColumns: "id,-"}},
+		{"id,name\na-1,\xe4\na-2,\xf6\na-3,\xfc\n", Options{SentColumns: "event="}},
+		{"id=a-1 value=\xff\nid=a-2 value=\x81\nid=a-3 value=\xfe\n", Options{Encoding: unicode.UTF8}},
+	} {
+		const read = "id\na-1\na-3\n"
+		_, err := checkTexts(t, Options{SentColumns: "id=id"}, c.sent, read)
+		assert.ErrorIs(t, err, textfile.ErrInvalid, "%q", c.sent)
+		r, err := checkTexts(t, c.opts, c.sent, read)
+		require.NoError(t, err, "%q", c.sent)
+		assert.Equal(t, []string{"lost a-2"}, listFindings(r), "%q", c.sent)
+	}
+}
+
 // Decoders replace invalid input with U+FFFD, which would make different cells equal.
 func TestUsedCellsMustBeValidText(t *testing.T) {
 	const ids = "id\na-1\na-2\n"
@@ -99,7 +164,8 @@ func TestUnusedCellsMayHoldAnyBytes(t *testing.T) {
 		{"id,payload\n", "a-#,\xff\x81#\n"},
 		{"order,customer\n", "a-#,M\xfcller-#\n"},
 		{"", `{"id":"a-#","note":"\t` + "\xe4#\"}\n"},
-		{"", "id=a-# customer=M\xfcller\n"},
+		{"", "id=a-# {\"customer\":\"M\xfcller\"}\n"},
+		{"", "id=a-# value=\ufffd\ufffd\n"},
 	} {
 		write := func(ids string) string {
 			text := format.header

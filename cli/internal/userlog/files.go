@@ -159,7 +159,9 @@ func (s *side) open(f *file) (err error) {
 	if f.counterpart != nil && f.counterpart.binding != nil {
 		f.table = f.counterpart.table
 	} else {
-		f.table, f.closer, err = s.pass.openTable(f.path, s.layout(f))
+		layout := s.layout(f)
+		layout.OnSkip = f.validateLine
+		f.table, f.closer, err = s.pass.openTable(f.path, layout)
 	}
 	if err == nil {
 		err = f.bind()

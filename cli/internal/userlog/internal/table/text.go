@@ -111,6 +111,9 @@ func (l *lineParser) readRow() (bool, error) {
 				l.SkippedReports++
 				l.skipNoise()
 			}
+			if hasPrefix(trim(line), "% ") {
+				l.reportSkip(line)
+			}
 		case l.Noise && (!l.keepsNoise || isConsoleTotal(line)):
 			l.bufferNoise(line)
 		case l.console != nil:
