@@ -114,6 +114,7 @@ func (p *clientProperties) newTokenFetcher(jaas map[string]string) (tokenFetcher
 	for key, value := range jaas {
 		endpointProps.values[key] = strings.ReplaceAll(value, `\`, `\\`)
 	}
+	endpointProps.javaValues = endpointProps.values // they are already decoded
 	config, err := endpointProps.tlsConfig()
 	e.transport = &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	return e.fetch, err

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"golang.org/x/text/encoding/charmap"
 
@@ -25,16 +24,17 @@ import (
 type clientProperties struct {
 	path string
 	dir  string // the first directory that relative paths are resolved against
-	// values holds the values as written. The Java client decodes them as ISO 8859-1 and resolves
-	// backslash escapes, whereas librdkafka takes the bytes. So Java's keys are read with javaValue,
-	// and librdkafka's keys with rawValue.
-	values    map[string]string
+	// values and javaValues hold the values with their escapes. Without a byte order mark, the Java
+	// client decodes the file as ISO 8859-1, whereas librdkafka takes the bytes. Java's keys are
+	// read with javaValue, and librdkafka's keys with rawValue.
+	values, javaValues map[string]string
+
 	variables map[string]string // values from config.providers, by "${...}"
 }
 
 // readProperties reads a client.properties file. If path is empty, the result has no settings.
 func readProperties(path, dir string) (*clientProperties, error) {
-	p := &clientProperties{path: path, dir: dir, values: make(map[string]string)}
+	p := &clientProperties{path: path, dir: dir}
 	if path == "" {
 		return p, nil
 	}
@@ -62,34 +62,46 @@ func readSettingsFile(path string) ([]byte, error) {
 	return b, err
 }
 
-// parse is stricter than Java about lines that are not settings. Such a line is often the rest of
-// sasl.jaas.config, after a line that lacks its backslash.
-func (p *clientProperties) parse(b []byte) error {
+func (p *clientProperties) parse(b []byte) (err error) {
+	if p.values, err = p.parseText(textfile.Decode(b, nil)); err == nil {
+		p.javaValues, err = p.parseText(textfile.Decode(b, charmap.ISO8859_1))
+	}
+	return err
+}
+
+// parseText is stricter than Java about lines that are not settings. Such a line is often the rest
+// of sasl.jaas.config, after a line that lacks its backslash.
+func (p *clientProperties) parseText(text []byte) (map[string]string, error) {
+	values := make(map[string]string)
 	validKey := regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
-	for _, entry := range userfile.ParseProperties(string(textfile.Decode(b, nil)), clientContinuation) {
+	for _, entry := range userfile.ParseProperties(string(text), clientContinuation) {
 		switch {
 		case strings.HasPrefix(entry.Key, "["): // some files start with [default]
 		case !validKey.MatchString(entry.Key):
-			return p.errorf("line %d is not a setting (want key=value)", entry.Line)
+			return nil, p.errorf("line %d is not a setting (want key=value)", entry.Line)
 		case entry.Key == "username" || entry.Key == "password":
-			return p.errorf("line %d is part of sasl.jaas.config: end the previous line with a backslash", entry.Line)
+			return nil, p.errorf("line %d is part of sasl.jaas.config: end the previous line with a backslash", entry.Line)
 		default:
-			p.values[entry.Key] = strings.TrimRightFunc(entry.Raw, unicode.IsSpace)
+			values[entry.Key] = strings.TrimRightFunc(entry.Raw, isJavaSpace)
 		}
 	}
-	p.unquote()
-	return nil
+	unquoteValues(values)
+	return values, nil
 }
 
-// unquote removes shell-style quotes around values. Kafka's clients take quotes literally, so a
-// password keeps them, unless security.protocol is quoted too: no Kafka client could use such a
+// isJavaSpace reports whether String.trim removes r. It keeps U+00A0, which in ISO 8859-1 is also
+// the last byte of some UTF-8 characters.
+func isJavaSpace(r rune) bool { return r <= ' ' }
+
+// unquoteValues removes shell-style quotes around values. Kafka's clients take quotes literally, so
+// a password keeps them, unless security.protocol is quoted too: no Kafka client could use such a
 // file as written.
-func (p *clientProperties) unquote() {
+func unquoteValues(values map[string]string) {
 	quoted := regexp.MustCompile(`^(".*"|'.*')$`).MatchString
-	unquoteAll := quoted(p.values["security.protocol"])
-	for key, value := range p.values {
+	unquoteAll := quoted(values["security.protocol"])
+	for key, value := range values {
 		if quoted(value) && (unquoteAll || !strings.HasSuffix(key, ".password")) {
-			p.values[key] = value[1 : len(value)-1]
+			values[key] = value[1 : len(value)-1]
 		}
 	}
 }
@@ -97,7 +109,7 @@ func (p *clientProperties) unquote() {
 // clientContinuation tolerates spaces after the backslash. It never continues librdkafka's
 // sasl.password, which may end with a backslash.
 func clientContinuation(line string) (head string, continues bool) {
-	head, continues = userfile.Backslash(strings.TrimSpace(line))
+	head, continues = userfile.Backslash(strings.TrimFunc(line, isJavaSpace))
 	return head, continues && !strings.HasPrefix(line, "sasl.password")
 }
 
@@ -110,8 +122,7 @@ func (p *clientProperties) rawValue(key string) string { return p.expand(p.value
 
 // javaValue returns the value of a key as Kafka's tools read it: see Utils.loadProps.
 func (p *clientProperties) javaValue(key string) string {
-	text, _ := charmap.ISO8859_1.NewDecoder().String(p.values[key]) // every byte is valid
-	return strings.TrimFunc(p.expand(userfile.Unescape(text)), func(r rune) bool { return r <= ' ' })
+	return strings.TrimFunc(p.expand(userfile.Unescape(p.javaValues[key])), isJavaSpace)
 }
 
 // formatForError formats a setting whose value is a name, such as a class, for an error message. It

@@ -38,6 +38,7 @@ func TestCredentialSyntaxVariants(t *testing.T) {
 	const head, jaas = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n", "sasl.jaas.config=a.b.PlainLoginModule required "
 	const librdkafka = "security.protocol=sasl_plaintext\nsasl.mechanisms=plain\nsasl.username=me\nsasl.password="
 	utf16File, _ := binary.Append([]byte{0xff, 0xfe}, binary.LittleEndian, utf16.Encode([]rune(librdkafka+"pä")))
+	utf16Java, _ := binary.Append([]byte{0xff, 0xfe}, binary.LittleEndian, utf16.Encode([]rune(head+jaas+`username=me password="pä";`)))
 	for text, password := range map[string]string{
 		head + jaas + `username="me" password="p w;=#";`:                             "p w;=#",
 		head + jaas + "\\\r\n  username='me' \\ \r\n  password = 'pw';\r\n":          "pw",
@@ -57,6 +58,8 @@ func TestCredentialSyntaxVariants(t *testing.T) {
 		librdkafka + `"pw"` + "\nsecurity.protocol='SASL_PLAINTEXT'\nsasl.mechanisms=\"PLAIN\"": "pw",
 		head + `sasl.jaas.config="M required username=\"me\" password=\"pw\";"`:                 "pw",
 		string(utf16File): "pä",
+		string(utf16Java): "pä",
+		"\ufeff" + head + jaas + `username=me password="pä";`:                              "pä",
 		"config.providers=\nbootstrap.servers=elsewhere:1\nacks=1\n" + librdkafka + "${x}": "${x}",
 	} {
 		sec, err := parseSecurityConfig(t, text)
@@ -128,6 +131,23 @@ func TestCommonKeyStoreAndTrustStoreFormats(t *testing.T) {
 	}
 }
 
+func TestByteOrderMarkDecidesHowJavaValuesAreDecoded(t *testing.T) {
+	for mark, want := range map[string]string{"\ufeff": "cà", "": "cÃ\u00a0"} {
+		var p clientProperties
+		require.NoError(t, p.parse([]byte(mark+"ssl.truststore.location=cà\n")))
+		require.Equal(t, want, p.javaValue("ssl.truststore.location"))
+		require.Equal(t, "cà", p.rawValue("ssl.truststore.location"))
+	}
+}
+
+func TestKeyPasswordHasTheSyntaxOfItsSource(t *testing.T) {
+	const escaped = "security.protocol=SSL\nssl.key.password=key\\u002dsecret\n"
+	_, err := parseSecurityConfig(t, escaped+"ssl.keystore.location=client.jks\nssl.keystore.password=store-secret")
+	require.NoError(t, err)
+	_, err = parseSecurityConfig(t, escaped+"ssl.certificate.location=client.pem\nssl.key.location=client.aes.key")
+	require.ErrorContains(t, err, "see ssl.key.password", "librdkafka has no escapes")
+}
+
 func TestCertificateVerification(t *testing.T) {
 	const clientCert = "security.protocol=SSL\nssl.certificate.location=client.pem\nssl.key.location=client.key\n"
 	const skipHostCheck, trust = "ssl.endpoint.identification.algorithm=\n", "ssl.ca.location=ca.pem\n"
@@ -189,7 +209,7 @@ func TestConfigErrorsDoNotLeakSecrets(t *testing.T) {
 func FuzzProperties(f *testing.F) {
 	f.Add([]byte("sasl.mechanism=PLAIN\nsasl.jaas.config=M required username=\"\\u00e4\" \\\n password='\\\\'\\"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		if p := (&clientProperties{values: make(map[string]string)}); p.parse(b) == nil {
+		if p := new(clientProperties); p.parse(b) == nil {
 			_, _ = p.saslMechanism(p.javaValue(jaasKey))
 		}
 	})

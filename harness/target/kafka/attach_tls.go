@@ -50,7 +50,7 @@ var errPassword = errors.New("its password is wrong or missing")
 // tlsConfig returns the client's TLS configuration, without ServerName.
 func (p *clientProperties) tlsConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	trustStore, err := p.loadCertStore(storePasswords{store: p.javaValue("ssl.truststore.password")},
+	trustStore, err := p.loadCertStore(p.trustStorePasswords,
 		certSource{"ssl.truststore.location", false, true}, certSource{"ssl.truststore.certificates", true, true},
 		certSource{"ssl.ca.location", false, false}, certSource{"ssl.ca.pem", true, false})
 	if err != nil {
@@ -62,11 +62,7 @@ func (p *clientProperties) tlsConfig() (*tls.Config, error) {
 	for _, cert := range trustStore.certs {
 		config.RootCAs.AddCert(cert)
 	}
-	keyStore, err := p.loadCertStore(storePasswords{
-		store:           p.javaValue("ssl.keystore.password"),
-		key:             p.javaValue("ssl.key.password"),
-		needsPrivateKey: true,
-	},
+	keyStore, err := p.loadCertStore(p.keyStorePasswords,
 		certSource{"ssl.keystore.location", false, true}, certSource{"ssl.keystore.certificate.chain", true, true}, certSource{"ssl.keystore.key", true, true},
 		certSource{"ssl.certificate.location", false, false}, certSource{"ssl.certificate.pem", true, false},
 		certSource{"ssl.key.location", false, false}, certSource{"ssl.key.pem", true, false})
@@ -106,8 +102,22 @@ func tlsConfigForHost(base *tls.Config, host string) *tls.Config {
 	return config
 }
 
+func (p *clientProperties) trustStorePasswords(certSource) storePasswords {
+	return storePasswords{store: p.javaValue("ssl.truststore.password")}
+}
+
+// keyStorePasswords reads the passwords in the syntax of their source, because Java and librdkafka
+// use the same keys for them.
+func (p *clientProperties) keyStorePasswords(src certSource) storePasswords {
+	value := p.rawValue
+	if src.javaSyntax {
+		value = p.javaValue
+	}
+	return storePasswords{store: value("ssl.keystore.password"), key: value("ssl.key.password"), needsPrivateKey: true}
+}
+
 // loadCertStore reads the certificates and the key from the sources that are set.
-func (p *clientProperties) loadCertStore(pw storePasswords, sources ...certSource) (s certStore, err error) {
+func (p *clientProperties) loadCertStore(passwords func(certSource) storePasswords, sources ...certSource) (s certStore, err error) {
 	for _, src := range sources {
 		value := p.rawValue(src.key)
 		if src.javaSyntax || src.inline {
@@ -116,17 +126,12 @@ func (p *clientProperties) loadCertStore(pw storePasswords, sources ...certSourc
 		if value == "" || value == "probe" { // "probe" makes librdkafka use the system's certificates
 			continue
 		}
-		b, before := []byte(value), len(s.certs)
+		b, before, pw := []byte(value), len(s.certs), passwords(src)
 		if !src.inline {
 			b, err = readFileOrDir(p.resolvePath(value))
 		}
 		if err == nil {
 			err = s.add(b, pw)
-		}
-		raw := (storePasswords{p.rawValue("ssl.keystore.password"), p.rawValue("ssl.key.password"), true})
-		if errors.Is(err, errPassword) && pw.needsPrivateKey {
-			s.certs = s.certs[:before]
-			err = s.add(b, raw) // librdkafka uses the same settings, but without escapes
 		}
 		if err == nil && !pw.needsPrivateKey && len(s.certs) == before {
 			err = errors.New("it has no certificate")
