@@ -22,6 +22,7 @@ import (
 	"github.com/assay-project/assay/checker/models"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
@@ -177,7 +178,8 @@ func (a *app) readForeign(path string, enc encoding.Encoding, nativeErr error) (
 	case err == nil:
 		fillPollResults(h, path, enc)
 		return h, nil
-	case nativeErr != nil && (!errors.As(err, &lineErr) || lineErr.Line == 1 && !errors.Is(nativeErr, histories.ErrForeign)):
+	case nativeErr != nil && !errors.Is(err, textfile.ErrInvalid) &&
+		(!errors.As(err, &lineErr) || lineErr.Line == 1 && !errors.Is(nativeErr, histories.ErrForeign)):
 		return nil, nativeErr
 	case errors.Is(err, jepsen.ErrNoHistory):
 		var guess interface{ GuessedFormat() string }

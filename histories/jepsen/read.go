@@ -153,7 +153,8 @@ func normalizeText(data []byte, enc encoding.Encoding) ([]byte, error) {
 	}
 	data = textfile.Decode(data, enc)
 	if bytes.Count(data[:min(len(data), 2)], []byte{0}) == 1 {
-		return nil, errors.New("it looks like UTF-16 without a byte order mark: use --encoding utf-16le or utf-16be")
+		return nil, fmt.Errorf("it %w, and looks like UTF-16 without a byte order mark: "+
+			"use --encoding utf-16le or utf-16be", textfile.ErrInvalid)
 	}
 	if bytes.IndexByte(data, '\n') < 0 {
 		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
