@@ -106,7 +106,7 @@ func (p *fastParser) optionalLastObject(key string) string {
 		return ""
 	}
 	object := p.rest[:max(0, len(p.rest)-1)]
-	if !jsontext.Value(object).IsValid() || object[0] != '{' || object[len(object)-1] != '}' {
+	if !jsontext.Value(object).IsValid(jsontext.AllowInvalidUTF8(true)) || object[0] != '{' || object[len(object)-1] != '}' {
 		p.rest = nil
 		return ""
 	}

@@ -54,6 +54,19 @@ func TestFastPathMatchesSlowPath(t *testing.T) {
 	}
 }
 
+// Python writes such an escape for a byte that it could not decode.
+func TestLoneSurrogateEscapesAreAccepted(t *testing.T) {
+	op, err := DecodeOp([]byte(`{"i":1,"t":2,"type":"fail","p":0,"f":"send","err":"a\udce9"}`))
+	require.NoError(t, err)
+	require.Equal(t, "a\ufffd", op.Err)
+}
+
+func TestContentsMayHoldAnyBytes(t *testing.T) {
+	for _, text := range []string{`\udce9`, "\xe9"} {
+		require.True(t, checkFastPath(t, []byte(`{"t":1,"node":"n1","did":"appended","contents":{"a":"`+text+`"}}`)), text)
+	}
+}
+
 // FuzzPlainLines checks that the fast paths agree with the slow path on any input.
 func FuzzPlainLines(f *testing.F) {
 	for _, line := range []string{sendLine, pollLine, memberLine, nodeEventLine} {

@@ -111,8 +111,8 @@ type taggedNodeEvent struct {
 }
 
 // nodeEventOptions decode a bool from a number, a uint64 from a hex string, and a kind from its
-// name.
-var nodeEventOptions = json.JoinOptions(json.RejectUnknownMembers(true), json.WithUnmarshalers(json.JoinUnmarshalers(
+// name. A node writes its own contents, whose strings may hold any bytes.
+var nodeEventOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowInvalidUTF8(true), json.WithUnmarshalers(json.JoinUnmarshalers(
 	unmarshalAs(func(n int64) (bool, error) { return n != 0, nil }),
 	unmarshalAs(func(hex string) (uint64, error) {
 		hash, err := strconv.ParseUint(hex, 16, 64)

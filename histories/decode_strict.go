@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -34,10 +35,12 @@ var requiredKeys = map[string][]string{
 
 // unmarshalLine decodes a line that consists of one object, which must have the required keys.
 func unmarshalLine(line []byte, dst any, options json.Options, required ...string) error {
-	if err := json.Unmarshal(line, dst, options); err != nil {
+	// An escape like \udce9 is decoded as U+FFFD. The option for that would also accept invalid
+	// bytes, which mean damage, so it is off for a line that has any.
+	if err := json.Unmarshal(line, dst, jsontext.AllowInvalidUTF8(utf8.Valid(line)), options); err != nil {
 		return describeJSONError(err)
 	}
-	return checkComplete(jsontext.NewDecoder(bytes.NewBuffer(line)), "", required)
+	return checkComplete(jsontext.NewDecoder(bytes.NewBuffer(line), jsontext.AllowInvalidUTF8(true)), "", required)
 }
 
 // checkComplete reads the value of a key from valid JSON. It rejects null, an object without the
