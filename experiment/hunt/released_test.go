@@ -3,15 +3,18 @@ package hunt
 import (
 	"encoding/json"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/trends/memory"
 	"github.com/assay-project/assay/systems"
 )
 
@@ -40,6 +43,58 @@ func TestReleasedHuntsKeepTheirGroupIDs(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A failure history may have a loss under its former ID, which lacks the fate.
+func TestLossWithAFormerIDStaysInTheHistory(t *testing.T) {
+	const current = "lost-write-e7c09787"
+	testdata, dir := filepath.Join("..", "..", "ci", "released", "testdata"), t.TempDir()
+	archive := filepath.Join(testdata, "runs", "3f75ddff-hunt-loss.tar.gz")
+	out, err := exec.CommandContext(t.Context(), "tar", "-xzf", archive, "-C", dir, current).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	run := filepath.Join(dir, current, "run")
+	res, err := systems.Catalog().Judge(t.Context(), run, experiment.JudgeOptions{})
+	require.NoError(t, err)
+	loss := findValue(allFailures(res), func(f *failure) bool { return f.id() == current })
+	require.NotNil(t, loss)
+	withoutFate := loss.Symptom
+	withoutFate.Fate = ""
+	former := withoutFate.id()
+	require.NotEqual(t, current, former)
+
+	stored := strings.ReplaceAll(readFile(t, testdata, filepath.Join("pasts", "3f75ddff.json")), current, former)
+	file := filepath.Join(dir, "past.json")
+	require.NoError(t, os.WriteFile(file, []byte(stored), 0o644))
+	history, warning := memory.Load(file)
+	require.Empty(t, warning)
+	loaded, err := json.Marshal(history)
+	require.NoError(t, err)
+	require.JSONEq(t, stored, string(loaded))
+	i := slices.IndexFunc(history.Problems, func(p *memory.Problem) bool { return p.ID == former })
+	require.GreaterOrEqual(t, i, 0)
+	problem, problems := history.Problems[i], len(history.Problems)
+
+	// Each rerun of its plan has the same loss, now with a fate.
+	reruns := newRetest(problem)
+	for _, isNeeded := reruns.nextSeed(); isNeeded; _, isNeeded = reruns.nextSeed() {
+		reruns.add(outcomeOf(res, problem.Plan.Symptom))
+	}
+	require.Zero(t, reruns.Passed)
+	sightings, err := Sightings(t.Context(), systems.Catalog(), run)
+	require.NoError(t, err)
+	tonight := history.Nights[len(history.Nights)-1].StartTime.Add(24 * time.Hour)
+	history.Add(memory.Night{StartTime: tonight}, memory.Observation{
+		ID: "1/1", Build: memory.Build{System: problem.Symptom.Target}, Sightings: sightings, Reruns: []memory.Rerun{reruns.Rerun},
+	})
+	require.Len(t, history.Problems, problems)
+	report := history.Report(tonight)
+	require.Empty(t, report.New)
+	require.Len(t, report.Ongoing, 1)
+	entry := report.Ongoing[0]
+	require.Equal(t, former, entry.ID)
+	require.Equal(t, []string{current}, entry.Groups)
+	require.Zero(t, entry.CleanReruns)
+	require.Zero(t, entry.Fixed)
 }
 
 // replacedIDs has the current ID of each failure that a saved hunt reported without its fate.
