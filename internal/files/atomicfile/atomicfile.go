@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Write replaces a file that everyone may read, and creates its directory if necessary.
+// Write replaces a file with one of mode 0644 less the umask. It creates the directory if
+// necessary.
 func Write(file string, b []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
