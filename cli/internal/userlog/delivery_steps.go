@@ -44,13 +44,13 @@ func stageVerb(words []string) string {
 }
 
 // findReadDescription returns a column of a consumer's log that has phrases like "message
-// received", whatever its name is. It returns nil if there is none.
+// received", whatever its name is, or whose words cannot be read. It returns nil if there is none.
 func (b *binding) findReadDescription() *table.Column {
 	if b.side.isSent() {
 		return nil
 	}
 	for _, c := range b.table.Columns {
-		if b.describesReads(c) && b.mayNameSteps(c) {
+		if (b.describesReads(c) || b.mayHideChineseWords(c)) && b.mayNameSteps(c) {
 			return c
 		}
 	}

@@ -1,12 +1,14 @@
 package userlog
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/assay-project/assay/cli/internal/userlog/internal/table"
 
 	unicodeencoding "golang.org/x/text/encoding/unicode"
 
@@ -29,7 +31,8 @@ func (f *file) validateRow() {
 			f.validateCell(r, f.cell(r))
 		}
 		for _, t := range f.classifiers {
-			if t.role == roleStatus || t.role == roleEvent { // any error means failure, whatever its words
+			mayBeBlank := t.role == roleError && !f.isSearchable(row[t.Index]) // as with a no-break space
+			if t.role == roleStatus || t.role == roleEvent || mayBeBlank {
 				f.validateCell(t.role, row[t.Index])
 			}
 		}
@@ -42,12 +45,12 @@ func (f *file) validateRow() {
 	}
 }
 
-// validateLine validates a line of text, except for a payload that is JSON or follows a tab.
+// validateLine validates a line of text, except for its payload.
 func (f *file) validateLine(number int64, line []byte) {
 	if f.encodingErr != nil || f.isSearchable(line) {
 		return
 	}
-	if payload := bytes.IndexAny(line, "{\t"); payload < 0 || !f.isSearchable(line[:payload]) {
+	if !f.isSearchable(table.WithoutPayload(line)) {
 		f.rejectText(fmt.Sprintf("line %d: the text %.60q", number, line), "; name utf-8 if only a payload is binary")
 	}
 }
@@ -59,6 +62,17 @@ func (b *binding) isSearchable(text []byte) bool {
 		return isPlainASCII(text) || utf8.Valid(text)
 	}
 	return textfile.IsValid(text)
+}
+
+// mayHideChineseWords reports whether a column has invalid text that may be a word like "收到". That
+// takes four bytes in a row, unlike the accented letter of a name.
+func (b *binding) mayHideChineseWords(c *table.Column) bool {
+	const wordBytes = 4
+	return b.matchRatio(c, func(cell string) bool {
+		nonASCII := strings.FieldsFunc(cell, func(r rune) bool { return r < utf8.RuneSelf })
+		hasWord := slices.ContainsFunc(nonASCII, func(part string) bool { return len(part) >= wordBytes })
+		return hasWord && !hasDigit(cell) && !b.isSearchable([]byte(cell))
+	}) > 0.1
 }
 
 // validateColumnNames validates the names that may give their columns a role, unless --columns
@@ -74,10 +88,12 @@ func (f *file) validateColumnNames() {
 }
 
 // mayNameRole reports whether a name with invalid bytes may be a Chinese label, whose only ASCII
-// letters are a final "ID", or is taken for a known name without those bytes.
+// letters are a final "ID", or a known name with a suffix, or is taken for one without those bytes.
 func mayNameRole(name string) bool {
 	isLetter := func(r rune) bool { return r < utf8.RuneSelf && unicode.IsLetter(r) }
-	return isKnownName(name) || !strings.ContainsFunc(strings.TrimSuffix(strings.ToLower(name), "id"), isLetter)
+	prefix := name[:max(0, strings.IndexFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }))]
+	isKnown := isKnownName(name) || isKnownName(prefix) || containsName(readFlagNames, prefix)
+	return isKnown || !strings.ContainsFunc(strings.TrimSuffix(strings.ToLower(name), "id"), isLetter)
 }
 
 func (f *file) validateCell(r role, cell []byte) {
@@ -85,7 +101,7 @@ func (f *file) validateCell(r role, cell []byte) {
 		return
 	}
 	var otherRemedy string
-	if r != roleID {
+	if r != roleID && r != roleError { // without its errors, a failed send would count as acknowledged
 		otherRemedy = fmt.Sprintf("; ignore a binary column with --columns %s=", roleNames[r])
 	}
 	f.rejectText(fmt.Sprintf("line %d: the %s %.60q", f.table.Line, roleNames[r], cell), otherRemedy)

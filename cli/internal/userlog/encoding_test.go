@@ -100,6 +100,11 @@ func TestSearchedTextMustBeValid(t *testing.T) {
 		"a label within a value":         {lines(sent, sent), lines(read, prefix+"received by=a，订单号：#\n"), nil},
 		"a column name that ends in ID":  {"seq,消息ID\n" + lines("1#,#\n", "1#,#\n"), lines(read, ""), lost},
 		"a nested key":                   {lines(`{"m":{"订单号":#}}`+"\n", `{"m":{"订单号":#}}`+"\n"), lines(read, ""), lost},
+		"a tab before the words":         {lines("INFO\tsent orderId=#\n", "INFO\t发送成功，订单号：#\n"), lines(read, ""), lost},
+		"a description of a read":        {"id\n" + lines("#\n", "#\n"), "id,desc\n" + lines("#,收到消息\n", "#,等待超时\n"), lost},
+		"a blank error":                  {"id,error\n" + lines("#,\n", "#,\u3000\n"), lines(read, ""), lost},
+		"a separator within a character": {"id|note|ack|error\n" + lines("#|a|true|\n", "#|億|true|\n"), lines(read, ""), lost},
+		"a suffix of a known name":       {"id\n" + lines("#\n", "#\n"), "id,event（事件类型）\n" + lines("#,received\n", "#,missing\n"), lost},
 		"a skipped line":                 {lines(sent, sent+"java.io.IOException: 连接中断\n"), lines(read, ""), lost},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -176,6 +181,11 @@ func TestUnusedCellsMayHoldAnyBytes(t *testing.T) {
 		}
 		assert.Equal(t, "exit 3, 4 sent, 3 read, [lost a-2]", summarizeCheck(t, write("1234"), write("134")), "%q", format)
 	}
+}
+
+func TestNamesInOneLogMayHoldAnyBytes(t *testing.T) {
+	const read = "id,customer\na-1,M\xfcller\na-3,Gr\xf6\xdfe\na-4,M\xf6ller\n"
+	assert.Equal(t, "exit 3, 4 sent, 3 read, [lost a-2]", summarizeCheck(t, "id\na-1\na-2\na-3\na-4\n", read))
 }
 
 // A log that is read in the wrong encoding may be refused, but never gives another result.

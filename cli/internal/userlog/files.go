@@ -160,7 +160,7 @@ func (s *side) open(f *file) (err error) {
 		f.table = f.counterpart.table
 	} else {
 		layout := s.layout(f)
-		layout.OnSkip = f.validateLine
+		layout.OnIrregularLine = f.validateLine
 		f.table, f.closer, err = s.pass.openTable(f.path, layout)
 	}
 	if err == nil {

@@ -42,11 +42,11 @@ func normalizeChinese(line []byte) []byte {
 	sentence := mentionsMessages(line) || hasWidePunctuationAfterID(line)
 	out, payload := make([]byte, 0, len(line)+16), !sentence
 	inValue := false
-	for len(line) > 0 && line[0] != '{' && line[0] != '\t' {
+	for len(line) > 0 && !startsPayload(line[0], out) {
 		r, size := utf8.DecodeRune(line)
 		before, _ := utf8.DecodeLastRune(out)
 		boundary := before >= utf8.RuneSelf || !isNameByte(byte(before))
-		separated := strings.ContainsRune(widePunctuation, before) || sentence && (before == ',' || before == ' ')
+		separated := strings.ContainsRune(widePunctuation, before) || sentence && (before == ',' || before == ' ' || before == '\t')
 		if separated || boundary && !payload && !inValue {
 			if name, rest := cutWideLabel(line); name != "" {
 				out = append(append(append(bytes.TrimRight(out, widePunctuation+", "), ' '), name...), '=')
@@ -71,6 +71,22 @@ func normalizeChinese(line []byte) []byte {
 		line, inValue = line[size:], inValue && !bytes.HasSuffix(out, []byte(" "))
 	}
 	return trim(append(out, line...))
+}
+
+// startsPayload reports whether a byte of a text line begins a payload: JSON, or whatever follows a
+// labelled value and a tab. An earlier tab separates the parts of a log line's prefix.
+func startsPayload(b byte, before []byte) bool {
+	return b == '{' || b == '\t' && bytes.IndexByte(before, '=') >= 0
+}
+
+// WithoutPayload returns the part of a text line that is searched for Chinese words.
+func WithoutPayload(line []byte) []byte {
+	for i, b := range line {
+		if startsPayload(b, line[:i]) {
+			return line[:i]
+		}
+	}
+	return line
 }
 
 // hasWidePunctuationAfterID reports whether full-width punctuation directly follows a labelled id.

@@ -17,6 +17,7 @@ type delimitedParser struct {
 	sep          byte
 	header       []string // nil: there is none
 	width        int
+	separators   int // in the header, or else in a row without a border
 	cells        [][]byte
 	strayQuote   bool // some cell begins with a literal quote
 	joined       []byte
@@ -52,7 +53,10 @@ func (t *Table) tryDelimited(lines [][]byte) bool {
 			t.addColumn(&t.root, best.header[i])
 		}
 	}
-	t.parse = best.readRow
+	t.parse, best.separators = best.readRow, best.width-1
+	if bestAt >= 0 {
+		best.separators = bytes.Count(lines[bestAt], []byte{best.sep})
+	}
 	if best.width == 1 {
 		t.Format = "list"
 		return true
@@ -244,6 +248,9 @@ func (d *delimitedParser) readRow() (bool, error) {
 			if line, unterminated, ok = d.readContinuation(line); !ok {
 				return false, d.errorf("has an unterminated quote")
 			}
+		}
+		if d.sep == '|' && bytes.Count(line, []byte{'|'}) > d.separators { // in GBK and Shift JIS, it can be half of a character
+			d.reportIrregularLine(line)
 		}
 		short, filled := len(d.cells) < d.width, len(d.cells)
 		for filled > 0 && len(d.cells[filled-1]) == 0 {

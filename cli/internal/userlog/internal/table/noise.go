@@ -110,7 +110,7 @@ func (n *noiseDetector) continuesBlock(raw, line []byte) bool {
 func (t *Table) skipLine(line []byte) {
 	isNoise := t.noise.isNoise(line)
 	line = trim(line)
-	t.reportSkip(line)
+	t.reportIrregularLine(line)
 	mayBeMessage := !isNoise && (containsAny(line, `{"`) || !containsAny(line, " ") && hasDigit(string(line)) ||
 		string(line) == "null" ||
 		t.layout.IsLogSentence != nil && t.layout.IsLogSentence(string(line)) && !t.noise.total.Match(line))
@@ -121,9 +121,9 @@ func (t *Table) skipLine(line []byte) {
 	}
 }
 
-func (t *Table) reportSkip(line []byte) {
-	if t.layout.OnSkip != nil {
-		t.layout.OnSkip(t.Line, trim(line))
+func (t *Table) reportIrregularLine(line []byte) {
+	if t.layout.OnIrregularLine != nil {
+		t.layout.OnIrregularLine(t.Line, trim(line))
 	}
 }
 
@@ -145,7 +145,7 @@ type noiseLine struct {
 
 // bufferNoise skips a line of noise, and saves it for KeepNoise while the sample is read.
 func (t *Table) bufferNoise(line []byte) {
-	t.reportSkip(line)
+	t.reportIrregularLine(line)
 	t.skipNoise()
 	if t.replayed >= 0 || isConsoleTotal(line) {
 		return

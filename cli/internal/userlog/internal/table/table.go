@@ -44,8 +44,9 @@ type Layout struct {
 	FreeText bool
 	// ReportsMessage reports whether a text describes a send or a read. It may be nil.
 	ReportsMessage func(text string) bool
-	// OnSkip receives each line that was searched for words, and is not a row. It may be nil.
-	OnSkip func(number int64, line []byte)
+	// OnIrregularLine receives each line that was searched for words but is not a row, and each row that
+	// a wrong encoding may have split into too many cells. It may be nil.
+	OnIrregularLine func(number int64, line []byte)
 	// Fallback selects the alternative parsing rules: separators without a header are punctuation,
 	// delivery reports that begin with "% " are rows, and parts of words get columns (see
 	// LabelToken).

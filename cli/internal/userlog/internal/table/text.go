@@ -112,7 +112,7 @@ func (l *lineParser) readRow() (bool, error) {
 				l.skipNoise()
 			}
 			if hasPrefix(trim(line), "% ") {
-				l.reportSkip(line)
+				l.reportIrregularLine(line)
 			}
 		case l.Noise && (!l.keepsNoise || isConsoleTotal(line)):
 			l.bufferNoise(line)
