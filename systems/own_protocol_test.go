@@ -193,6 +193,8 @@ func TestFilesAreNeverWrittenToTheDataDirectory(t *testing.T) {
 		{args: "{{.config}}/a.conf", content: "include sub/b.conf"},
 		{args: "{{.config}}/a.conf", content: "include sub/*.conf"},
 		{args: "{{.data}}/a.conf", unnamed: "a.conf"},
+		{args: "{{.config}}/a.conf --include {{.data}}/sub/b.conf", unnamed: "sub/b.conf"},
+		{args: "{{.config}} {{.data}}/a.conf.state"},
 		{args: "a.conf", content: "# see a.config", unnamed: "a.conf"},
 	} {
 		text := fmt.Sprintf("files: {a.conf: %q, sub/b.conf: b}\ncommand: env %s", c.content, c.args)

@@ -4,19 +4,25 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 )
 
 // checkFilesAreNamed rejects files to which no template leads the server. A server that looked for
-// them in its working directory could start without them, and be tested with other settings.
+// them in its data directory could start without them, and be tested with other settings.
 func (n *node) checkFilesAreNamed() error {
-	if len(n.Files) == 0 || n.uses("config") {
-		return nil
+	for _, name := range sortedKeys(n.Files) {
+		isIn := func(dir string) bool {
+			return regexp.MustCompile(`\.` + dir + `\s*\}\}/` + regexp.QuoteMeta(name) + `($|[^\w./-])`).MatchString(n.templateText())
+		}
+		mayBeCopied := n.Format.bootstrap.isGiven() || n.Format.join.isGiven() || isIn("config")
+		if !n.uses("config") || isIn("data") && !mayBeCopied {
+			content := n.Files[name]
+			return content.errorf("no template names {{.config}}/%s: files are written to {{.config}}, and "+
+				"{{.data}}, the working directory, starts empty (a format command can copy a file there)", name)
+		}
 	}
-	name := sortedKeys(n.Files)[0]
-	content := n.Files[name]
-	return content.errorf("no template names {{.config}}/%s: files are written to {{.config}}, and "+
-		"{{.data}}, the working directory, starts empty (a format command can copy a file there)", name)
+	return nil
 }
 
 // hostCopies holds copies of the nodes' files on this machine, for a user's client.
