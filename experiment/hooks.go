@@ -14,7 +14,8 @@ type Hooks struct {
 	// Started is called when the run directory exists, before anything else happens. A run that starts
 	// again (see Spec.Limits) calls it again.
 	Started func(run *histories.Run)
-	// Finished is called by RunSeeds and Compare after each run, and by a hunt after each random one, never concurrently.
+	// Finished is called by RunSeeds and Comparison.Run after each run, and by a hunt after each random
+	// one, never concurrently.
 	Finished func(s judge.Summary)
 	// Removing is called by Run before it removes the directory of a valid run. If it returns an
 	// error, the run is kept: the result may have been lost.
@@ -33,7 +34,7 @@ type Hooks struct {
 	Build *Build
 	// Stderr receives the error output of simulation processes, such as the stacks of one that
 	// hangs. It also receives download progress, notices of long waits, and the warnings of
-	// RunSeeds and Compare. If it is nil, the output is discarded. Concurrent runs write to it
+	// RunSeeds and Comparison.Run. If it is nil, the output is discarded. Concurrent runs write to it
 	// concurrently.
 	Stderr io.Writer
 	// Version is the version of the program, and Command its command line, for the manifest.

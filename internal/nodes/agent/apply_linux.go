@@ -154,8 +154,8 @@ func runStep(command []string) (int, error) {
 	return int(machine.ExitStatusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))), nil
 }
 
-// emptyDirectory removes the contents of dir, except for the directories of mount points and the
-// working directory.
+// emptyDirectory removes the contents of dir. Mount points and the working directory are emptied
+// too, but stay. Every mount below dir must therefore be a volume of the run.
 func emptyDirectory(dir string) error {
 	workDir, _ := os.Getwd() // a missing one needs no protection
 	entries, err := os.ReadDir(dir)

@@ -52,3 +52,18 @@ func TestRunNodeReportsMissingCommand(t *testing.T) {
 	require.Equal(t, 1, Main([]string{CmdRunNode, "--", "no-such-command", "x"}, strings.NewReader(""), &out, &stderr))
 	require.Contains(t, stderr.String(), `start the node ["no-such-command" "x"]`)
 }
+
+func TestEmptyDirectoryFollowsNoLinkAndKeepsTheWorkingDirectory(t *testing.T) {
+	dir, outside := t.TempDir(), t.TempDir()
+	work, precious := filepath.Join(dir, "work"), filepath.Join(outside, "precious")
+	require.NoError(t, writeFiles(map[string][]byte{precious: nil, filepath.Join(work, "a"): nil, filepath.Join(dir, "old", "b"): nil}))
+	require.NoError(t, os.Symlink(outside, filepath.Join(dir, "link")))
+	t.Chdir(work)
+
+	require.NoError(t, emptyDirectory(dir))
+	left, err := filepath.Glob(filepath.Join(dir, "*"))
+	require.NoError(t, err)
+	require.Equal(t, []string{work}, left)
+	require.NoFileExists(t, filepath.Join(work, "a"))
+	require.FileExists(t, precious)
+}
