@@ -35,9 +35,10 @@ const (
 	// lost without other evidence. It exceeds the time for which a lagging follower holds back
 	// Kafka's high watermark by default.
 	logEndTimeout = time.Minute
-	// At the end of the run, FinalLogEndTimeout replaces logEndTimeout, and reads are retried for
-	// up to FinalReadTimeout.
-	FinalLogEndTimeout, FinalReadTimeout = 10 * time.Second, 30 * time.Second
+	// FinalLogEndTimeout replaces logEndTimeout at the end of the run.
+	FinalLogEndTimeout = 10 * time.Second
+	// FinalReadTimeout is how long reads are retried then.
+	FinalReadTimeout = 30 * time.Second
 )
 
 // Config connects a Monitor to a run. Observe, Sync and Forget may be nil.

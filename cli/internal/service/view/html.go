@@ -37,8 +37,10 @@ func (r *Recording) HTML(ctx context.Context, w io.Writer) error {
 	}
 	return report.WritePage(w, report.HTMLDocument("assay: "+s.Verdict+", service test",
 		report.VerdictHeader(s.Verdict, fmt.Sprint("exit ", s.Exit), s.headline(), report.DefinitionList("facts", []report.Setting{
-			{"service", strings.Join(s.Command, " ")}, {"guarantee", s.Guarantee}, {"seed", fmt.Sprint(s.Seed)},
-			{"wall time", report.FormatSeconds(report.Ms(s.WallMS))},
+			{Name: "service", Value: strings.Join(s.Command, " ")},
+			{Name: "guarantee", Value: s.Guarantee},
+			{Name: "seed", Value: fmt.Sprint(s.Seed)},
+			{Name: "wall time", Value: report.FormatSeconds(report.Ms(s.WallMS))},
 		})),
 		h.Main(
 			list("The harness failed", s.errorLines()),
