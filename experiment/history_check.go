@@ -103,6 +103,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	input.History, input.Err, input.Interrupted = run, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)
+		input.Promise.SingleNode = m.Nodes == 1 && !input.Promise.NeedsHelpers
 		input.UnverifiedFaults = m.Env == EnvExternal && !m.Compose
 		if in.dir != nil {
 			disktrace.Attach(run, readDiskTrace(in.dir, m))

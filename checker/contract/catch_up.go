@@ -1,0 +1,48 @@
+package contract
+
+// This file ends the exemptions for lost writes in a cluster that does not report its state, and so
+// never shows that a damaged node has caught up.
+
+import (
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/histories"
+)
+
+// permitsFor evaluates p.Permitted. If catch-ups cannot be observed, a loss is allowed only if it would be
+// had each node caught up at its restart. A single node has. With several, any other loss that a later
+// catch-up would allow is unspecified.
+func (p Promise) permitsFor(f Facts) []Permit {
+	neverCaughtUp := p.Permitted(f)
+	if len(f.Members) > 0 || !slices.ContainsFunc(f.Damages, Damage.awaitsCatchUp) {
+		return neverCaughtUp
+	}
+	f.Damages = slices.Clone(f.Damages)
+	for i, d := range f.Damages {
+		if d.awaitsCatchUp() {
+			f.Damages[i].Until = d.Over
+		}
+	}
+	certain := slices.DeleteFunc(slices.Clone(p.Permitted(f)), func(permit Permit) bool { return permit.Class != checker.LostWrite })
+	all := slices.Clone(certain)
+	for _, permit := range neverCaughtUp {
+		isSame := func(other Permit) bool { return other.Doubtful == permit.Doubtful && other.String() == permit.String() }
+		switch {
+		case permit.Class != checker.LostWrite:
+			all = append(all, permit)
+		case !p.SingleNode && !slices.ContainsFunc(certain, isSame):
+			permit.Doubtful = true
+			permit.Reason += "; the cluster does not report whether its nodes had caught up"
+			all = append(all, permit)
+		}
+	}
+	return all
+}
+
+// awaitsCatchUp reports whether the node has restarted without some of its data, and has not been seen
+// to catch up. A corrupt disk is different, because it can lose data at any later restart.
+func (d Damage) awaitsCatchUp() bool {
+	lostData := d.Harm == histories.HarmUnsynced || d.Harm == histories.HarmDisk
+	return lostData && d.Over != histories.Never && d.Until == histories.Never
+}
