@@ -220,7 +220,9 @@ func restartFailed(ctx context.Context, c harness.Cluster, nodes []harness.NodeI
 			}
 		}
 		reason := "had marked its disk as failed"
-		if s.Role != harness.RoleFailed {
+		if supervisor, ok := harness.Can[harness.Supervisor](c); ok && !s.Up && supervisor.HasExited(s.Node) {
+			reason = "had exited"
+		} else if s.Role != harness.RoleFailed {
 			reason = "could not report the state of its disk"
 		}
 		text = joinText(text, fmt.Sprintf("restarted %s, which %s", s.Node, reason))

@@ -137,6 +137,31 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 	}
 }
 
+func TestNoServerHasAProgramFaultByDesign(t *testing.T) {
+	const sigbus, sigsegv = 128 + 7, 128 + 11
+	clock := histories.Event{Harm: histories.HarmNone, Traits: histories.ShiftsClock}
+	nilDereference := histories.Exit{Status: 2, Panic: "panic: runtime error: invalid memory address or nil pointer dereference"}
+	for _, c := range []struct {
+		how   histories.Exit
+		fault histories.Event
+		want  int
+		text  string
+	}{
+		{histories.Exit{Status: sigsegv}, failingDisk, judge.ExitInvalid, "SIGSEGV"},
+		{histories.Exit{Status: sigsegv}, clock, judge.ExitInvalid, "SIGSEGV"},
+		{nilDereference, failingDisk, judge.ExitInvalid, "nil pointer"},
+		{histories.Exit{Status: sigbus}, failingDisk, judge.ExitValid, ""},
+	} {
+		s := exitStory{newScenario(), c.how}
+		s.during(c.fault, "n1", s.stopOnError)
+		j := judgeOnTargetFile(t, s.scenario, "majority-flushed")
+		require.Equal(t, c.want, j.Exit, "%+v: %+v %v", c, j.Anomalies, j.Unknown)
+		for a := range j.Report.All() {
+			require.Contains(t, a.Explanation, c.text)
+		}
+	}
+}
+
 // etcd leaves its panics unspecified from a disk fault until the end of the run.
 func TestExemptionForPanicsCoversNoFailedStart(t *testing.T) {
 	guarantee, err := etcd.Target().Promise(target.Config{Nodes: 3})

@@ -45,6 +45,9 @@ func exitAnomaly(e exits.Exit) checker.Anomaly {
 		Part: -1, Node: e.Node(), At: e.Time, Witnesses: []int64{e.Index},
 		Rule: noPanic.id, Statement: exitStatement, Detail: detail,
 	})
+	if name := e.SignalName(); name != "" {
+		a.Explanation += fmt.Sprintf(" (%s is %s)", e.Status(), name)
+	}
 	if len(lines) > 1 {
 		a.Explanation += " (after: " + strings.Join(lines[:len(lines)-1], " | ") + ")"
 	}

@@ -1,6 +1,6 @@
 // Package exits derives when a node exited by itself or failed to start, its last lines, and the
 // circumstances: the state of its disk, and what the faults and the machine were doing. None of them
-// depends on the server's language or exit code. The package does not know what a guarantee allows.
+// depends on the server's exit code. The package does not know what a guarantee allows.
 package exits
 
 import (
@@ -30,6 +30,10 @@ const (
 	sigabrt    = 6
 	sigkill    = 9
 )
+
+// faultSignals names the signals of an invalid instruction, calculation or memory access. SIGBUS is not
+// among them, because a mapped file raises it when its disk is full or failing.
+var faultSignals = map[int]string{4: "SIGILL", 8: "SIGFPE", 11: "SIGSEGV"}
 
 // Exit is a histories.NoteExit of a run.
 type Exit struct {
@@ -69,6 +73,15 @@ func (e Exit) Signal() int {
 	return 0
 }
 
+// IsProgramFault reports whether the processor or Go's runtime stopped the process for an invalid operation.
+// No server chooses to exit in that way.
+func (e Exit) IsProgramFault() bool {
+	return e.SignalName() != "" || strings.Contains(e.Exit.Panic, "panic: runtime error: ")
+}
+
+// SignalName returns the name of the signal of a program fault, or "".
+func (e Exit) SignalName() string { return faultSignals[e.Signal()] }
+
 // Status returns "exit code N" or "signal N".
 func (e Exit) Status() string {
 	if e.Signal() != 0 {
@@ -85,12 +98,13 @@ func (e Exit) IsFailedStart() bool {
 }
 
 // IsExplainedByDisk reports whether the node stopped on a disk that was failing, full, corrupt or
-// replaced. A correct server may do that.
+// replaced. A correct server may do that, but it handles a disk's errors without a program fault.
 func (e Exit) IsExplainedByDisk() bool {
 	for fault := range e.ownFaults(failsDisk) {
 		ranIntoFault := e.started < fault.From && e.Time <= fault.To
 		sawErrors := e.Cause == histories.CauseDisk && e.started <= fault.To
-		if ranIntoFault || sawErrors && (e.blamesDisk() || !e.recoveredFrom(fault)) {
+		stoppedOnErrors := sawErrors && (e.blamesDisk() || !e.recoveredFrom(fault))
+		if (ranIntoFault || stoppedOnErrors) && !e.IsProgramFault() {
 			return true
 		}
 	}
@@ -140,6 +154,9 @@ func (e Exit) MayBeDueToMachine() bool {
 // MayBeByDesign reports whether a fault gave the node a reason to exit that some servers document: it
 // was removed from its group, its clock was wrong, or it started while other nodes were unreachable.
 func (e Exit) MayBeByDesign() bool {
+	if e.IsProgramFault() {
+		return false
+	}
 	const hidesNodes = histories.Crashes | histories.StopsCleanly | histories.Freezes
 	mayNeedPeers := e.IsFailedStart() && !e.failsToStartForRecovery()
 	return slices.ContainsFunc(e.run.Events.Struck(), func(fault histories.Strike) bool {
