@@ -367,3 +367,32 @@ func TestStaleMetadataProvesNoStall(t *testing.T) {
 		require.Len(t, availability.New(availability.Config{Budget: 5 * sec}).Check(t.Context(), b.History()).Anomalies, c.stalls, name)
 	}
 }
+
+func TestFewSendsThatWaitAreInconclusive(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait    time.Duration // of each of three sends, which are 5 s apart
+		isFault bool
+		want    checker.Verdict
+	}{
+		"they wait for longer than the budget": {wait: 4 * sec, want: checker.Unknown},
+		"they fail at once":                    {wait: sec / 10, want: checker.Valid},
+		"they wait during a fault":             {wait: 4 * sec, isFault: true, want: checker.Valid},
+	} {
+		b := histtest.New()
+		addSends(b, 0, 5*sec, histories.OK)
+		if c.isFault {
+			b.Inject("pause", "n1")
+		}
+		for at := 5 * sec; at < 20*sec; at += 5 * sec {
+			send := b.At(at).Send(int(at/sec), 0, int64(at))
+			b.At(at + c.wait)
+			send.Info()
+		}
+		if c.isFault {
+			b.Heal("pause", "n1")
+		}
+		addSends(b, 20*sec, 22*sec, histories.OK)
+		r := availability.New(availability.Config{Budget: 10 * sec}).Check(t.Context(), b.History())
+		require.Equal(t, c.want, r.Verdict, "%s: %s", name, r.Reason)
+	}
+}

@@ -140,7 +140,8 @@ func (cs *checkState) withoutRedirects(sends []*recorded.Send, nextLeader string
 }
 
 // maybeReportOutage reports that p acknowledged nothing within w, if at least minAttempts sends
-// were attempted outside the exempt periods.
+// were attempted outside the exempt periods. Fewer make the check inconclusive if they waited for longer
+// than the budget.
 func (cs *checkState) maybeReportOutage(p *partition, w Span) {
 	var failed []*recorded.Send
 	numAttempts, prevInvoke := 0, int64(-1) // a batch counts as one attempt
@@ -157,6 +158,11 @@ func (cs *checkState) maybeReportOutage(p *partition, w Span) {
 		}
 	}
 	if numAttempts < minAttempts {
+		if waited := p.waitingTime(failed, w); waited > cs.budget {
+			cs.findings.AddInconclusive(fmt.Sprintf(
+				"partition %d acknowledged no writes from %s to %s, and its sends waited for %s, but it takes %d attempts to show a stall",
+				p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), histories.Seconds(waited), minAttempts))
+		}
 		return
 	}
 	a, b := failed[0], failed[len(failed)-1]
@@ -167,6 +173,15 @@ func (cs *checkState) maybeReportOutage(p *partition, w Span) {
 	cs.reportStall(p.ID, sendWitnesses(a, b),
 		"partition %d acknowledged no writes from %s to %s, although %d sends were attempted, and %s",
 		p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), numAttempts, why)
+}
+
+// waitingTime returns the non-exempt time within w, in ns, in which one of the sends awaited its response.
+func (p *partition) waitingTime(sends []*recorded.Send, w Span) (total int64) {
+	pending := func(s *recorded.Send) intervals.Interval { return intervals.Between(s.Call, min(s.Return, w.Until)) }
+	for _, period := range intervals.UnionOf(sends, pending) {
+		total += p.exempt.Uncovered(period)
+	}
+	return total
 }
 
 // staleLeaderSpan returns the part of an outage in which the new leader served reads, but every
