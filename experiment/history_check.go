@@ -135,6 +135,11 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)
 	res.Warnings = append(res.Warnings, exitWarnings(run.Events.Notes)...)
+	for _, n := range run.Events.Notes {
+		if n.Note == histories.NoteHungCall {
+			res.Warnings = append(res.Warnings, n.Err)
+		}
+	}
 	res.reportSnapshots(run.Events.Notes)
 	res.Summary.Versions = nodeVersions(run.Events.Notes)
 	res.Warnings = append(res.Warnings, lateVersionChanges(run.Events.Notes)...)

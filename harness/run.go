@@ -38,11 +38,13 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 		if panicked && !isReal && r.startupFailed {
 			err = nil // a node panic, not the harness, caused the startup failure
 		}
-		err = errors.Join(err, stopErr, noteErr, exitErr, r.recordCaveats())
+		err = errors.Join(r.checkUserClient(err), stopErr, noteErr, exitErr, r.recordCaveats())
 		ex.Took = time.Since(start)
 	}()
 	defer Guard("the harness", &err)
-	tracked, tracker := waits.Track(ctx)
+	watched, release := r.withClientWatch(ctx)
+	defer release()
+	tracked, tracker := waits.Track(watched)
 	r.waits = tracker
 	if t.OnWait != nil {
 		defer tracker.Report(t.OnWait)()

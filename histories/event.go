@@ -73,6 +73,8 @@ const (
 	// NoteDoubt records in Op.Err why the environment may have destroyed more data than the
 	// recorded faults account for.
 	NoteDoubt = "doubt"
+	// NoteHungCall names in Op.Err the methods of a user's client whose calls never returned.
+	NoteHungCall = "hung-call"
 	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )

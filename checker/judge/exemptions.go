@@ -35,6 +35,14 @@ var (
 		Source:      exitDocs,
 		Unspecified: true,
 	}
+	hungClient = contract.Definition{
+		Name:        "judge/hung-client",
+		Classes:     []checker.Class{checker.Stall, checker.Unseen},
+		Condition:   "a call of your own client never returns, although assay has closed its sockets",
+		Reason:      "a call of the client never returned, so the server may have been available",
+		Source:      "docs/new-target.md",
+		Unspecified: true,
+	}
 	exitByDesign = contract.Definition{
 		Name:    "judge/exit-by-design",
 		Classes: []checker.Class{checker.Invariant, checker.Stall},
@@ -61,5 +69,6 @@ const exitDocs = "docs/anomalies.md"
 func Exemptions() []contract.Definition {
 	return []contract.Definition{
 		coordinatorChange, causedByWorkload, losses.ReusedEpoch, exitDueToMachine, exitByDesign, exitAfterLoss,
+		hungClient,
 	}
 }

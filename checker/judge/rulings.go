@@ -152,7 +152,9 @@ func (a anomaly) directExemption() ruling {
 	}
 	switch a.Class {
 	case checker.Stall:
-		return losses.MostLenient(a.decideStall(c), a.rulingFromExit())
+		return losses.MostLenient(a.decideStall(c), a.rulingFromExit(), a.rulingFromHungCall())
+	case checker.Unseen:
+		return losses.MostLenient(a.decideByClass(c), a.rulingFromHungCall())
 	case checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup:
 		return a.decideConsumerGroup(c)
 	case checker.Duplicate:
@@ -161,6 +163,19 @@ func (a anomaly) directExemption() ruling {
 			c.Ack = contract.AckFull
 		}
 	}
+	return a.decideByClass(c)
+}
+
+// rulingFromHungCall leaves an outage unspecified if the user's client may have caused it.
+func (a anomaly) rulingFromHungCall() ruling {
+	if slices.ContainsFunc(a.run.Events.Notes, func(n histories.Noted) bool { return n.Note == histories.NoteHungCall }) {
+		return unspecifiedBy(hungClient)
+	}
+	return ruling{}
+}
+
+// decideByClass applies the exemptions for the anomaly's class to a case.
+func (a anomaly) decideByClass(c contract.Case) ruling {
 	// An exemption for duplicates or reordering without any fault applies only to non-idempotent
 	// producers.
 	idempotent := (a.Class == checker.Duplicate || a.Class == checker.NonmonotonicSend) &&

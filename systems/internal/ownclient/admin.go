@@ -124,24 +124,24 @@ func (a admin) status(ctx context.Context, n harness.NodeID) (Status, error) {
 			a.node(n).leads.Store(status.Leader)
 			return status, nil
 		}
-		// The node may have restarted since the connection's last call.
-		if closeErr := s.close(); !isReused || ctx.Err() != nil || errors.Is(err, errPanicked) {
-			return Status{}, errors.Join(err, closeErr)
+		s.close()
+		if !isReused || ctx.Err() != nil { // otherwise the node may have restarted since the connection's last call
+			return Status{}, err
 		}
 	}
 }
 
 // close implements target.System.Close.
-func (c *cluster) close() (err error) {
+func (c *cluster) close() error {
 	for _, n := range c.nodes {
 		idle := c.node(n).statusSessions
 		for range statusSessions {
 			s := <-idle
 			defer func() { idle <- s }()
-			err = errors.Join(err, s.close())
+			s.close()
 		}
 	}
-	return err
+	return nil
 }
 
 // ready implements target.System.Ready. It requires all that the recovery will, so that a mistake in the

@@ -10,8 +10,10 @@ import (
 	"github.com/assay-project/assay/internal/nodes/ownadmin"
 )
 
-// binding connects a user's code to the operator of a target file. It implements ownadmin.Client.
+// binding connects a user's code to the operator of a target file. It implements ownadmin.Client and
+// harness.UserClient.
 type binding struct {
+	*userCalls
 	protocol Protocol
 	nodes    []harness.NodeID
 	place    target.Place
@@ -21,7 +23,7 @@ type binding struct {
 // statusAdmin is the admin client of a protocol that has a status.
 type statusAdmin struct {
 	admin
-	ownadmin.Client
+	*binding
 }
 
 // Bind implements ownadmin.Client.
@@ -56,12 +58,13 @@ func (b *binding) plainCall(name string, connect Connector[func(context.Context)
 
 // callOnce calls a method on a new admin connection.
 func callOnce[M any](ctx context.Context, b *binding, n, name string, connect Connector[M], call func(M) error) error {
-	s := session[M]{connect: connect, addr: b.place.Addr(harness.NodeID(n), portClient), dial: b.place.Dial, anyHost: true}
+	s := session[M]{calls: b.userCalls, connect: connect, addr: b.place.Addr(harness.NodeID(n), portClient), dial: b.place.Dial, anyHost: true}
+	defer s.close()
 	err := s.call(ctx, name, call)
 	if errors.Is(err, errBypassedDial) { // it found nothing to do, and faults do not affect it anyway
-		err = nil
+		return nil
 	}
-	return errors.Join(err, s.close())
+	return err
 }
 
 // withNodes returns a protocol whose connect functions can ask for their node.

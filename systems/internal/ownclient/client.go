@@ -26,6 +26,7 @@ type cluster struct {
 	Protocol
 	nodes []harness.NodeID
 	place target.Place
+	calls *userCalls
 
 	opened      atomic.Int64 // counts the clients, to spread them over the nodes
 	lastWriter  atomic.Int64 // the index of the node that last acknowledged a write
@@ -45,7 +46,7 @@ func (c *cluster) node(n harness.NodeID) *sharedNode {
 	if !ok {
 		sessions := make(chan *session[StatusFunc], statusSessions)
 		for range statusSessions {
-			sessions <- &session[StatusFunc]{connect: c.Status, dial: c.place.Dial}
+			sessions <- &session[StatusFunc]{calls: c.calls, connect: c.Status, dial: c.place.Dial}
 		}
 		node, _ = c.shared.LoadOrStore(n, &sharedNode{statusSessions: sessions})
 	}
@@ -55,7 +56,7 @@ func (c *cluster) node(n harness.NodeID) *sharedNode {
 func newSessions[M any](c *cluster, connect Connector[M], dial target.DialFunc) []session[M] {
 	all := make([]session[M], len(c.nodes))
 	for i, n := range c.nodes {
-		all[i] = session[M]{connect: connect, addr: c.place.Addr(n, portClient), dial: dial}
+		all[i] = session[M]{calls: c.calls, connect: connect, addr: c.place.Addr(n, portClient), dial: dial}
 	}
 	return all
 }
@@ -80,11 +81,11 @@ type client struct {
 
 // Close implements harness.Client.
 func (c *client) Close() error {
-	var err error
 	for i := range c.nodes {
-		err = errors.Join(err, c.logs[i].close(), c.registers[i].close())
+		c.logs[i].close()
+		c.registers[i].close()
 	}
-	return err
+	return nil
 }
 
 // Invoke implements harness.Client. It asks the node that op names, or else each node that refuses op once.
@@ -149,10 +150,7 @@ func (c *client) invokeOn(ctx context.Context, node int, op histories.Op) (_ his
 	default:
 		err = notApplied(fmt.Errorf("unknown operation %q", op.F))
 	}
-	switch {
-	case errors.Is(err, errPanicked):
-		panic(err) // the harness ends the run, and heals its faults
-	case errors.Is(err, errAbandoned):
+	if errors.Is(err, errAbandoned) {
 		return op, err
 	}
 	if err == nil && !isRead(&op) {

@@ -49,7 +49,7 @@ func discard(_ context.Context, _, address string) (net.Conn, error) {
 
 func newCluster(p Protocol) *cluster {
 	addr := func(n harness.NodeID, _ string) string { return string(n) + ":7000" }
-	return &cluster{Protocol: p, nodes: target.NodeNames(3), place: target.Place{Addr: addr, Dial: discard}}
+	return &cluster{Protocol: p, nodes: target.NodeNames(3), place: target.Place{Addr: addr, Dial: discard}, calls: newUserCalls()}
 }
 
 // openRegister returns a client of three nodes, which begins with n2, and the nodes that it has asked.
@@ -129,7 +129,7 @@ func TestCallsThatBlockOrPanic(t *testing.T) {
 				<-release
 				assert.ErrorIs(t, respond(nil)(t.Context(), dial, addr), net.ErrClosed, "an abandoned call sends nothing")
 			}
-			client, _ := newCluster(Protocol{Log: func(_ context.Context, addr string, dial target.DialFunc) (Log, any, error) {
+			c := newCluster(Protocol{Log: func(_ context.Context, addr string, dial target.DialFunc) (Log, any, error) {
 				enter := func(call string) {
 					if call == name {
 						misbehave(dial, addr)
@@ -144,19 +144,26 @@ func TestCallsThatBlockOrPanic(t *testing.T) {
 					enter("Close")
 					closes <- true
 				}), nil
-			}}).open(t.Context(), 0, discard)
+			}})
+			client, _ := c.open(t.Context(), 0, discard)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := client.Invoke(ctx, newOp(histories.Send))
 			require.Regexp(t, map[string]string{"connect": "^connect: ", "Append": "^Append: no response", "Close": "^Append: broken"}[name], err)
 			require.Equal(t, name == "connect", errors.Is(err, harness.ErrNotApplied))
 			require.Empty(t, closes, "Close must not overlap another call")
+			require.Empty(t, c.calls.HungCalls(), "it may still return")
+			time.Sleep(time.Minute)
+			require.Equal(t, map[string][]string{"connect": {name}, "Append": {name}}[name], c.calls.HungCalls())
 			close(release)
 			<-closes
+			require.Empty(t, c.calls.HungCalls())
+			require.NoError(t, c.calls.Panicked().Err())
 
 			misbehave = func(target.DialFunc, string) { panic("boom") }
-			defer func() { require.Regexp(t, name+": .*panicked: boom", recover()) }()
-			_, _ = client.Invoke(t.Context(), newOp(histories.Send))
+			_, err = client.Invoke(t.Context(), newOp(histories.Send))
+			require.Error(t, err)
+			require.ErrorContains(t, context.Cause(c.calls.Panicked()), "the client's "+name+" panicked: boom")
 		})
 	}
 }

@@ -118,9 +118,9 @@ func (p Protocol) newSystem(config target.Config, place target.Place) (*target.S
 	if p.Promote != nil && p.Status == nil {
 		return nil, errors.New("its protocol has WithPromote, which needs WithStatus to compare the followers")
 	}
-	b := &binding{nodes: target.NodeNames(config.Nodes), place: place}
+	b := &binding{userCalls: newUserCalls(), nodes: target.NodeNames(config.Nodes), place: place}
 	b.protocol = b.withNodes(p)
-	c := &cluster{Protocol: b.protocol, nodes: b.nodes, place: place}
+	c := &cluster{Protocol: b.protocol, nodes: b.nodes, place: place, calls: b.userCalls}
 	s := &target.System{
 		Nodes:    c.nodes,
 		Ports:    []target.Port{{Name: portClient, Number: 1}}, // the file replaces it

@@ -22,6 +22,7 @@ var errUnansweredCAS = errors.New("the client returned false, although the node 
 // session is a user's connection to one node. It connects on demand, and again after an error. One
 // goroutine uses it.
 type session[M any] struct {
+	calls   *userCalls
 	connect Connector[M]
 	addr    string
 	dial    target.DialFunc
@@ -46,12 +47,13 @@ func (s *session[M]) call(ctx context.Context, name string, request func(M) erro
 		c := &connection[M]{sockets: &sockets{addr: s.addr, anyHost: s.anyHost, dialNode: s.dial, open: make(map[*socket]bool)}}
 		s.current = c
 		connect, addr := s.connect, s.addr
-		err := c.run(ctx, "connect", func() (err error) {
+		err := s.run(ctx, "connect", func() (err error) {
 			c.methods, c.conn, err = connect(ctx, addr, c.sockets.dial)
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("connect: %w", errors.Join(notApplied(err), s.close()))
+			s.close()
+			return fmt.Errorf("connect: %w", notApplied(err))
 		}
 	}
 	if err := s.send(ctx, name, request); err != nil {
@@ -63,19 +65,17 @@ func (s *session[M]) call(ctx context.Context, name string, request func(M) erro
 func (s *session[M]) send(ctx context.Context, name string, request func(M) error) error {
 	c := s.current
 	c.sockets.beginRequest()
-	err := c.run(ctx, name, func() error { return request(c.methods) })
+	err := s.run(ctx, name, func() error { return request(c.methods) })
 	isRefusal := errors.Is(err, harness.ErrNotApplied)
 	if err != nil && !isRefusal || ctx.Err() != nil {
-		// A late response would be mistaken for the next one.
-		if closeErr := s.close(); closeErr != nil {
-			return errors.Join(err, closeErr)
-		}
+		s.close() // a late response would be mistaken for the next one
 	}
 	switch wrote, dialFailed := c.sockets.activity(); {
 	case err == nil && !wrote:
 		return errBypassedDial
 	case errors.Is(err, errCASMismatch) && (!wrote || dialFailed || c.sockets.lostRequest() || ctx.Err() != nil):
-		return errors.Join(notApplied(errUnansweredCAS), s.close())
+		s.close()
+		return notApplied(errUnansweredCAS)
 	case err != nil && !isRefusal && dialFailed && !wrote && !errors.Is(err, errAbandoned):
 		return notApplied(err)
 	}
@@ -83,41 +83,38 @@ func (s *session[M]) send(ctx context.Context, name string, request func(M) erro
 }
 
 // run calls do, and closes the sockets if ctx ends first, so that users need set no deadlines.
-func (c *connection[M]) run(ctx context.Context, name string, do func() error) error {
-	c.lastCall = startCall(do)
+func (s *session[M]) run(ctx context.Context, name string, do func() error) error {
+	c := s.current
+	c.lastCall = s.calls.start(name, do)
 	select {
 	case <-c.lastCall.done:
 	case <-ctx.Done():
 		c.sockets.close()
 	}
-	switch err := c.lastCall.awaitOrAbandon(name); {
+	switch err := s.calls.awaitOrAbandon(c.lastCall); {
 	case errors.Is(err, errAbandoned):
 		return fmt.Errorf("no response: %w, and %w", ctx.Err(), err)
-	case err == nil, ctx.Err() == nil, errors.Is(err, harness.ErrNotApplied), errors.Is(err, errPanicked):
+	case err == nil, ctx.Err() == nil, errors.Is(err, harness.ErrNotApplied):
 		return err
 	}
 	return fmt.Errorf("no response: %w", ctx.Err())
 }
 
-// close returns an error only if the user's Close panics. One that blocks is left behind.
-func (s *session[M]) close() error {
+// close leaves the user's Close behind if it blocks. No request waits for it, so it never counts as hung.
+func (s *session[M]) close() {
 	c := s.current
 	if c == nil {
-		return nil
+		return
 	}
 	s.current = nil
 	c.sockets.close() // first, so that the user's Close can flush nothing
-	err := startCall(func() error {
+	s.calls.start("Close", func() error {
 		<-c.lastCall.done // a connection need not be safe for concurrent use
 		if closer, ok := c.conn.(io.Closer); ok {
 			_ = closer.Close() // it fails on the closed sockets
 		}
 		return nil
-	}).awaitOrAbandon("Close")
-	if errors.Is(err, errPanicked) {
-		return fmt.Errorf("%s: %w", "Close", err)
-	}
-	return nil
+	}).awaitBriefly()
 }
 
 func notApplied(err error) error { return fmt.Errorf("%w: %w", harness.ErrNotApplied, err) }

@@ -1,35 +1,76 @@
 package ownclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"runtime/debug"
+	"slices"
+	"sync"
 	"time"
+
+	"github.com/assay-project/assay/harness"
 )
 
-// returnTimeout is how long the user's code may take to return once its sockets are closed.
-const returnTimeout = 100 * time.Millisecond
-
-var (
-	// errAbandoned means that a call still runs, so the caller must not read what the call writes.
-	errAbandoned = errors.New("the call has not returned")
-	errPanicked  = errors.New("panicked")
+const (
+	// returnTimeout is how long a request waits for the user's code once its sockets are closed.
+	returnTimeout = 100 * time.Millisecond
+	// hangTimeout is how much longer that code may run before it counts as hung.
+	hangTimeout = 3 * time.Second
 )
+
+// errAbandoned means that a call still runs, so the caller must not read what the call writes.
+var errAbandoned = errors.New("the call has not returned")
+
+// userCalls starts all calls of the user's code in a run, and notices those that panic or hang. It is safe
+// for concurrent use.
+type userCalls struct {
+	panicked    context.Context //nolint:containedctx // it is an event, and belongs to no request
+	reportPanic context.CancelCauseFunc
+
+	mu        sync.Mutex // guards abandoned
+	abandoned []*userCall
+}
+
+var _ harness.UserClient = (*userCalls)(nil)
+
+func newUserCalls() *userCalls {
+	u := new(userCalls)
+	u.panicked, u.reportPanic = context.WithCancelCause(context.Background())
+	return u
+}
+
+// Panicked implements harness.UserClient.
+func (u *userCalls) Panicked() context.Context { return u.panicked }
+
+// HungCalls implements harness.UserClient.
+func (u *userCalls) HungCalls() (names []string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, c := range u.abandoned {
+		if !c.hasReturned() && time.Since(c.abandonedAt) > hangTimeout && !slices.Contains(names, c.name) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
 
 // userCall runs the user's code on its own goroutine, because a library may ignore its context.
 type userCall struct {
-	done chan struct{} // closed after err is set
-	err  error
+	name        string        // of the user's method
+	done        chan struct{} // closed after err is set
+	err         error
+	abandonedAt time.Time
 }
 
-func startCall(do func() error) *userCall {
-	c := &userCall{done: make(chan struct{}), err: errors.New("the call ended its goroutine")}
+func (u *userCalls) start(name string, do func() error) *userCall {
+	c := &userCall{name: name, done: make(chan struct{}), err: errors.New("the call ended its goroutine")}
 	go func() {
 		defer close(c.done)
 		defer func() {
 			if p := recover(); p != nil {
-				c.err = fmt.Errorf("%w: %v\n%s", errPanicked, p, debug.Stack())
+				c.err = fmt.Errorf("panicked: %v", p)
+				u.reportPanic(fmt.Errorf("the client's %s %w\n%s", name, c.err, debug.Stack()))
 			}
 		}()
 		c.err = do()
@@ -37,16 +78,33 @@ func startCall(do func() error) *userCall {
 	return c
 }
 
-func (c *userCall) awaitOrAbandon(name string) error {
+// awaitOrAbandon returns the call's error, or errAbandoned.
+func (u *userCalls) awaitOrAbandon(c *userCall) error {
+	if c.awaitBriefly() {
+		return c.err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	c.abandonedAt = time.Now()
+	u.abandoned = append(slices.DeleteFunc(u.abandoned, (*userCall).hasReturned), c)
+	return errAbandoned
+}
+
+// awaitBriefly reports whether the call returns within returnTimeout.
+func (c *userCall) awaitBriefly() bool {
 	select {
 	case <-c.done:
-		return c.err
+		return true
 	case <-time.After(returnTimeout):
+		return c.hasReturned()
 	}
-	go func() {
-		if <-c.done; errors.Is(c.err, errPanicked) {
-			slog.Error("an abandoned call of the client panicked", "call", name, "err", c.err)
-		}
-	}()
-	return errAbandoned
+}
+
+func (c *userCall) hasReturned() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
 }
