@@ -126,14 +126,20 @@ func (r *run) observeAdmission(done *histories.Op, elapsed time.Duration) error 
 	return r.checkAdmission()
 }
 
-// checkAdmission returns an error if the cluster has rejected all ops so far, although no node crashed.
+// checkAdmission returns an error if the cluster has rejected all ops so far, although no node crashed. A
+// fault may explain that, so after one, checkFirstWrite decides.
 func (r *run) checkAdmission() error {
-	a := &r.admission
-	if exits, _ := r.exits.recorded(); a.timeout == 0 || a.rejections < a.needed || len(exits) > 0 {
+	exits, _ := r.exits.recorded()
+	if !r.admission.isRejected() || len(exits) > 0 || r.hasInjectedFault() {
 		return nil
 	}
-	return rejectionError(a.lastErr)
+	return rejectionError(r.admission.lastErr)
 }
+
+// isRejected reports whether no op of the load has succeeded, and enough have failed.
+func (a *admission) isRejected() bool { return a.timeout > 0 && a.rejections >= a.needed }
+
+func (r *run) hasInjectedFault() bool { return len(histories.EventsOf(r.nemesisOps()).Strikes) > 0 }
 
 // firstWrite follows a run until a write succeeds. A client may be allowed to read, but not to write.
 type firstWrite struct {
@@ -154,19 +160,23 @@ func (r *run) observeFirstWrite(done *histories.Op) {
 	w := &r.firstWrite
 	r.noteWrite(done)
 	isCounting := r.exits.supervisor != nil && !w.succeeded.Load() && w.rejections < minRejections
-	if isCounting && !r.functions[done.F].ReadOnly && len(histories.EventsOf(r.nemesisOps()).Strikes) == 0 {
+	if isCounting && !r.functions[done.F].ReadOnly && !r.hasInjectedFault() {
 		w.rejections, w.lastErr = w.rejections+1, done.Err
 	}
 }
 
-// checkFirstWrite returns an error if the cluster has rejected all writes, from before the first fault until
-// the end of the probes. No time limit is needed to tell that from a slow start.
+// checkFirstWrite returns an error if the cluster has rejected all ops of the load, or all writes from before the
+// first fault, and then the probes too. No time limit is needed to tell that from a slow start.
 func (r *run) checkFirstWrite() error {
 	w := &r.firstWrite
-	if exits, _ := r.exits.recorded(); w.succeeded.Load() || w.rejections < minRejections || len(exits) > 0 {
-		return nil
+	switch exits, _ := r.exits.recorded(); {
+	case w.succeeded.Load() || len(exits) > 0:
+	case r.admission.isRejected():
+		return rejectionError(cmp.Or(w.lastErr, r.admission.lastErr))
+	case w.rejections >= minRejections:
+		return fmt.Errorf("the cluster has started, but accepted no write in the whole run (check its access rules and settings): %s", w.lastErr)
 	}
-	return fmt.Errorf("the cluster has started, but accepted no write in the whole run (check its access rules and settings): %s", w.lastErr)
+	return nil
 }
 
 func rejectionError(clientErr string) error {
