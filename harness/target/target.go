@@ -73,6 +73,9 @@ type Target struct {
 	// WorkloadDefaults overrides the defaults of workload options, in every workload that has them.
 	// Swarm runs do not vary them. Each has a Name, a Value and the Line of the target's file.
 	WorkloadDefaults []Setting
+	// WorkloadSwarm replaces the values from which swarm runs choose (Option.Swarm) for workload options,
+	// by name.
+	WorkloadSwarm map[string][]string
 	// Draws lists the values from which swarm runs choose (see Option.Swarm) for options that apply
 	// to only one workload. It is keyed by workload name, and then by option name.
 	Draws map[string]map[string][]string

@@ -101,8 +101,10 @@ func forTargetFiles(functions []string, newSystem func(target.Config, target.Pla
 		}},
 		Functions: functions,
 		Only:      map[string]string{"batch": "1"},
-		NoScans:   true,
-		New:       newSystem,
+		// docs/new-target.md promises a client at most 64 KiB.
+		WorkloadSwarm: map[string][]string{"size": {"1-1024", "1-1024", "1-65536", "1-65536"}},
+		NoScans:       true,
+		New:           newSystem,
 		Promise: func(c target.Config) (contract.Promise, error) {
 			isLinearizable := c.Options[optReads] == readsLinearizable
 			return contract.Promise{Groups: 1, LinearReads: func(contract.Facts) bool { return isLinearizable }}, nil
