@@ -25,6 +25,9 @@ type Checker struct {
 	AcksShown bool
 	// NeverPanics means that a panic is an anomaly even on a failing disk.
 	NeverPanics bool
+	// WritesEpoch means that a node never leads in a lower epoch than before, unless it lost data.
+	// SyncsEpoch means that a power loss is no such loss.
+	WritesEpoch, SyncsEpoch bool
 }
 
 var _ checker.Checker = Checker{}
@@ -54,6 +57,9 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 		}
 	}
 	cs.checkExits(c.NeverPanics)
+	if c.WritesEpoch {
+		cs.checkEpochsMonotonic(c.SyncsEpoch)
+	}
 	for inv, done := range cs.run.Walk() {
 		switch {
 		case done == nil, inv.IsInterimScan(): // a replica that is read directly mid-run may be catching up

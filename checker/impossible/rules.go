@@ -21,6 +21,7 @@ var (
 	endOffsetFromLeader   = rule{"end-offset-from-leader", "only a leader reports a partition's end offset"}
 	offsetInRange         = rule{"offset-in-range", "an offset that exists is not out of range"}
 	logStartMonotonic     = rule{"log-start-monotonic", "the log start offset never decreases"}
+	epochMonotonic        = rule{"leader-term-monotonic", "a node's term never decreases"}
 )
 
 // violation says which rule was violated, and where.
