@@ -1,11 +1,12 @@
 // Package assaytest runs experiments from `go test`, in a simulation, in containers or as local
 // processes. A simulated run takes at most a few seconds.
 //
-//	func TestNothingIsLostUnderKills(t *testing.T) {
-//		assaytest.Run(t, assaytest.Spec{Env: "docker", Mode: "dledger", Nemesis: []string{"kill"}})
+//	func TestGuaranteeHolds(t *testing.T) {
+//		assaytest.Run(t, assaytest.Spec{Env: "docker", Mode: "dledger"})
 //	}
 //
-// With [Script], the test chooses each fault itself, and sends and reads on nodes of its choice.
+// A spec that states no faults runs the standard test, which attacks each promise of the guarantee.
+// Nemesis names faults instead, or "none". With [Script], the test chooses each fault itself, and sends and reads on nodes of its choice.
 //
 // A simulation runs in the test process, inside a synctest bubble, so debuggers, the race detector
 // and coverage all work on the broker. The same seed gives the same experiment, but its execution
@@ -35,6 +36,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/replay"
 	"github.com/assay-project/assay/internal/testing/reprocmd"
@@ -121,6 +123,11 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 	if !o.catalog.IsVirtual(s.Env) { // the target may have chosen the environment
 		testcache.Disable(t)
 	}
+	for _, other := range s.OtherWorkloads {
+		if !keep && (other.Exit == judge.ExitValid || o.accepts(s)) {
+			removeRun(t, other.Run)
+		}
+	}
 	if errors.Is(out.script.err, errScriptSkipped) && o.accepts(s) {
 		defer t.SkipNow()
 	} else if !o.accepts(s) || out.script.err != nil {
@@ -135,13 +142,17 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		t.Logf("assay: the test has failed, so the run is kept: %s", s.Run)
 		return out.res
 	}
-	if keep {
-		return out.res
-	}
-	if err := os.RemoveAll(s.Run); err != nil {
-		t.Logf("assay: could not remove the passing run: %v", err) // does not affect the verdict
+	if !keep {
+		removeRun(t, s.Run)
 	}
 	return out.res
+}
+
+func removeRun(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.RemoveAll(dir); err != nil {
+		t.Logf("assay: could not remove the passing run: %v", err) // does not affect the verdict
+	}
 }
 
 // dependsOnMoreThanCode reports whether even a simulation of the spec has inputs or outputs that go test cannot see.

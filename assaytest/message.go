@@ -93,21 +93,14 @@ func passMessage(s *judge.Summary, suggest func(judge.SpecChange) string) string
 // suggestion returns the function that formats a change to the test.
 func (o *options) suggestion() func(judge.SpecChange) string {
 	if o.script != nil {
-		return scriptChange
+		return func(c judge.SpecChange) string {
+			if c.Nemesis == "" {
+				return ""
+			}
+			return "a test without a script, with " + specFields(c)
+		}
 	}
 	return specFields
-}
-
-// scriptChange returns a change for a test whose script chooses the faults.
-func scriptChange(c judge.SpecChange) string {
-	if c.Scenario != "" {
-		return "a test without a script, with " + specFields(c)
-	}
-	fields := specFields(judge.SpecChange{Env: c.Env, Disk: c.Disk})
-	if c.Nemesis == "" {
-		return fields
-	}
-	return strings.TrimPrefix(fmt.Sprintf("%s, s.Inject(%q)", fields, c.Nemesis), ", ")
 }
 
 // specFields returns a change as fields of an experiment.Spec.
@@ -122,12 +115,6 @@ func specFields(c judge.SpecChange) string {
 	if c.Nemesis != "" {
 		fields = append(fields, fmt.Sprintf("Nemesis: []string{%q}", c.Nemesis))
 	}
-	if c.Scenario != "" {
-		fields = append(fields, fmt.Sprintf("Plan: experiment.PlanFile{Scenario: %q}", c.Scenario))
-	}
-	if c.Seconds != 0 {
-		fields = append(fields, fmt.Sprintf("Time: %d * time.Second", c.Seconds))
-	}
 	return strings.Join(fields, ", ")
 }
 
@@ -141,12 +128,19 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		}
 		m.addText(cause)
 	}
-	m.addLine("assay", fmt.Sprintf("%s (exit %d), %s", s.Verdict, s.Exit, totals(s)))
+	verdict := fmt.Sprintf("%s (exit %d)", s.Verdict, s.Exit)
+	if len(s.OtherWorkloads) > 0 {
+		verdict += " in the " + s.Workload + " workload"
+	}
+	m.addLine("assay", verdict+", "+totals(s))
 	if s.Acknowledgements.Total > 0 {
 		m = append(m, s.Acknowledgements.String())
 	}
-	if o.requireTested {
+	if o.requireTested || slices.Contains(s.Reasons, judge.ReasonUntested) {
 		m = append(m, s.UntestedLines(o.suggestion())...)
+	}
+	for _, other := range s.OtherWorkloads {
+		m.addLine("the "+other.Workload+" workload", other.Verdict)
 	}
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))
@@ -231,7 +225,7 @@ func unmetExpectation(o *options, s *judge.Summary) string {
 		return "no acknowledged message was lost, but the test has assaytest.ExpectLoss"
 	case o.expectsInvalid() && s.Exit != judge.ExitInvalid:
 		return "no guarantee was violated, but the test has assaytest.ExpectInvalid"
-	case o.requireTested && len(s.Untested) > 0:
+	case o.testedTooLittle(s):
 		return "a promise was not tested, but the test has assaytest.RequireTested"
 	}
 	return ""

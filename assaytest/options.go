@@ -59,8 +59,8 @@ func ExpectLoss() Option { return func(o *options) { o.expectLoss = true } }
 // linearizable invalid, so [AllowPermitted] does not accept that run, and [ExpectInvalid] does.
 func RequireLinearizable() Option { return func(o *options) { o.requireLinearizable = true } }
 
-// RequireTested fails the test if a promise of the guarantee, such as fsync, was not tested. Only a power
-// loss of all replicas tests fsync. The option does not change the verdict.
+// RequireTested fails a test with stated faults if they left a promise of the guarantee untested, as the standard
+// test does without it. It does not require a failed sync, nor what Spec.Waive names, and does not change the verdict.
 func RequireTested() Option { return func(o *options) { o.requireTested = true } }
 
 // addConditions returns the gate with the conditions of the options.
@@ -76,6 +76,11 @@ func (o *options) expectsInvalid() bool { return slices.Contains(o.acceptedExits
 // accepts reports whether a run passes the test.
 func (o *options) accepts(s *judge.Summary) bool {
 	lossMissing := o.expectLoss && lostMessages(s) == 0
-	testedTooLittle := o.requireTested && len(s.Untested) > 0
-	return slices.Contains(o.acceptedExits, s.Exit) && !lossMissing && !testedTooLittle
+	return slices.Contains(o.acceptedExits, s.Exit) && !lossMissing && !o.testedTooLittle(s)
+}
+
+func (o *options) testedTooLittle(s *judge.Summary) bool {
+	return o.requireTested && slices.ContainsFunc(s.Untested, func(u judge.Untested) bool {
+		return !u.Waived && u.Promise != judge.PromiseFailedSync
+	})
 }

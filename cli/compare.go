@@ -65,7 +65,7 @@ func (f *compareFlags) bind(cmd *cobra.Command, environments []string) {
 	for name, usage := range map[string]string{
 		"mode": "replication modes to compare, separated by commas, or one mode for all; see assay list modes",
 		"set":  "option for all configurations, as `KEY=VALUE`; may be repeated; see assay list options",
-		"nemesis": "faults to inject\n" +
+		"nemesis": "faults to inject (default: none)\n" +
 			"FAULT,...: these faults; see assay list faults\n" +
 			"none: no faults\n" +
 			"all: every fault that all configurations support, except hold, drop, elect, serve, trim, clock and upgrade",

@@ -59,7 +59,7 @@ func (f *huntFlags) bind(cmd *cobra.Command, environments []string) {
 	f.run.gate.bind(run.Flags())
 	o, fl := &f.options, cmd.Flags()
 	fl.SortFlags = false
-	for _, name := range strings.Fields("target program env set nodes time rate clients seed jobs json progress bootstrap compose fail-on") {
+	for _, name := range strings.Fields("target program env set waive nodes time rate clients seed jobs json progress bootstrap compose fail-on") {
 		fl.AddFlag(run.Flags().Lookup(name))
 	}
 	fl.Lookup("bootstrap").Hidden, fl.Lookup("compose").Hidden = true, true // defined only so that the error can explain why they are rejected

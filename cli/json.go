@@ -127,7 +127,7 @@ func (a *app) summaryFromArgs(args []string) judge.Summary {
 	spec := a.parseRunFlagsLeniently(args)
 	return judge.Summary{
 		Seed: cmp.Or(spec.Seed, a.seed), Env: spec.Env, Target: spec.Target, Version: spec.Options[target.OptVersion],
-		Mode: spec.EffectiveMode(), Set: spec.Options, Workload: spec.Workload, Nemesis: strings.Join(spec.Nemesis, ","),
+		Mode: spec.EffectiveMode(), Set: spec.Options, Workload: spec.Workload, Nemesis: spec.NemesisText(),
 	}
 }
 

@@ -49,9 +49,13 @@ func (a *app) runCommand() *cobra.Command {
 		Long: `Start a cluster, put it under load, inject faults, and record every operation. Then heal the faults,
 wait until the cluster has recovered, read all messages back, and check the history.
 
+Without --nemesis or --plan, it runs the standard test, which attacks each promise of the guarantee, and is
+UNKNOWN if one stays untested.
+
 A fault is written name[:role][/variant] or name@trigger: see assay list faults. All random choices
 are derived from --seed.`,
-		Example: `  assay run --nemesis kill,partition,pause
+		Example: `  assay run --mode dledger
+  assay run --nemesis kill,partition,pause
   assay run --nodes 2 --set replication=async --nemesis slow:follower,wipe:leader,promote
   assay run --nodes 2 --set replication=sync --set copies=2 --nemesis slow:follower,wipe:leader,promote
   assay run --set flush=sync --nemesis power:leader --seeds 200
@@ -120,9 +124,9 @@ func (a *app) resolveRunFlags(cmd *cobra.Command, f *runFlags) error {
 // adjusted to suit the target. It first applies the defaults for an existing cluster.
 func (f *runFlags) pinExplicitFlags(isSet func(flag string) bool) {
 	f.applyRemoteDefaults(isSet)
-	flags := experiment.Drawable()
+	flags := append(experiment.Drawable(), "workload")
 	if isSet("target") { // the default target needs no adjustment
-		flags = append(flags, "env", "workload")
+		flags = append(flags, "env")
 	}
 	for _, flag := range flags {
 		if isSet(flag) {
@@ -147,21 +151,23 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 		"see assay list options")
 	fl.IntVar(&s.Nodes, "nodes", s.Nodes, "number of broker nodes")
 	fl.StringVar(&s.Workload, "workload", s.Workload, "client workload; see assay list workloads")
-	fl.StringSliceVar(&f.nemesis, "nemesis", []string{"none"}, "faults to inject\n"+
-		"FAULT,...: these faults; see assay list faults\n"+
+	fl.StringSliceVar(&f.nemesis, "nemesis", nil, "faults to inject (default: standard, but none on an existing cluster or with --compose)\n"+
+		"standard: an attack on each promise of the guarantee, with the log, register and queue workloads that the target has\n"+
+		"FAULT,...: these faults, and then a crash of all nodes; see assay list faults\n"+
 		"none: no faults\n"+
 		"all: every supported fault except hold, drop, elect, serve, trim, clock and upgrade\n"+
 		"swarm: faults, configuration and load are chosen at random from the seed; "+
 		"swarm/decisive: the episodes that a hunt runs first; "+
 		"swarm/crash-steps: a crash at each kind of disk operation")
+	fl.StringSliceVar(&s.Waive, "waive", nil, "comma-separated `PROMISES` that need not be tested, such as failed-sync")
 	fl.StringVar(&s.UpgradeTo, "upgrade-to", "",
 		"upgrade the nodes to this `VERSION` one at a time under load, then roll them back")
 	fl.StringVar(&s.Plan.File, "plan", "", "fault schedule: a plan file, a manifest.json, a run directory, "+
 		"or the name of a built-in plan or scenario, such as figure-8")
 	fl.DurationVar(&s.Time, "time", s.Time,
-		"duration of the load and faults, excluding setup, recovery and final reads; late faults extend it")
-	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, split evenly between sends and reads")
-	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients")
+		"duration of the load and faults, excluding setup, recovery and final reads; late faults extend it, and the standard test takes what it needs")
+	fl.IntVar(&s.Rate, "rate", s.Rate, "operations per second, split evenly between sends and reads; the standard test has 60")
+	fl.IntVar(&s.Clients, "clients", s.Clients, "number of clients; the standard test has 20")
 	fl.Uint64Var(&s.Seed, "seed", 0, "seed for all random choices (default: random, printed first)")
 	fl.IntVar(&f.seeds, "seeds", 1, "number of consecutive seeds to run, starting at --seed")
 	fl.IntVar(&f.jobs, "jobs", 0, "number of parallel runs"+jobsDefaultHelp)
@@ -177,7 +183,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	fl.BoolVar(&f.json, "json", false, "print one JSON object on standard output")
 	fl.BoolVar(&f.progress, "progress", false, "show progress on standard error even if it is not a terminal")
 	groupFlags(fl, commonFlags, "target", "mode", "nodes", "set", "nemesis", "env", "time", "seed")
-	groupFlags(fl, loadFlags, "workload", "rate", "clients", "plan", "upgrade-to", "interval")
+	groupFlags(fl, loadFlags, "workload", "rate", "clients", "waive", "plan", "upgrade-to", "interval")
 	groupFlags(fl, seedFlags, "seeds", "jobs")
 	groupFlags(fl, outputFlags, "store", "keep", "json", "progress")
 	groupFlags(fl, existingClusterFlags, "bootstrap", "compose", "compose-allow-host", "client-config", "topic", "topic-prefix",
@@ -194,8 +200,10 @@ func (f *runFlags) completeSpec(catalog experiment.Catalog) error {
 		return err
 	}
 	f.spec.Options = options
-	if f.spec.Nemesis, err = parseNemesis(f.nemesis); err != nil {
-		return err
+	if f.nemesis != nil {
+		if f.spec.Nemesis, err = parseNemesis(f.nemesis); err != nil {
+			return err
+		}
 	}
 	if f.spec.Plan.File != "" { // read it only once, because it may be a pipe
 		path := f.spec.Plan.File
@@ -233,22 +241,19 @@ func parseSet(flag string, set []string) (map[string]string, error) {
 	return options, nil
 }
 
-// parseNemesis returns the faults in --nemesis. "none" gives an empty list, and cannot be combined
-// with faults. An empty value is an error, because it most likely comes from an unset shell
-// variable.
-func parseNemesis(faults []string) ([]string, error) {
+// parseNemesis returns the faults in --nemesis. "none" and "standard" cannot be combined with others. An
+// empty value is an error, because it most likely comes from an unset shell variable.
+func parseNemesis(faults []string) (list []string, err error) {
 	if strings.TrimSpace(strings.Join(faults, "")) == "" {
 		return nil, errors.New("--nemesis is empty: specify faults, or none")
 	}
-	var list []string
 	for _, f := range faults {
-		if f = strings.TrimSpace(f); f != "" && f != "none" {
-			list = append(list, f)
+		f = strings.TrimSpace(f)
+		if standsAlone := f == nemesis.None || f == nemesis.Standard; f == "" || standsAlone && len(faults) > 1 {
+			return nil, fmt.Errorf("--nemesis %q mixes faults with none, standard or an empty name (want comma-separated "+
+				"faults, or only one of those words)", strings.Join(faults, ","))
 		}
-	}
-	if len(list) > 0 && len(list) < len(faults) {
-		return nil, fmt.Errorf("--nemesis %q mixes faults with none or an empty name (want comma-separated "+
-			"faults, or only none)", strings.Join(faults, ","))
+		list = append(list, f)
 	}
 	return list, nil
 }

@@ -30,8 +30,9 @@ func (s *Spec) subcommand(c Catalog, name string, extra ...string) string {
 	defaults := c.Default()
 	args := []string{cmp.Or(c.Program, "assay"), name}
 	add := func(flag, value, defaultValue string) {
-		// Without --interval, a target's election timeout may extend the default.
-		varies := s.isSwarm() || flag == settingInterval && s.Target != defaults.Target
+		standardChooses := s.isStandard() && slices.Contains([]string{settingWorkload, settingTime, settingRate, settingClients}, flag)
+		electionMayExtend := flag == settingInterval && s.Target != defaults.Target
+		varies := s.isSwarm() || standardChooses || electionMayExtend
 		if value != defaultValue || varies && slices.Contains(s.Pinned, flag) {
 			args = append(args, "--"+flag, text.ShellWord(value))
 		}
@@ -58,7 +59,8 @@ func (s *Spec) subcommand(c Catalog, name string, extra ...string) string {
 	}
 	add("nodes", strconv.Itoa(s.Nodes), strconv.Itoa(defaults.Nodes))
 	add("workload", s.Workload, defaults.Workload)
-	add("nemesis", s.NemesisText(), defaults.NemesisText())
+	add("nemesis", strings.Join(s.Nemesis, ","), "")
+	add("waive", strings.Join(s.Waive, ","), "")
 	add("plan", cmp.Or(s.Plan.File, s.Plan.Scenario), "")
 	add("time", formatDuration(s.Time), formatDuration(defaults.Time))
 	add("rate", strconv.Itoa(s.Rate), strconv.Itoa(defaults.Rate))

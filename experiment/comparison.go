@@ -102,11 +102,10 @@ func (c *Comparison) result(seeds Seeds) *Compared {
 
 // faultsText lists the faults of --nemesis or --plan.
 func (p *Prepared) faultsText() string {
-	spec := Spec{Nemesis: p.Nemesis}
 	if p.Plan.Plan != nil {
-		spec.Nemesis = nemesis.FaultsOf(p.plan)
+		return faultsText(nemesis.FaultsOf(p.plan))
 	}
-	return spec.NemesisText()
+	return faultsText(p.Nemesis)
 }
 
 // command returns the command line that reproduces the comparison.

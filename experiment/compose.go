@@ -219,7 +219,7 @@ func (p *Prepared) useCompose(cfg *external.Config) error {
 	case p.Remote.Operator != "":
 		return errors.New("--compose injects faults itself, so omit --operator")
 	case c == nil:
-		for _, fault := range p.Nemesis {
+		for _, fault := range p.faultList() {
 			if _, err := p.faults.Parse(fault); err != nil && fault != nemesis.All {
 				return err
 			}

@@ -84,6 +84,18 @@ func (g Gate) FailsOn(class checker.Class) bool {
 	})
 }
 
+// forWorkload returns the gate without the conditions that a workload does not check.
+func (g Gate) forWorkload(performs func(function string) bool) Gate {
+	g.FailOn = slices.DeleteFunc(slices.Clone(g.FailOn), func(name string) bool {
+		needed := anomalyKinds()[name].writes
+		if name == FailOnNonlinearizable {
+			needed = []string{histories.Poll, histories.Get}
+		}
+		return needed != nil && !slices.ContainsFunc(needed, performs)
+	})
+	return g
+}
+
 func (g Gate) flags() (args []string) {
 	if len(g.FailOn) > 0 {
 		args = append(args, "--fail-on", strings.Join(g.FailOn, ","))

@@ -108,7 +108,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		if in.dir != nil {
 			disktrace.Attach(run, readDiskTrace(in.dir, m))
 		}
-		input.Swarm = slices.ContainsFunc(m.Nemesis, nemesis.IsSwarm)
+		input.Swarm = slices.ContainsFunc(m.Nemesis, nemesis.IsSwarm) || slices.Contains(m.Nemesis, nemesis.Standard)
 		if input.Swarm && len(m.Plan.Strikes) == 0 && !slices.Contains(m.Nemesis, nemesis.Swarm) { // a control run
 			input.Swarm, input.Faults = false, nil
 		}
@@ -149,9 +149,9 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		res.addTmpfsRisk()
 	}
 	if in.manifest != nil {
-		c.suggestTests(res, in.manifest, &input.Promise)
+		res.reportUntested(in.manifest)
 	}
-	if input.Swarm {
+	if input.Swarm && !slices.Contains(input.Faults, nemesis.Standard) {
 		res.Summary.Covered = coverageOf(in.manifest, run)
 		res.Summary.Covered.Events = c.serverEvents(&in)
 	}

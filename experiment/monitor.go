@@ -139,7 +139,7 @@ func (p *Prepared) checkLiveFlags() error {
 		return fmt.Errorf("--metrics does not support the %s workload (want log, keyed, group or txn)", p.Workload)
 	case r.Canary && p.Workload != log.Name:
 		return fmt.Errorf("--canary does not support the %s workload (want log)", p.Workload)
-	case r.Canary && (len(p.Nemesis) > 0 || p.Plan.Plan != nil || r.Operator != ""):
+	case r.Canary && (len(p.faultList()) > 0 || p.Plan.Plan != nil || r.Operator != ""):
 		return errors.New("--canary injects no faults: omit --nemesis, --plan and --operator")
 	}
 	return nil

@@ -145,6 +145,22 @@ func (p *Prepared) resolveGivenPlan() (harness.Plan, error) {
 	return plan, p.warnOfMismatch(file, timeouts)
 }
 
+// delayedSyncs is the scenario that exposes an acknowledgement which does not wait for its sync.
+const delayedSyncs = "delayed-syncs"
+
+// fitDelayedSyncs omits the scenario's steps for the leader and the followers if a cluster lacks those roles.
+func (p *Prepared) fitDelayedSyncs(steps []harness.Strike) []harness.Strike {
+	c, err := p.idleCluster()
+	if err != nil {
+		return steps // adaptToCluster reports it
+	}
+	_, reportsLeaders := harness.Can[harness.Groups](c)
+	if hasFollowers := p.Nodes > max(1, p.guarantee.Groups); reportsLeaders && hasFollowers {
+		return steps
+	}
+	return steps[:1]
+}
+
 // warnOfMismatch warns if the run may not test what the plan was written for. That is not an error:
 // the same plan without the feature is a useful control.
 func (p *Prepared) warnOfMismatch(file *planfile.File, timeouts harness.Timeouts) error {

@@ -26,9 +26,10 @@ type Prepared struct {
 	randomized []string // names of the randomly chosen settings
 
 	// Set by makePlan and adaptToCluster.
-	plan      harness.Plan
-	decisive  []nemesis.DecisiveEpisode // the episodes that a variant of swarm selects
-	reachable []string                  // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
+	plan       harness.Plan
+	decisive   []nemesis.DecisiveEpisode // the episodes that a variant of swarm selects
+	untestable map[string]string         // see harness.Manifest.Untestable
+	reachable  []string                  // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
 
 	// Set by fetch.
 	server target.Location
@@ -46,6 +47,7 @@ func (r Resolved) Prepare() (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.Nemesis = r.faultList()
 	if err = p.randomizeSettings(); err != nil {
 		return nil, err
 	}
@@ -58,7 +60,10 @@ func (r Resolved) Prepare() (*Prepared, error) {
 	if p.plan, err = p.makePlan(); err != nil {
 		return nil, err
 	}
-	return p, p.adaptToCluster()
+	if err = p.adaptToCluster(); err != nil {
+		return p, err
+	}
+	return p, p.addClosingCrash()
 }
 
 // lookUpComponents validates the catalog, and finds the environment, target and workload.

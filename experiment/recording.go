@@ -59,8 +59,8 @@ func (p *Prepared) Record(ctx context.Context, hooks Hooks) (_ *Recording, err e
 	if err := r.fetch(ctx, hooks); err != nil {
 		return nil, err
 	}
-	if hooks.Replay != nil && r.isSwarm() && !r.env.Virtual {
-		r.plan = hooks.Replay.Of.Manifest.Plan // another version may have scaled the seed's scenarios differently
+	if isSimulatedSwarm := r.isSwarm() && r.env.Virtual; hooks.Replay != nil && r.Plan.Plan == nil && !isSimulatedSwarm {
+		r.plan = hooks.Replay.Of.Manifest.Plan // a standard test may have repeated attacks, and another version may plan differently
 	}
 	name := histories.RunName{Time: time.Now(), Mode: r.config.Mode, Workload: r.Workload, Seed: r.Seed}
 	if r.Dir, err = histories.NewStore(r.Store).Create(name); err != nil {
@@ -107,7 +107,7 @@ func (r *Recording) writeManifest(start time.Time) error {
 		Nemesis:  append([]string{}, faults...), Seed: r.Seed, Options: r.options, Randomized: r.randomized, Plan: r.plan,
 		Load:    r.loadProfile(),
 		Command: r.hooks.Command, Reproduce: r.requested.Command(),
-		Recording: r.replayMetadata(spec), Reachable: r.reachable,
+		Recording: r.replayMetadata(spec), Reachable: r.reachable, Waived: r.Waive, Untestable: r.untestable,
 	}
 	if r.plan.TimeLimit > 0 && len(r.Reached) > 0 { // the plan depends on earlier runs, so the seed alone cannot reproduce it
 		rechecked := explicitSpec(r.requested.Spec, m)

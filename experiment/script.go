@@ -36,7 +36,7 @@ func (r Resolved) checkScript(hooks Hooks) error {
 	case r.Env == EnvExternal || r.Remote.Compose != "":
 		return errors.New("a script does not run on an existing cluster or a Compose project " +
 			"(want an environment in which assay starts the nodes)")
-	case len(r.Nemesis) > 0 || r.Plan.Plan != nil || r.UpgradeTo != "":
+	case len(r.faultList()) > 0 || r.Plan.Plan != nil || r.UpgradeTo != "":
 		return errors.New("the script chooses the faults, so omit Nemesis, Plan and UpgradeTo")
 	case r.IsVirtual() && hooks.Bubble == nil:
 		return errors.New("a script cannot run in a simulation's child process (set Hooks.Bubble)")

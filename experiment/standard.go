@@ -31,7 +31,7 @@ func Standard() Catalog {
 
 func logWorkload() Workload {
 	return Workload{
-		Name: log.Name, Options: log.Options(), Judging: log.Judging,
+		Name: log.Name, Options: log.Options(), Judging: log.Judging, Standard: true,
 		Doc: "produces and consumes unique values, then reads every partition and replica to the end",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			cfg, err := log.ParseConfig(c.Options)

@@ -16,7 +16,7 @@ func (p *Prepared) planHasTrait(traits histories.Traits) bool {
 // environmentTraits returns the traits of the planned faults, except those on single messages, which a
 // proxy injects.
 func (p *Prepared) environmentTraits() (all histories.Traits) {
-	for _, s := range p.plan.Strikes {
+	for _, s := range slices.Concat(p.plan.Strikes, p.plan.Closing) {
 		if traits := p.faults.Traits(s.Fault); !traits.Has(histories.SelectsMessages) {
 			all |= traits
 		}

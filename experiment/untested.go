@@ -1,154 +1,88 @@
-// Suggests how to test the promises that a passing run left untested.
+// Decides what the promises that a passing run left untested mean, and suggests how to test them.
 
 package experiment
 
 import (
 	"cmp"
-	"encoding/json"
-	"maps"
+	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
 )
 
-// delayedSyncs is the scenario that exposes an acknowledgement which does not wait for its sync.
-const delayedSyncs = "delayed-syncs"
-
-// minAttackSeconds is a duration of the load that has room for a fault and the election that it causes.
-const minAttackSeconds = 30
-
-// suggestTests gives each untested promise the first change that the run's target supports.
-func (c Catalog) suggestTests(res *Result, m *harness.Manifest, guarantee *contract.Promise) {
-	// A fault could harm an existing cluster, and no change helps a workload without known writes.
-	if m.Env == EnvExternal || res.Summary.Acknowledgements.Total == 0 {
-		return
-	}
-	for i := range res.Summary.Untested {
-		u := &res.Summary.Untested[i]
-		for _, change := range c.waysToTest(u.Promise, m, guarantee) {
-			if change.Nemesis != "" && m.Load.Time < minAttackSeconds*time.Second {
-				change.Seconds = minAttackSeconds
-			}
-			if c.Validate(withChange(c.faultlessSpec(m), change)) == nil {
-				u.Change, u.Try = change, change.Flags()
-				break
-			}
+// reportUntested suggests how to test each untested promise. If the run is a standard test, one that was not
+// waived makes it inconclusive.
+func (r *Result) reportUntested(m *harness.Manifest) {
+	s, isStandard := &r.Summary, slices.Contains(m.Nemesis, nemesis.Standard)
+	var reasons []string
+	for i := range s.Untested {
+		u := &s.Untested[i]
+		if u.Waived = slices.Contains(m.Waived, string(u.Promise)); u.Waived {
+			continue
 		}
+		// A fault could harm an existing cluster, and no change helps a workload without known writes.
+		if m.Env != EnvExternal && s.Acknowledgements.Total > 0 {
+			u.Change = changeToTest(u.Promise, m)
+			u.Try = u.Change.Flags()
+		}
+		if !isStandard {
+			continue
+		}
+		why := cmp.Or(m.Untestable[string(u.Promise)], r.obstacleTo(u.Promise, m))
+		if why == "" {
+			r.missed = append(r.missed, u.Promise)
+			why = "no attack on it counted" + r.firstMissedEpisode(u.Promise)
+		}
+		reasons = append(reasons, fmt.Sprintf("the promise %s was not tested: %s (to pass without it, waive %[1]s)", u.Promise, why))
+	}
+	for _, reason := range reasons {
+		r.MarkInconclusive(judge.ReasonUntested, reason)
 	}
 }
 
-// waysToTest returns the changes that test a promise, best first. Where a measurement suffices,
-// it is better than a fault, because it covers every message.
-func (c Catalog) waysToTest(p judge.Promise, m *harness.Manifest, guarantee *contract.Promise) []judge.SpecChange {
-	inject := func(before []judge.SpecChange, faults ...string) []judge.SpecChange {
-		return append(before, mapSlice(faults, func(f string) judge.SpecChange { return judge.SpecChange{Nemesis: f} })...)
-	}
-	measure, kill := waysToMeasure(m), c.crashFault(histories.HarmNone)
-	powerLoss := []judge.SpecChange{{Env: replacementOfLocal(m), Nemesis: c.crashFault(histories.HarmUnsynced) + ":all"}}
-	switch p {
-	case judge.PromiseFsync:
-		return powerLoss
-	case judge.PromiseWrite:
-		crashMayLose := slices.ContainsFunc(guarantee.Risks(m.Nodes), func(r contract.Risk) bool {
-			return r.Scenario == contract.LeaderDies && r.Size != contract.SizeNone
-		})
-		if crashMayLose {
-			return measure
-		}
-		return inject(nil, kill+":all")
-	case judge.PromiseReplication:
-		acked := guarantee.Acked
-		if mayBeInMemory := acked == nil || acked.Written < guarantee.Copies; mayBeInMemory {
-			measure = nil
-		}
-		env := replacementOfLocal(m)
-		members := mapSlice(target.NodeNames(m.Nodes), func(n harness.NodeID) string { return string(n) })
-		if copies, _ := guarantee.WhenAcked(members); copies < 2 { // an isolation would prove nothing
-			return inject(nil, c.crashFault(histories.HarmDisk)+":leader")
-		}
-		return append(measure,
-			judge.SpecChange{Env: env, Nemesis: "partition:leader/alone"}, judge.SpecChange{Env: env, Nemesis: "partition:all/alone"})
-	case judge.PromiseCrash:
-		return inject(nil, kill+":leader", kill+":all")
-	case judge.PromiseCommits:
-		if guarantee.Acked != nil && guarantee.Acked.Synced > 0 {
-			return powerLoss
-		}
-		return inject(nil, kill+":all")
-	case judge.PromiseFreshReads:
-		return inject(nil, "partition:leader/alone", "pause:leader")
-	}
-	return nil
-}
-
-// waysToMeasure returns the changes that put the nodes on assay's disk, if they were not on it.
-func waysToMeasure(m *harness.Manifest) []judge.SpecChange {
-	switch env := replacementOfLocal(m); {
-	case env == EnvLinux:
-		return []judge.SpecChange{{Env: env}}
-	case env == EnvDocker, m.Env == EnvDocker && m.Options[optDisk] == "":
-		return []judge.SpecChange{{Env: env, Disk: diskExt4}}
-	}
-	return nil
-}
-
-// replacementOfLocal returns an environment with assay's disk and network for a run of local processes,
-// and "" for other runs.
-func replacementOfLocal(m *harness.Manifest) string {
+// obstacleTo says why no repetition of an attack can test a promise, or returns "".
+func (r *Result) obstacleTo(p judge.Promise, m *harness.Manifest) string {
+	isNoOverlap := func(n histories.Noted) bool { return n.Note == histories.NoteNoSyncOverlap }
 	switch {
-	case m.Env != EnvLocal:
-		return ""
-	case strings.HasPrefix(m.Versions.OS, "linux/"):
-		return EnvLinux
+	case p != judge.PromiseGroupCommit:
+	case m.Load.Clients == 1:
+		return "with one client, no write can overlap a sync"
+	case slices.ContainsFunc(r.run.Events.Notes, isNoOverlap):
+		return "without ptrace, no write can overlap a sync"
 	}
-	return EnvDocker
+	return ""
 }
 
-// faultlessSpec returns the configuration of a run, with the default load and without faults.
-func (c Catalog) faultlessSpec(m *harness.Manifest) Spec {
-	s := c.Default()
-	s.Env, s.Target, s.Mode, s.Nodes, s.Workload = m.Env, m.Target, m.Mode, m.Nodes, m.Workload
-	if targetFilePath(m.Target) != "" {
-		s.TargetFile = recordedTarget(m).TargetFile
+// firstMissedEpisode returns a clause that says why an episode for a promise did not take place, or "".
+func (r *Result) firstMissedEpisode(p judge.Promise) string {
+	for _, e := range r.Summary.Episodes {
+		if !e.TookPlace && e.Scenario == attacksOn(p)[0] {
+			return ", because of " + e.Reason
+		}
 	}
-	s.Options, s.Pinned = maps.Clone(m.Options), []string{settingEnv, settingNodes}
-	var requested *Spec
-	if json.Unmarshal(m.Recording.Spec, &requested) == nil && requested != nil {
-		s.Options = explicitSpec(*requested, m).Options // a derived value need not be valid as input
-	}
-	return s
+	return ""
 }
 
-func withChange(s Spec, change judge.SpecChange) Spec {
-	s.Env = cmp.Or(change.Env, s.Env)
-	s.Time = cmp.Or(time.Duration(change.Seconds)*time.Second, s.Time)
-	if change.Disk != "" {
-		s.Options = withOption(s.Options, optDisk, change.Disk)
+// changeToTest returns the standard test, in an environment that can attack a promise. It is empty if the
+// run was that already.
+func changeToTest(p judge.Promise, m *harness.Manifest) (change judge.SpecChange) {
+	if !slices.Contains(m.Nemesis, nemesis.Standard) {
+		change.Nemesis = nemesis.Standard
 	}
-	if change.Nemesis != "" {
-		s.Nemesis, s.Plan = []string{change.Nemesis}, PlanFile{}
+	needsDisk := p == judge.PromiseFsync || p == judge.PromiseGroupCommit || p == judge.PromiseFailedSync
+	needsNetwork := p == judge.PromiseReplication
+	switch {
+	case m.Env == EnvLocal && (needsDisk || needsNetwork):
+		change.Env = EnvDocker
+		if strings.HasPrefix(m.Versions.OS, "linux/") {
+			change.Env = EnvLinux
+		}
+	case m.Env == EnvDocker && needsDisk && !ranOnAssayDisks(m):
+		change.Disk = diskExt4
 	}
-	if change.Scenario != "" {
-		s.Nemesis, s.Plan = nil, PlanFile{Scenario: change.Scenario}
-	}
-	return s
-}
-
-// fitDelayedSyncs omits the scenario's steps for the leader and the followers if a cluster lacks those roles.
-func (p *Prepared) fitDelayedSyncs(steps []harness.Strike) []harness.Strike {
-	c, err := p.idleCluster()
-	if err != nil {
-		return steps // adaptToCluster reports it
-	}
-	_, reportsLeaders := harness.Can[harness.Groups](c)
-	if hasFollowers := p.Nodes > max(1, p.guarantee.Groups); reportsLeaders && hasFollowers {
-		return steps
-	}
-	return steps[:1]
+	return change
 }

@@ -17,14 +17,15 @@ func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided
 	if judge.WorseExit(s.Exit, exit) != s.Exit {
 		s.Exit, s.Reasons, s.NotPromised = exit, nil, nil
 	}
-	if s.Exit != judge.ExitValid && s.Exit != judge.ExitPermitted {
-		s.Tested, s.Untested = nil, nil
-	}
 	s.Verdict = judge.VerdictName(s.Exit)
 	for _, r := range reasons {
 		if s.Exit == exit && !slices.Contains(s.Reasons, r) {
 			s.Reasons = append(s.Reasons, r)
 		}
+	}
+	passedItsChecks := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted || slices.Contains(s.Reasons, judge.ReasonUntested)
+	if !passedItsChecks {
+		s.Tested, s.Untested = nil, nil
 	}
 	s.Unknown = append(s.Unknown, undecided...)
 	if s.Exit != judge.ExitUnknown {

@@ -15,7 +15,7 @@ import (
 // QueueWorkload returns the catalog entry for the queue workload.
 func QueueWorkload() Workload {
 	return Workload{
-		Name: queue.Name, Options: queue.Options(), Judging: queue.Judging,
+		Name: queue.Name, Options: queue.Options(), Judging: queue.Judging, Standard: true,
 		Doc: "enqueues and dequeues unique values, then drains the queue",
 		New: func(c WorkloadConfig) (harness.Workload, error) { return queue.FromOptions(c.Options) },
 	}
@@ -24,7 +24,7 @@ func QueueWorkload() Workload {
 // RegisterWorkload returns the catalog entry for the register workload.
 func RegisterWorkload() Workload {
 	return Workload{
-		Name: register.Name, Judging: register.Judging,
+		Name: register.Name, Judging: register.Judging, Standard: true,
 		Doc: "get, put and compare-and-set of unique values in registers; checks that they are linearizable",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
 			return register.New(register.Config{NoCAS: c.Functions != nil && !slices.Contains(c.Functions, histories.CAS)}), nil

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,7 @@ type loadDriver struct {
 	r           *run
 	start       time.Time
 	gen         Generator
+	genMu       sync.Mutex // guards gen while a nemesis runs, for deposedReader; a generator never blocks
 	rng         *rand.Rand // reads from rngSource; see seedForOp
 	rngSource   rand.PCG
 	workers     []*worker
@@ -47,23 +49,32 @@ type loadDriver struct {
 	finished      bool  // the generator has no more ops
 
 	lastResponse time.Duration // the time of the latest completion in the history
+
+	stage Stage // what every nemesis of the run shares
+	// written has each partition that got a write since the closing crash became due, and whether one was
+	// acknowledged. It is nil before then.
+	written map[int32]bool
 }
 
 // runLoad generates load and runs the nemesis for Test.Time. It then waits until the ops in flight
-// have completed and all faults are healed.
+// have completed and all faults are healed. The closing crash follows, if the test has one.
 func (r *run) runLoad(ctx context.Context) (err error) {
 	stopSnapshots := r.startSnapshots(ctx)
 	defer func() { err = errors.Join(err, stopSnapshots()) }()
 	l := r.newLoadDriver(ctx)
 	r.load = l
 	defer l.close()
-	l.startNemesis(ctx)
+	l.startNemesis(ctx, r.test.Nemesis, r.readsBetweenFaults())
 	l.drive(ctx)
-	l.drain(ctx)
+	l.drain(ctx, r.test.Closing != nil)
 	l.fail(r.recordNote(histories.NewLoadNote(histories.Load{
 		Invoked: l.ops.Total() + int64(len(l.inFlight)), Starved: l.ops.Starved, Done: l.finished,
 	})))
 	l.awaitNemesis(ctx)
+	if r.test.Closing != nil {
+		l.runClosing(ctx)
+		l.drain(ctx, false)
+	}
 	return l.err
 }
 
@@ -83,6 +94,7 @@ func (r *run) newLoadDriver(ctx context.Context) *loadDriver {
 		l.markIdle(i)
 		go w.loop(wctx)
 	}
+	l.stage = l.newStage()
 	return l
 }
 
@@ -193,7 +205,7 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 	}
 	process := int(l.workers[slot].process.Load())
 	isStandby := slot >= l.r.test.Clients
-	op, status := l.gen.Next(Context{
+	op, status := l.generate(Context{
 		Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number, Standby: isStandby,
 		WritesSuspended: l.r.writeSuspensions.Load() > 0,
 	})
@@ -214,6 +226,9 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 		if op.F == histories.Send && op.Acks != histories.AcksNone && l.r.test.Owed != nil {
 			l.outages.onSend(op.Part)
 		}
+		if l.written != nil && l.r.isAcknowledgeable(&op) && !l.written[op.Part] {
+			l.written[op.Part] = false
+		}
 		l.inFlight[slot] = t
 		l.workers[slot].work <- t // does not block, because the slot is idle
 	case Starved:
@@ -223,6 +238,18 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 	case Done:
 		l.finished = true
 	}
+}
+
+func (l *loadDriver) generate(c Context) (histories.Op, Status) {
+	l.genMu.Lock()
+	defer l.genMu.Unlock()
+	return l.gen.Next(c)
+}
+
+func (l *loadDriver) observe(op histories.Op) {
+	l.genMu.Lock()
+	defer l.genMu.Unlock()
+	l.gen.Observe(Context{Now: time.Since(l.start), Process: op.Process}, op)
 }
 
 // The bounds of the delay from the start of an op to a simulated client crash. The delay is
@@ -265,19 +292,26 @@ func (l *loadDriver) handleCompletion(c completion) {
 	l.lastResponse = max(l.lastResponse, time.Duration(c.op.Time))
 	if !l.r.functions[c.op.F].ReadOnly && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.writes.Add(1)
+		if l.written != nil {
+			l.written[c.op.Part] = true
+		}
 	}
 	if c.op.F == histories.Send && c.op.Acks != histories.AcksNone && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.outages.onAck(c.op.Part)
 	}
-	l.gen.Observe(Context{Now: time.Since(l.start), Process: c.op.Process}, c.op)
+	l.observe(c.op)
 	l.r.sampler.trackPartition(c.op.Part)
 }
 
 // drain waits up to one op timeout for the ops in flight, and then cancels their contexts. An op
-// that still does not return is abandoned, and its completion is never recorded.
-func (l *loadDriver) drain(ctx context.Context) {
+// that still does not return is abandoned, and its completion is never recorded. If the load will
+// resume, it only waits.
+func (l *loadDriver) drain(ctx context.Context, willResume bool) {
 	if ctx.Err() == nil && l.err == nil {
 		l.awaitCompletions(ctx, l.r.test.OpTimeout)
+		if willResume {
+			return
+		}
 	}
 	l.cancel()
 	l.awaitCompletions(context.WithoutCancel(ctx), cancelGrace)

@@ -36,6 +36,10 @@ type Manifest struct {
 	// Reachable lists the combinations of cluster state and fault that --nemesis swarm can attempt
 	// in this run.
 	Reachable []string `json:"reachable,omitempty"`
+	// Waived has the promises that a standard test need not test. Untestable says, by promise, why its plan
+	// has no attack on one.
+	Waived     []string          `json:"waived,omitempty"`
+	Untestable map[string]string `json:"untestable,omitempty"`
 	// Compose means that the cluster was a Compose project, into which assay itself injected the faults.
 	Compose bool `json:"compose,omitempty"`
 	// Scripted means that a test's script chose the faults, so Plan is empty and only Reproduce repeats

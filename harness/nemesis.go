@@ -60,6 +60,8 @@ type Stage struct {
 	// SuspendWrites delays the load's ops that are not read-only, until resume is called once. nil:
 	// writes cannot be suspended.
 	SuspendWrites func() (resume func())
+	// PendingWrites returns the number of the load's writes that await a response. It is set with SuspendWrites.
+	PendingWrites func() int
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64
 	// Burst starts a burst of ops derived from seed. It does not wait for them.

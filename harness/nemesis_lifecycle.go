@@ -7,18 +7,13 @@ import (
 	"time"
 )
 
-// startNemesis runs the nemesis in its own goroutine.
-func (l *loadDriver) startNemesis(ctx context.Context) {
-	if l.r.test.Nemesis == nil {
-		return
-	}
-	nctx, cancel := context.WithCancel(ctx)
-	l.cancelNemesis = cancel
-	l.nemesisResult = make(chan error, 1)
+// newStage returns the Stage of a nemesis under load, with Scan and Reread wherever the workload has them.
+func (l *loadDriver) newStage() Stage {
 	stage := l.r.newStage()
 	stage.Start, stage.Clients, stage.Processes = l.start, l.r.test.slotCount(), l.processes
 	stage.Restore = func(ctx context.Context) error { return l.r.test.Workload.Setup(ctx, l.r.test.Cluster) }
 	stage.Writes = l.writes.Load
+	stage.PendingWrites = func() int { return int(l.r.pendingWrites.Load()) }
 	stage.SuspendWrites = func() func() {
 		l.r.writeSuspensions.Add(1)
 		return func() { l.r.writeSuspensions.Add(-1) }
@@ -35,16 +30,32 @@ func (l *loadDriver) startNemesis(ctx context.Context) {
 	if l.r.test.Owed != nil {
 		stage.Owes, stage.Look = l.hasPendingStall, l.r.checkHealth
 	}
+	return stage
+}
+
+// startNemesis runs a nemesis in its own goroutine. n may be nil.
+func (l *loadDriver) startNemesis(ctx context.Context, n Nemesis, mayRead bool) {
+	if n == nil {
+		return
+	}
+	nctx, cancel := context.WithCancel(ctx)
+	l.cancelNemesis = cancel
+	result := make(chan error, 1)
+	l.nemesisResult = result
+	stage := l.stage
+	if !mayRead {
+		stage.Scan, stage.Reread, stage.DeleteRecords = nil, nil, nil
+	}
 	actors := l.allowClientOps(&stage, cancel)
+	stopReads := l.startDeposedReads(nctx, &stage)
 	go func() {
-		defer close(l.nemesisResult)
-		err := runNemesis(nctx, l.r.test.Nemesis, stage)
-		l.nemesisResult <- errors.Join(err, actors.firstError())
+		defer close(result)
+		err := runNemesis(nctx, n, stage)
+		result <- errors.Join(err, stopReads(), actors.firstError())
 	}()
 }
 
-// newStage returns a Stage with the fields that operator actions need. startNemesis sets the
-// others.
+// newStage returns a Stage with the fields that operator actions need.
 func (r *run) newStage() Stage {
 	s := Stage{Cluster: r.test.Cluster, Record: r.record, Logger: r.test.Logger}
 	if r.sampler != nil {

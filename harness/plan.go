@@ -96,6 +96,14 @@ type Plan struct {
 	// Quiet makes every other second of the load a quiet period, in which the clients send one request at a
 	// time. No other request's write can then explain a sync, so the disks can prove an early acknowledgement.
 	Quiet bool `json:"quiet,omitempty"`
+	// Control is a period without faults before the first episode. It has quiet periods.
+	Control time.Duration `json:"control_ns,omitempty"`
+	// DeposedReads reserves a client that tests fresh reads. While a fault isolates or pauses some nodes, it
+	// writes through the others, and asks those nodes for each write as soon as it is acknowledged.
+	DeposedReads bool `json:"deposed_reads,omitempty"`
+	// Closing has the steps of the closing crash: an episode that follows the load, once the cluster has
+	// recovered from Strikes and has been read.
+	Closing []Strike `json:"closing,omitempty"`
 	// Load lists the time windows in which clients start operations. Empty: the whole load phase.
 	Load []Window `json:"load,omitempty"`
 	// Hardware describes the links and disks of a simulation. It needs a Simulator. nil: the

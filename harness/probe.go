@@ -10,7 +10,7 @@ import (
 
 // Prober is a Generator that can also test whether the system is available again. After the
 // recovery, the harness probes every partition with a write and a read, and records them as
-// ordinary ops. A read-only workload does not need a Prober.
+// ordinary ops. Test.DeposedReads also uses probes under load. A read-only workload does not need a Prober.
 type Prober interface {
 	// Probed returns the partitions that exist at the end of the load.
 	Probed() []int32

@@ -17,8 +17,9 @@ const (
 
 // mustStayQuiet reports whether a quiet period forbids starting an op now.
 func (l *loadDriver) mustStayQuiet() bool {
-	isQuietPeriod := l.r.test.Quiet && time.Since(l.start)/quietPeriod%2 == 1
-	if !isQuietPeriod {
+	now := time.Since(l.start)
+	hasQuietPeriods := l.r.test.Quiet || now < l.r.test.Control
+	if !hasQuietPeriods || now/quietPeriod%2 == 0 {
 		return false
 	}
 	sinceResponse := time.Since(l.r.startTime) - l.lastResponse

@@ -40,7 +40,7 @@ func (r *run) runRecovery(ctx context.Context) error {
 		}
 		return r.runFinalWrites(ctx)
 	}
-	m := r.newHealthMonitor(g)
+	m := r.healthMonitor(g)
 	if err := r.awaitHealthy(ctx, m); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -56,6 +56,14 @@ func (r *run) runRecovery(ctx context.Context) error {
 		}
 	}
 	return r.recordLeaders(ctx, g)
+}
+
+// healthMonitor returns the monitor that all waits for the recovery share.
+func (r *run) healthMonitor(g Groups) *healthMonitor {
+	if r.health == nil {
+		r.health = r.newHealthMonitor(g)
+	}
+	return r.health
 }
 
 // awaitHealthy waits until the groups are healthy. It records every failure in the history, but
@@ -91,7 +99,7 @@ func (r *run) awaitHealthy(ctx context.Context, m *healthMonitor) error {
 func (r *run) pollUntilHealthy(ctx context.Context, m *healthMonitor) (time.Duration, error) {
 	ctx, end := waits.Begin(ctx, "the cluster to recover")
 	defer end()
-	start := time.Now()
+	start := time.Now().Add(-r.recoveryWait)
 	for {
 		restarting := time.Now()
 		if err := r.restartExited(ctx); err != nil {

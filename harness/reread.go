@@ -35,7 +35,7 @@ type rereader struct {
 
 // enableRereads sets Stage.Reread and Stage.DeleteRecords if the workload polls.
 func (r *run) enableRereads(stage *Stage) {
-	if !r.readsBetweenFaults() || !r.functions[histories.Poll].ReadOnly {
+	if !r.functions[histories.Poll].ReadOnly {
 		return
 	}
 	rr := &rereader{r: r}

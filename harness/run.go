@@ -55,6 +55,7 @@ func Run(ctx context.Context, t Test) (ex Execution, err error) {
 // run is the state of one call of Run.
 type run struct {
 	writeSuspensions atomic.Int32 // see Stage.SuspendWrites
+	pendingWrites    atomic.Int32 // see Stage.PendingWrites
 
 	test        *Test
 	result      *Execution
@@ -70,6 +71,8 @@ type run struct {
 	nextProcess int // the first unused process number
 
 	actors        *actorGroup         // nil: the workload has none
+	health        *healthMonitor      // nil until the first wait for the recovery
+	recoveryWait  time.Duration       // spent on a wait for the recovery that has failed
 	sampler       *sampler            // nil: the cluster is not observed
 	functions     map[string]Function // the workload's functions, by name
 	sawCatchUp    bool                // the target has reported a follower as caught up

@@ -62,7 +62,7 @@ func (r *run) readsBetweenFaults() bool {
 
 // enableScans sets Stage.Scan if the workload scans.
 func (r *run) enableScans(stage *Stage) {
-	if !r.readsBetweenFaults() || !r.functions[histories.Scan].ReadOnly {
+	if !r.functions[histories.Scan].ReadOnly {
 		return
 	}
 	s := &scanner{

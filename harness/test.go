@@ -18,6 +18,10 @@ type Test struct {
 	Cluster  Cluster // started and stopped by Run
 	Workload Workload
 	Nemesis  Nemesis // nil: no faults
+	// Closing injects the closing crash: see Plan.Closing. It may be nil.
+	Closing Nemesis
+	// DeposedReads is Plan.DeposedReads. It needs a Prober.
+	DeposedReads bool
 	// Time is how long load and faults last, without set-up, recovery and final reads. The load
 	// continues if the faults take longer than planned: see Stage.HoldLoad.
 	Time    time.Duration
@@ -28,8 +32,10 @@ type Test struct {
 	Standby int
 	// Windows are the periods in which operations start. Empty: the whole load phase.
 	Windows []Window
-	// Quiet makes the clients send one request at a time in every other second. See Plan.Quiet.
-	Quiet bool
+	// Quiet makes the clients send one request at a time in every other second. See Plan.Quiet. Without it,
+	// they do so only during Control.
+	Quiet   bool
+	Control time.Duration
 	// Recovery is the timeout for the recovery after the faults. 0 means DefaultRecovery plus the
 	// StartTime of a Deployment.
 	Recovery time.Duration
@@ -118,8 +124,11 @@ func (t *Test) validate() error {
 	if _, err := functionsByName(t.Workload); err != nil {
 		return fmt.Errorf("%w: %w", ErrTest, err)
 	}
-	if t.Nemesis != nil {
-		if err := t.Nemesis.Supports(t.Cluster); err != nil {
+	for _, n := range []Nemesis{t.Nemesis, t.Closing} {
+		if n == nil {
+			continue
+		}
+		if err := n.Supports(t.Cluster); err != nil {
 			return fmt.Errorf("%w: %w", ErrTest, err)
 		}
 	}

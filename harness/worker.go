@@ -75,6 +75,10 @@ func (w *worker) execute(ctx context.Context, t *task, timer *opTimer) (c comple
 	if err != nil {
 		return completion{err: err}
 	}
+	if !w.r.functions[op.F].ReadOnly {
+		w.r.pendingWrites.Add(1)
+		defer w.r.pendingWrites.Add(-1)
+	}
 	octx := timer.start(t.timeout)
 	defer octx.Abort()
 	op, harnessErr := invoke(octx, w.client, w.r.functions[op.F], op)

@@ -74,7 +74,8 @@ const (
 	// recorded faults account for.
 	NoteDoubt = "doubt"
 	// NoteHungCall names in Op.Err the methods of a user's client whose calls never returned.
-	NoteHungCall = "hung-call"
+	NoteHungCall      = "hung-call"
+	NoteNoSyncOverlap = "no-sync-overlap"
 	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )

@@ -48,6 +48,8 @@ const (
 	SelectsClients   // only requests of clients, or their responses, are affected
 	ReordersRequests // a client's request may reach the broker after its later requests
 
+	FailsSyncs // the disk fails every sync; the node may exit, so Unclassified can apply too
+
 	allTraits = 1<<iota - 1
 )
 
@@ -62,6 +64,7 @@ var traitNames = [...]string{
 	"targets-leader",
 	"shifts-clock",
 	"selects-clients", "reorders-requests",
+	"fails-syncs",
 }
 
 // Has reports whether t includes at least one of the given traits.

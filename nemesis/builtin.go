@@ -86,9 +86,10 @@ func diskKinds() []Kind {
 			Build: newCorrupt,
 		},
 		{
-			Info:  Info{Name: "fsync", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail every fsync"},
-			Harm:  histories.HarmWrites,
-			Build: newFsync,
+			Info:   Info{Name: "fsync", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail every fsync"},
+			Traits: histories.FailsSyncs,
+			Harm:   histories.HarmWrites,
+			Build:  newFsync,
 		},
 		{
 			Info:  Info{Name: "full", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fill the disk"},

@@ -37,12 +37,16 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "All nodes crash at once, and clients read before any new write.",
 		},
 		{
-			name: "deposed-leader", write: func(d *episodeDraft) { d.deposeLeader(isolation, longOverlap) }, needs: failover,
+			name: "deposed-leader", write: (*episodeDraft).isolateLeader, needs: failover,
 			why: "Clients write through a new leader, and still reach the isolated old one.",
 		},
 		{
 			name: "lone-follower", write: func(d *episodeDraft) { d.leaveOneCopy(RoleFollower) }, needs: removal,
 			why: "One restarted follower must supply writes that the other running replicas missed.",
+		},
+		{
+			name: "failed-sync", write: (*episodeDraft).failSyncs, isFinal: true,
+			why: "Every sync fails for a moment, and all nodes lose power after the next writes.",
 		},
 		{
 			name: "crash-after-truncation", write: (*episodeDraft).crashAfterTruncation,
@@ -82,9 +86,11 @@ const (
 	writeTime = 1500 * time.Millisecond
 	// longOverlap and shortOverlap are how long an old leader stays away once it has a successor.
 	longOverlap, shortOverlap = 3 * time.Second, 300 * time.Millisecond
-	briefDowntime             = 300 * time.Millisecond
-	promotionTime             = 2 * time.Second
-	isolation                 = "partition:%s/" + variantAlone // the verb is the role
+	// maxDelayBeforeCrash lets a slow disk acknowledge several writes in the last second before all nodes crash.
+	maxDelayBeforeCrash = 150 * time.Millisecond
+	briefDowntime       = 300 * time.Millisecond
+	promotionTime       = 2 * time.Second
+	isolation           = "partition:%s/" + variantAlone // the verb is the role
 )
 
 // takeAway makes a node unreachable, if possible without stopping it.
@@ -164,16 +170,57 @@ func (d *episodeDraft) serveFrom(damaged *harness.Strike) {
 	last.When = d.await(harness.When{Moment: harness.StateRecovered}, decisiveRecoveryTime)
 }
 
-func (d *episodeDraft) crashAll() {
-	role := RoleAll
+// everyNode returns the role that includes the auxiliary nodes, if they can crash.
+func (d *episodeDraft) everyNode() string {
 	if d.supports(d.crash + ":" + RoleEverything) {
-		role = RoleEverything
+		return RoleEverything
 	}
-	crashed := d.crashUnderLoad(role, nil, nil)
+	return RoleAll
+}
+
+func (d *episodeDraft) crashAll() {
+	crashed := d.crashUnderLoad(d.everyNode(), nil, nil)
+	if slow := d.steps[0]; slow != crashed {
+		for maxSyncDelay(*slow) > maxDelayBeforeCrash {
+			slow.Pick++
+		}
+	}
 	crashed.ReadsFirst = 2 * time.Second
 	d.now += briefDowntime
 	d.heal(crashed)
-	d.waits += harness.DefaultOpTimeout + d.electionTime() + crashed.ReadsFirst
+	d.waits += d.electionTime() + crashed.ReadsFirst
+}
+
+// failSyncs ends with a power loss, because the page cache still has what a failed sync has dropped.
+func (d *episodeDraft) failSyncs() {
+	failed := d.inject(nil, "fsync:"+RoleAll)
+	d.require(d.crash == "power", "a power loss that the guarantee covers")
+	d.now += writeTime / 2
+	d.heal(failed)
+	crashed := d.inject(nil, d.crash+":"+d.everyNode())
+	crashed.When = d.await(harness.When{Moment: harness.StateRecovered, Later: writeTime / 3}, decisiveRecoveryTime)
+	d.now += briefDowntime
+	d.heal(crashed)
+}
+
+// isolateLeader deposes the leader. If the cluster does not report it, each node is isolated in turn. If it
+// has no failover, the leader only gets writes that it cannot replicate.
+func (d *episodeDraft) isolateLeader() {
+	switch {
+	case d.size > 1 && !hasCapability[harness.Groups](d.Cluster):
+		for range d.size {
+			away := d.inject(d.steps, fmt.Sprintf(isolation, RoleOne))
+			d.now += 2*d.electionTime() + writeTime
+			d.heal(away)
+			d.now += d.electionTime()
+		}
+	case d.size > 1 && !d.hasElections() && !d.hasManualFailover():
+		away := d.inject(nil, fmt.Sprintf(isolation, RoleLeader))
+		d.now += writeTime
+		d.heal(away)
+	default:
+		d.deposeLeader(isolation, longOverlap)
+	}
 }
 
 // deposeLeader replaces a leader that an outage keeps from noticing. A safe promotion may be impossible

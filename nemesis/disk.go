@@ -33,10 +33,13 @@ func hangDisk(ctx context.Context, d harness.SimulatedDisks, _ harness.Stage, _ 
 }
 
 func slowDisk(ctx context.Context, d harness.Disks, _ harness.Stage, planned harness.Strike, nodes []harness.NodeID) (harness.Undo, error) {
-	maxDelay := harness.LogUniform(Random(planned, streamDisk), maxSyncDelayLow, maxSyncDelayHigh)
 	return InjectEach(ctx, nodes, func(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
-		return d.SlowDisk(ctx, n, minSyncDelay, maxDelay)
+		return d.SlowDisk(ctx, n, minSyncDelay, maxSyncDelay(planned))
 	})
+}
+
+func maxSyncDelay(planned harness.Strike) time.Duration {
+	return harness.LogUniform(Random(planned, streamDisk), maxSyncDelayLow, maxSyncDelayHigh)
 }
 
 // diskErrorFault makes disk operations fail until the heal. A node may mark its disk as failed

@@ -40,6 +40,8 @@ type Nemesis struct {
 	protection protection
 	servers    Servers
 	keepLoad   bool
+	// numberOffset keeps the numbers of its injections apart from those of an earlier nemesis.
+	numberOffset int
 
 	mu           sync.Mutex // guards activeLabels; held for slice operations only
 	activeLabels []string
@@ -100,7 +102,7 @@ func (n *Nemesis) Run(ctx context.Context, s harness.Stage) error {
 	defer cancel()
 	wctx, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	r := &runner{nemesis: n, stage: s, watchCtx: wctx, cancel: cancel, lastNumber: len(n.plan.Strikes)}
+	r := &runner{nemesis: n, stage: s, watchCtx: wctx, cancel: cancel, lastNumber: n.numberOffset + len(n.plan.Strikes)}
 	if s.Restore != nil {
 		r.stage.Restore = r.withBackgroundRetry(s.Restore)
 	}

@@ -91,7 +91,7 @@ func (r *runner) newEpisodes(logs *logWatcher) (all []*episode) {
 	var steps []*episodeStep
 	for i, planned := range r.nemesis.plan.Strikes {
 		s := r.newStep(planned)
-		s.number, s.startOffset = i+1, earliestStart(r.nemesis.plan.Strikes, i)
+		s.number, s.startOffset = r.nemesis.numberOffset+i+1, earliestStart(r.nemesis.plan.Strikes, i)
 		steps = append(steps, s)
 	}
 	slices.SortStableFunc(steps, func(a, b *episodeStep) int {

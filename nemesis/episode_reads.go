@@ -29,7 +29,10 @@ func (e *episode) heal(ctx context.Context, s *episodeStep) error {
 		return nil
 	}
 	defer s.resumeWrites()
-	harness.Sleep(ctx, harness.DefaultOpTimeout-s.planned.For) // a client would otherwise retry its write after the heal
+	// A client would otherwise retry its write after the heal.
+	for began := time.Now(); e.stage.PendingWrites() > 0 && time.Since(began) < harness.DefaultOpTimeout && ctx.Err() == nil; {
+		harness.Sleep(ctx, statePollInterval)
+	}
 	s.healDue.fire()
 	ready := action{kind: actHeal, step: s, when: &harness.When{Moment: harness.StateCaughtUp, Optional: true}}
 	if isObservable(e.stage.Cluster, ready.when.Moment) {

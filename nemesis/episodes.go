@@ -54,6 +54,9 @@ func (r *runner) runEpisodes(ctx context.Context) (err error) {
 		deadlineCtx, cancel = context.WithDeadlineCause(ctx, r.stage.Start.Add(limit+maxOverrun), errTimeOver)
 		defer cancel()
 	}
+	if control := r.nemesis.plan.Control; control > 0 && !harness.Sleep(ctx, control) {
+		return nil
+	}
 	logs := newLogWatcher(r.nemesis.servers.LogFile, r.stage.Cluster.Nodes())
 	episodes := r.newEpisodes(logs)
 	for i, e := range episodes {

@@ -121,7 +121,8 @@ func (r *episodeRun) run(t *testing.T, steps ...string) {
 		rec := histories.NewRecorder(io.Discard, func() time.Duration { return time.Since(r.start) }).Keep()
 		require.NoError(t, n.Run(t.Context(), harness.Stage{
 			Cluster: r, Start: r.start, Record: rec.Record, Logger: slog.New(slog.DiscardHandler),
-			EndLoad: func() { r.loadEnd = r.now() },
+			EndLoad:       func() { r.loadEnd = r.now() },
+			PendingWrites: func() int { return 1 },
 			SuspendWrites: func() func() {
 				r.recordTime(&r.writeChanges)
 				return func() { r.recordTime(&r.writeChanges) }

@@ -105,7 +105,7 @@ func (k *Kind) traits(spec Spec) histories.Traits {
 	if spec.Role == RoleLeader && spec.Moment == "" || spec.Moment == harness.MomentLed {
 		traits |= histories.TargetsLeader
 	}
-	return cmp.Or(traits, histories.Unclassified)
+	return traits | cmp.Or(traits&^histories.FailsSyncs, histories.Unclassified)
 }
 
 // requiresCatchUp reports whether an affected node may lose data, and so must catch up with its

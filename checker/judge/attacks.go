@@ -20,6 +20,9 @@ import (
 // replication hide an early acknowledgement.
 const atRiskFor = int64(time.Second)
 
+// maxReadTime exceeds the timeout (ns) of a read.
+const maxReadTime = int64(10 * time.Second)
+
 // attacks relates the faults of a run to its writes.
 type attacks struct {
 	*runFacts
@@ -27,6 +30,8 @@ type attacks struct {
 	copies     int
 	acked      contract.Durability
 	unverified bool // see Input.UnverifiedFaults
+	// assumedLeader stands for the leader wherever the history does not name it. It may be empty.
+	assumedLeader string
 	// The operations of the run are collected on demand.
 	writes         []writeAttempt // in order of invocation
 	reads, commits []request      // in order of completion
@@ -34,14 +39,18 @@ type attacks struct {
 
 // request is a completed operation. Its times are in ns.
 type request struct {
-	call, done int64
-	node       string
-	ok         bool
+	call, done   int64
+	part         int32
+	key          int64
+	node         string
+	ok           bool
+	readsAllKeys bool
 }
 
 // writeAttempt is a write that requested the configured acknowledgement. Its times are in ns.
 type writeAttempt struct {
 	call, value int64
+	key         int64
 	ackedAt     int64 // histories.Never if it was not acknowledged
 	part        int32
 	node        string // empty if it is unknown
@@ -75,6 +84,18 @@ func (as *attacks) include(test func(*attack) bool) bool {
 	return false
 }
 
+// includeForEachLeader reports whether the attacks pass a test whichever member was the leader, as when each
+// was isolated in turn.
+func (as *attacks) includeForEachLeader(test func(*attack) bool) bool {
+	defer func() { as.assumedLeader = "" }()
+	for _, as.assumedLeader = range as.members {
+		if !as.include(test) {
+			return false
+		}
+	}
+	return true
+}
+
 func (as *attacks) writesBetween(from, to int64) []writeAttempt {
 	if as.writes == nil {
 		as.collectOps()
@@ -86,9 +107,10 @@ func (as *attacks) collectOps() {
 	as.writes = []writeAttempt{}
 	for invoke, done := range as.run.Whole().Walk() {
 		op := cmp.Or(done, invoke)
-		r := request{call: invoke.Time, done: op.Time, node: op.Node, ok: op.Type == histories.OK}
+		r := request{call: invoke.Time, done: op.Time, part: op.Part, key: invoke.Key, node: cmp.Or(invoke.Node, op.Node), ok: op.Type == histories.OK}
 		switch invoke.F {
-		case histories.Poll, histories.Get, histories.List:
+		case histories.Poll, histories.Get:
+			r.readsAllKeys = invoke.F == histories.Poll
 			as.reads = append(as.reads, r)
 		case histories.Commit, histories.CommitTxn:
 			as.commits = append(as.commits, r)
@@ -97,7 +119,7 @@ func (as *attacks) collectOps() {
 		if !isWrite || contract.AckOf(invoke.Acks) != contract.AckFull {
 			continue
 		}
-		w := writeAttempt{call: invoke.Time, value: invoke.Value, ackedAt: histories.Never, part: op.Part, node: op.Node}
+		w := writeAttempt{call: invoke.Time, value: invoke.Value, key: invoke.Key, ackedAt: histories.Never, part: op.Part, node: op.Node}
 		if len(op.Msgs) > 0 {
 			w.value = op.Msgs[0].Value
 		}
@@ -120,6 +142,29 @@ func completedBetween(all []request, from, to int64) []request {
 // testsFsync requires that no replica kept its page cache. A sync of the message's bytes is not enough, because
 // recovery may also need a commit record, an index or the file's name.
 func (a *attack) testsFsync() bool { return a.hitsEveryReplica(dropsCache) }
+
+// testsGroupCommit requires a power loss during slow syncs, and a write that arrived while another awaited one.
+func (a *attack) testsGroupCommit() bool {
+	cannotOverlap := slices.ContainsFunc(a.run.Events.Notes, func(n histories.Noted) bool { return n.Note == histories.NoteNoSyncOverlap })
+	delaysDisk := timeline.With(histories.DelaysDisk)
+	if cannotOverlap || !a.testsFsync() || a.countSpared(a.group, a.write.call, delaysDisk) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(a.writesBetween(a.write.call-atRiskFor, a.write.call-1), func(earlier writeAttempt) bool {
+		return earlier.ackedAt > a.write.call
+	})
+}
+
+// testsFailedSync requires a write while too few disks could sync it, and a later power loss of all replicas.
+func (a *attack) testsFailedSync() bool {
+	failsSyncs := timeline.With(histories.FailsSyncs)
+	if !failsSyncs(a.fault) || a.countSpared(a.group, a.write.call, failsSyncs) >= max(1, a.acked.Synced) {
+		return false
+	}
+	return a.run.Timeline.Any(timeline.Between(a.fault.To, histories.Never), dropsCache, func(s *histories.Strike) bool {
+		return a.countSpared(a.group, s.From, dropsCache) == 0
+	})
+}
 
 func dropsCache(s *histories.Strike) bool {
 	return s.Harm == histories.HarmUnsynced || s.Harm == histories.HarmDisk
@@ -158,14 +203,15 @@ func (a *attack) testsCommits() bool {
 	})
 }
 
-// testsFreshReads requires a read that the replaced leader refused, or that it got after its successor's write.
+// testsFreshReads requires that the replaced leader was asked for a write that its successor had acknowledged.
 func (a *attack) testsFreshReads() bool {
 	if !a.fault.Has(histories.CutsNetwork|histories.Freezes) || !a.replacedLeader() {
 		return false
 	}
-	return slices.ContainsFunc(completedBetween(a.reads, a.fault.From, a.fault.To+atRiskFor), func(read request) bool {
-		mayBeOnOldLeader := read.node == "" || slices.Contains(a.fault.Nodes, read.node)
-		return mayBeOnOldLeader && read.call < a.fault.To && (!read.ok || read.call > a.write.ackedAt)
+	return slices.ContainsFunc(completedBetween(a.reads, a.write.ackedAt, a.write.ackedAt+maxReadTime), func(read request) bool {
+		asksForWrite := read.part == a.write.part && (read.readsAllKeys || read.key == a.write.key)
+		isInTime := a.write.ackedAt <= read.call && read.call < min(a.fault.To, a.write.ackedAt+atRiskFor)
+		return asksForWrite && isInTime && slices.Contains(a.fault.Nodes, read.node) && a.wasLeader(read.node)
 	})
 }
 
@@ -239,7 +285,7 @@ func (a *attack) wasLeader(node string) bool {
 		return node == leader
 	}
 	hitsAll := !slices.ContainsFunc(a.group, func(node string) bool { return !slices.Contains(a.fault.Nodes, node) })
-	includesLeader := hitsAll || a.fault.Has(histories.TargetsLeader)
+	includesLeader := hitsAll || a.fault.Has(histories.TargetsLeader) || node == a.assumedLeader
 	return includesLeader && slices.Contains(a.fault.Nodes, node) && slices.Contains(a.group, node)
 }
 

@@ -154,7 +154,7 @@ func (ev *evidence) checkCoverage(in *Input, interrupted bool) []string {
 	}
 	ineffective := checkSwarmEffects(ev.run.Events)
 	if !in.Swarm {
-		ineffective = checkFaultEffects(ev.run.Events.Strikes, in.Faults)
+		ineffective = checkFaultEffects(ev.plannedFaults(), in.Faults)
 	}
 	return append(reasons, ev.withCode(ReasonNoFaultEffect, append(ineffective, ev.checkLoadDuringFaults()...)...)...)
 }
@@ -268,6 +268,11 @@ func (ev *evidence) checkLoadDuringFaults() []string {
 		return nil
 	}
 	return []string{"no operation was attempted while a fault was active"}
+}
+
+// plannedFaults omits the closing crash, which says nothing about the faults that the user asked for.
+func (ev *evidence) plannedFaults() []histories.Strike {
+	return slices.DeleteFunc(slices.Clone(ev.run.Events.Strikes), func(s histories.Strike) bool { return s.Scenario == histories.ClosingCrash })
 }
 
 // checkFaultEffects reports the faults that never had an effect.

@@ -18,6 +18,7 @@ const (
 	ReasonNotRecovered    Reason = "not-recovered"    // the cluster was still unhealthy after the faults
 	ReasonMissingEvidence Reason = "missing-evidence" // a final read, replica scan or note is missing
 	ReasonTooLittleLoad   Reason = "too-little-load"  // too few operations ran or succeeded
+	ReasonUntested        Reason = "untested"         // the standard test left a promise untested
 	ReasonNoFaultEffect   Reason = "no-fault-effect"  // faults had no effect, or overlapped no operation
 )
 

@@ -209,6 +209,8 @@ type Summary struct {
 	// others. They are set only for a valid or permitted run.
 	Tested   []Promise  `json:"tested,omitempty"`
 	Untested []Untested `json:"untested,omitempty"`
+	// OtherWorkloads lists the other runs of a standard test with several workloads. None has a worse verdict.
+	OtherWorkloads []WorkloadRun `json:"other_workloads,omitempty"`
 
 	Losses        []LossRecord   `json:"losses,omitempty"`         // the first 100, forbidden ones first
 	LossesOmitted int            `json:"losses_omitted,omitempty"` // the number of losses not listed
@@ -302,4 +304,12 @@ type Covered struct {
 	// Events counts the server events that the target declares, such as segment rolls, over all
 	// nodes. An event that was not observed has the count 0.
 	Events map[string]int `json:"events,omitempty"`
+}
+
+// WorkloadRun is the result of one workload in a standard test.
+type WorkloadRun struct {
+	Workload string `json:"workload"`
+	Verdict  string `json:"verdict"`
+	Exit     int    `json:"exit"`
+	Run      string `json:"run,omitempty"` // its directory, if it was kept
 }

@@ -5,6 +5,7 @@ package judge
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -16,13 +17,22 @@ type Promise string
 
 // The promises that a pass reports.
 const (
-	PromiseFsync       Promise = "fsync"       // a message is synced before it is acknowledged
-	PromiseWrite       Promise = "write"       // replicas that need not sync it have written it to a file
-	PromiseReplication Promise = "replication" // several nodes have it
-	PromiseCrash       Promise = "crash"       // it survives a crash of its leader
-	PromiseCommits     Promise = "commits"     // the same holds for the commit of an offset or a transaction
-	PromiseFreshReads  Promise = "fresh-reads" // a leader that has been replaced serves no stale reads
+	PromiseFsync       Promise = "fsync"        // a message is synced before it is acknowledged
+	PromiseGroupCommit Promise = "group-commit" // that holds for a message that arrives during another's sync
+	PromiseFailedSync  Promise = "failed-sync"  // a message whose sync failed is not acknowledged
+	PromiseWrite       Promise = "write"        // replicas that need not sync it have written it to a file
+	PromiseReplication Promise = "replication"  // several nodes have it
+	PromiseCrash       Promise = "crash"        // it survives a crash of its leader
+	PromiseCommits     Promise = "commits"      // the same holds for the commit of an offset or a transaction
+	PromiseFreshReads  Promise = "fresh-reads"  // a leader that has been replaced serves no stale reads
 )
+
+// Promises returns all promises, in the order in which a result lists them.
+func Promises() []Promise {
+	return []Promise{
+		PromiseFsync, PromiseGroupCommit, PromiseFailedSync, PromiseWrite, PromiseReplication, PromiseCrash, PromiseCommits, PromiseFreshReads,
+	}
+}
 
 // Untested is a promise that a passing run did not test.
 type Untested struct {
@@ -31,65 +41,109 @@ type Untested struct {
 	// of `assay run`. Both are empty if there is no suggestion, as for an existing cluster.
 	Change SpecChange `json:"change,omitzero"`
 	Try    string     `json:"try"`
+	// Waived means that the user has named the promise in --waive.
+	Waived bool `json:"waived,omitempty"`
 }
 
-// SpecChange holds new settings for an experiment. Nemesis and Scenario replace its faults.
+// SpecChange holds new settings for an experiment. Nemesis replaces its faults.
 type SpecChange struct {
-	Env      string `json:"env,omitempty"`
-	Disk     string `json:"disk,omitempty"` // the value of the disk option
-	Nemesis  string `json:"nemesis,omitempty"`
-	Scenario string `json:"scenario,omitempty"`
-	Seconds  int    `json:"seconds,omitempty"` // the duration of the load
+	Env     string `json:"env,omitempty"`
+	Disk    string `json:"disk,omitempty"` // the value of the disk option
+	Nemesis string `json:"nemesis,omitempty"`
+}
+
+// guaranteed is what a guarantee says about an acknowledged write in one replication group.
+type guaranteed struct {
+	copies   int
+	acked    contract.Durability
+	survives map[string]bool // by failure scenario
+}
+
+func guaranteedBy(p *contract.Promise, members []string) (g guaranteed) {
+	g.copies, g.acked = p.WhenAcked(members)
+	g.survives = survivedScenarios(p, members)
+	// Rules that allow no loss in an accident imply copies, although they give none to hold against an
+	// acknowledgement. Only a measurement or a loss can test those.
+	if p.Acked == nil {
+		if g.survives[contract.AllLosePower] {
+			g.acked.Synced = max(g.acked.Synced, 1)
+		}
+		if g.survives[contract.LeaderLosesDisk] && len(members) > 1 {
+			g.copies = max(g.copies, 2)
+		}
+	}
+	return g
+}
+
+// PromisesOf returns the promises that a guarantee makes for a replication group. performs reports whether the
+// workload has any of some operations.
+func PromisesOf(p *contract.Promise, members []string, performs func(functions ...string) bool) []Promise {
+	if p.NoAcks || len(members) == 0 {
+		return nil
+	}
+	g := guaranteedBy(p, members)
+	survivesPowerLoss := g.acked.Synced > 0 && g.survives[contract.AllLosePower]
+	logsCommits := !p.Offsets.Beside && p.Offsets.Checkpoints == nil && performs(histories.Commit, histories.CommitTxn)
+	made := map[Promise]bool{
+		PromiseFsync:       g.acked.Synced > 0,
+		PromiseGroupCommit: survivesPowerLoss,
+		PromiseFailedSync:  survivesPowerLoss,
+		PromiseWrite:       g.acked.Written > g.acked.Synced,
+		PromiseReplication: g.copies > 1,
+		PromiseCrash:       g.survives[contract.LeaderDies],
+		PromiseCommits:     logsCommits && g.survives[contract.LeaderDies],
+		PromiseFreshReads:  promisesFreshReads(p, members) && performs(histories.Poll, histories.Get),
+	}
+	return slices.DeleteFunc(Promises(), func(name Promise) bool { return !made[name] })
 }
 
 // classifyPromises divides the promises of a passing run's guarantee into tested and untested ones.
 func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Untested) {
 	passed := j.Exit == ExitValid || j.Exit == ExitPermitted
 	members := j.facts.groupMembers(in.Expected)
-	if !passed || len(members) == 0 || in.Promise.NoAcks {
+	if !passed || len(members) == 0 {
 		return nil, nil
 	}
-	copies, acked := in.Promise.WhenAcked(members)
-	survives := survivedScenarios(&in.Promise, members)
-	faults := attacks{runFacts: j.facts, members: members, copies: copies, acked: acked, unverified: in.UnverifiedFaults}
-	// Rules that allow no loss in an accident imply copies, although they give none to hold against an
-	// acknowledgement. Only a measurement or a loss can test those.
-	if in.Promise.Acked == nil {
-		if survives[contract.AllLosePower] {
-			acked.Synced = max(acked.Synced, 1)
-		}
-		if survives[contract.LeaderLosesDisk] && len(members) > 1 {
-			copies = max(copies, 2)
-		}
+	faults := attacks{runFacts: j.facts, members: members, unverified: in.UnverifiedFaults}
+	faults.copies, faults.acked = in.Promise.WhenAcked(members)
+	measured := guaranteedBy(&in.Promise, members).measuredBy(j.measuredCopies())
+	tests := map[Promise]func(*attack) bool{
+		PromiseFsync: (*attack).testsFsync, PromiseGroupCommit: (*attack).testsGroupCommit, PromiseFailedSync: (*attack).testsFailedSync,
+		PromiseWrite: (*attack).testsWrite, PromiseReplication: (*attack).testsReplication, PromiseCrash: (*attack).testsCrash,
+		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads,
 	}
-	measured := j.measuredCopies()
-	written := confirmedCopies(measured)
-	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
-	replicasMeasured := written >= copies && (acked.Written >= copies || measured.Measured == measured.Total)
-	// If a crash may lose the message anyway, no fault can test the write or its sync, and the copies are all that is promised.
-	writesMeasured := written >= acked.Written && !survives[contract.LeaderDies]
-	syncsMeasured := written > 0 && *measured.MinSynced >= acked.Synced && !survives[contract.AllLosePower] && !survives[contract.LeaderDies]
-	for _, p := range []struct {
-		name           Promise
-		made, measured bool
-		attackedBy     func(*attack) bool
-	}{
-		{PromiseFsync, acked.Synced > 0, syncsMeasured, (*attack).testsFsync},
-		{PromiseWrite, acked.Written > acked.Synced, writesMeasured, (*attack).testsWrite},
-		{PromiseReplication, copies > 1, replicasMeasured, (*attack).testsReplication},
-		{PromiseCrash, survives[contract.LeaderDies], false, (*attack).testsCrash},
-		{PromiseCommits, j.facts.promisesDurableCommits(survives), false, (*attack).testsCommits},
-		{PromiseFreshReads, j.facts.promisesFreshReads(members), false, (*attack).testsFreshReads},
-	} {
-		switch {
-		case !p.made:
-		case p.measured || faults.include(p.attackedBy):
-			tested = append(tested, p.name)
-		default:
-			untested = append(untested, Untested{Promise: p.name})
+	for _, name := range PromisesOf(&in.Promise, members, j.facts.performs) {
+		if measured[name] || faults.include(tests[name]) || faults.includeForEachLeader(tests[name]) {
+			tested = append(tested, name)
+		} else {
+			untested = append(untested, Untested{Promise: name})
 		}
 	}
 	return tested, untested
+}
+
+// measuredBy returns the promises for which a measurement of the copies suffices.
+func (g guaranteed) measuredBy(measured checker.Acknowledgements) map[Promise]bool {
+	written := confirmedCopies(measured)
+	// The disks cannot prove that a copy in memory was missing, so any unmeasured message may hide that.
+	mayHideCopy := g.acked.Written < g.copies && measured.Measured < measured.Total
+	// If a crash may lose the message anyway, no fault can test the write or its sync, and the copies are all that is promised.
+	crashMayLose := !g.survives[contract.LeaderDies]
+	return map[Promise]bool{
+		PromiseReplication: written >= g.copies && !mayHideCopy,
+		PromiseWrite:       written >= g.acked.Written && crashMayLose,
+		PromiseFsync:       written > 0 && *measured.MinSynced >= g.acked.Synced && !g.survives[contract.AllLosePower],
+	}
+}
+
+// performs reports whether the run has any of some operations.
+func (f *runFacts) performs(functions ...string) bool {
+	for invoke := range f.run.Walk() {
+		if slices.Contains(functions, invoke.F) {
+			return true
+		}
+	}
+	return false
 }
 
 // groupMembers returns the nodes of a replication group, or nil if the configuration is unknown.
@@ -129,29 +183,12 @@ func survivedScenarios(p *contract.Promise, members []string) map[string]bool {
 	return survives
 }
 
-// promisesDurableCommits reports whether the workload commits offsets or transactions to a log that must
-// survive a crash.
-func (f *runFacts) promisesDurableCommits(survives map[string]bool) bool {
-	isLogged := !f.guarantee.Offsets.Beside && f.guarantee.Offsets.Checkpoints == nil
-	commits := len(f.run.GroupOffsets) > 0 || len(f.run.Txns) > 0
-	return commits && isLogged && survives[contract.LeaderDies]
-}
-
-// promisesFreshReads reports whether the workload reads, and its reads must stay linearizable while an
-// election replaces an isolated leader.
-func (f *runFacts) promisesFreshReads(members []string) bool {
-	_, terms := f.guarantee.After(contract.Facts{
+// promisesFreshReads reports whether reads must stay linearizable while an election replaces an isolated leader.
+func promisesFreshReads(p *contract.Promise, members []string) bool {
+	_, terms := p.After(contract.Facts{
 		Members: map[int][]string{0: members},
 		Strikes: []contract.Strike{{From: 10e9, Until: 20e9, Nodes: members[:1], Spares: true, Led: true}},
 	})
-	canElect := len(members) >= 3 && !f.guarantee.Promoted
-	if !canElect || !terms.LinearReads || len(terms.TwoLeaders) > 0 {
-		return false
-	}
-	for invoke := range f.run.Walk() {
-		if invoke.F == histories.Poll || invoke.F == histories.Get {
-			return true
-		}
-	}
-	return false
+	canElect := len(members) >= 3 && !p.Promoted
+	return canElect && terms.LinearReads && len(terms.TwoLeaders) == 0
 }

@@ -2,7 +2,6 @@ package judge
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -15,6 +14,9 @@ func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string)
 	var changes []SpecChange
 	promises := make(map[SpecChange][]string)
 	for _, u := range s.Untested {
+		if u.Waived {
+			continue
+		}
 		if !slices.Contains(changes, u.Change) {
 			changes = append(changes, u.Change)
 		}
@@ -30,12 +32,23 @@ func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string)
 	return lines
 }
 
+// UntestedNames lists the names of the untested promises, which --waive takes, including the waived ones.
+func (s *Summary) UntestedNames() string {
+	var names []string
+	for _, u := range s.Untested {
+		names = append(names, string(u.Promise))
+	}
+	return strings.Join(names, ", ")
+}
+
 func describePromise(p Promise) string {
 	phrases := map[Promise]string{
-		PromiseWrite:      "writing before the acknowledgement",
-		PromiseCrash:      "surviving a crash",
-		PromiseCommits:    "durable commits",
-		PromiseFreshReads: "fresh reads",
+		PromiseGroupCommit: "group commit",
+		PromiseFailedSync:  "surviving a failed sync",
+		PromiseWrite:       "writing before the acknowledgement",
+		PromiseCrash:       "surviving a crash",
+		PromiseCommits:     "durable commits",
+		PromiseFreshReads:  "fresh reads",
 	}
 	return cmp.Or(phrases[p], string(p))
 }
@@ -51,12 +64,6 @@ func (c SpecChange) Flags() string {
 	}
 	if c.Nemesis != "" {
 		flags = append(flags, "--nemesis "+c.Nemesis)
-	}
-	if c.Scenario != "" {
-		flags = append(flags, "--plan "+c.Scenario)
-	}
-	if c.Seconds != 0 {
-		flags = append(flags, fmt.Sprintf("--time %ds", c.Seconds))
 	}
 	return strings.Join(flags, " ")
 }

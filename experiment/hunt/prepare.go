@@ -176,7 +176,7 @@ func selectNames(kind string, valid, wanted []string) ([]string, error) {
 func (su *setup) specFor(mode, workload string) experiment.Spec {
 	s := su.Spec
 	s.Mode, s.Workload, s.Pinned = mode, workload, append(slices.Clip(s.Pinned), "workload")
-	s.Nemesis = nil
+	s.Nemesis = []string{nemesis.None}
 	return s
 }
 

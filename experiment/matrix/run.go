@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/internal/trends/stats"
+	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/report"
 )
 
@@ -272,8 +273,8 @@ func (m *runner) specFor(c *Case, seed uint64) (experiment.Spec, error) {
 	if c.Mutant != "" { // after a crash, its run must not pass for a violation of the unmodified broker
 		s.Store = filepath.Join(m.Store, "mutants")
 	}
-	if c.Nemesis != "" {
-		s.Nemesis = strings.Split(c.Nemesis, ",")
+	if c.Plan == "" {
+		s.Nemesis = strings.Split(cmp.Or(c.Nemesis, nemesis.None), ",")
 	}
 	s.Nodes, s.Rate, s.Clients = cmp.Or(c.Nodes, s.Nodes), cmp.Or(c.Rate, s.Rate), cmp.Or(c.Clients, s.Clients)
 	s.Time, s.Interval = cmp.Or(c.Time, s.Time), cmp.Or(c.Interval, s.Interval)

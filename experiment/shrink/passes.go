@@ -44,6 +44,18 @@ func (s *search) forRealTime(variants func() []experiment.Resolved) func() []exp
 	}
 }
 
+// fewerPhasesVariants removes the closing crash, or the period without faults of a standard test.
+func (s *search) fewerPhasesVariants() (variants []experiment.Resolved) {
+	current := s.best.spec
+	if len(current.Plan.Plan.Closing) > 0 {
+		variants = append(variants, withPlan(current, func(p *harness.Plan) { p.Closing = nil }))
+	}
+	if current.Plan.Plan.Control > 0 {
+		variants = append(variants, withPlan(current, func(p *harness.Plan) { p.Control = 0 }))
+	}
+	return variants
+}
+
 // laterStartVariants removes the beginning of the run. A failure near the end of a long run rarely
 // depends on it, and all later passes become faster.
 func (s *search) laterStartVariants() []experiment.Resolved {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/assay-project/assay/experiment"
@@ -81,6 +82,7 @@ func (s *search) run(ctx context.Context) error {
 			s.repeatPass(s.shorterGapVariants),
 		}
 	}
+	passes = slices.Insert(passes, 0, s.repeatPass(s.fewerPhasesVariants))
 	for progress := true; progress && s.shouldContinue(ctx); {
 		progress = false
 		for _, pass := range passes {

@@ -41,7 +41,7 @@ type Config struct {
 type Workload struct {
 	cfg    Config
 	groups int64 // register k is in partition k mod groups; set by Setup
-	keys   int64 // the registers of the load are 1 to keys; set by the generator, before Finals
+	keys   int64 // the registers of the load and the probes are 1 to keys; set by the generator, before Finals
 }
 
 var _ harness.Workload = (*Workload)(nil)
@@ -132,7 +132,6 @@ type generator struct {
 	rng       *rand.Rand
 	lastValue int64
 	live      [liveRegisters]liveRegister
-	probes    int64
 	ops       int64
 }
 
@@ -207,8 +206,10 @@ func (g *generator) Probed() []int32 {
 // Probe implements harness.Prober. It writes a new register, so that it cannot mask a lost write,
 // and reads the register until it returns the value.
 func (g *generator) Probe(part int32) harness.FinalRead {
-	g.probes++
-	put := g.newPut((g.w.keys+g.probes)*max(1, g.w.groups) + int64(part))
+	for g.w.keys++; g.w.keys%max(1, g.w.groups) != int64(part); {
+		g.w.keys++
+	}
+	put := g.newPut(g.w.keys)
 	return harness.FinalRead{Op: put, Next: func(req, resp histories.Op) (histories.Op, bool) {
 		return g.w.newFinalGet(put.Key), req.F == histories.Get && resp.Value == put.Value
 	}}

@@ -1,0 +1,142 @@
+// Plans the faults that a run gets without asking: the standard test, and the closing crash.
+
+package experiment
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/output/usage"
+	"github.com/assay-project/assay/nemesis"
+)
+
+// attacksOn returns the decisive episodes that attack a promise. Without the first, it usually stays untested.
+func attacksOn(p judge.Promise) []string {
+	switch p {
+	case judge.PromiseFailedSync:
+		return []string{"failed-sync"}
+	case judge.PromiseReplication:
+		return []string{"deposed-leader", "lone-follower"}
+	case judge.PromiseFreshReads:
+		return []string{"deposed-leader", "paused-leader"}
+	case judge.PromiseCrash:
+		return []string{"crash-all", "crash-after-recovery"}
+	}
+	return []string{"crash-all"}
+}
+
+// faultList returns the value of Nemesis that is in effect. It is empty for a run without named faults.
+func (s *Spec) faultList() []string {
+	hasOtherFaults := s.Plan != PlanFile{} || s.UpgradeTo != ""
+	switch {
+	case slices.Equal(s.Nemesis, []string{nemesis.None}):
+		return nil
+	case len(s.Nemesis) == 0 && !hasOtherFaults && s.Env != EnvExternal: // a user's cluster gets only the faults that they ask for
+		return []string{nemesis.Standard}
+	}
+	return s.Nemesis
+}
+
+func (s *Spec) isStandard() bool { return slices.Equal(s.faultList(), []string{nemesis.Standard}) }
+
+// checkWaived rejects the name of an unknown promise.
+func (s *Spec) checkWaived() error {
+	valid := mapSlice(judge.Promises(), func(p judge.Promise) string { return string(p) })
+	for _, name := range s.Waive {
+		if !slices.Contains(valid, name) {
+			return usage.Unknown("promise", name, valid)
+		}
+	}
+	return nil
+}
+
+// promises returns what the guarantee promises for the workload, except what the user has waived.
+func (f *forecast) promises() []judge.Promise {
+	guarantee := f.guarantee.WithCopies(f.members)
+	all := judge.PromisesOf(&guarantee, f.members[0], func(functions ...string) bool {
+		return slices.ContainsFunc(functions, f.workloadPerforms)
+	})
+	return slices.DeleteFunc(all, func(p judge.Promise) bool { return slices.Contains(f.Waive, string(p)) })
+}
+
+// standardPlan plans the standard test, and sets the load that the user has left open.
+func (p *Prepared) standardPlan() (harness.Plan, error) {
+	if !p.IsPinned(settingRate) {
+		p.Rate = decisiveRate
+	}
+	if !p.IsPinned(settingClients) {
+		p.Clients = decisiveClients
+	}
+	cfg, f, err := p.decisiveConfig()
+	if err != nil {
+		return harness.Plan{}, err
+	}
+	promises := f.promises()
+	for _, promise := range promises {
+		cfg.Selected = append(cfg.Selected, attacksOn(promise)...)
+	}
+	cfg.Selected = append(slices.Compact(slices.Sorted(slices.Values(cfg.Selected))), p.repeated...)
+	var stated time.Duration
+	if p.IsPinned(settingTime) {
+		stated = p.Time
+	}
+	plan, episodes := p.faults.StandardPlan(cfg, stated)
+	if len(plan.Strikes) == 0 {
+		p.Time = cmp.Or(stated, controlTime)
+		plan.Control = p.Time
+	}
+	p.untestable = make(map[string]string)
+	for _, promise := range promises {
+		e := episodes[slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == attacksOn(promise)[0] })]
+		needsPowerLoss := promise == judge.PromiseFsync || promise == judge.PromiseGroupCommit
+		switch {
+		case e.Omitted != "":
+			p.untestable[string(promise)] = describeOmission(e)
+		case e.Weakened != "" && needsPowerLoss:
+			p.untestable[string(promise)] = "the nodes did not lose power, because " + e.Weakened
+		}
+	}
+	plan.DeposedReads = slices.Contains(promises, judge.PromiseFreshReads)
+	return plan, p.checkEpisodes(plan)
+}
+
+// addClosingCrash completes the plan of a list of named faults, unless assay did not start the cluster.
+func (p *Prepared) addClosingCrash() error {
+	namesFaults := p.Plan.Plan == nil && len(p.randomFaults()) > 0 && !p.isSwarm() && !p.requested.isStandard()
+	if !namesFaults || p.Env == EnvExternal {
+		return nil
+	}
+	cfg, f, err := p.decisiveConfig()
+	if err != nil {
+		return err
+	}
+	cfg.Covers = func(steps []harness.Strike, _ bool) bool {
+		return f.coversDecisive(steps, false) && !f.widensExemptions(steps)
+	}
+	p.plan.Closing = p.faults.ClosingSteps(cfg)
+	p.plan.DeposedReads = slices.Contains(f.promises(), judge.PromiseFreshReads)
+	return nil
+}
+
+// widensExemptions reports whether a closing crash may give a reason for a loss that the plan alone does not,
+// as a restart can after corruption. That could excuse what the named faults have lost.
+func (f *forecast) widensExemptions(closing []harness.Strike) bool {
+	reasons := make(map[string]bool)
+	f.mayAllow(f.plan.Strikes, func(p contract.Permit) bool {
+		reasons[p.Reason] = true
+		return false
+	})
+	all := slices.Clone(f.plan.Strikes)
+	for _, s := range closing { // as a later episode
+		s.ID += len(f.plan.Strikes)
+		if s.NodesOf != 0 {
+			s.NodesOf += len(f.plan.Strikes)
+		}
+		all = append(all, s)
+	}
+	return f.mayAllow(all, func(p contract.Permit) bool { return isLossExemption(p) && !reasons[p.Reason] })
+}

@@ -1,0 +1,125 @@
+// Runs the standard test: one run for each workload, which is repeated while a promise stays untested.
+
+package experiment
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/assay-project/assay/checker/judge"
+)
+
+const (
+	// maxStandardRuns limits the runs of one workload. Each has more attacks on the promises that the last one missed.
+	maxStandardRuns = 3
+	// nodesPerCPU limits the clusters that run side by side.
+	nodesPerCPU = 5
+)
+
+// runStandard returns the result of the workload with the worst verdict.
+func (r Resolved) runStandard(ctx context.Context, hooks Hooks) (*Result, error) {
+	specs := r.standardWorkloads()
+	if len(specs) == 1 {
+		return r.runUntilTested(ctx, hooks)
+	}
+	results, errs := make([]*Result, len(specs)), make([]error, len(specs))
+	var running errgroup.Group
+	running.SetLimit(max(1, nodesPerCPU*runtime.GOMAXPROCS(0)/r.Nodes))
+	if r.IsVirtual() {
+		running.SetLimit(1)
+	}
+	hooks.Removing = nil // no run has the result
+	for i, spec := range specs {
+		own := hooks
+		hooks.Started = nil // it follows a single run
+		running.Go(func() error {
+			results[i], errs[i] = spec.runUntilTested(ctx, own)
+			return nil
+		})
+	}
+	_ = running.Wait() // the errors are in errs
+	exitOf := func(i int) int {
+		if results[i] == nil {
+			return judge.ExitError
+		}
+		return results[i].Summary.Exit
+	}
+	worst := 0
+	for i := range specs {
+		if judge.WorseExit(exitOf(worst), exitOf(i)) != exitOf(worst) {
+			worst = i
+		}
+	}
+	for i, spec := range specs {
+		if i != worst && results[worst] != nil {
+			results[worst].addWorkload(spec.Workload, exitOf(i), results[i])
+		}
+	}
+	return results[worst], errs[worst]
+}
+
+// addWorkload mentions another run of the standard test. other is nil if it had no result.
+func (r *Result) addWorkload(workload string, exit int, other *Result) {
+	run := judge.WorkloadRun{Workload: workload, Verdict: judge.VerdictName(exit), Exit: exit}
+	note := fmt.Sprintf("the standard test also ran the %s workload: %s", workload, strings.ToUpper(run.Verdict))
+	if other != nil && !other.Removed {
+		run.Run = other.Summary.Run
+	}
+	if run.Run != "" && exit != judge.ExitValid {
+		note += ", saved to " + run.Run
+	}
+	r.Summary.OtherWorkloads = append(r.Summary.OtherWorkloads, run)
+	r.Warnings = append(r.Warnings, note)
+}
+
+// standardWorkloads returns a spec for each workload of the standard test. The first has r's workload. The
+// others have only the options and pass conditions that apply to them.
+func (r Resolved) standardWorkloads() []Resolved {
+	first, err := r.configured()
+	isOpen := r.Workload == r.defaultWorkload && !slices.Contains(r.Pinned, settingWorkload)
+	if err != nil || !isOpen || !first.workloadDef.Standard || first.target.FunctionsIn(first.config.Mode) == nil {
+		return []Resolved{r}
+	}
+	r.pin(settingWorkload)
+	all := []Resolved{r}
+	for _, w := range r.catalog.Workloads {
+		if !w.Standard || w.Name == r.Workload {
+			continue
+		}
+		other := r
+		other.Workload, other.Options = w.Name, maps.Clone(r.Options)
+		maps.DeleteFunc(other.Options, func(key, _ string) bool { return !r.catalog.isKnownOption(first.target, w, first.config.Mode, key) })
+		if p, err := other.configured(); err == nil { // otherwise the target or its settings rule the workload out
+			other.Gate = r.Gate.forWorkload(p.workloadPerforms)
+			all = append(all, other)
+		}
+	}
+	return all
+}
+
+// runUntilTested runs the standard test of one workload, and repeats it if an attack did not count. A run
+// with an anomaly is never replaced.
+func (r Resolved) runUntilTested(ctx context.Context, hooks Hooks) (*Result, error) {
+	for attempt := 1; ; attempt++ {
+		res, err := r.runOnce(ctx, hooks)
+		if err != nil || attempt == maxStandardRuns || len(res.missed) == 0 {
+			return res, err
+		}
+		if s := &res.Summary; len(s.Anomalies) > 0 || s.Exit != judge.ExitUnknown || ctx.Err() != nil {
+			return res, nil
+		}
+		for _, promise := range res.missed {
+			r.repeated = append(slices.Clip(r.repeated), attacksOn(promise)[0])
+		}
+		if err := os.RemoveAll(res.Summary.Run); err != nil {
+			return res, err
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package nemesis
+
+// This file plans the standard test and the closing crash from the decisive episodes.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+// Values of --nemesis that name no fault.
+const (
+	Standard = "standard" // the standard test, which is the default
+	None     = "none"     // no fault
+)
+
+// minControl is the shortest harness.Plan.Control of a standard test. With the first episode's lead
+// time, it makes three and a half seconds without faults.
+const minControl = 2 * time.Second
+
+// StandardPlan returns a plan with a period without faults, followed by the decisive episodes that
+// cfg.Selected names. It may name one several times. The period takes what they leave of the load's duration.
+// The plan has only the episodes that the cluster supports and the guarantee covers, but all are described.
+func (s *Set) StandardPlan(cfg DecisiveConfig, load time.Duration) (plan harness.Plan, described []DecisiveEpisode) {
+	plan = harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}, Scans: hasCapability[harness.Simulator](cfg.Cluster)}
+	for _, isFinal := range []bool{false, true} {
+		for _, definition := range decisiveDefinitions() {
+			for _, name := range cfg.Selected {
+				if name != definition.name || definition.isFinal != isFinal {
+					continue
+				}
+				cfg.Seed++ // a repeated episode makes other random choices
+				e := s.addDecisive(&plan, &cfg, definition)
+				described, load = append(described, e), load-e.Duration
+			}
+		}
+	}
+	plan.Control = max(minControl, load)
+	return plan, described
+}
+
+// ClosingSteps returns the value of harness.Plan.Closing: the hardest crash of all nodes that the guarantee
+// covers, or nil if it covers none.
+func (s *Set) ClosingSteps(cfg DecisiveConfig) []harness.Strike {
+	var plan harness.Plan
+	s.addDecisive(&plan, &cfg, decisiveDefinition{name: histories.ClosingCrash, isFinal: true, write: func(d *episodeDraft) {
+		d.now = 0 // the harness has just waited for writes
+		d.crashAll()
+	}})
+	return slices.Clip(plan.Strikes)
+}
+
+// NewClosing returns the nemesis for harness.Test.Closing.
+func (s *Set) NewClosing(plan harness.Plan, servers Servers) (*Nemesis, error) {
+	n, err := s.New(harness.Plan{Seed: plan.Seed, Strikes: plan.Closing})
+	if err != nil {
+		return nil, err
+	}
+	n.servers = servers
+	n.numberOffset = 1_000_000 // more than a day of injections
+	return n, nil
+}
