@@ -1,0 +1,66 @@
+package main
+
+import "flag"
+
+// Correct behaviours. A run sets one flag of this file.
+var (
+	_ = flag.Bool("plain", false, "appends to its log, calls fsync, and exits after a disk error")
+
+	encrypted    = flag.Bool("encrypted", false, "encrypts each record")
+	preallocated = flag.Bool("preallocated", false, "preallocates its log, and calls fdatasync")
+	dsync        = flag.Bool("dsync", false, "opens its log with O_DSYNC, and never syncs an append")
+	smallWrites  = flag.Bool("small-writes", false, "writes 16 bytes at a time")
+	aligned      = flag.Bool("aligned", false, "pads each batch to whole pages")
+	manifest     = flag.Bool("manifest", false, "commits a batch by replacing a file that has the log's length")
+	lingers      = flag.Bool("lingers", false, "collects writes for 25 ms before each batch")
+	slowStart    = flag.Bool("slow-start", false, "takes 3 s to start")
+	readOnly     = flag.Bool("read-only", false, "rejects writes after a disk error, until it is restarted")
+	forwards     = flag.Bool("forwards", false, "a follower forwards requests to its leader")
+	staysLeader  = flag.Bool("stays-leader", false, "an isolated leader does not step down, as in the Raft paper")
+	exitsDeposed = flag.Bool("exits-when-deposed", false, "a leader exits instead of stepping down")
+)
+
+// Bugs that one node can have.
+var (
+	noSync           = flag.Bool("no-sync", false, "never syncs an append")
+	wrongFile        = flag.Bool("syncs-wrong-file", false, "syncs the directory instead of the log")
+	noDirSync        = flag.Bool("no-directory-sync", false, "like -manifest, but does not sync the rename")
+	noFlush          = flag.Bool("no-flush", false, "syncs the file without flushing its own buffer")
+	rareSync         = flag.Bool("rate-limited-sync", false, "skips a sync within 100 ms of the previous one")
+	ackBeforeSync    = flag.Bool("ack-before-sync", false, "acknowledges a batch, and then syncs it")
+	lateGroupCommit  = flag.Bool("late-group-commit", false, "credits a sync with the writes that completed during it")
+	ignoresSyncError = flag.Bool("ignores-failed-sync", false, "only logs a failed sync")
+	retriesSync      = flag.Bool("retries-failed-sync", false, "like -aligned, but trusts the retry of a failed sync")
+	segfaults        = flag.Bool("segfault-on-disk-error", false, "dies of SIGSEGV while it handles a disk error")
+
+	startsEmpty  = flag.Bool("starts-empty", false, "truncates its log when it opens it")
+	replaysTwice = flag.Bool("replays-twice", false, "applies the recovered entries, and again when they commit")
+	dropsLast    = flag.Bool("drops-last-record", false, "takes the record that ends the file for a torn one")
+	rejectsTorn  = flag.Bool("rejects-torn-tail", false, "like -aligned, but cannot start on a torn record")
+	skipsCAS     = flag.Bool("replay-skips-cas", false, "does not replay a compare-and-set")
+
+	dirtyReads = flag.Bool("dirty-reads", false, "lets reads see a write before it commits")
+	staleCache = flag.Bool("stale-cache", false, "a compare-and-set does not invalidate the read cache")
+	casAlways  = flag.Bool("cas-always-swaps", false, "a compare-and-set checks only that the key exists")
+	casRace    = flag.Bool("cas-race", false, "a compare-and-set ignores the writes that have yet to commit")
+	deadlocks  = flag.Bool("deadlock", false, "locks its mutex twice at every hundredth entry")
+)
+
+// Bugs that need three nodes.
+var (
+	noMajority       = flag.Bool("ack-before-majority", false, "the leader commits what it has synced itself")
+	leaderNoSync     = flag.Bool("leader-no-sync", false, "the leader does not sync an append")
+	followerNoSync   = flag.Bool("follower-no-sync", false, "a follower does not sync an append")
+	followerEarlyAck = flag.Bool("follower-ack-before-sync", false, "a follower reports what it received as synced")
+	ackByIndex       = flag.Bool("ack-by-index", false, "acknowledges a write when any entry commits at its index")
+	noLogMatching    = flag.Bool("no-log-matching", false, "a follower keeps entries that conflict with its leader's")
+
+	votesForAny   = flag.Bool("votes-for-stale-log", false, "votes without comparing logs")
+	forgetsTerm   = flag.Bool("forgets-term", false, "does not load its term and vote")
+	panicsDeposed = flag.Bool("panics-when-deposed", false, "a leader panics instead of stepping down")
+
+	localReads    = flag.Bool("deposed-leader-reads", false, "like -stays-leader, but reads without asking a majority")
+	longLease     = flag.Bool("long-lease", false, "the leader reads under a lease of three election timeouts")
+	followerReads = flag.Bool("follower-reads", false, "a follower serves reads from its own state")
+	earlyReads    = flag.Bool("new-leader-reads", false, "a new leader serves reads before it commits an entry")
+)
