@@ -23,7 +23,7 @@ build test: export GOGC ?= 400
 
 # The passes of `make integration`. Real systems run in real time, so they come last, when the machine is quiet.
 PASSES = integration-race integration-harness integration-broker integration-clients integration-packaging \
-	integration-browser integration-real integration-service integration-own-server integration-databases
+	integration-browser integration-real integration-service integration-own-server integration-databases integration-defaults
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
@@ -85,7 +85,7 @@ integration-race:
 LONG = ./cli ./experiment ./harness/env/docker ./cli/internal/externaltest ./experiment/replay ./ci/mutants ./ci/released \
 	./cli/internal/service ./harness/env/linux ./systems
 integration-harness:
-	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside)
+	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside|ci/defaults)
 
 # The reference broker, with its long sweeps.
 integration-broker:
@@ -121,6 +121,10 @@ integration-databases:
 	cd examples/databases && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && ./images.sh && $(TEST) -count=1 -p 1 ./... && \
 		PATH="$$(pg_config --bindir):$$PATH" $(TEST) -count=1 -run FailoverLosesNothing ./postgres -env linux
 
+# The table that defines what a test without options detects. Each row starts two clusters, which mostly wait.
+integration-defaults:
+	$(TEST) -timeout 50m -count=1 -parallel 3 -v ./ci/defaults
+
 # Every real system, once with a setting that loses messages, consumer groups, upgrades and compaction.
 # Redis and RabbitMQ have to be installed. With ASSAY_ALL_SYSTEMS=1, a missing system is an error.
 systems:
@@ -130,9 +134,9 @@ systems:
 # (golang/go#78156).
 RACE = CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 40m
 
-# All tests with the race detector. The nightly workflow runs this. Go's result cache ignores RAPID_SEED.
+# All tests but ci/defaults with the race detector. The nightly workflow runs this. Go's result cache ignores RAPID_SEED.
 race: build
-	$(RACE) -count=1 ./...
+	$(RACE) -count=1 $(call packages-except,ci/defaults)
 	cd ci/e2e && $(RACE) ./...
 
 # Built without optimization, because most of golangci-lint's code belongs to disabled linters.
@@ -142,7 +146,8 @@ linter:
 
 MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv examples/databases
 lint: linter
-	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; exit $$status
+	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; \
+		GOOS=linux $(LINT) run ./ci/defaults/testdata/server || status=1; exit $$status
 
 # Regenerates the files that are derived from the code, and that need only Go. Review the changes before you commit them.
 generate: build

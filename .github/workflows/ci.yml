@@ -25,6 +25,7 @@ jobs:
           - { targets: integration-clients integration-service integration-databases, cache: plain }
           - { targets: integration-packaging integration-browser, cache: plain }
           - { targets: integration-real integration-own-server findings-sample, cache: plain }
+          - { targets: integration-defaults, cache: plain }
           - { targets: matrix mutants-sample example, cache: plain }
     steps:
       - uses: actions/checkout@v6
