@@ -191,14 +191,15 @@ func (d *episodeDraft) crashAll() {
 	d.waits += d.electionTime() + crashed.ReadsFirst
 }
 
-// failSyncs ends with a power loss, because the page cache still has what a failed sync has dropped.
+// failSyncs ends with a power loss, because the page cache still has what a failed sync has dropped. It does
+// not wait for a recovery first: a server may reject writes until it is restarted.
 func (d *episodeDraft) failSyncs() {
 	failed := d.inject(nil, "fsync:"+RoleAll)
 	d.require(d.crash == "power", "a power loss that the guarantee covers")
 	d.now += writeTime / 2
 	d.heal(failed)
+	d.now += writeTime / 3
 	crashed := d.inject(nil, d.crash+":"+d.everyNode())
-	crashed.When = d.await(harness.When{Moment: harness.StateRecovered, Later: writeTime / 3}, decisiveRecoveryTime)
 	d.now += briefDowntime
 	d.heal(crashed)
 }
