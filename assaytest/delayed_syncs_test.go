@@ -115,10 +115,9 @@ func TestDelayedSyncsOfTheWrongFileTestNothing(t *testing.T) {
 	wrong := assaytest.With(catalogWithDisks(func(fs target.FS) target.FS { return encryptedFS{wrongSyncFS{fs}, time.Hour} }))
 	for _, scenario := range []string{"", "delayed-syncs"} {
 		spec := experiment.Spec{Mode: "dledger", Time: 6 * time.Second, Rate: 50, Clients: 20, Seed: 1}
-		spec.Plan.Scenario = scenario
+		spec.Nemesis, spec.Plan.Scenario = []string{"none"}, scenario
 		fsync := assaytest.Run(t, spec, wrong).Summary.Untested[0]
 		require.Equal(t, judge.PromiseFsync, fsync.Promise, scenario)
-		require.Equal(t, "power:all", fsync.Change.Nemesis, scenario)
 	}
 }
 
@@ -126,6 +125,7 @@ func TestDelayedSyncsExposeEarlyAcksOfEncryptedMessages(t *testing.T) {
 	correct, impatient := withEncryptedDisks(time.Hour), withEncryptedDisks(20*time.Millisecond)
 	for _, nodes := range []int{1, 3} {
 		spec := experiment.Spec{Mode: "dledger", Nodes: nodes, Time: 2 * time.Second, Rate: 100, Clients: 20, Seed: 1}
+		spec.Nemesis = []string{"none"}
 		missed := assaytest.Run(t, spec, impatient).Summary
 		require.Zero(t, missed.Acknowledgements.Measured)
 

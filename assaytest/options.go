@@ -60,7 +60,8 @@ func ExpectLoss() Option { return func(o *options) { o.expectLoss = true } }
 func RequireLinearizable() Option { return func(o *options) { o.requireLinearizable = true } }
 
 // RequireTested fails a test with stated faults if they left a promise of the guarantee untested, as the standard
-// test does without it. It does not require a failed sync, nor what Spec.Waive names, and does not change the verdict.
+// test does without it. It does not require those that need a slow or failing disk, nor those that Spec.Waive
+// names. It does not change the verdict.
 func RequireTested() Option { return func(o *options) { o.requireTested = true } }
 
 // addConditions returns the gate with the conditions of the options.
@@ -81,6 +82,6 @@ func (o *options) accepts(s *judge.Summary) bool {
 
 func (o *options) testedTooLittle(s *judge.Summary) bool {
 	return o.requireTested && slices.ContainsFunc(s.Untested, func(u judge.Untested) bool {
-		return !u.Waived && u.Promise != judge.PromiseFailedSync
+		return !u.Waived && u.Promise != judge.PromiseFailedSync && u.Promise != judge.PromiseGroupCommit
 	})
 }

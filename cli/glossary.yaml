@@ -14,6 +14,10 @@
       text: An experiment combines a target, a workload and faults. A run is one execution of it.
     - names: [history]
       text: The [ordered record](history-format.md) of a run's operations and faults.
+    - names: [standard test]
+      text: What a run without stated faults does, which is to [attack each promise](guarantees.md#the-standard-test) of the guarantee.
+    - names: [closing crash]
+      text: The [crash of all nodes](plans.md#the-closing-crash) that follows a run's named faults.
     - names: [decisive episodes]
       text: A [short list of episodes](plans.md#decisive-episodes) in which no healthy replica can repair the damage before a client sees it.
     - names: [hunt]

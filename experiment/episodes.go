@@ -30,9 +30,9 @@ func (p *Prepared) episodePlan(swarm nemesis.SwarmConfig) (plan harness.Plan, er
 	if cfg.Timeouts, err = p.timeouts(); err != nil {
 		return plan, err
 	}
-	if mustStayWithinGuarantee(p.target, p.Seed) {
+	if isExcluded := p.excludedExemptions(); isExcluded != nil {
 		f := p.newForecast(cfg.Cluster)
-		cfg.Admits = func(steps []harness.Strike) bool { return f.withinGuarantee(recentEpisodes(steps)) }
+		cfg.Admits = func(steps []harness.Strike) bool { return !f.mayAllow(recentEpisodes(steps), isExcluded) }
 	}
 	plan, p.reachable, err = p.faults.EpisodePlan(cfg)
 	return plan, err

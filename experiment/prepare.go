@@ -26,10 +26,10 @@ type Prepared struct {
 	randomized []string // names of the randomly chosen settings
 
 	// Set by makePlan and adaptToCluster.
-	plan       harness.Plan
-	decisive   []nemesis.DecisiveEpisode // the episodes that a variant of swarm selects
-	untestable map[string]string         // see harness.Manifest.Untestable
-	reachable  []string                  // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
+	plan      harness.Plan
+	decisive  []nemesis.DecisiveEpisode // the episodes that a variant of swarm selects
+	attacks   []PromiseAttack           // of a standard test
+	reachable []string                  // coverage goals that the plan generator can reach; see harness.Manifest.Reachable
 
 	// Set by fetch.
 	server target.Location

@@ -107,7 +107,7 @@ func (r *Recording) writeManifest(start time.Time) error {
 		Nemesis:  append([]string{}, faults...), Seed: r.Seed, Options: r.options, Randomized: r.randomized, Plan: r.plan,
 		Load:    r.loadProfile(),
 		Command: r.hooks.Command, Reproduce: r.requested.Command(),
-		Recording: r.replayMetadata(spec), Reachable: r.reachable, Waived: r.Waive, Untestable: r.untestable,
+		Recording: r.replayMetadata(spec), Reachable: r.reachable, Waived: r.Waive, Untestable: r.untestable(),
 	}
 	if r.plan.TimeLimit > 0 && len(r.Reached) > 0 { // the plan depends on earlier runs, so the seed alone cannot reproduce it
 		rechecked := explicitSpec(r.requested.Spec, m)

@@ -63,6 +63,35 @@ func (f *forecast) promises() []judge.Promise {
 	return slices.DeleteFunc(all, func(p judge.Promise) bool { return slices.Contains(f.Waive, string(p)) })
 }
 
+// PromiseAttack is a promise of a guarantee, and the decisive episode that tests it.
+type PromiseAttack struct {
+	Promise judge.Promise
+	Episode string
+	// Untestable says why the standard test has no attack on the promise, or is empty.
+	Untestable string
+}
+
+// Promises returns what the standard test of the spec has to test. Nothing is started or written.
+func (r Resolved) Promises() ([]PromiseAttack, error) {
+	r.Nemesis = []string{nemesis.Standard}
+	p, err := r.Prepare()
+	if err != nil {
+		return nil, err
+	}
+	return p.attacks, nil
+}
+
+// untestable returns harness.Manifest.Untestable.
+func (p *Prepared) untestable() map[string]string {
+	all := make(map[string]string)
+	for _, a := range p.attacks {
+		if a.Untestable != "" {
+			all[string(a.Promise)] = a.Untestable
+		}
+	}
+	return all
+}
+
 // standardPlan plans the standard test, and sets the load that the user has left open.
 func (p *Prepared) standardPlan() (harness.Plan, error) {
 	if !p.IsPinned(settingRate) {
@@ -89,16 +118,17 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 		p.Time = cmp.Or(stated, controlTime)
 		plan.Control = p.Time
 	}
-	p.untestable = make(map[string]string)
 	for _, promise := range promises {
-		e := episodes[slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == attacksOn(promise)[0] })]
+		a := PromiseAttack{Promise: promise, Episode: attacksOn(promise)[0]}
+		e := episodes[slices.IndexFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == a.Episode })]
 		needsPowerLoss := promise == judge.PromiseFsync || promise == judge.PromiseGroupCommit
 		switch {
 		case e.Omitted != "":
-			p.untestable[string(promise)] = describeOmission(e)
+			a.Untestable = describeOmission(e)
 		case e.Weakened != "" && needsPowerLoss:
-			p.untestable[string(promise)] = "the nodes did not lose power, because " + e.Weakened
+			a.Untestable = "the nodes did not lose power, because " + e.Weakened
 		}
+		p.attacks = append(p.attacks, a)
 	}
 	plan.DeposedReads = slices.Contains(promises, judge.PromiseFreshReads)
 	return plan, p.checkEpisodes(plan)

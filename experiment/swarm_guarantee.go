@@ -40,6 +40,26 @@ func mustStayWithinGuarantee(t *target.Target, seed uint64) bool {
 	return t.Name != reference.Name && nemesis.Even(seed, "spares") < withinGuaranteeShare
 }
 
+// excludedExemptions selects the exemptions that the faults of a swarm run must not give, or is nil.
+func (p *Prepared) excludedExemptions() func(contract.Permit) bool {
+	switch {
+	case p.target.Name == reference.Name: // see mustStayWithinGuarantee
+		return nil
+	case mustStayWithinGuarantee(p.target, p.Seed):
+		return isLossExemption
+	}
+	return leavesNoLossToFind
+}
+
+// leavesNoLossToFind reports whether an exemption allows every loss, as after the wipe of the only disk, or
+// leaves one undecided.
+func leavesNoLossToFind(p contract.Permit) bool {
+	onlyLosesTail := slices.Contains([]contract.Mechanism{
+		contract.Failover, contract.UncleanElection, contract.UnflushedData, contract.UnflushedReplica,
+	}, p.Mechanism)
+	return isLossExemption(p) && (p.Doubtful || p.Since == 0 && !onlyLosesTail)
+}
+
 // usesRecommended reports whether a hunt's seed uses the vendor's durability settings. These seeds
 // are a subset of those that must stay within the guarantee.
 func usesRecommended(seed uint64) bool { return nemesis.Even(seed, "spares") < recommendedShare }
@@ -92,14 +112,14 @@ func (p *Prepared) newForecast(idle harness.Cluster) *forecast {
 // restrictToGuarantee admits the injections one at a time. One that would take the plan outside the
 // guarantee is replaced with a milder fault, or dropped. If the guarantee covers none, the plan is
 // unchanged.
-func (f *forecast) restrictToGuarantee(injections []harness.Strike) []harness.Strike {
+func (f *forecast) restrictToGuarantee(injections []harness.Strike, isExcluded func(contract.Permit) bool) []harness.Strike {
 	var kept []harness.Strike
 	for _, s := range f.byPriority(injections) {
 		for _, fault := range f.alternatives(s.Fault) {
 			s.Fault = fault
 			trial := append(slices.Clone(kept), s)
 			slices.SortFunc(trial, func(a, b harness.Strike) int { return cmp.Compare(a.ID, b.ID) })
-			if f.withinGuarantee(trial) {
+			if !f.mayAllow(trial, isExcluded) {
 				kept = trial
 				break
 			}
@@ -154,11 +174,6 @@ func (f *forecast) parse(fault string) (nemesis.Spec, *nemesis.Kind) {
 	spec, _ := f.faults.Parse(fault) // swarm generates only valid faults
 	kinds := f.catalog.Faults
 	return spec, &kinds[slices.IndexFunc(kinds, func(k nemesis.Kind) bool { return k.Name == spec.Name })]
-}
-
-// withinGuarantee reports whether the guarantee forbids every loss under the injections.
-func (f *forecast) withinGuarantee(injections []harness.Strike) bool {
-	return !f.mayAllow(injections, isLossExemption)
 }
 
 // mayAllow reports whether the injections may give a matching exemption. Roles are resolved only during

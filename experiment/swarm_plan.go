@@ -31,8 +31,8 @@ func (p *Prepared) swarmPlan(onScenario func(scenario string)) (harness.Plan, er
 		return p.episodePlan(cfg)
 	}
 	plan, err := p.faults.SwarmPlan(cfg)
-	if err == nil && mustStayWithinGuarantee(p.target, p.Seed) {
-		plan.Strikes = p.newForecast(c).restrictToGuarantee(plan.Strikes)
+	if isExcluded := p.excludedExemptions(); err == nil && isExcluded != nil {
+		plan.Strikes = p.newForecast(c).restrictToGuarantee(plan.Strikes, isExcluded)
 	}
 	return plan, err
 }

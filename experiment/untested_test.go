@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/harness"
@@ -14,11 +13,11 @@ import (
 )
 
 func TestSuggestionsFitTheEnvironment(t *testing.T) {
-	const isolate = "--nemesis partition:leader/alone"
+	const standard = "--nemesis standard"
 	for env, want := range map[string][]string{
-		EnvSim:      {"--nemesis power:all", isolate, isolate},
-		EnvDocker:   {"--nemesis power:all", isolate, isolate},
-		EnvLocal:    {"--env docker --nemesis power:all", "--env docker " + isolate, "--nemesis pause:leader"},
+		EnvSim:      {standard, standard, standard},
+		EnvDocker:   {"--set disk=ext4 " + standard, standard, standard},
+		EnvLocal:    {"--env docker " + standard, "--env docker " + standard, standard},
 		EnvExternal: {"", "", ""},
 	} {
 		m := &harness.Manifest{Env: env, Target: "reference", Mode: "dledger", Nodes: 3, Workload: "log"}
@@ -28,7 +27,8 @@ func TestSuggestionsFitTheEnvironment(t *testing.T) {
 		res.Summary.Untested = []judge.Untested{
 			{Promise: judge.PromiseFsync}, {Promise: judge.PromiseReplication}, {Promise: judge.PromiseFreshReads},
 		}
-		Standard().suggestTests(res, m, &contract.Promise{Copies: 2})
+		res.reportUntested(m)
+		require.Equal(t, judge.ExitValid, res.Summary.Exit, "only the standard test needs every promise")
 		require.Equal(t, want, mapSlice(res.Summary.Untested, func(u judge.Untested) string { return u.Try }), env)
 	}
 }

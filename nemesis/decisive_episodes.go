@@ -28,7 +28,7 @@ func needsState(scenario string, state harness.Moment) bool {
 	})
 }
 
-// decisiveDefinitions returns the episodes, the most important first.
+// decisiveDefinitions returns the episodes, the most important first. Those of the standard test precede the others.
 func decisiveDefinitions() []decisiveDefinition {
 	failover, removal := []harness.Moment{harness.StateNewLeader}, []harness.Moment{harness.StateShrunkISR}
 	return []decisiveDefinition{
@@ -49,6 +49,14 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "Every sync fails for a moment, and all nodes lose power after the next writes.",
 		},
 		{
+			name: "paused-leader", write: func(d *episodeDraft) { d.deposeLeader("pause:%s", longOverlap) }, needs: failover,
+			why: "The old leader resumes after writes through a new one, and does not know that yet.",
+		},
+		{
+			name: "crash-after-recovery", write: (*episodeDraft).crashAfterRecovery,
+			why: "A leader crashes again just after it has recovered its log.",
+		},
+		{
 			name: "crash-after-truncation", write: (*episodeDraft).crashAfterTruncation,
 			needs: []harness.Moment{harness.StateNewLeader, harness.StateCaughtUp},
 			why:   "An old leader crashes just after it has discarded its unreplicated writes, and later serves clients.",
@@ -60,14 +68,6 @@ func decisiveDefinitions() []decisiveDefinition {
 		{
 			name: "lone-leader", write: func(d *episodeDraft) { d.leaveOneCopy(RoleLeader) }, needs: removal,
 			why: "The restarted leader must supply writes that the other running replicas missed.",
-		},
-		{
-			name: "paused-leader", write: func(d *episodeDraft) { d.deposeLeader("pause:%s", longOverlap) }, needs: failover,
-			why: "The old leader resumes after writes through a new one, and does not know that yet.",
-		},
-		{
-			name: "crash-after-recovery", write: (*episodeDraft).crashAfterRecovery,
-			why: "A leader crashes again just after it has recovered its log.",
 		},
 		{
 			name: "last-replica", write: (*episodeDraft).loseLastReplica,

@@ -177,7 +177,7 @@ func (a *attack) testsReplication() bool {
 	if a.fault.Harm == histories.HarmDisk && a.hitsLeader() && a.followsProtectedAck() {
 		return true
 	}
-	if a.unverified { // isolation then proves nothing, but a failover loses what was not replicated
+	if a.unverified || a.copies < 2 { // isolation then proves nothing, but a failover loses what was not replicated
 		return a.fault.Has(histories.CutsNetwork) && a.replacedLeader()
 	}
 	return a.fault.Apart != nil && slices.ContainsFunc(a.group, func(node string) bool {

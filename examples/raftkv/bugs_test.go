@@ -15,7 +15,7 @@ import (
 
 func specWithBug(bug, workload string) assaytest.Spec {
 	return assaytest.Spec{
-		Env: *env, Target: "raftkv.yaml", Workload: workload, Seed: 1, Options: map[string]string{"disk": "ext4", "bug": bug},
+		Env: *env, Target: "raftkv.yaml", Workload: workload, Seed: 1, Options: map[string]string{"bug": bug},
 	}
 }
 
@@ -34,7 +34,7 @@ func TestBugs(t *testing.T) {
 			t.Run(c.bug+"/"+workload, func(t *testing.T) {
 				t.Parallel()
 				spec := specWithBug(c.bug, workload)
-				spec.Time = 5 * time.Second
+				spec.Nemesis, spec.Time = []string{"none"}, 5*time.Second
 				incidents := assaytest.Run(t, spec, assaytest.With(Catalog), assaytest.ExpectInvalid()).Summary.Incidents
 				isExpected := func(i judge.Incident) bool { return i.Class == c.class && i.Cause.Name == c.cause }
 				require.True(t, slices.ContainsFunc(incidents, isExpected), "%+v", incidents)

@@ -80,7 +80,7 @@ func (h *hunter) planList() error {
 	all := h.result.Configurations
 	for _, c := range all {
 		if !h.hasTask(func(other *Configuration) bool { return other.Mode == c.Mode }) {
-			if err := h.addEpisodes(c, true); err != nil {
+			if err := cmp.Or(h.addEpisodes(c, true), h.result.addPromises(c)); err != nil {
 				return err
 			}
 		}

@@ -150,6 +150,10 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 			e.Seed = s.Seed
 			e.record(run, wasCanceled(ctx, s))
 		}
+		h.result.markTested(run, lr.entries...)
+		for _, e := range lr.entries {
+			h.result.repeatIfUncounted(e)
+		}
 		if lr.task.crash != nil {
 			h.learnCrashes(lr, run)
 		}

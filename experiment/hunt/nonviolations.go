@@ -79,6 +79,10 @@ func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) error {
 	}
 	for _, f := range nonViolations(run.Result, func(checker.Class) bool { return true }) {
 		a := h.result.assignWithPrefix(string(f.ruling()), &f)
+		a.group.Accepted = h.known.accepted[a.group.ID]
+		if isUndecidedLoss := f.anomaly.Doubtful && f.Class.IsLoss(); isUndecidedLoss && !a.group.Accepted {
+			h.result.undecidedLoss = cmp.Or(h.result.undecidedLoss, a.group.ID)
+		}
 		if a.opens && len(h.result.Inconclusive) >= maxInconclusiveGroups {
 			continue
 		}

@@ -40,6 +40,8 @@ type Result struct {
 	UnmatchedIDs []string `json:"unmatched_ids,omitempty"`
 
 	FailOn []string `json:"fail_on,omitempty"`
+	// Untested has the promises that keep the hunt from passing.
+	Untested []UntestedPromise `json:"untested,omitempty"`
 	// Inconclusive groups the anomalies of runs without a verdict. They have reports, but do not fail the hunt.
 	Inconclusive []*Group `json:"inconclusive,omitempty"`
 	// Messages sums what became of the messages of the search runs.
@@ -66,8 +68,9 @@ type Result struct {
 	openFailures int // in all runs; --accept covers none of them
 	// failedControls counts the conclusive runs without faults. Their failures may be accepted, but they prove no pass.
 	failedControls int
-	skipped        []Gap // modes and workloads that are not searched
-	pastErr        error // why the history was not saved
+	undecidedLoss  string // the ID of the first one that --accept does not cover
+	skipped        []Gap  // modes and workloads that are not searched
+	pastErr        error  // why the history was not saved
 }
 
 // ExemptionRun is a kept run with an anomaly that an exemption covers.
@@ -290,5 +293,5 @@ func (r *Result) inconclusiveReason() string {
 	case r.Runs.conclusive()-r.failedControls <= r.Runs.inconclusive():
 		return fmt.Sprintf("%d of %s had no verdict", r.Runs.inconclusive(), text.Count(r.Runs.Total, "run"))
 	}
-	return ""
+	return r.untestedReason()
 }

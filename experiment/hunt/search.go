@@ -115,6 +115,7 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 		return nil
 	}
 	r.Runs.add(s)
+	r.markTested(run)
 	r.Messages.Add(s.Messages)
 	run.config.Runs.add(s)
 	run.config.Coverage.add(s, h.virtual)

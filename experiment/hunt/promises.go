@@ -1,0 +1,66 @@
+// Follows which promises of each mode's guarantee the hunt has tested. It cannot pass with an untested one.
+
+package hunt
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+)
+
+// UntestedPromise is a promise of a mode's guarantee that no run has tested, and that was not waived.
+type UntestedPromise struct {
+	Mode    string        `json:"mode"`
+	Promise judge.Promise `json:"promise"`
+	Why     string        `json:"why"`
+
+	attack experiment.PromiseAttack
+}
+
+// addPromises adds those of a mode's first configuration, which gets the episodes of the standard test.
+func (r *Result) addPromises(c *Configuration) error {
+	attacks, err := c.listSpec.Promises()
+	for _, a := range attacks {
+		why := cmp.Or(a.Untestable, "no run with the episode "+a.Episode+" has tested it")
+		r.Untested = append(r.Untested, UntestedPromise{Mode: c.Mode, Promise: a.Promise, Why: why, attack: a})
+	}
+	return err
+}
+
+// markTested removes the promises that a run has tested. If an episode led to a failure, which may be
+// accepted, its attack has counted too.
+func (r *Result) markTested(run *completedRun, entries ...*ListEntry) {
+	r.Untested = slices.DeleteFunc(r.Untested, func(u UntestedPromise) bool {
+		exposedFailure := u.attack.Untestable == "" && slices.ContainsFunc(entries, func(e *ListEntry) bool {
+			return e.Episode == u.attack.Episode && e.isDone && run.Summary.Exit == judge.ExitInvalid &&
+				(e.Status == statusFailed || e.Status == statusPassed)
+		})
+		return u.Mode == run.config.Mode && (slices.Contains(run.Summary.Tested, u.Promise) || exposedFailure)
+	})
+}
+
+// repeatIfUncounted makes an entry pending again if it has passed without testing its promise.
+func (r *Result) repeatIfUncounted(e *ListEntry) {
+	isUncounted := slices.ContainsFunc(r.Untested, func(u UntestedPromise) bool {
+		return u.Mode == e.Mode && u.attack.Episode == e.Episode && u.attack.Untestable == ""
+	})
+	if e.Status == statusPassed && isUncounted {
+		e.attempts++
+		e.isDone = e.attempts >= maxAttempts
+	}
+}
+
+// untestedReason explains why an untested promise or an undecided loss keeps the hunt from passing, or returns "".
+func (r *Result) untestedReason() string {
+	switch {
+	case r.undecidedLoss != "":
+		return "a loss is undecided, and " + r.undecidedLoss + " is not accepted"
+	case len(r.Untested) > 0:
+		u := r.Untested[0]
+		return fmt.Sprintf("the promise %s was not tested in %s mode: %s (to pass without it, waive %[1]s)", u.Promise, u.Mode, u.Why)
+	}
+	return ""
+}
