@@ -71,6 +71,19 @@ func TestSwarmPlansStayWithinTheGuarantee(t *testing.T) {
 	}
 }
 
+func TestSwarmNeverDestroysTheOnlyDisk(t *testing.T) {
+	s := realSystemSpec("redis", "replication", "appendfsync=always")
+	s.Nodes, s.Nemesis = 1, []string{nemesis.Swarm}
+	for s.Seed = range 20 {
+		plan, _, err := systems.Catalog().Forecast(s)
+		require.NoError(t, err)
+		require.NotEmpty(t, plan.Strikes)
+		for _, fault := range nemesis.FaultsOf(plan) {
+			require.NotRegexp(t, "^(wipe|corrupt)", fault, "seed %d", s.Seed)
+		}
+	}
+}
+
 func TestForecastConsidersTheWholePlan(t *testing.T) {
 	for gap, want := range map[time.Duration]bool{time.Second: false, 30 * time.Second: true} {
 		s := realSystemSpec("etcd", "raft", "")

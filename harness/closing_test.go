@@ -38,7 +38,7 @@ func TestClosingCrashNeedsAClusterThatHasRecovered(t *testing.T) {
 			plan := harness.Plan{Closing: []harness.Strike{{ID: 1, Episode: 1, Fault: "kill:all", At: time.Second, For: time.Second}}}
 			closing, err := builtinFaults(t).NewClosing(plan, nemesis.Servers{})
 			require.NoError(t, err)
-			r := run(t.Context(), t, fakecluster.New(3, 1, c.options), "none", func(test *harness.Test) { test.Closing = closing })
+			r := run(t.Context(), t, fakecluster.New(c.options, 3), "none", func(test *harness.Test) { test.Closing = closing })
 			require.NoError(t, r.err, name)
 			require.Len(t, r.injections(), c.crashes, name)
 			require.Less(t, r.elapsed, 20*time.Second+2*harness.DefaultRecovery, "%s: the recovery is awaited only once", name)

@@ -90,6 +90,7 @@ func (s *fakeSystem) catalog() experiment.Catalog {
 func testOptions(t *testing.T) Options {
 	s := experiment.Default()
 	s.Env, s.Seed, s.Rate, s.Clients, s.Time = "fake", 1, 20, 4, 20*time.Second
+	s.Waive = []string{"fsync", "group-commit", "failed-sync", "replication", "fresh-reads"} // kills and pauses cannot test them
 	return Options{Spec: s, Modes: []string{"master-slave"}, Budget: 5 * time.Minute, Jobs: 1, Out: filepath.Join(t.TempDir(), "out")}
 }
 

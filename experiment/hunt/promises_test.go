@@ -1,0 +1,41 @@
+package hunt
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+)
+
+func TestUntestedPromiseKeepsAHuntFromPassing(t *testing.T) {
+	for seeds, want := range map[int]int{0: judge.ExitUnknown, 2: judge.ExitValid} {
+		o := testOptions(t)
+		o.Seeds, o.Budget, o.Spec.Waive = seeds, 3*time.Minute, nil
+		r := new(fakeSystem).runHunt(t, o, time.Hour)
+		require.Equal(t, want, r.Exit, r.Text())
+		if want == judge.ExitUnknown {
+			require.Contains(t, r.Unknown[0], "the promise fsync was not tested in master-slave mode: the nodes did not lose power")
+		}
+	}
+}
+
+func TestUndecidedLossKeepsAHuntFromPassingUntilItIsAccepted(t *testing.T) {
+	hunt := func(accept ...string) *Result {
+		o := testOptions(t)
+		o.Seeds, o.Accept = 4, accept
+		return (&fakeSystem{faulty: 1, permitted: contract.Doubtful(allowEverything)}).runHunt(t, o, time.Hour)
+	}
+	r := hunt()
+	require.Equal(t, 3, r.Runs.Valid, r.Text())
+	require.Equal(t, judge.ExitUnknown, r.Exit)
+	require.Contains(t, r.Unknown[0], "a loss is undecided, and "+r.Inconclusive[0].ID)
+
+	var ids []string
+	for _, g := range r.Inconclusive {
+		ids = append(ids, g.ID)
+	}
+	require.Equal(t, judge.ExitValid, hunt(ids...).Exit)
+}
