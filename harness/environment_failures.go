@@ -18,6 +18,9 @@ type DiskEmulator interface {
 	// have caused data loss. If there is any, lost messages make the verdict unknown instead of
 	// invalid.
 	Caveats() []string
+	// BlockedOverlap is called after Cluster.Stop. It reports whether a slow sync blocked the writes to
+	// its file, because the environment may not use ptrace.
+	BlockedOverlap() bool
 	// UnusedDisks detects a system that stores its data outside the emulated disks. ops is the
 	// number of successful operations. If their data is not on the disks, it returns the nodes that
 	// should store it and the number of bytes that they wrote. Otherwise it returns no nodes.
@@ -40,6 +43,9 @@ func (r *run) recordCaveats() (err error) {
 			op := histories.NewNote(histories.NoteDoubt)
 			op.Err = caveat
 			err = errors.Join(err, r.recordNote(op))
+		}
+		if d.BlockedOverlap() {
+			err = errors.Join(err, r.recordNote(histories.NewNote(histories.NoteNoSyncOverlap)))
 		}
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/log"
 )
 
@@ -27,6 +28,8 @@ func (c withCapability) Parts() []any { return []any{c.capability, c.Cluster} }
 type caveats []string
 
 func (d caveats) Caveats() []string { return d }
+
+func (caveats) BlockedOverlap() bool { return false }
 
 func (caveats) UnusedDisks(context.Context, int64) ([]harness.NodeID, int64, error) {
 	return nil, 0, nil
@@ -67,6 +70,27 @@ func TestCaveatMakesLossInconclusive(t *testing.T) {
 				require.Contains(t, j.Unknown[0], "lost-write may or may not be allowed: "+caveat)
 				require.Greater(t, len(j.Anomalies), 1, "anomalies caused by the loss are inconclusive too")
 			}
+		})
+	}
+}
+
+// disksWithoutPtrace let no write overlap a sync.
+type disksWithoutPtrace struct{ caveats }
+
+func (disksWithoutPtrace) BlockedOverlap() bool { return true }
+
+func TestBlockedOverlapIsNotedOnce(t *testing.T) {
+	for want, disks := range []harness.DiskEmulator{caveats{}, disksWithoutPtrace{}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := run(t.Context(), t, withCapability{fakecluster.New(fakecluster.Options{}, 1), disks}, "kill", nil)
+			require.NoError(t, r.err)
+			notes := 0
+			for _, n := range histories.EventsOf(r.file).Notes {
+				if n.Note == histories.NoteNoSyncOverlap {
+					notes++
+				}
+			}
+			require.Equal(t, want, notes)
 		})
 	}
 }

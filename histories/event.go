@@ -75,6 +75,8 @@ const (
 	NoteDoubt = "doubt"
 	// NoteHungCall names in Op.Err the methods of a user's client whose calls never returned.
 	NoteHungCall = "hung-call"
+	// NoteNoSyncOverlap records that no write could overlap a slow sync, because ptrace was denied.
+	NoteNoSyncOverlap = "no-sync-overlap"
 	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/nodes/agent"
 	"github.com/assay-project/assay/internal/nodes/gateway"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
@@ -39,8 +41,8 @@ type Config struct {
 	// assay's source.
 	Program string
 	// Disk puts each node's data on a fault-injecting disk. The containers then get CAP_SYS_ADMIN,
-	// CAP_SYS_PTRACE and /dev/fuse, and no AppArmor profile. If it is nil, power and disk faults are
-	// unavailable.
+	// CAP_SYS_PTRACE and /dev/fuse for the agent, and no AppArmor profile. If that fails, Start returns
+	// a DiskError. If Disk is nil, power and disk faults are unavailable.
 	Disk *Disk
 	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
 	// is nil, neither is recorded.
@@ -169,6 +171,9 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	begin := time.Now()
 	if err := c.startAll(ctx, e); err != nil {
+		if strings.Contains(err.Error(), agent.MountHelp) { // the agent's errors arrive as output
+			return &DiskError{err}
+		}
 		return err
 	}
 	c.logger.Debug("all containers are running", "took", time.Since(begin))

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -41,6 +40,15 @@ type Disk struct {
 	// never.
 	Writeback time.Duration
 }
+
+// DiskError is returned by Start if the containers cannot have a Disk. They may work without one.
+type DiskError struct{ Err error }
+
+func (e *DiskError) Error() string {
+	return "the containers cannot have assay's disk: " + e.Err.Error()
+}
+
+func (e *DiskError) Unwrap() error { return e.Err }
 
 // diskManager injects power and disk faults into the nodes of a cluster.
 type diskManager struct {
@@ -91,7 +99,7 @@ func newDiskManager(c *Cluster, cfg *Disk) *diskManager {
 // node's log. By default, these are all files that the target does not supply.
 func (d *nodeDisk) configure(c target.Container) error {
 	if c.Data == "" {
-		return errors.New("disk faults need a data directory, and the target declares none")
+		return &DiskError{errors.New("disk faults need a data directory, and the target declares none")}
 	}
 	d.isLog = c.Log
 	if c.Log == nil {
@@ -134,7 +142,7 @@ func (d *diskManager) startContainer(ctx context.Context, e *engine, n *node, of
 		return fmt.Errorf("describe its disk: %w", err)
 	}
 	if _, err := e.api.ContainerStart(ctx, n.name, client.ContainerStartOptions{}); err != nil {
-		if strings.Contains(err.Error(), "/dev/fuse") {
+		if n.starts == 0 { // the engine may lack the device or a capability
 			return fmt.Errorf("%w: %s", err, agent.MountHelp)
 		}
 		return err
@@ -190,7 +198,7 @@ func addCounters(a, b powerfs.Counters) powerfs.Counters {
 	return powerfs.Counters{
 		FailedSyncs: a.FailedSyncs + b.FailedSyncs, FailedWrites: a.FailedWrites + b.FailedWrites,
 		SlowedOps: a.SlowedOps + b.SlowedOps, SlowedTime: a.SlowedTime + b.SlowedTime, SyncAlls: a.SyncAlls + b.SyncAlls,
-		Usage: a.Usage.Plus(b.Usage), Stop: b.Stop,
+		Usage: a.Usage.Plus(b.Usage), Stop: b.Stop, DeniedHolds: a.DeniedHolds + b.DeniedHolds,
 	}
 }
 

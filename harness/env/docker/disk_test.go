@@ -160,5 +160,7 @@ func TestOnlyContainersWithADiskMayMount(t *testing.T) {
 }
 
 func TestDiskRequiresDataDirectory(t *testing.T) {
-	require.ErrorContains(t, new(nodeDisk).configure(target.Container{}), "need a data directory")
+	err := new(nodeDisk).configure(target.Container{})
+	require.ErrorContains(t, err, "need a data directory")
+	require.ErrorAs(t, err, new(*DiskError))
 }

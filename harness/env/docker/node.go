@@ -91,7 +91,9 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) (err 
 		return err
 	}
 	id, err := e.createContainer(callCtx, request, c.logger)
-	if err != nil {
+	if err != nil && c.disks != nil { // a policy may reject the privileges, in any words
+		return fmt.Errorf("%w: %s", err, agent.MountHelp)
+	} else if err != nil {
 		return err
 	}
 	n.containerID, n.storedRules = id, nil
@@ -107,10 +109,13 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 			Labels: labels(c.runID, map[string]string{LabelNode: string(n.ID)}),
 		},
 		host: container.HostConfig{
-			NetworkMode: container.NetworkMode(c.networkName()),
-			CapAdd:      []string{"NET_ADMIN"},
-			Mounts:      n.volumes,
-			LogConfig:   container.LogConfig{Type: "json-file"},
+			// A node that replaced the agent's executable would get its capabilities. The other paths
+			// are Docker's defaults, which this list overrides.
+			ReadonlyPaths: []string{binaryPath, "/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
+			NetworkMode:   container.NetworkMode(c.networkName()),
+			CapAdd:        []string{"NET_ADMIN"},
+			Mounts:        n.volumes,
+			LogConfig:     container.LogConfig{Type: "json-file"},
 		},
 		address: c.nodeIP(n.ID),
 	}

@@ -3,9 +3,7 @@
 package docker
 
 import (
-	"bytes"
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -121,14 +119,7 @@ func startLateEngine(t *testing.T) string {
 
 // The kernel rejects every rule of a container without NET_ADMIN, as if it lacked nf_tables.
 func TestSetupWithKernelThatRejectsRules(t *testing.T) {
-	dockertest.RequireDocker(t)
-	t.Setenv(client.EnvOverrideHost, startEngineProxy(t, func(r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/containers/create") {
-			body, _ := io.ReadAll(r.Body)
-			body = bytes.ReplaceAll(body, []byte("NET_ADMIN"), []byte("NET_RAW"))
-			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		}
-	}))
+	replaceInCreateRequests(t, "NET_ADMIN", "NET_RAW")
 	f := newFixture(t, 1)
 	f.cluster.plannedFaults = histories.CutsNetwork
 	require.ErrorContains(t, f.cluster.Start(t.Context()), "the engine's kernel cannot drop packets")

@@ -1,6 +1,6 @@
 // Package agent is the part of assay that runs inside a node's container. It applies network rules
 // there: partitions and packet loss with nftables, and delays with NFQUEUE. It starts the node
-// after the initial rules are active.
+// after the initial rules are active, and without the capabilities that the agent needs.
 //
 // harness/env/docker decides which nodes are partitioned, and runs the agent with `docker
 // exec`. The agent knows only the rules of its own container. It changes no other network, and

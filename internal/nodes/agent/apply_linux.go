@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -99,6 +100,12 @@ func runNode(command []string, rulesPath string, stderr io.Writer) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !hasDisk { // otherwise the disk needs them, and its machine drops them
+		runtime.LockOSThread()
+		if err := machine.DropCapabilities(); err != nil {
+			return err
+		}
 	}
 	if len(step.Command) > 0 {
 		return execute(append([]string{self, "agent", CmdRunStep, "--"}, step.Command...))

@@ -73,6 +73,9 @@ func runDelayDaemon(stderr io.Writer) error {
 // the listener before it responds, so that the client can start a new daemon right away.
 func (s *Shaper) handleRequest(conn *net.UnixConn, listener io.Closer) (shouldExit bool, err error) {
 	defer conn.Close()
+	if !isFromAgent(conn) {
+		return false, errors.New("it is not from the agent")
+	}
 	if err := conn.SetReadDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return false, err
 	}

@@ -19,7 +19,7 @@ const (
 	backingDir = ".assay"
 	// LastPIDPath is the agent's own file in the data directory.
 	LastPIDPath = backingDir + "/" + machine.LastPIDFile
-	// MountHelp is the advice that is shown if a container cannot mount a Disk.
+	// MountHelp ends the agent's error if its container cannot mount a Disk. The harness looks for it.
 	MountHelp = "disk faults need an engine that runs as root and has /dev/fuse, or --env linux"
 )
 

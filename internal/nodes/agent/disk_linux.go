@@ -49,7 +49,7 @@ func runDisk(command []string, settle bool) (code int, err error) {
 	}
 	spec := machine.Spec{
 		Program: command[0], Args: command[1:], Env: os.Environ(), Mount: disk.Data, Dir: workDir,
-		StopSignal: disk.StopSignal, Settle: settle,
+		StopSignal: disk.StopSignal, Settle: settle, Confined: true,
 	}
 	if spec.User, err = nodeUser(); err != nil {
 		return 0, err
@@ -144,7 +144,7 @@ func moveIntoTree(dir, tree string) error {
 
 // superviseNode starts the node, and serves disk requests and stop signals until the node exits.
 func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.Signal) error {
-	listener, err := net.Listen("unix", diskSocket)
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: diskSocket, Net: "unix"})
 	if err != nil {
 		return fmt.Errorf("listen for requests to the disk: %w", err)
 	}
@@ -159,7 +159,7 @@ func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.
 	}
 	s.unobservedSyncReason = started.Blind
 	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+		for conn, err := listener.AcceptUnix(); err == nil; conn, err = listener.AcceptUnix() {
 			s.handleRequest(conn)
 		}
 	}()
@@ -174,6 +174,9 @@ func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.
 }
 
 func (s *diskServer) execute(req machine.Request) DiskReply {
+	if req.Op == machine.OpStart { // its Spec need not be confined, and the node can write to DiskPath
+		return DiskReply{Err: "only the agent starts a program"}
+	}
 	r, err := s.machine.Do(req)
 	r.Blind = s.unobservedSyncReason
 	if err != nil {
@@ -190,10 +193,10 @@ func (s *diskServer) lockAndExecute(op machine.Op) {
 
 // handleRequest serves one request, and waits until the client disconnects. Otherwise the node's
 // exit could stop the container and kill the client before it has printed the response.
-func (s *diskServer) handleRequest(conn net.Conn) {
+func (s *diskServer) handleRequest(conn *net.UnixConn) {
 	defer conn.Close()
 	var req machine.Request
-	if conn.SetReadDeadline(time.Now().Add(requestTimeout)) != nil ||
+	if !isFromAgent(conn) || conn.SetReadDeadline(time.Now().Add(requestTimeout)) != nil ||
 		json.NewDecoder(io.LimitReader(conn, maxEncodedBytes)).Decode(&req) != nil {
 		return
 	}

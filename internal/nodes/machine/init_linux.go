@@ -60,14 +60,15 @@ func Init() (ExitStatus, error) {
 	if err := requests.Decode(&s); err != nil {
 		return 1, fmt.Errorf("read what to run: %w", err)
 	}
-	if err := setUpMounts(s); err != nil {
+	outerProc, err := os.Open("/proc") // setUpMounts covers it
+	if err = cmp.Or(err, setUpMounts(s)); err != nil {
 		return 1, responses.Encode(initResponse{Err: err.Error()})
 	}
 	if err := responses.Encode(initResponse{}); err != nil {
 		return 1, err
 	}
 	resumePIDs(lastPID)
-	pid, syncInterceptErr, err := spawn(s)
+	pid, syncInterceptErr, err := spawn(s, outerProc)
 	if err != nil {
 		return 1, responses.Encode(initResponse{Err: err.Error()})
 	}
@@ -158,7 +159,8 @@ func MountDisk(path string, device int) error {
 
 // spawn starts the program from a dedicated thread, whose seccomp filter it inherits. If the filter
 // cannot be installed, the program still starts, and syncInterceptErr gives the reason.
-func spawn(s Spec) (pid int, syncInterceptErr string, err error) {
+func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err error) {
+	defer outerProc.Close()
 	if err := os.Chdir(cmp.Or(s.Dir, s.Mount)); err != nil {
 		return 0, "", err
 	}
@@ -177,6 +179,12 @@ func spawn(s Spec) (pid int, syncInterceptErr string, err error) {
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that no other goroutine gets the filter
+		if s.Confined {
+			if err := confine(outerProc); err != nil {
+				started <- err
+				return
+			}
+		}
 		if listener, err := installSyncFilter(); err != nil {
 			syncInterceptErr = err.Error()
 		} else {

@@ -78,6 +78,8 @@ type Spec struct {
 	Config map[string][]byte `json:",omitempty"`
 	// Settle syncs the disk after the program exits, so that all of its writes are durable.
 	Settle bool
+	// Confined withholds from the program the privileges that a container has for the machine's sake.
+	Confined bool `json:",omitempty"`
 }
 
 // Reply is the result of an operation.

@@ -24,11 +24,12 @@ type Machine struct {
 	// exec.Cmd.Start.
 	Launch func(*exec.Cmd) error
 
-	treeDir   string
-	lastPID   *os.File // only init reads and writes it
-	disk      *powerfs.Disk
-	latest    atomic.Pointer[instance] // nil before the first start
-	exitSyncs atomic.Int64             // syncs that init makes after the program exits (Spec.Settle)
+	treeDir     string
+	lastPID     *os.File // only init reads and writes it
+	disk        *powerfs.Disk
+	latest      atomic.Pointer[instance] // nil before the first start
+	exitSyncs   atomic.Int64             // syncs that init makes after the program exits (Spec.Settle)
+	deniedHolds atomic.Int64             // see holdVia
 }
 
 // instance is one execution of a program, from start to exit.
@@ -104,6 +105,7 @@ func (m *Machine) Do(req Request) (r Reply, err error) {
 	}
 	r.Counters = m.disk.Counters()
 	r.Counters.SyncAlls = max(0, r.Counters.SyncAlls-m.exitSyncs.Load())
+	r.Counters.DeniedHolds = m.deniedHolds.Load()
 	return r, err
 }
 
@@ -170,7 +172,7 @@ func (m *Machine) start(s Spec) (syncInterceptErr string, err error) {
 	awaitUnmount := func() {}
 	if _, err = inst.awaitStartupStep(); err != nil {
 		_ = unix.Close(device) // nothing was mounted with it
-	} else if awaitUnmount, err = m.disk.Serve(device, holdVia(inst.holds)); err != nil {
+	} else if awaitUnmount, err = m.disk.Serve(device, holdVia(inst.holds, &m.deniedHolds)); err != nil {
 		awaitUnmount = func() {}
 	} else {
 		syncInterceptErr, err = inst.awaitStartupStep()

@@ -34,6 +34,9 @@ type (
 	}
 )
 
+// The instructions of a seccomp filter.
+const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+
 // installSyncFilter installs a seccomp filter that blocks the sync and syncfs calls of this thread
 // and its children until the listener responds. The goroutine must be locked to its thread.
 func installSyncFilter() (listener int, err error) {
@@ -41,7 +44,6 @@ func installSyncFilter() (listener int, err error) {
 	if !ok {
 		return 0, fmt.Errorf("assay does not know the system calls of %s", runtime.GOARCH)
 	}
-	const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	filter := []unix.SockFilter{
 		{Code: load, K: 4}, // seccomp_data.arch
 		{Code: jumpIfEqual, K: arch, Jf: 3},

@@ -82,6 +82,9 @@ type Counters struct {
 	SlowedTime   time.Duration
 	Usage        Usage
 	Stop         Stop `json:",omitzero"` // set while the running program's disk has stopped
+
+	// DeniedHolds counts the slow syncs whose thread could not be traced. The owner of the HoldFunc sets it.
+	DeniedHolds int64 `json:",omitzero"`
 }
 
 // Loss describes the data that a power loss destroyed.

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -32,6 +33,8 @@ type Disks struct {
 	IsLogFile func(n harness.NodeID, file string) bool
 	// DataNodes lists the nodes that store messages, as in target.System.DataNodes.
 	DataNodes []harness.NodeID
+
+	deniedHold atomic.Bool // see BlockedOverlap
 
 	mu    sync.Mutex // guards disks; held for field access only
 	disks map[harness.NodeID]*diskState
@@ -86,7 +89,9 @@ func (d *Disks) setFault(ctx context.Context, n harness.NodeID, f *powerfs.Fault
 		}
 		d.mu.Unlock()
 		r, err := d.Do(ctx, n, machine.Request{Op: machine.OpFaults, Faults: d.ActiveFaults(n)})
-		counters = r.Counters
+		if counters = r.Counters; counters.DeniedHolds > 0 {
+			d.deniedHold.Store(true)
+		}
 		return err
 	})
 	return counters, err
@@ -251,6 +256,9 @@ func (d *Disks) Caveats() (caveats []string) {
 	}
 	return caveats
 }
+
+// BlockedOverlap implements harness.DiskEmulator. The disks report it when a fault is healed.
+func (d *Disks) BlockedOverlap() bool { return d.deniedHold.Load() }
 
 // UnusedDisks detects a system that stores its data outside the emulated disks, where no disk fault
 // reaches it. If the writes to the disks cannot account for ops successful client operations, it

@@ -3,9 +3,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/assay-project/assay/harness/env/testdata/probe"
@@ -28,6 +30,17 @@ func main() {
 		time.Sleep(2 * time.Second)
 		fmt.Println("FATAL unknown setting")
 		os.Exit(2)
+	}
+	if len(os.Args) > 1 && os.Args[1] == "setuid-privileges" { // a build may drop the bit, so root sets it here
+		const program = "/bin/setuid"
+		args := append([]string{program, "privileges"}, os.Args[2:]...)
+		panic(cmp.Or(os.Chmod(program, os.ModeSetuid|0o755), syscall.Setuid(1000), syscall.Exec(program, args, nil)))
+	}
+	if len(os.Args) > 1 && os.Args[1] == "privileges" { // with a configuration file, it then runs as a node
+		fmt.Printf("privileges of %d %d: %v\n", os.Getuid(), os.Geteuid(), privileges())
+		if len(os.Args) == 2 {
+			return
+		}
 	}
 	probe.Main()
 }

@@ -1,0 +1,91 @@
+// A node's container has privileges that only the agent needs. This file withholds them from the
+// program, which then has what `docker run` would give it.
+
+package machine
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// DropCapabilities withholds the agent's capabilities from every program that this thread or its
+// children execute, even a setuid one. The goroutine must be locked to its thread.
+//
+// The thread keeps them until it executes a program. Otherwise a child could trace it, and so
+// control the other threads.
+func DropCapabilities() error {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var sets [2]unix.CapUserData // the first has the capabilities below 32
+	err := unix.Capget(&header, &sets[0])
+	for _, capability := range []uintptr{unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN, unix.CAP_SYS_PTRACE} {
+		sets[0].Inheritable &^= 1 << capability // the kernel clears it in the ambient set too
+		err = cmp.Or(err, unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0))
+	}
+	if err = cmp.Or(err, unix.Capset(&header, &sets[0])); err != nil {
+		return fmt.Errorf("drop the agent's capabilities: %w", err)
+	}
+	return nil
+}
+
+// confine implements Spec.Confined for the programs that this thread starts. containerProc is the
+// /proc that MountProc has covered.
+func confine(containerProc *os.File) error {
+	return cmp.Or(restoreProcMounts(containerProc), denyUserNamespaces(), DropCapabilities())
+}
+
+// restoreProcMounts repeats the mounts with which the engine hides parts of /proc, or makes them
+// read-only. Root needs no capability to change the host's settings in /proc/sys.
+func restoreProcMounts(containerProc *os.File) error {
+	mounts, err := os.ReadFile("/proc/self/mountinfo") // it lists covered mounts too
+	for line := range strings.Lines(string(mounts)) {
+		mountPoint := strings.Fields(line)[4]
+		if name, ok := strings.CutPrefix(mountPoint, "/proc/"); ok {
+			source := fmt.Sprintf("/proc/self/fd/%d/%s", containerProc.Fd(), name)
+			err = cmp.Or(err, unix.Mount(source, mountPoint, "", unix.MS_BIND|unix.MS_REC, ""))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("protect /proc: %w", err)
+	}
+	return nil
+}
+
+// denyUserNamespaces keeps this thread's children from creating a user namespace, in which they would
+// have every capability. Docker's seccomp profile does that only in a container without CAP_SYS_ADMIN.
+func denyUserNamespaces() error {
+	const and, jumpIfSet = unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, unix.BPF_JMP | unix.BPF_JSET | unix.BPF_K
+	const x32Bit = 1 << 30 // the x32 ABI adds it to the numbers of x86-64
+	var filter []unix.SockFilter
+	for _, abi := range []struct{ arch, clone, unshare uint32 }{
+		{unix.AUDIT_ARCH_X86_64, 56, 272},
+		{unix.AUDIT_ARCH_I386, 120, 310},
+		{unix.AUDIT_ARCH_AARCH64, 220, 97},
+		{unix.AUDIT_ARCH_ARM, 120, 337},
+	} {
+		filter = append(filter, []unix.SockFilter{
+			{Code: load, K: 4}, // seccomp_data.arch
+			{Code: jumpIfEqual, K: abi.arch, Jf: 9},
+			{Code: load, K: 0}, // seccomp_data.nr
+			{Code: and, K: ^uint32(x32Bit)},
+			{Code: jumpIfEqual, K: unix.SYS_CLONE3, Jf: 1}, // a filter cannot read its flags; libc then uses clone
+			{Code: ret, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+			{Code: jumpIfEqual, K: abi.clone, Jt: 1},
+			{Code: jumpIfEqual, K: abi.unshare, Jf: 3},
+			{Code: load, K: 16}, // seccomp_data.args[0]
+			{Code: jumpIfSet, K: unix.CLONE_NEWUSER, Jf: 1},
+			{Code: ret, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
+		}...)
+	}
+	filter = append(filter, unix.SockFilter{Code: ret, K: unix.SECCOMP_RET_ALLOW})
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	const flags = unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
+	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program))); errno != 0 {
+		return fmt.Errorf("install a seccomp filter: %w", errno)
+	}
+	return nil
+}
