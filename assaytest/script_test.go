@@ -105,7 +105,6 @@ func TestScriptInjectsEachKindOfFault(t *testing.T) {
 			switch env {
 			case experiment.EnvDocker:
 				dockertest.RequireDocker(t)
-				options["disk"] = "ext4"
 			case experiment.EnvLinux:
 				trials.Integration(t, "runs in real time")
 				if err := linux.Available(t.Context()); err != nil {

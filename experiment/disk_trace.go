@@ -116,4 +116,7 @@ func readDiskTrace(run *histories.Run, m *harness.Manifest) *disktrace.Trace {
 	return disktrace.Unavailable("the nodes did not run on assay's disk")
 }
 
-func ranOnAssayDisks(m *harness.Manifest) bool { return m.Env == EnvSim || m.Options[optDisk] != "" }
+func ranOnAssayDisks(m *harness.Manifest) bool {
+	disk := m.Options[optDisk]
+	return m.Env == EnvSim || disk != "" && disk != diskNone
+}

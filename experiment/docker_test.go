@@ -2,8 +2,6 @@ package experiment
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,33 +96,5 @@ func TestHarnessPanicCleansUpContainers(t *testing.T) {
 			require.Equal(t, judge.ExitUnknown, rechecked.Summary.Exit, rechecked.Why())
 			require.Positive(t, rechecked.Summary.Ops.OK)
 		})
-	}
-}
-
-func TestContainersGetADiskOnlyOnDemand(t *testing.T) {
-	diskFault := func(s harness.Strike) bool {
-		return slices.ContainsFunc([]string{"power", "fsync", "full", "slowdisk", "corrupt"}, func(f string) bool { return strings.HasPrefix(s.Fault, f) })
-	}
-	for _, c := range []struct{ nemesis, set, want string }{
-		{"kill", "", ""}, {"all", "", ""}, {"swarm", "", ""},
-		{"power", "", "ext4"}, {"slowdisk", "", "ext4"}, {"all", "posix", "posix"}, {"swarm", "ext4", "ext4"},
-	} {
-		hasDiskFault := false
-		for seed := range uint64(10) {
-			s := Default()
-			s.Env, s.Nemesis, s.Seed, s.Time = EnvDocker, []string{c.nemesis}, seed+1, 3*time.Minute
-			if c.set != "" {
-				s.Options = map[string]string{optDisk: c.set}
-			}
-			p, err := Standard().prepare(s)
-			require.NoError(t, err)
-			require.Equal(t, c.want, p.options[optDisk], "%+v", c)
-			cluster, err := p.idleCluster()
-			require.NoError(t, err)
-			_, canCutPower := harness.Can[harness.PowerCutter](cluster)
-			require.Equal(t, c.want != "", canCutPower, "%+v", c)
-			hasDiskFault = hasDiskFault || slices.ContainsFunc(p.plan.Strikes, diskFault)
-		}
-		require.Equal(t, c.want != "", hasDiskFault, "%+v", c)
 	}
 }

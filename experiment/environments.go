@@ -51,7 +51,7 @@ func simEnvironment() Environment {
 func dockerEnvironment() Environment {
 	return Environment{
 		Name: EnvDocker, Doc: "one container for each node, in real time", NoProgram: true,
-		Options: diskOptions(), OnDemand: true, // containers with such a disk need far more privileges
+		Options: containerDiskOptions(), OnDemand: true, // the agent needs more privileges for such a disk
 		New: realTimeFactory(func(c ClusterConfig, id, logDir string, log *slog.Logger) (harness.Cluster, error) {
 			cfg := docker.Config{
 				Target: c.Target, Config: c.Config, RunID: id, LogDir: logDir, Logger: log, Events: c.events, PlannedFaults: c.faultTraits,

@@ -1,4 +1,4 @@
-// Adapts an experiment to the limits that its servers report once they have started.
+// Adapts an experiment to the limits that show when its cluster starts.
 
 package experiment
 
@@ -21,11 +21,13 @@ type limitsError struct {
 
 func (e *limitsError) Error() string { return e.reason }
 
-// Probe starts and stops the cluster to learn Spec.Limits, if its target reports any. It returns
-// nil if that fails, because a run reports the failure with its logs.
+// Probe starts and stops the cluster to learn Spec.Limits, if its target reports any or it may
+// lack its disk. It returns nil if that fails, because a run reports the failure with its logs.
 func (p *Prepared) Probe(ctx context.Context, hooks Hooks) []harness.Limit {
 	idle, _ := p.idleCluster() // Prepare has checked the error
-	if _, ok := harness.Can[harness.Limited](idle); !ok {
+	_, reportsLimits := harness.Can[harness.Limited](idle)
+	mayLackDisk := p.hasOptionalDisk() && len(p.envOptions) > 0
+	if !reportsLimits && !mayLackDisk {
 		return nil
 	}
 	store, err := os.MkdirTemp("", "assay-probe-")
@@ -48,13 +50,14 @@ func (p *Prepared) Probe(ctx context.Context, hooks Hooks) []harness.Limit {
 // checkServerLimits returns a limitsError if the run must be prepared again for a cluster that has
 // started.
 func (r *Recording) checkServerLimits(c harness.Cluster) error {
-	limited, ok := harness.Can[harness.Limited](c)
-	if !ok || r.Limits != nil {
-		return nil
-	}
-	limits := limited.Limits()
-	if i := slices.IndexFunc(limits, r.exceeds); i >= 0 {
-		return &limitsError{limits[i].Reason, limits}
+	limits := r.Limits
+	knowsServers := slices.ContainsFunc(limits, func(l harness.Limit) bool { return !isDiskLimit(l) })
+	if limited, ok := harness.Can[harness.Limited](c); ok && !knowsServers {
+		reported := limited.Limits()
+		limits = slices.Concat(limits, reported)
+		if i := slices.IndexFunc(reported, r.exceeds); i >= 0 {
+			return &limitsError{reported[i].Reason, limits}
+		}
 	}
 	if r.hooks.isProbe {
 		return &limitsError{limits: limits}
@@ -100,7 +103,7 @@ func (p *Prepared) fallBack(l harness.Limit) (*Prepared, error) {
 	s.Options = withOption(s.Options, l.Option, l.Fallback)
 	adapted, err := s.Prepare()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s; with %s=%s: %w", l.Reason, l.Option, l.Fallback, err)
 	}
 	adapted.warnings = append(adapted.warnings, fmt.Sprintf("the run used %s=%s, because %s", l.Option, l.Fallback, l.Reason))
 	return adapted, nil

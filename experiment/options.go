@@ -82,7 +82,10 @@ func (p *Prepared) setOptions() error {
 	maps.Copy(p.options, effective)
 	p.config.Options = effective
 	p.guarantee, err = p.target.Promise(target.Config{Mode: p.config.Mode, Nodes: p.Nodes, Options: p.options})
-	return err
+	if err != nil {
+		return err
+	}
+	return p.chooseDisk()
 }
 
 // usesOptions reports whether a run with the given options enables the environment's options.

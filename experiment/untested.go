@@ -92,7 +92,7 @@ func waysToMeasure(m *harness.Manifest) []judge.SpecChange {
 	switch env := replacementOfLocal(m); {
 	case env == EnvLinux:
 		return []judge.SpecChange{{Env: env}}
-	case env == EnvDocker, m.Env == EnvDocker && m.Options[optDisk] == "":
+	case env == EnvDocker, m.Env == EnvDocker && !ranOnAssayDisks(m):
 		return []judge.SpecChange{{Env: env, Disk: diskExt4}}
 	}
 	return nil
