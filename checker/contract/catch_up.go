@@ -6,30 +6,29 @@ package contract
 import (
 	"slices"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/histories"
 )
 
 // permitsFor evaluates p.Permitted. If catch-ups cannot be observed, a loss is allowed only if it would be
 // had each node caught up at its restart. A single node has. With several, any other loss that a later
-// catch-up would allow is unspecified.
+// catch-up would allow is unspecified: a node that forgot its vote or its log can cause one at any time.
 func (p Promise) permitsFor(f Facts) []Permit {
 	neverCaughtUp := p.Permitted(f)
 	if len(f.Members) > 0 || !slices.ContainsFunc(f.Damages, Damage.awaitsCatchUp) {
 		return neverCaughtUp
 	}
-	f.Damages = slices.Clone(f.Damages)
+	f.Damages, f.singleNode = slices.Clone(f.Damages), p.SingleNode
 	for i, d := range f.Damages {
 		if d.awaitsCatchUp() {
 			f.Damages[i].Until = d.Over
 		}
 	}
-	certain := slices.DeleteFunc(slices.Clone(p.Permitted(f)), func(permit Permit) bool { return permit.Class != checker.LostWrite })
+	certain := slices.DeleteFunc(slices.Clone(p.Permitted(f)), func(permit Permit) bool { return !permit.Class.IsLoss() })
 	all := slices.Clone(certain)
 	for _, permit := range neverCaughtUp {
 		isSame := func(other Permit) bool { return other.Doubtful == permit.Doubtful && other.String() == permit.String() }
 		switch {
-		case permit.Class != checker.LostWrite:
+		case !permit.Class.IsLoss():
 			all = append(all, permit)
 		case !p.SingleNode && !slices.ContainsFunc(certain, isSame):
 			permit.Doubtful = true

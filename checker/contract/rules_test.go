@@ -44,3 +44,44 @@ func TestBuiltinRulesAllowLossOnlyAfterEnoughDamage(t *testing.T) {
 		require.False(t, ok, "%s: sent when all had caught up", c.name)
 	}
 }
+
+// No catch-up is recorded. Each fault lasts 1 s, and the loss is seen at 60 s.
+func TestExemptionEndsWithoutARecordedCatchUp(t *testing.T) {
+	const s = int64(1e9)
+	fault := func(harm histories.Harm, node string, from int64) contract.Damage {
+		return contract.Damage{Harm: harm, Node: node, Group: contract.AnyGroup, From: from * s, Over: (from + 1) * s, Until: histories.Never}
+	}
+	type faults = []contract.Damage
+	power := func(node string, from int64) contract.Damage { return fault(histories.HarmUnsynced, node, from) }
+	single := contract.Promise{Permitted: contract.OneCopy(contract.Cached), SingleNode: true}
+	several := contract.Promise{Permitted: contract.Copies(2, contract.Cached)}
+	for name, c := range map[string]struct {
+		promise contract.Promise
+		faults  faults
+		sent    int64
+		want    string
+	}{
+		"one node, sent before the restart":      {single, faults{power("n1", 10)}, 11*s - 1, "allowed"},
+		"one node, sent after the restart":       {single, faults{power("n1", 10)}, 11*s + 1, "forbidden"},
+		"one node, sent before the next fault":   {single, faults{power("n1", 10), power("n1", 30)}, 20 * s, "allowed"},
+		"one node, sent after a wipe":            {single, faults{fault(histories.HarmDisk, "n1", 10)}, 20 * s, "forbidden"},
+		"one node, sent to a corrupt disk":       {single, faults{fault(histories.HarmBits, "n1", 10)}, 20 * s, "allowed"},
+		"several nodes, sent before the restart": {several, faults{power("n1", 10), power("n2", 10)}, 5 * s, "allowed"},
+		"several nodes, sent after the restart":  {several, faults{power("n1", 10), power("n2", 10)}, 20 * s, "unspecified"},
+		"several nodes, damaged in turn":         {several, faults{power("n1", 10), power("n2", 30)}, 5 * s, "unspecified"},
+		"several nodes, too few damaged":         {several, faults{power("n1", 10)}, 5 * s, "forbidden"},
+	} {
+		k, _ := c.promise.After(contract.Facts{Damages: c.faults})
+		loss, got := contract.Case{Began: c.sent, Seen: 60 * s}, "forbidden"
+		if isAllowed, _ := k.Covers(checker.LostWrite, loss); isAllowed {
+			got = "allowed"
+		} else if isUnspecified, _ := k.Unspecified().Covers(checker.LostWrite, loss); isUnspecified {
+			got = "unspecified"
+		}
+		require.Equal(t, c.want, got, name)
+	}
+
+	k, _ := single.After(contract.Facts{Damages: faults{power("n1", 10)}, Members: map[int][]string{0: {"n1"}}})
+	isAllowed, _ := k.Covers(checker.LostWrite, contract.Case{Began: 20 * s, Seen: 60 * s})
+	require.True(t, isAllowed, "a node that reports its state, and was never seen to catch up")
+}
