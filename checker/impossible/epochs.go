@@ -13,14 +13,15 @@ import (
 func (cs *checkState) checkEpochsMonotonic(isSynced bool) {
 	highest, reported := make(map[string]histories.Observation), make(map[string]bool) // by node
 	for _, now := range cs.run.Events.Observations[0] {
-		if now.Leader == "" || now.Epoch == nil || *now.Epoch == 0 || reported[now.Leader] {
+		if now.Leader == "" || now.Epoch == nil || reported[now.Leader] {
 			continue
 		}
 		before, wasLeader := highest[now.Leader]
+		hasDecreased := wasLeader && *now.Epoch < *before.Epoch
 		switch {
-		case !wasLeader || *now.Epoch >= *before.Epoch || cs.mayHaveLostEpoch(now.Leader, before.Asked, now.Answered, isSynced):
+		case !hasDecreased, cs.mayHaveLostEpoch(now.Leader, before.Asked, now.Answered, isSynced):
 			highest[now.Leader] = now
-		case before.Answered < now.Asked:
+		case before.Answered < now.Asked: // concurrent samples have no order
 			reported[now.Leader] = true
 			cs.report(violation{epochMonotonic, -1, now.Leader, now.Answered}, nil,
 				"%s led in term %d, although it had led in term %d at %s",
@@ -37,9 +38,10 @@ func (cs *checkState) mayHaveLostEpoch(node string, from, until int64, isSynced 
 	})
 	harms := []histories.Harm{histories.HarmDisk, histories.HarmMembers}
 	if !isSynced {
-		harms = append(harms, histories.HarmUnsynced)
+		harms = append(harms, histories.HarmUnsynced, histories.HarmWrites)
 	}
 	faults := cs.run.Timeline
-	return hasCaveat || faults.Any(timeline.Between(from, until), timeline.On(node), timeline.Harming(harms...)) ||
-		faults.Any(timeline.Until(until), timeline.On(node), timeline.Harming(histories.HarmBits)) // it may be read much later
+	wasDamaged := faults.Any(timeline.Between(from, until), timeline.On(node), timeline.Harming(harms...))
+	wasCorrupted := faults.Any(timeline.Until(until), timeline.On(node), timeline.Harming(histories.HarmBits)) // it may be read much later
+	return hasCaveat || wasDamaged || wasCorrupted
 }

@@ -26,7 +26,7 @@ type Checker struct {
 	// NeverPanics means that a panic is an anomaly even on a failing disk.
 	NeverPanics bool
 	// WritesEpoch means that a node never leads in a lower epoch than before, unless it lost data.
-	// SyncsEpoch means that a power loss is no such loss.
+	// SyncsEpoch means that it keeps the epoch through a power loss and a failed sync too.
 	WritesEpoch, SyncsEpoch bool
 }
 

@@ -179,8 +179,9 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	if d.protocol.Custom {
 		p.Promoted = !electsLeaders && ackLevel != ackMajority && ackLevel != ackAsync
 	}
-	// A built-in client may ask another node for the epoch, and a single node needs none.
-	hasTerms := d.protocol.Custom && ackLevel == ackMajority && replicas > 1
+	// A built-in client may ask another node for the epoch, an auxiliary node may store it, and a single node needs none.
+	ownsEpoch := d.protocol.Custom && len(d.Auxiliary) == 0
+	hasTerms := ownsEpoch && ackLevel == ackMajority && replicas > 1
 	p.WritesEpoch, p.SyncsEpoch = hasTerms && durability != storageCached, hasTerms && durability == storageFlushed
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)
 	return p, nil
