@@ -30,7 +30,7 @@ func (j *Judgement) stateLinearizability() (l checker.Linearizability) {
 	if j.Exit == ExitError {
 		return uncheckedAfterError()
 	}
-	first, isForbidden, count := j.firstNonlinearizableAnomaly()
+	first, isForbidden, count := j.firstNonlinearizableAnomaly(l.Result != "")
 	switch {
 	case first != nil:
 		l.Result, l.Reason, l.Witness, l.Guaranteed = checker.NotLinearizable, "", first, isForbidden
@@ -50,10 +50,12 @@ func uncheckedAfterError() checker.Linearizability {
 }
 
 // firstNonlinearizableAnomaly returns the first anomaly that rules out linearizability, or the
-// first forbidden one if there is any. count is the number of such anomalies.
-func (j *Judgement) firstNonlinearizableAnomaly() (first *checker.Anomaly, isForbidden bool, count int64) {
+// first forbidden one if there is any. count is the number of such anomalies. A lost write is one only if a
+// checker has a model of the workload: a queue may deliver a message later, or never.
+func (j *Judgement) firstNonlinearizableAnomaly(hasModel bool) (first *checker.Anomaly, isForbidden bool, count int64) {
 	for a := range j.Report.All() {
-		if !j.facts.rulesOutLinearizability(a) {
+		isOutsideModel := a.Class == checker.LostWrite && !hasModel
+		if isOutsideModel || !j.facts.rulesOutLinearizability(a) {
 			continue
 		}
 		count++

@@ -37,6 +37,7 @@ func TestLinearizabilityIsStated(t *testing.T) {
 		"allowed stale read":   {judge.Input{Promise: allowsStaleReads}, []checker.Checker{reports(checker.StaleRead)}, no, false, judge.ExitPermitted},
 		"forbidden stale read": {judge.Input{}, []checker.Checker{states(no, 1), reports(checker.StaleRead)}, no, true, judge.ExitInvalid},
 		"loss found elsewhere": {judge.Input{}, []checker.Checker{states(yes, 0), reports(checker.LostWrite)}, no, true, judge.ExitInvalid},
+		"loss in a queue":      {judge.Input{}, []checker.Checker{reports(checker.LostWrite)}, unchecked, false, judge.ExitInvalid},
 		"no checker for it":    {judge.Input{}, []checker.Checker{stubChecker{Verdict: checker.Valid}}, unchecked, false, judge.ExitValid},
 		"crashed checker":      {judge.Input{}, []checker.Checker{stubChecker{Reason: "crashed"}}, unchecked, false, judge.ExitUnknown},
 		"harness error":        {judge.Input{Err: errors.New("full")}, []checker.Checker{states(yes, 0)}, unchecked, false, judge.ExitError},
