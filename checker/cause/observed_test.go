@@ -211,3 +211,23 @@ func TestStallIsAttributedToMissingTopicOnlyIfTheyOverlap(t *testing.T) {
 		require.Equal(t, want, cause.Analyze(t.Context(), run, j, cause.System{}).Causes[0].Name)
 	}
 }
+
+// n1 acknowledges a message at 1 s, is wiped at 3 s, and is seen to lead without the message at 5 s.
+func TestPromotionBeforeAWipeIsNotTheLoss(t *testing.T) {
+	for promoted, want := range map[time.Duration]string{2 * time.Second: "without it by 5.0 s", 4 * time.Second: "without it at 4.0 s"} {
+		s := newScenario()
+		promoteIf := func(isDue bool) {
+			if isDue {
+				s.At(promoted).Did(histories.NewPromoteNote(0, "n1", histories.Promote{Epoch: 2, Safe: true}))
+			}
+		}
+		s.sampleLeader(1500*time.Millisecond, "n1", 0)
+		promoteIf(promoted < 3*time.Second)
+		s.injectFault(3*time.Second, "wipe", histories.HarmDisk, "n1")
+		promoteIf(promoted > 3*time.Second)
+		s.sampleLeader(5*time.Second, "n1", 0, histories.TermStart{Epoch: 3, Leader: "n1"})
+		s.events = nil
+		run, j := s.finishAndCheck(t)
+		require.Contains(t, explain(run, j, cause.System{})[0].Text, want)
+	}
+}

@@ -283,6 +283,9 @@ func (l *observedLoss) recordFacts() {
 	l.AddNodes(leader.node)
 	takeover := l.earlierTakeover()
 	l.recordFaults(takeover)
+	if l.mayHaveBeenPromotedWithIt() {
+		l.promotion = nil
+	}
 
 	election := fact.Fact{Kind: fact.LedWithout, Nodes: fact.On(leader.node), At: l.rollback.To, Sampled: l.promotion == nil}
 	if takeover != nil {
@@ -316,6 +319,20 @@ func (l *observedLoss) recordFacts() {
 	if leader.damage != nil {
 		l.LogSpan.From, l.LogSpan.Recovered = leader.damage.From, true
 	}
+}
+
+// mayHaveBeenPromotedWithIt reports whether the new leader's promotion preceded the fault that can have taken
+// its copy. The promotion is then not the event that continued the log without the message.
+func (l *observedLoss) mayHaveBeenPromotedWithIt() bool {
+	leader := &l.replicas[0]
+	fault := leader.damage
+	if leader.node == l.send.Node {
+		fault = cmp.Or(fault, l.writerCrash)
+	}
+	if l.promotion == nil || fault == nil || leader.neverReceived {
+		return false
+	}
+	return l.promotion.Time < fault.From
 }
 
 // refineByFates corrects the statement of a fault's damage by the fates of the copies on its nodes.
