@@ -44,6 +44,8 @@ type adminClient struct {
 	// followerLag is how long a healthy follower may lag behind its leader.
 	followerLag time.Duration
 	observer    observerState
+	// disconnected is the set of the addresses whose broker has closed the connection for ordinary requests.
+	disconnected sync.Map
 
 	mu         sync.Mutex // guards the fields below; never held across I/O
 	addrs      map[harness.NodeID]string
@@ -142,7 +144,11 @@ func (b broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return cl.SeedBrokers()[0].Request(ctx, req)
+	resp, err := cl.SeedBrokers()[0].Request(ctx, req)
+	if isOrdinary := b.connKey == (connKey{addr: b.addr}); isOrdinary && isClosedByPeer(err) {
+		b.admin.disconnected.Store(b.addr, true)
+	}
+	return resp, err
 }
 
 // brokerByID returns a handle for a broker at its last known address.

@@ -2,6 +2,7 @@ package nats
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -119,6 +120,10 @@ func (a *attachedCluster) poll(ctx context.Context, p *poller) (replies []messag
 	defer cancel()
 	if replies, err = p.conn.requestAll(requestCtx, requests...); err != nil {
 		_ = p.conn.Close()
+		p.conn = nil
+	}
+	// After any other error, the node may have restarted.
+	if errors.Is(err, context.DeadlineExceeded) {
 		p.conn, err = a.connect(ctx, a.dial, p.node) // distinguishes a failed node from a leaderless stream
 	}
 	return replies, err == nil

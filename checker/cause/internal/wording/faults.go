@@ -61,6 +61,8 @@ func plainFaultClause(fault *histories.Strike, nodes []string) clause {
 	switch {
 	case fault.Harm == histories.HarmUnsynced && fault.Has(histories.Crashes):
 		return clausef(subject, "lost power")
+	case fault.Harm == histories.HarmLeadership && fault.Has(histories.Unclassified): // assay only observed it
+		return clausef("", "a leader changed")
 	case fault.Harm == histories.HarmLeadership:
 		return clausef("", "an operator requested a leader change")
 	case (wipes || fault.Harm == histories.HarmBits) && len(nodes) > 0:
