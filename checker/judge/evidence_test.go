@@ -216,7 +216,7 @@ func TestRulesReceiveEffectiveGuarantees(t *testing.T) {
 		}})
 		require.NotNil(t, got.Silence)
 		require.NotEmpty(t, got.Unserved, "the leader was killed")
-		got.Silence, got.Unserved = nil, nil // functions cannot be compared
+		got.Silence, got.Unserved, got.MayLose = nil, nil, nil // functions cannot be compared
 		return got
 	}
 	require.Equal(t, contract.Terms{Groups: 1, Copies: 2, AckersServe: true, LinearReads: true, NeverPanics: true}, terms(validHistory().h))

@@ -22,6 +22,8 @@ import (
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
+	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // linearizabilityChecker checks that each register is linearizable.
@@ -32,6 +34,7 @@ type linearizabilityChecker struct {
 	// requiresLinearizable reports whether a read under load between two times (ns) must be
 	// linearizable.
 	requiresLinearizable func(part int32, call, done int64) bool
+	mayLose              func(sent, seen int64) bool // contract.Terms.MayLose
 	// includesExempt requires exempt reads to be current too.
 	includesExempt bool
 }
@@ -101,6 +104,8 @@ type register struct {
 	reported map[int64]bool    // the values already reported as missing
 	faults   timeline.Timeline
 	samples  []histories.Observation // of its partition
+	disks    []*disktrace.Disk       // of all nodes; empty if they were not traced
+	mayLose  func(sent, seen int64) bool
 	res      *checker.Result
 	// ignoresExpected means that the run has a proven false match, so a successful compare-and-set
 	// proves no loss.
@@ -201,6 +206,8 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 				reported: make(map[int64]bool),
 				faults:   run.Timeline,
 				samples:  run.Events.Observations[inv.Part],
+				disks:    disktrace.Of(run.Whole()).Disks,
+				mayLose:  c.mayLose,
 				res:      res,
 			}
 			registers[inv.Key] = r
@@ -309,10 +316,10 @@ func (r *register) reportStale(a *access, newer []*access) {
 		r.res.Figures["stale_reads"]++
 		return
 	}
+	newest := newer[len(newer)-1]
 	if leader := r.leaderBesideReader(a, newer[0]); leader != "" {
-		b := newer[len(newer)-1]
 		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had the newer value %d at %s, and %s led throughout",
-			a.describe(), recorded.OrSystem(b.done.Node), b.done.Value, histories.Seconds(b.done.Time), leader), a, b)
+			a.describe(), recorded.OrSystem(newest.done.Node), newest.done.Value, histories.Seconds(newest.done.Time), leader), a, newest)
 		return
 	}
 	if b, later := r.survivor(a, newer); later != nil {
@@ -322,6 +329,11 @@ func (r *register) reportStale(a *access, newer []*access) {
 		}
 		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though the register held the newer value %d at %s, and %s at %s",
 			a.describe(), b.done.Value, histories.Seconds(b.done.Time), afterwards, histories.Seconds(later.done.Time)), a, b, later)
+		return
+	}
+	if holders := r.syncedMajority(a, newest.done.Value); holders != nil {
+		r.report(checker.StaleRead, histories.Unset, fmt.Sprintf("%s, though %s had synced the newer value %d, and stayed up",
+			a.describe(), text.And(holders), newest.done.Value), a, newest)
 		return
 	}
 	for _, b := range newer {

@@ -54,7 +54,9 @@ func New(cfg Config) *Workload { return &Workload{cfg: cfg} }
 // guarantees it.
 func Judging(t contract.Terms) judge.Rules {
 	return judge.Rules{
-		Checkers: []checker.Checker{linearizabilityChecker{requiresLinearizable: t.Linear}, partitions.AvailabilityChecker(t, histories.Put)},
+		Checkers: []checker.Checker{
+			linearizabilityChecker{requiresLinearizable: t.Linear, mayLose: t.MayLose}, partitions.AvailabilityChecker(t, histories.Put),
+		},
 		Evidence: judge.Evidence{
 			Load:         []string{histories.Get, histories.Put, histories.CAS},
 			Acknowledged: []string{histories.Put}, Answered: []string{histories.Get, histories.CAS},

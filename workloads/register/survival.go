@@ -11,6 +11,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // survivor returns one of the newer ops, and a later one which shows that its state outlived a read
@@ -40,8 +41,7 @@ func (r *register) survivor(read *access, newer []*access) (established, later *
 // that another node served under load. It returns "" if the samples show none. Such a leader has lost
 // nothing: if it had, its own reads and the final read would show that.
 func (r *register) leaderBesideReader(read, since *access) string {
-	isFinal := read.invoke.From == 0
-	if !read.isRead() || isFinal || read.done.Node == "" {
+	if !read.isNodeReadUnderLoad() {
 		return ""
 	}
 	first := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].Answered > since.invoke.Time }) - 1
@@ -57,13 +57,51 @@ func (r *register) leaderBesideReader(read, since *access) string {
 		if o.Asked < read.done.Time {
 			continue
 		}
-		mayLoseData := func(s *histories.Strike) bool { return s.Stops() || s.Harm != histories.HarmNone }
 		if r.faults.Any(timeline.Between(before.Asked, o.Answered), timeline.On(o.Leader), mayLoseData) {
 			return ""
 		}
 		return o.Leader
 	}
 	return ""
+}
+
+// isNodeReadUnderLoad reports whether the op is a read that a known node served, and not a final one.
+func (a *access) isNodeReadUnderLoad() bool {
+	isFinal := a.invoke.From == 0
+	return a.isRead() && !isFinal && a.done.Node != ""
+}
+
+func mayLoseData(s *histories.Strike) bool { return s.Stops() || s.Harm != histories.HarmNone }
+
+// syncedMajority returns the nodes other than a reader's that kept a synced copy of a value throughout its
+// read, or nil if they are no majority. It also returns nil if their copies may have been superseded: the
+// reader was the current leader, or the guarantee allows a loss, as after an unclean election.
+func (r *register) syncedMajority(read *access, value int64) (holders []string) {
+	w := r.writes[value]
+	if w == nil || !read.isNodeReadUnderLoad() {
+		return nil
+	}
+	next := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].Asked >= read.done.Time })
+	readerLeads := next < len(r.samples) && r.samples[next].Leader == read.done.Node
+	isLossAllowed := r.mayLose != nil && r.mayLose(w.invoke.Time, read.done.Time)
+	if readerLeads || isLossAllowed {
+		return nil
+	}
+	for _, d := range r.disks {
+		keepsCopy := slices.ContainsFunc(d.Sightings(value), func(s disktrace.Sighting) bool {
+			removal, wasRemoved := d.RemovalOf(s)
+			wasSynced := d.Writes[s.Write].Synced < read.invoke.Time
+			return wasSynced && (!wasRemoved || removal.At > read.done.Time)
+		})
+		isHealthy := !r.faults.Any(timeline.Between(w.invoke.Time, read.done.Time), timeline.On(d.Node), mayLoseData)
+		if keepsCopy && isHealthy && d.Node != read.done.Node {
+			holders = append(holders, d.Node)
+		}
+	}
+	if 2*len(holders) <= len(r.disks) {
+		return nil
+	}
+	return holders
 }
 
 // mayHaveLagged reports whether the earlier of two conflicting ops may be a stale read. It is if

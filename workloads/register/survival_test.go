@@ -1,12 +1,19 @@
 package register_test
 
 import (
+	"bytes"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
+	"github.com/assay-project/assay/workloads/register"
 )
 
 func TestStaleReadIsALossOnlyIfTheNewerStateIsGone(t *testing.T) {
@@ -175,4 +182,68 @@ func TestExemptReadProvesNoLoss(t *testing.T) {
 	require.Len(t, lost.Anomalies, 1)
 	require.Equal(t, checker.LostWrite, lost.Anomalies[0].Class)
 	require.EqualValues(t, 2, lost.Linearizability.Violations, "the stale read and the final read")
+}
+
+// n2 acknowledges value 2 while n1 is partitioned, n1 serves value 1 at 3 s, and a put then hides what n2 had.
+func TestValueOnAHealthyMajorityWasNotLost(t *testing.T) {
+	const write, sync, truncate = disktrace.KindWrite, disktrace.KindSync, disktrace.KindTruncate
+	type kinds = []disktrace.Kind
+	for name, c := range map[string]struct {
+		diskOfN3     kinds
+		killed       string
+		laterLeader  string
+		isLossExempt bool
+		want         checker.Class
+	}{
+		"synced on n2 and n3":    {diskOfN3: kinds{write, sync}, laterLeader: "n2", want: checker.StaleRead},
+		"no leader is known":     {diskOfN3: kinds{write, sync}, want: checker.StaleRead},
+		"n3 never had it":        {want: checker.LostWrite},
+		"n3 did not sync it":     {diskOfN3: kinds{write}, want: checker.LostWrite},
+		"n3 truncated it":        {diskOfN3: kinds{write, sync, truncate}, want: checker.LostWrite},
+		"n3 crashed":             {diskOfN3: kinds{write, sync}, killed: "n3", want: checker.LostWrite},
+		"the reader was elected": {diskOfN3: kinds{write, sync}, laterLeader: "n1", want: checker.LostWrite},
+		"a loss is allowed":      {diskOfN3: kinds{write, sync}, isLossExempt: true, want: checker.LostWrite},
+	} {
+		run := recorded.Of(afterInitialPut(func(h builder) {
+			h.Inject("partition", "n1")
+			h.At(time.Second).Put(1, 1, 2).On("n2").Done()
+			if c.killed != "" {
+				h.Inject("kill", c.killed)
+			}
+			h.At(3*time.Second).Get(2, 1).On("n1").Got(1)
+			sample := histories.Observation{Asked: 4e9, Answered: 4e9, Leader: c.laterLeader}
+			h.At(4 * time.Second).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{sample}}))
+			h.Put(1, 1, 3).On("n3").Done()
+			finalRead(h, 3)
+		}))
+		disktrace.Attach(run, traceOfValue(t, 2, nil, kinds{write, sync}, c.diskOfN3))
+		terms := contract.Terms{LinearReads: true, MayLose: func(_, _ int64) bool { return c.isLossExempt }}
+		res := register.Judging(terms).Checkers[0].Check(t.Context(), run)
+		require.Len(t, res.Anomalies, 1, name)
+		require.Equal(t, c.want, res.Anomalies[0].Class, name)
+	}
+}
+
+// traceOfValue returns a trace with the records of n1, n2 and so on, which concern one value at 2 s.
+func traceOfValue(t *testing.T, value int64, disks ...[]disktrace.Kind) *disktrace.Trace {
+	t.Helper()
+	var file bytes.Buffer
+	w := disktrace.NewWriter(&file, 0)
+	for i, kinds := range disks {
+		node := fmt.Sprint("n", i+1)
+		w.Add(&disktrace.Record{Node: node, Kind: disktrace.KindOpen})
+		w.Add(&disktrace.Record{Node: node, Kind: disktrace.KindFile, File: 1, Text: "log"})
+		for _, kind := range kinds {
+			r := disktrace.Record{Time: 2e9, Node: node, Kind: kind, File: 1}
+			if kind != disktrace.KindSync {
+				r.Numbers = []int64{value}
+			}
+			w.Add(&r)
+		}
+		w.Add(&disktrace.Record{Time: 60e9, Node: node, Kind: disktrace.KindClose})
+	}
+	require.NoError(t, w.Close())
+	trace := disktrace.Read(&file)
+	require.Empty(t, trace.Problem)
+	return trace
 }
