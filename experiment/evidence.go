@@ -60,10 +60,7 @@ func checksum(path string) (string, error) {
 // if the run has no manifest.
 func requireEvidence(res *Result, run *histories.Run, m *harness.Manifest) {
 	if m == nil {
-		exists := func(name string) bool { return fileExists(run.Recorded(name)) }
-		if wasRun := exists(histories.VerdictFile) || slices.ContainsFunc(evidenceFiles[:], exists); wasRun {
-			res.MarkInconclusive(judge.ReasonMissingEvidence, "the run's "+histories.ManifestFile+" is missing")
-		}
+		res.MarkInconclusive(judge.ReasonMissingEvidence, "the run's "+histories.ManifestFile+" is missing")
 		return
 	}
 	for _, name := range evidenceFiles {
@@ -71,6 +68,12 @@ func requireEvidence(res *Result, run *histories.Run, m *harness.Manifest) {
 			res.MarkInconclusive(judge.ReasonMissingEvidence, "the run recorded "+name+", but "+problem)
 		}
 	}
+}
+
+// hasRunFiles reports whether a directory has a file, other than the history, that only a run writes.
+func hasRunFiles(run *histories.Run) bool {
+	exists := func(name string) bool { return fileExists(run.Recorded(name)) }
+	return exists(histories.ManifestFile) || exists(histories.VerdictFile) || slices.ContainsFunc(evidenceFiles[:], exists)
 }
 
 func evidenceProblem(res *Result, run *histories.Run, m *harness.Manifest, name string) string {

@@ -31,8 +31,8 @@ type JudgeOptions struct {
 }
 
 // Judge checks a run directory or a history file, and writes no files. A manifest in the same
-// directory determines the checkers and guarantees. Without one, any anomaly makes the history
-// invalid. Judge returns an error if the catalog lacks the run's target, mode, workload or options.
+// directory determines the checkers and guarantees. Without one, any anomaly makes a run unknown, and a
+// bare history invalid. Judge returns an error if the catalog lacks the run's target, mode, workload or options.
 func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Result, error) {
 	if err := opts.Gate.Validate(); err != nil {
 		return nil, err
@@ -69,9 +69,11 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if recs.run.Len() == 0 {
 		res.Warnings = append(res.Warnings, "the history is empty: nothing was recorded")
 	}
-	if manifest == nil {
+	if run == nil {
 		res.Warnings = append(res.Warnings, "there is no manifest, so the guarantees are unknown and every anomaly counts; "+
 			"the weakest guarantee is assumed for every setting that --assume does not name")
+	}
+	if manifest == nil {
 		c.withholdAssumedPass(&res.Summary, opts.Assume)
 	}
 	if recs.warnings.Any() {
@@ -100,6 +102,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		return nil, err
 	}
 	input.Promise = input.Promise.WithCopies(run.Events.Groups())
+	input.Promise.Unknown = in.dir != nil && in.manifest == nil
 	input.History, input.Err, input.Interrupted = run, in.err, in.interrupted
 	if m := in.manifest; m != nil {
 		input.Faults, input.Timeout, input.Expected = m.Nemesis, m.Load.CheckTimeout, expectationsOf(m)

@@ -234,3 +234,27 @@ func TestHistoryWithoutManifestHasNoExemptions(t *testing.T) {
 		require.Equal(t, want, res.Summary.Exit, path)
 	}
 }
+
+func TestRunWithoutManifestForbidsNothing(t *testing.T) {
+	history, err := os.ReadFile(filepath.Join("../histories/corpus/runs/power-async", histories.HistoryFile))
+	require.NoError(t, err)
+	dir := t.TempDir()
+	file := filepath.Join(dir, histories.HistoryFile)
+	requireUnknown := func(path string, assume map[string]string) {
+		t.Helper()
+		res, err := Standard().Judge(t.Context(), path, JudgeOptions{Assume: assume})
+		require.NoError(t, err)
+		require.Equal(t, judge.ExitUnknown, res.Summary.Exit)
+		require.Contains(t, res.Summary.Reasons, judge.ReasonMissingEvidence)
+		require.Zero(t, res.Summary.Strength.Protected)
+		require.NotEmpty(t, res.Summary.Anomalies)
+		for _, a := range res.Summary.Anomalies {
+			require.True(t, a.Doubtful, a.Explanation)
+		}
+	}
+	require.NoError(t, os.WriteFile(file, history, 0o644))
+	requireUnknown(dir, nil)
+	requireUnknown(dir, map[string]string{"mode": "master-slave"})
+	require.NoError(t, os.WriteFile(filepath.Join(dir, histories.VerdictFile), []byte("{}"), 0o644))
+	requireUnknown(file, nil)
+}

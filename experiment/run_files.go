@@ -45,16 +45,13 @@ func openRunOrHistory(path string) (run *histories.Run, history string, err erro
 }
 
 // enclosingRun returns the run that a history file belongs to, or nil. The file must have the
-// standard name, optionally with .gz, and a manifest in the same directory.
+// standard name, optionally with .gz, and other files of a run in the same directory.
 func enclosingRun(path string) *histories.Run {
 	if strings.TrimSuffix(filepath.Base(path), ".gz") != histories.HistoryFile {
 		return nil
 	}
 	run, err := histories.OpenRun(filepath.Dir(path))
-	if err != nil {
-		return nil
-	}
-	if _, err := os.Stat(run.Path(histories.ManifestFile)); err != nil {
+	if err != nil || !hasRunFiles(run) {
 		return nil
 	}
 	return run

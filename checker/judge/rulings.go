@@ -66,6 +66,9 @@ type anomaly struct {
 
 // decide returns the ruling on an anomaly.
 func (f *runFacts) decide(found *checker.Anomaly) ruling {
+	if f.guarantee.Unknown {
+		return ruling{Status: losses.Unspecified, Exemption: contract.Exemption{Reason: contract.UnknownReason}}
+	}
 	if found.Kind == checker.Unlisted {
 		return ruling{}
 	}

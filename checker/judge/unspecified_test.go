@@ -32,3 +32,10 @@ func TestUnspecifiedAnomalyMakesVerdictUnknown(t *testing.T) {
 	require.Equal(t, judge.ExitInvalid, j.Exit)
 	require.Equal(t, checker.Phantom, j.Anomalies[0].Class)
 }
+
+func TestUnknownGuaranteeForbidsNothing(t *testing.T) {
+	for isUnknown, want := range map[bool]int{false: judge.ExitInvalid, true: judge.ExitUnknown} {
+		in := judge.Input{History: validHistory().h, Promise: contract.Promise{Unknown: isUnknown}}
+		require.Equal(t, want, judgeWith(in, reportsDuplicate, reportsPhantom).Exit)
+	}
+}

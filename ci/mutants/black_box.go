@@ -98,7 +98,7 @@ func checkWithoutEventLogs(ctx context.Context, h histories.History, from, to st
 	if err := unlistEvidence(to); err != nil {
 		return nil, err
 	}
-	res, err := experiment.Standard().Judge(ctx, to, experiment.JudgeOptions{})
+	res, err := experiment.Standard().Judge(ctx, filepath.Join(to, histories.HistoryFile), experiment.JudgeOptions{})
 	if err != nil {
 		return nil, err
 	}
