@@ -33,9 +33,46 @@ const (
 	sameCoordinator = "an assignment is compared with the latest conflicting one of its coordinator, not with the first"
 
 	onlyFaultsAcquit = "measured copies do not show that a message survives a power loss or a crash"
+
+	promotedBeforeLoss = "a promotion does not date a loss that a later power loss caused, so those losses have one account"
+	queueHasNoModel    = "the linearizability of a queue is not checked, even if it lost a message"
+)
+
+// These values changed in the same way since several releases.
+var (
+	lossAfterPromotion = map[string]string{
+		"causes[lost-write].to_ms":             "9115",
+		"incidents[lost-write].cause.from_ms":  "495",
+		"incidents[lost-write].cause.messages": "[20000000,20000004,20000005,20000006,20000007]",
+		"incidents[lost-write#2].cause.to_ms":  "7378",
+	}
+	locationAfterPromotion = map[string]string{
+		"incidents[lost-write].cause.location.anomaly":             `"5e0235bcdbd91820"`,
+		"incidents[lost-write].cause.location.key_steps[#1].at_ms": "495",
+		"incidents[lost-write].cause.location.key_steps[#2].at_ms": "4194",
+	}
+	uncheckedQueue = map[string]string{
+		"linearizability.guaranteed": "false",
+		"linearizability.result":     `"unchecked"`,
+		"linearizability.violations": "0",
+		"linearizability.witness":    "null",
+	}
 )
 
 var corrections = []correction{
+	{"the start script deletes the term with the log, and n3 led in term 1 after term 2", "3f75ddff",
+		[]string{"3f75ddff-hunt-loss+2"}, map[string]string{
+			"anomalies[invariant]":                         `{"class":"invariant","count":1,"permitted":false,"witnesses":[]}`,
+			"incidents[lost-write#2].anomalies[invariant]": `{"class":"invariant","count":1,"ruling":"forbidden"}`,
+		}},
+	{promotedBeforeLoss, "4f99b478", []string{"4f99b478-hunt-log"}, lossAfterPromotion},
+	{promotedBeforeLoss, "42f284bc", []string{"4f99b478-hunt-log"}, lossAfterPromotion},
+	{promotedBeforeLoss, "3f75ddff", []string{"4f99b478-hunt-log"}, lossAfterPromotion},
+	{promotedBeforeLoss, "42f284bc", []string{"4f99b478-hunt-log"}, locationAfterPromotion},
+	{promotedBeforeLoss, "3f75ddff", []string{"4f99b478-hunt-log"}, locationAfterPromotion},
+	{queueHasNoModel, "4f99b478", []string{"5185948e-hunt-queue-register"}, uncheckedQueue},
+	{queueHasNoModel, "42f284bc", []string{"5185948e-hunt-queue-register"}, uncheckedQueue},
+	{queueHasNoModel, "3f75ddff", []string{"5185948e-hunt-queue-register"}, uncheckedQueue},
 	{"a leader is said to have never had a message only if its disk shows that, which divides these losses", "42f284bc",
 		[]string{"42f284bc-hunt-own"}, map[string]string{"causes[lost-write].to_ms": "5373", "incidents[early-ack].cause.to_ms": "5373"}},
 	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-docker-disk", "42f284bc-own-register"}, map[string]string{

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -104,7 +105,12 @@ func checkHistoryRun(t *testing.T, binary string, run storedRun, checked []byte)
 	counts := func(s summary) map[string]int {
 		byClass := make(map[string]int)
 		for _, a := range s.Anomalies {
-			byClass[a.Class] += a.Count
+			isCorrected := slices.ContainsFunc(corrections, func(c correction) bool {
+				return slices.Contains(c.runs, run.name) && c.values["anomalies["+a.Class+"]"] != ""
+			})
+			if !isCorrected {
+				byClass[a.Class] += a.Count
+			}
 		}
 		return byClass
 	}

@@ -100,8 +100,11 @@ func TestLossWithAFormerIDStaysInTheHistory(t *testing.T) {
 // replacedIDs has the current ID of each failure that a saved hunt reported without its fate.
 var replacedIDs = map[string]string{"lost-write-0b9e3069": "lost-write-818c21f2"}
 
+// newViolations has the invariant that a group's first run violates, and that its release did not check.
+var newViolations = map[string]string{"lost-write-e7c09787": "leader-term-monotonic"}
+
 // requireSameGroup checks the first run of a released group again. The run must open the same
-// group, and the IDs in the hunt's reports must accept all its failures, except for replacedIDs.
+// group, and the IDs in the hunt's reports must accept all its failures, except for replacedIDs and newViolations.
 func requireSameGroup(t *testing.T, dir string, released *Group, ids []string) {
 	t.Helper()
 	res, err := systems.Catalog().Judge(t.Context(), filepath.Join(dir, released.ID, "run"), experiment.JudgeOptions{})
@@ -130,6 +133,7 @@ func requireSameGroup(t *testing.T, dir string, released *Group, ids []string) {
 		}
 	}
 	for _, g := range classify(ids...) {
-		require.True(t, g.Accepted, "a run of %s has the new symptom %+v", released.ID, g.Symptom)
+		isNewlyChecked := g.Symptom.Detail != "" && g.Symptom.Detail == newViolations[released.ID]
+		require.Equal(t, !isNewlyChecked, g.Accepted, "a run of %s has the new symptom %+v", released.ID, g.Symptom)
 	}
 }
