@@ -221,7 +221,8 @@ func TestPromotionBeforeAWipeIsNotTheLoss(t *testing.T) {
 				s.At(promoted).Did(histories.NewPromoteNote(0, "n1", histories.Promote{Epoch: 2, Safe: true}))
 			}
 		}
-		s.sampleLeader(1500*time.Millisecond, "n1", 0)
+		alone := histories.Observation{Asked: 15e8, Answered: 15e8, Leader: "n1", Replicas: []string{"n1"}}
+		s.At(1500 * time.Millisecond).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{alone}}))
 		promoteIf(promoted < 3*time.Second)
 		s.injectFault(3*time.Second, "wipe", histories.HarmDisk, "n1")
 		promoteIf(promoted > 3*time.Second)

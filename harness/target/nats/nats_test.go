@@ -2,9 +2,11 @@ package nats_test
 
 import (
 	"bufio"
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -405,8 +407,14 @@ func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 		}
 		return msgFrame(reply, `{"cluster":{"leader":"b","replicas":[{"name":"a","current":true}]}}`)
 	}))
+	var conns sync.Map // each connection, and its address
+	trackingDial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		conns.Store(conn, addr)
+		return conn, err
+	}
 	attach := func() *target.Attached {
-		a, err := nats.Target().Attach(t.Context(), target.Config{}, target.Remote{Bootstrap: []string{"a:1", "b:1"}, Topic: "assay-x", Dial: dial})
+		a, err := nats.Target().Attach(t.Context(), target.Config{}, target.Remote{Bootstrap: []string{"a:1", "b:1"}, Topic: "assay-x", Dial: trackingDial})
 		require.NoError(t, err)
 		t.Cleanup(a.Close)
 		return a
@@ -432,6 +440,14 @@ func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 		Part: 2, Leader: "b", Replicas: []string{"a", "b"}, ISR: []string{"a", "b"}, Logs: []histories.ReplicaLog{{Node: "b", AtLeast: true}},
 	}, a.Observe(t.Context())[2])
 	require.Equal(t, histories.SourceAssumed, found.Sources["sync_interval"])
+
+	for conn, addr := range conns.Range {
+		if addr == "a:1" {
+			conn.(net.Conn).Close()
+		}
+	}
+	require.Equal(t, []harness.NodeID{"b"}, a.Survey(t.Context()).Up, "a may have restarted")
+	require.Equal(t, found.Nodes, a.Survey(t.Context()).Up)
 
 	require.NoError(t, attach().Remove(t.Context()))
 	require.Equal(t, 2, count())
