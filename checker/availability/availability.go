@@ -18,7 +18,7 @@ import (
 )
 
 // minAttempts is the number of consecutive sends that must fail or get no response before a
-// partition counts as stalled.
+// partition counts as stalled, unless they waited throughout the outage.
 const minAttempts = 10
 
 // noPartition is the partition of a stall of the whole cluster.

@@ -368,15 +368,18 @@ func TestStaleMetadataProvesNoStall(t *testing.T) {
 	}
 }
 
-func TestFewSendsThatWaitAreInconclusive(t *testing.T) {
+func TestFewSendsThatWaitAreEvidence(t *testing.T) {
+	noExemptions := func(int32) []availability.Span { return nil }
 	for name, c := range map[string]struct {
 		wait    time.Duration // of each of three sends, which are 5 s apart
 		isFault bool
+		exempt  func(int32) []availability.Span
 		want    checker.Verdict
 	}{
-		"they wait for longer than the budget": {wait: 4 * sec, want: checker.Unknown},
-		"they fail at once":                    {wait: sec / 10, want: checker.Valid},
-		"they wait during a fault":             {wait: 4 * sec, isFault: true, want: checker.Valid},
+		"they wait for longer than the budget":    {wait: 4 * sec, want: checker.Invalid},
+		"they fail at once":                       {wait: sec / 10, want: checker.Valid},
+		"they wait during an exempt fault":        {wait: 4 * sec, isFault: true, want: checker.Valid},
+		"they may wait for the node with a fault": {wait: 4 * sec, isFault: true, exempt: noExemptions, want: checker.Unknown},
 	} {
 		b := histtest.New()
 		addSends(b, 0, 5*sec, histories.OK)
@@ -392,7 +395,19 @@ func TestFewSendsThatWaitAreInconclusive(t *testing.T) {
 			b.Heal("pause", "n1")
 		}
 		addSends(b, 20*sec, 22*sec, histories.OK)
-		r := availability.New(availability.Config{Budget: 10 * sec}).Check(t.Context(), b.History())
+		r := availability.New(availability.Config{Budget: 10 * sec, Exempt: c.exempt}).Check(t.Context(), b.History())
 		require.Equal(t, c.want, r.Verdict, "%s: %s", name, r.Reason)
+	}
+}
+
+func TestWithheldSendsAreNoAttempts(t *testing.T) {
+	for code, stalls := range map[histories.Code]int{histories.CodeOther: 1, histories.CodeWithheld: 0} {
+		b := histtest.New()
+		addSends(b, 0, 5*sec, histories.OK)
+		for at := 5 * sec; at < 20*sec; at += sec {
+			b.At(at).Send(1, 0, int64(at)).Rejected(code)
+		}
+		addSends(b, 20*sec, 22*sec, histories.OK)
+		require.Len(t, availability.New(availability.Config{Budget: 10 * sec}).Check(t.Context(), b.History()).Anomalies, stalls, code)
 	}
 }

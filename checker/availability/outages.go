@@ -36,6 +36,9 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 		if s.Txn != 0 { // a transactional send also needs its coordinator, and may be fenced
 			continue
 		}
+		if s.Withheld {
+			continue
+		}
 		if s.Invoke > cs.run.LoadOver {
 			x.probes = append(x.probes, s)
 			continue
@@ -140,8 +143,8 @@ func (cs *checkState) withoutRedirects(sends []*recorded.Send, nextLeader string
 }
 
 // maybeReportOutage reports that p acknowledged nothing within w, if at least minAttempts sends
-// were attempted outside the exempt periods. Fewer make the check inconclusive if they waited for longer
-// than the budget.
+// were attempted outside the exempt periods. Fewer are enough if they waited for longer than the
+// budget while no fault was active. During a fault, they may have waited for one node, which is inconclusive.
 func (cs *checkState) maybeReportOutage(p *partition, w Span) {
 	var failed []*recorded.Send
 	numAttempts, prevInvoke := 0, int64(-1) // a batch counts as one attempt
@@ -157,10 +160,11 @@ func (cs *checkState) maybeReportOutage(p *partition, w Span) {
 			}
 		}
 	}
-	if numAttempts < minAttempts {
+	metFault := func(s *recorded.Send) bool { return cs.run.Timeline.Any(timeline.Between(s.Call, s.Return)) }
+	if numAttempts < minAttempts && p.waitingTime(slices.DeleteFunc(slices.Clone(failed), metFault), w) <= cs.budget {
 		if waited := p.waitingTime(failed, w); waited > cs.budget {
 			cs.findings.AddInconclusive(fmt.Sprintf(
-				"partition %d acknowledged no writes from %s to %s, and its sends waited for %s, but it takes %d attempts to show a stall",
+				"partition %d acknowledged no writes from %s to %s, and its sends waited for %s, but during a fault it takes %d attempts to show a stall",
 				p.ID, histories.Seconds(w.From), histories.Seconds(w.Until), histories.Seconds(waited), minAttempts))
 		}
 		return

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 )
 
 // A server may keep the connection of a write that timed out: PostgreSQL does until a standby confirms the
@@ -16,6 +17,9 @@ const (
 	maxUnanswered    = 10
 	gapPerUnanswered = 50 * time.Millisecond
 )
+
+// errWithheld is returned for a write that this limit keeps from a node. It says nothing about the server.
+var errWithheld = harness.WithCode(errors.New("not sent"), histories.CodeWithheld)
 
 // writeTracker follows the writes that all clients send to one node. It is safe for concurrent use.
 type writeTracker struct {
@@ -33,7 +37,7 @@ func (w *writeTracker) admit(now time.Time) error {
 		return nil
 	}
 	if now.Before(w.nextWrite) {
-		return notApplied(fmt.Errorf("not sent, because the node has left %d writes unanswered", w.unanswered))
+		return notApplied(fmt.Errorf("%w, because the node has left %d writes unanswered", errWithheld, w.unanswered))
 	}
 	w.nextWrite = now.Add(time.Duration(w.unanswered) * gapPerUnanswered)
 	return nil

@@ -75,3 +75,16 @@ func TestStatusReusesConnectionsAndSurvivesARestart(t *testing.T) {
 		require.Equal(t, statusSessions*restarts.Add(1), connects.Load())
 	}
 }
+
+func TestWriteThatSkipsANodeIsWithheld(t *testing.T) {
+	refuse := respond(harness.ErrNotApplied)
+	for _, skipped := range target.NodeNames(3) {
+		opened, asked := openRegister(t, map[string]fakeNode{"n1": refuse, "n2": refuse, "n3": refuse})
+		node := opened.(*client).node(skipped)
+		node.unanswered, node.nextWrite = maxUnanswered, time.Now().Add(time.Hour)
+		_, err := opened.Invoke(t.Context(), newOp(histories.Put))
+		require.ErrorIs(t, err, harness.ErrNotApplied)
+		require.Equal(t, histories.CodeWithheld, harness.CodeOf(err), skipped)
+		require.Len(t, *asked, 2)
+	}
+}

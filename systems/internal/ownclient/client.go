@@ -1,6 +1,7 @@
 package ownclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,14 +108,21 @@ func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, err
 	if isFinal := op.F == histories.Final || op.F == histories.Get && op.From == 0; isFinal {
 		*node = int(c.lastWriter.Load())
 	}
+	var withheld error
 	for attempts := 1; ; attempts++ {
 		done, err := c.invokeOn(ctx, *node, op)
 		if err == nil || errors.Is(err, errCASMismatch) {
 			return done, err
 		}
 		*node = (*node + 1) % len(c.nodes)
-		if !errors.Is(err, harness.ErrNotApplied) || attempts == len(c.nodes) || ctx.Err() != nil {
+		if !errors.Is(err, harness.ErrNotApplied) {
 			return done, err
+		}
+		if errors.Is(err, errWithheld) {
+			withheld = fmt.Errorf("%s: %w", done.Node, err)
+		}
+		if attempts == len(c.nodes) || ctx.Err() != nil {
+			return done, cmp.Or(withheld, err) // the node that was skipped may be the leader
 		}
 	}
 }
