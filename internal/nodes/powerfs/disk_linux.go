@@ -53,6 +53,7 @@ type Disk struct {
 	trace            *recorder.Recorder
 	traceFile        *eventlog.Writer // nil without Options.TraceDir
 	stepState
+	busyState
 }
 
 // Open opens the disk in dir, creating it if necessary. The subdirectory Tree mirrors the disk's
@@ -65,6 +66,7 @@ func Open(dir string, o Options) (*Disk, error) {
 		maxDirtyPages: defaultMaxDirtyPages,
 		closed:        make(chan struct{}),
 		poweredOff:    make(chan struct{}),
+		busyState:     busyState{lastTick: time.Now(), costs: make(map[*inode]time.Duration)},
 	}
 	err := d.load()
 	if err == nil {
@@ -118,6 +120,7 @@ func (d *Disk) tick(now time.Time) {
 		d.commitUntil(now.Add(-age))
 	}
 	d.journal = slices.DeleteFunc(d.journal, (*journalEntry).isCommitted)
+	d.traceBusy()
 	d.freeOrphans()
 	d.trace.Note(disktrace.KindAlive, "")
 }

@@ -89,11 +89,15 @@ type writer struct {
 
 // withInode calls f with an inode, under the disk's lock.
 func (s *server) withInode(id uint64, f func(n *inode) error) fuse.Status {
+	arrived := time.Now()
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
 	n := s.d.inodes[id]
 	if n == nil {
 		return fuse.Status(syscall.ESTALE)
+	}
+	if !s.d.delaysOnPurpose() {
+		defer s.d.charge(n, arrived)
 	}
 	err := f(n)
 	if err == nil {

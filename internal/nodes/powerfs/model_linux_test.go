@@ -22,6 +22,7 @@ import (
 // methods without the lock.
 func openWithoutTicker(t require.TestingT, dir string, o Options) *Disk {
 	d := &Disk{dir: dir, opts: o, maxDirtyPages: defaultMaxDirtyPages, poweredOff: make(chan struct{})}
+	d.costs = make(map[*inode]time.Duration)
 	require.NoError(t, d.load())
 	require.NoError(t, d.openTrace())
 	return d

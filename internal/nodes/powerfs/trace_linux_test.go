@@ -23,6 +23,11 @@ func message(value int) []byte {
 // closeAndReadTrace returns the lines that a disk recorded in its TraceDir, and their index.
 func closeAndReadTrace(t *testing.T, d *Disk) ([]byte, *disktrace.Trace) {
 	d.traceFile.Close()
+	return readTrace(t, d)
+}
+
+// readTrace is closeAndReadTrace for a disk that is closed.
+func readTrace(t *testing.T, d *Disk) ([]byte, *disktrace.Trace) {
 	names, err := filepath.Glob(filepath.Join(d.opts.TraceDir, "*"))
 	require.NoError(t, err)
 	require.Len(t, names, 1)

@@ -106,6 +106,7 @@ type diskReader struct {
 	unsynced map[int32][]int32 // by index of file, the indexes of its unsynced writes
 	fileBase int32             // what to add to a record's file number to get its index
 	last     int64             // the time of the latest record
+	lastTick int64             // the time of the latest KindAlive or KindOpen
 	open     bool
 	removed  []removedMessage // in order of time
 }
@@ -138,6 +139,11 @@ func (d *diskReader) add(r *Record) error {
 		}
 		d.reset(previous)
 		d.open, d.fileBase = true, int32(len(d.Files)-1)
+		d.lastTick = r.Time
+	case KindAlive:
+		d.lastTick = r.Time
+	case KindBusy:
+		d.Busy = append(d.Busy, Busy{d.lastTick, r.Time, r.Text})
 	case KindClose:
 		d.open = false
 	case KindReset:

@@ -52,11 +52,14 @@ const (
 	KindDelete    // the node removed the last name of File
 	KindRename    // Text is the new path of File. It can also follow a power loss that undid a rename or a deletion.
 	KindStep      // Text is the kind of a Step that the server has completed
+	// KindBusy means that requests may have taken most of the time since the last KindAlive or KindOpen, without
+	// any fault. Text is the path on which they spent the most.
+	KindBusy
 )
 
 var kindNames = [...]string{
 	"begin", "lost", "end", "open", "alive", "close", "reset", "blind", "file", "write", "mapped", "sync", "sync-failed",
-	"sync-dir", "sync-range", "truncate", "overwrite", "delete", "rename", "step",
+	"sync-dir", "sync-range", "truncate", "overwrite", "delete", "rename", "step", "busy",
 }
 
 // noNode stands for an empty Record.Node.

@@ -31,10 +31,17 @@ type Disk struct {
 	Blind  string       // why some syncs were not observed; empty if all were
 	Resets []int64      // the times of the records of KindReset
 	Steps  []Occurrence // in order of time
+	Busy   []Busy       // in order of time
 
 	gaps      []gap
 	sightings []Sighting // by value, and then by time
 	removals  map[Sighting]Removal
+}
+
+// Busy is a period that a node spent mostly in requests to its disk. Path is the file that took longest.
+type Busy struct {
+	From, To int64
+	Path     string
 }
 
 // File is a file, from its first write until the next KindOpen.
