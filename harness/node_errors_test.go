@@ -19,6 +19,7 @@ func TestPanicMessageExtractsPanicMessage(t *testing.T) {
 		"assay: panic: in main" + stack:                                    "panic: in main" + location,
 		"fatal error: concurrent map writes" + stack:                       "fatal error: concurrent map writes" + location,
 		"fatal error: runtime: out of memory" + stack:                      "",
+		"SIGSEGV: segmentation violation\nPC=0x1 m=0" + stack:              "SIGSEGV: segmentation violation" + location,
 		"SIGQUIT: quit" + stack:                                            "",
 		"{\"msg\":\"panic: while decoding\"}" + stack:                      "",
 		"panic: is only a word here\n":                                     "",

@@ -19,7 +19,7 @@ import (
 // Supervisor is an environment that runs its nodes as real processes, and sees them exit.
 type Supervisor interface {
 	// OnExit is called once, after Cluster.Start. Until Cluster.Stop, the environment then calls report
-	// for each exit that was not requested. Calls may be concurrent.
+	// for each exit that was not requested, and each crash during a shutdown. Calls may be concurrent.
 	OnExit(report func(Exit))
 	// HasExited reports whether a node is down after such an exit.
 	HasExited(n NodeID) bool
@@ -34,6 +34,7 @@ type Exit struct {
 	Cause     histories.Cause // the state of its disk; empty: intact, and it returned no errors
 	LastLines []string
 	Panic     string // see PanicMessage
+	Stopping  bool   // it crashed after its stop signal
 }
 
 // exitLog is the state of a run's exits.
@@ -57,7 +58,11 @@ func (r *run) watchExits(onExit func()) error {
 		op := histories.NewNote(histories.NoteExit, string(e.Node))
 		op.Event = &histories.Event{Cause: e.Cause, Exit: &histories.Exit{
 			Status: e.Status, Uptime: int64(time.Since(e.Started)), Listened: e.Listened, LastLines: e.LastLines, Panic: e.Panic,
+			Stopping: e.Stopping,
 		}}
+		if target, ok := Can[FailStop](r.test.Cluster); ok {
+			op.Event.Exit.Declared = target.ExitsWhen()
+		}
 		err := r.recordNote(op)
 		r.exits.mu.Lock()
 		r.exits.seen, r.exits.err = append(r.exits.seen, e), errors.Join(r.exits.err, err)
@@ -79,6 +84,18 @@ func (l *exitLog) recorded() ([]Exit, error) {
 	return slices.Clone(l.seen), l.err
 }
 
+// last returns a node's latest exit, or the zero Exit.
+func (l *exitLog) last(n NodeID) Exit {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range slices.Backward(l.seen) {
+		if e.Node == n {
+			return e
+		}
+	}
+	return Exit{}
+}
+
 // firstStartError returns an error if a node has exited. Before the load, that is most likely a wrong setting.
 func (l *exitLog) firstStartError() error {
 	exits, _ := l.recorded() // Run reports the error
@@ -93,8 +110,7 @@ func (l *exitLog) firstStartError() error {
 // restartExited starts each node that has exited, at most once in a run. All faults are healed by
 // now, so this shows whether the node can run again, whatever stopped it.
 func (r *run) restartExited(ctx context.Context) error {
-	k, ok := Can[Killer](r.test.Cluster)
-	if !ok || r.exits.supervisor == nil {
+	if r.exits.supervisor == nil {
 		return nil
 	}
 	nodes := r.test.Cluster.Nodes()
@@ -104,17 +120,25 @@ func (r *run) restartExited(ctx context.Context) error {
 		if !r.exits.supervisor.HasExited(n) || slices.Contains(r.exits.restarted, n) {
 			continue
 		}
-		r.test.Logger.Info("starting a node that has exited", "node", n)
 		r.exits.restarted = append(r.exits.restarted, n)
-		wg.Go(func() {
-			defer Guard("starting "+string(n), &errs[i])
-			if err := k.Boot(ctx, n); err != nil && !errors.Is(err, ErrNodeExited) && ctx.Err() == nil {
-				errs[i] = fmt.Errorf("starting %s after its exit: %w", n, err)
-			}
-		})
+		wg.Go(func() { errs[i] = r.bootExited(ctx, n) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+// bootExited starts a node that has exited, if the environment can. Another exit is no error.
+func (r *run) bootExited(ctx context.Context, n NodeID) (err error) {
+	defer Guard("starting "+string(n), &err)
+	k, ok := Can[Killer](r.test.Cluster)
+	if !ok {
+		return nil
+	}
+	r.test.Logger.Info("starting a node that has exited", "node", n)
+	if err := k.Boot(ctx, n); err != nil && !errors.Is(err, ErrNodeExited) && ctx.Err() == nil {
+		return fmt.Errorf("starting %s after its exit: %w", n, err)
+	}
+	return nil
 }
 
 // staysDown reports whether all of the nodes have exited again after restartExited, so that waiting for

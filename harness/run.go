@@ -76,7 +76,7 @@ type run struct {
 	startupFailed bool                // starting the cluster or setting it up returned an error
 }
 
-func (r *run) execute(ctx context.Context) error {
+func (r *run) execute(ctx context.Context) (err error) {
 	if err := r.runPhases(ctx, r.start); err != nil || r.result.Interrupted {
 		return err
 	}
@@ -87,7 +87,9 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	r.sampler = newSampler(r.test)
 	ctx, extra := extraops.New(ctx, r.test.Recorder, firstExtraProcess)
-	err := r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
+	stopRestarts := r.startRestarts(ctx)
+	defer func() { err = cmp.Or(err, stopRestarts()) }()
+	err = r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
 		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks)
 	})
 	return cmp.Or(err, extra.Close())

@@ -1,8 +1,8 @@
 package histories
 
-// NoteExit records that the process of Op.Node has just exited, although the harness did not stop it.
-// Event.Exit has the details. Event.Cause is set if the process got errors from its disk, or if that
-// disk was corrupt.
+// NoteExit records that the process of Op.Node has just exited, although the harness did not stop it,
+// or has crashed during a shutdown. Event.Exit has the details. Event.Cause is set if the process got
+// errors from its disk, or if that disk was corrupt.
 const NoteExit = "exit"
 
 // Exit describes how a node's process ended.
@@ -17,4 +17,17 @@ type Exit struct {
 	LastLines []string `json:"last_lines,omitempty"`
 	// Panic is the message and location of a Go panic in its output, or empty.
 	Panic string `json:"panic,omitempty"`
+	// Stopping means that the harness had sent the process its stop signal.
+	Stopping bool `json:"stopping,omitempty"`
+	// Declared has the situations in which the target says that a node exits by design.
+	Declared []Situation `json:"declared,omitempty"`
 }
+
+// Situation is a reason for which some servers exit by design.
+type Situation string
+
+// The situations.
+const (
+	Isolated Situation = "isolated" // the node cannot reach a majority of its group, or an auxiliary node
+	Deposed  Situation = "deposed"  // the node has lost its leadership
+)

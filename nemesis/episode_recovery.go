@@ -54,10 +54,11 @@ func (r *runner) awaitRecovery(ctx context.Context) error {
 }
 
 // exitError returns an error if a wait that needs all of the nodes, or else any of them, cannot succeed because
-// they have exited. Only a heal restarts a node during the load, and an episode starts none while it waits.
+// they have exited. Unless the target is a harness.FailStop, only a heal restarts a node during the load, and an
+// episode starts none while it waits.
 func (r *runner) exitError(nodes []harness.NodeID, needsAll bool) error {
 	s, ok := harness.Can[harness.Supervisor](r.stage.Cluster)
-	if !ok {
+	if !ok || hasCapability[harness.FailStop](r.stage.Cluster) {
 		return nil
 	}
 	exited := slices.DeleteFunc(slices.Clone(nodes), func(n harness.NodeID) bool { return !s.HasExited(n) })

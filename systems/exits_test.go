@@ -81,7 +81,7 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 	const flushed, cached = "majority-flushed", "majority-cached"
 	const valid, unknown, invalid = judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid
 	wipe, corrupt := histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, histories.Event{Harm: histories.HarmBits, Traits: histories.Restarts}
-	cut, clock := histories.Event{Harm: histories.HarmNone, Traits: histories.CutsNetwork}, histories.Event{Harm: histories.HarmNone, Traits: histories.ShiftsClock}
+	clock := histories.Event{Harm: histories.HarmNone, Traits: histories.ShiftsClock}
 	for _, c := range []struct {
 		name, guarantee string
 		want            int
@@ -124,7 +124,6 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			s.At(7 * time.Second)
 			s.failStart()
 		}},
-		{"isolated", flushed, invalid, func(s exitStory) { s.during(cut, "n1", s.stop) }},
 		{"wrong clock", flushed, unknown, func(s exitStory) { s.during(clock, "n1", s.stop) }},
 	} {
 		for _, how := range []histories.Exit{{Status: 0}, {Status: 1}, {Status: 134}, {Status: 2, Panic: "panic: giving up"}} {
@@ -150,14 +149,18 @@ func TestNoServerHasAProgramFaultByDesign(t *testing.T) {
 		{histories.Exit{Status: sigsegv}, failingDisk, judge.ExitInvalid, "SIGSEGV"},
 		{histories.Exit{Status: sigsegv}, clock, judge.ExitInvalid, "SIGSEGV"},
 		{nilDereference, failingDisk, judge.ExitInvalid, "nil pointer"},
+		{histories.Exit{Status: 2, Panic: "SIGSEGV: segmentation violation"}, failingDisk, judge.ExitInvalid, "SIGSEGV"},
+		{histories.Exit{Status: 134, Stopping: true}, crash, judge.ExitInvalid, "crashed during its shutdown (signal 6)"},
 		{histories.Exit{Status: sigbus}, failingDisk, judge.ExitValid, ""},
 	} {
-		s := exitStory{newScenario(), c.how}
-		s.during(c.fault, "n1", s.stopOnError)
-		j := judgeOnTargetFile(t, s.scenario, "majority-flushed")
-		require.Equal(t, c.want, j.Exit, "%+v: %+v %v", c, j.Anomalies, j.Unknown)
-		for a := range j.Report.All() {
-			require.Contains(t, a.Explanation, c.text)
+		for _, guarantee := range []string{"majority-flushed", "leader-written"} {
+			s := exitStory{newScenario(), c.how}
+			s.during(c.fault, "n1", s.stopOnError)
+			j := judgeOnTargetFile(t, s.scenario, guarantee)
+			require.Equal(t, c.want, j.Exit, "%s, %+v: %+v %v", guarantee, c, j.Anomalies, j.Unknown)
+			for a := range j.Report.All() {
+				require.Contains(t, a.Explanation, c.text)
+			}
 		}
 	}
 }

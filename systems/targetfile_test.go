@@ -58,6 +58,7 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"options: {loop: shut}":               "line 4: bad option loop",
 		"observers: [n2, 3]":                  `line 4: observer "3" is not a node`,
 		"nodes: 1\nobservers: n1":             "line 2: the guarantee leader-flushed needs more copies",
+		"exits: [bored]":                      `line 4: unknown exit situation "bored"`,
 		"mode: raft":                          `line 4: unknown mode "raft"`,
 		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
 		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,

@@ -12,12 +12,12 @@ import (
 // exitStatement states the rule noPanic for a node that exited in another way.
 const exitStatement = "no node exits while its disk is healthy"
 
-// checkExits reports each exit that the node's disk does not explain.
+// checkExits reports each exit that neither the node's disk nor the target's design explains.
 func (cs *checkState) checkExits(neverPanics bool) {
 	for _, e := range exits.Of(cs.run) {
 		panicked := e.Exit.Panic != ""
 		switch forbidsPanic := panicked && neverPanics; {
-		case !forbidsPanic && e.IsExplainedByDisk():
+		case !forbidsPanic && e.IsExplainedByDisk(), e.IsDeclared():
 		case panicked:
 			cs.report(violation{noPanic, -1, e.Node(), e.Time}, []int64{e.Index}, "%s crashed with: %s", e.Node(), e.Exit.Panic)
 		default:
@@ -30,7 +30,9 @@ func (cs *checkState) checkExits(neverPanics bool) {
 // reason: the earlier ones vary between runs, and those of a shutdown follow every reason.
 func exitAnomaly(e exits.Exit) checker.Anomaly {
 	event := "exited"
-	if e.IsFailedStart() {
+	if e.Exit.Stopping {
+		event = "crashed during its shutdown"
+	} else if e.IsFailedStart() {
 		event = "failed to start"
 	}
 	lines, logged := e.LinesUntilReason(), ", and last logged: "

@@ -43,12 +43,30 @@ var (
 		Source:      "docs/new-target.md",
 		Unspecified: true,
 	}
+	// Reports name the node, the time and the file in this definition's Reason.
+	slowEmulatedDisk = contract.Definition{
+		Name:        "judge/slow-emulated-disk",
+		Classes:     []checker.Class{checker.Stall},
+		Condition:   "a node spends 3 s of an outage in assay's disk, and no write is acknowledged meanwhile",
+		Reason:      "a real disk may be much faster",
+		Source:      "docs/anomalies.md",
+		Unspecified: true,
+	}
 	exitByDesign = contract.Definition{
 		Name:    "judge/exit-by-design",
 		Classes: []checker.Class{checker.Invariant, checker.Stall},
 		Condition: "a node exits while it is removed from its group or its clock is shifted, or fails to start while " +
 			"other nodes are down or partitioned. It must start once all faults are healed",
 		Reason:      "some servers exit by design when they are removed, have a wrong clock, or start without their peers",
+		Source:      exitDocs,
+		Unspecified: true,
+	}
+	// Reports name the node's situation in this definition's Reason.
+	undeclaredExit = contract.Definition{
+		Name:        "judge/undeclared-exit",
+		Classes:     []checker.Class{checker.Invariant, checker.Stall},
+		Condition:   "a node of a target file exits deliberately while it is isolated or deposed, and the key `exits` does not say so",
+		Reason:      "the node may have exited by design",
 		Source:      exitDocs,
 		Unspecified: true,
 	}
@@ -69,6 +87,6 @@ const exitDocs = "docs/anomalies.md"
 func Exemptions() []contract.Definition {
 	return []contract.Definition{
 		coordinatorChange, causedByWorkload, losses.ReusedEpoch, exitDueToMachine, exitByDesign, exitAfterLoss,
-		hungClient,
+		undeclaredExit, hungClient, slowEmulatedDisk,
 	}
 }

@@ -1,11 +1,13 @@
 package judge
 
 // This file rules on the exits of nodes. The checker has already left out those on a failing, full,
-// corrupt or replaced disk.
+// corrupt or replaced disk, and those that the target declares.
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -25,14 +27,15 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		return ruling{}
 	}
 	policy, now := &f.losses.Messages, contract.Case{Group: contract.AnyGroup, Began: e.Time, Seen: e.Time}
-	rulings := []ruling{doubtAbout(e)}
+	rulings := []ruling{f.doubtAbout(e)}
 	// An exemption that leaves a server's panics unspecified can last until the end of the run. It says nothing about
 	// other exits, such as a failed start.
 	if r := policy.Decide(checker.Invariant, now, nil); r.Status == losses.Allowed || e.Exit.Panic != "" {
 		rulings = append(rulings, r)
 	}
 	lostPower := e.Follows(histories.HarmUnsynced)
-	if lostPower || e.Follows(histories.HarmWrites) { // a node that may stay down may also exit
+	mayHaveStoppedOnErrors := e.Follows(histories.HarmWrites) && !e.IsProgramFault()
+	if lostPower || mayHaveStoppedOnErrors { // a node that may stay down may also exit
 		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cmp.Or(e.Cause, histories.CauseOther)}}
 		rulings = append(rulings, policy.Decide(checker.Stall, now, nil))
 	}
@@ -51,12 +54,18 @@ func (f *runFacts) mayHaveLostData(until int64) bool {
 }
 
 // doubtAbout leaves an exit unspecified if it need not be the server's fault.
-func doubtAbout(e exits.Exit) ruling {
-	switch {
+func (f *runFacts) doubtAbout(e exits.Exit) ruling {
+	switch situations := e.Situations(); {
+	case e.IsDeclared(): // the node was restarted, so it explains no stall
 	case e.MayBeDueToMachine():
 		return unspecifiedBy(exitDueToMachine)
 	case e.MayBeByDesign():
 		return unspecifiedBy(exitByDesign)
+	case f.guarantee.MayFailStop && len(situations) > 0:
+		r := unspecifiedBy(undeclaredExit)
+		r.Exemption.Reason = fmt.Sprintf("the node may have exited by design; if so, add `exits: %s` to the target file",
+			strings.ReplaceAll(fmt.Sprint(situations), " ", ", "))
+		return r
 	}
 	return ruling{}
 }
@@ -69,7 +78,7 @@ func (a anomaly) rulingFromExit() ruling {
 	for i, e := range slices.Backward(a.nodeExits) {
 		isLatest := !slices.ContainsFunc(a.nodeExits[i+1:], func(later exits.Exit) bool { return later.Node() == e.Node() })
 		keptDown := isLatest && e.Index > a.run.Events.LoadOver() && e.MayBeDueToMachine()
-		if r := doubtAbout(e); r.Status != losses.Forbidden && e.Time <= a.endTime && (!isFinal || keptDown) {
+		if r := a.doubtAbout(e); r.Status != losses.Forbidden && e.Time <= a.endTime && (!isFinal || keptDown) {
 			return r
 		}
 	}

@@ -152,7 +152,7 @@ func (a anomaly) directExemption() ruling {
 	}
 	switch a.Class {
 	case checker.Stall:
-		return losses.MostLenient(a.decideStall(c), a.rulingFromExit(), a.rulingFromHungCall())
+		return losses.MostLenient(a.decideStall(c), a.rulingFromExit(), a.rulingFromHungCall(), a.rulingFromDiskDelay())
 	case checker.Unseen:
 		return losses.MostLenient(a.decideByClass(c), a.rulingFromHungCall())
 	case checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup:
@@ -164,14 +164,6 @@ func (a anomaly) directExemption() ruling {
 		}
 	}
 	return a.decideByClass(c)
-}
-
-// rulingFromHungCall leaves an outage unspecified if the user's client may have caused it.
-func (a anomaly) rulingFromHungCall() ruling {
-	if slices.ContainsFunc(a.run.Events.Notes, func(n histories.Noted) bool { return n.Note == histories.NoteHungCall }) {
-		return unspecifiedBy(hungClient)
-	}
-	return ruling{}
 }
 
 // decideByClass applies the exemptions for the anomaly's class to a case.

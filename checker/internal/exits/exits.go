@@ -6,6 +6,7 @@ package exits
 import (
 	"fmt"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -28,12 +29,15 @@ const (
 const (
 	signalBase = 128
 	sigabrt    = 6
+	sigbus     = 7
 	sigkill    = 9
 )
 
-// faultSignals names the signals of an invalid instruction, calculation or memory access. SIGBUS is not
-// among them, because a mapped file raises it when its disk is full or failing.
-var faultSignals = map[int]string{4: "SIGILL", 8: "SIGFPE", 11: "SIGSEGV"}
+// crashSignals names the signals with which a process crashes.
+var crashSignals = map[int]string{4: "SIGILL", sigabrt: "SIGABRT", sigbus: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
+
+// goFaultPattern matches the message with which Go's runtime reports an invalid operation.
+var goFaultPattern = regexp.MustCompile(`^(panic: runtime error:|SIG(SEGV|ILL|FPE):|fatal error: unexpected signal)`)
 
 // Exit is a histories.NoteExit of a run.
 type Exit struct {
@@ -74,13 +78,14 @@ func (e Exit) Signal() int {
 }
 
 // IsProgramFault reports whether the processor or Go's runtime stopped the process for an invalid operation.
-// No server chooses to exit in that way.
+// No server chooses to exit in that way. One may abort, and a mapped file raises SIGBUS on a full or failing disk.
 func (e Exit) IsProgramFault() bool {
-	return e.SignalName() != "" || strings.Contains(e.Exit.Panic, "panic: runtime error: ")
+	isFaultSignal := e.SignalName() != "" && e.Signal() != sigabrt && e.Signal() != sigbus
+	return isFaultSignal || goFaultPattern.MatchString(e.Exit.Panic)
 }
 
-// SignalName returns the name of the signal of a program fault, or "".
-func (e Exit) SignalName() string { return faultSignals[e.Signal()] }
+// SignalName returns the name of the signal with which the process crashed, or "".
+func (e Exit) SignalName() string { return crashSignals[e.Signal()] }
 
 // Status returns "exit code N" or "signal N".
 func (e Exit) Status() string {
@@ -94,7 +99,7 @@ func (e Exit) Status() string {
 func (e Exit) IsFailedStart() bool {
 	isRestart := e.started > e.run.LoadFrom
 	wasOpening := !e.Exit.Listened || e.Exit.Uptime < openingTime
-	return isRestart && wasOpening && firstServed(e.run, e.Node(), e.started) > e.Time
+	return isRestart && wasOpening && !e.Exit.Stopping && firstServed(e.run, e.Node(), e.started) > e.Time
 }
 
 // IsExplainedByDisk reports whether the node stopped on a disk that was failing, full, corrupt or

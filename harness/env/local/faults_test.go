@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
@@ -58,6 +59,29 @@ func TestShutdown(t *testing.T) {
 	require.Zero(t, effect)
 	tc.boot("n1")
 	tc.call("n1", request{Op: "ping"})
+}
+
+func TestCrashDuringShutdownIsReported(t *testing.T) {
+	for _, c := range []struct {
+		onTerm string
+		want   []int
+	}{{"exit 1", nil}, {"kill -SEGV $$", []int{139}}, {"kill -ABRT $$", []int{134}}} {
+		probes := newProbeSystem(1)
+		probes.configureNode = func(_ harness.NodeID, p *target.Process, _ *config) {
+			script := fmt.Sprintf(`ulimit -c 0; trap '%s' TERM; "$@" & wait`, c.onTerm)
+			p.Program, p.Args = "/bin/sh", append([]string{"-c", script, "sh", p.Program}, p.Args...)
+		}
+		tc := newTestCluster(t, probes)
+		require.NoError(t, tc.cluster.Start(t.Context()))
+		var crashes []int
+		tc.cluster.OnExit(func(e harness.Exit) {
+			assert.True(t, e.Stopping)
+			crashes = append(crashes, e.Status)
+		})
+		_, err := tc.cluster.Shutdown(t.Context(), "n1")
+		require.NoError(t, err)
+		require.Equal(t, c.want, crashes, c.onTerm)
+	}
 }
 
 func TestShutdownKillsNodeThatIgnoresSIGTERM(t *testing.T) {

@@ -21,6 +21,7 @@ type file struct {
 	Nodes     scalar
 	Guarantee scalar
 	Observers yaml.Node // unlike a scalar, it has a line even if the value is empty
+	Exits     yaml.Node
 	Version   scalar
 	Fetch     scalar
 	Election  scalar `yaml:"election-timeout"`

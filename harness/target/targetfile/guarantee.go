@@ -175,6 +175,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	p.AckersServe = false // another server may separate its read and write paths
 	p.StepsDown = 0       // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
+	p.MayFailStop = c.Nodes > 1 || p.NeedsHelpers
 	p.SnapshotsOnly, p.FencesWiped = false, false
 	if d.protocol.Custom {
 		p.Promoted = !electsLeaders && ackLevel != ackMajority && ackLevel != ackAsync

@@ -41,6 +41,9 @@ func (c *cluster) attachOperator(base *target.System) error {
 	c.operator = operator.New(config)
 
 	s, parts := c.system, adminParts(append(c.operator.Parts(), base.Operator))
+	if len(c.exits) > 0 && len(s.Nodes) > 1 { // a single node is never isolated or deposed
+		parts = append(parts, c.exits)
+	}
 	s.Operator = parts
 	if config.Groups != nil {
 		s.Operator = groupedAdminParts{c.operator.ReportedGroups(), parts}

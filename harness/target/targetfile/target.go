@@ -59,6 +59,7 @@ type definition struct {
 	size            int // number of brokers; 0 allows any number
 	electionTimeout time.Duration
 	startTimeout    time.Duration
+	exits           failStop
 	options         []harness.Option
 	workloadOptions []target.Setting // the caller knows which of them a workload has
 }
@@ -77,7 +78,7 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 	if err = d.chooseProtocol(p, !verify); err != nil {
 		return nil, err
 	}
-	if err = cmp.Or(d.readCluster(), d.checkVersion(), d.readOptions()); err != nil {
+	if err = cmp.Or(d.readCluster(), d.readExits(), d.checkVersion(), d.readOptions()); err != nil {
 		return nil, err
 	}
 	base := d.protocol.Target

@@ -44,6 +44,10 @@ func (x *Exits) Report(e harness.Exit, output string) {
 	}
 }
 
+// IsCrash reports whether an exit status stands for SIGILL, SIGABRT, SIGBUS, SIGFPE or SIGSEGV. No clean shutdown
+// ends in that way.
+func IsCrash(status int) bool { return slices.Contains([]int{4, 6, 7, 8, 11}, status-128) }
+
 // lastLines returns the last lines of output, shortened and without control characters. It prefers
 // lines that are not indented, so that the frames of a stack trace do not displace its message.
 func lastLines(output string) []string {
@@ -62,7 +66,7 @@ func lastLines(output string) []string {
 
 // panicsIn returns the distinct panics in the output of a Go program, in order.
 func panicsIn(output string) (all []string) {
-	starts := regexp.MustCompile(`(?m)^(?:\w+: )?(?:panic|fatal error): `).FindAllStringIndex(output, -1)
+	starts := regexp.MustCompile(`(?m)^(?:\w+: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FPE)): `).FindAllStringIndex(output, -1)
 	for _, start := range starts {
 		const maxTraceBytes = 64 << 10
 		message := harness.PanicMessage(output[start[0]:min(len(output), start[0]+maxTraceBytes)])

@@ -92,6 +92,7 @@ func (f *Processes) shutdown(ctx context.Context, n *Member) (harness.Effect, er
 	if p == nil {
 		return harness.Effect{}, nil
 	}
+	p.stopping.Store(true)
 	p.Asked.Store(true)
 	begin := time.Now()
 	if _, err := f.Do(ctx, n.ID, machine.Request{Op: machine.OpTerm}); err != nil {

@@ -41,6 +41,7 @@ type Process struct {
 	onExit        func()        // called by End; may be nil
 	done          chan struct{} // closed by End
 	listened      atomic.Bool   // it has accepted a connection
+	stopping      atomic.Bool   // it was sent its stop signal
 	exitTime      time.Time
 	activePauses  int // guarded by the node's lock
 }

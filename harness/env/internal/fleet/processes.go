@@ -303,11 +303,13 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 	p.isPreparation = spec.Settle
 	p.Asked.Store(p.isPreparation) // it is expected to exit
 	p.onExit = func() {
-		if p.Lost == nil && !p.Asked.Load() && !f.Life.Over() {
+		isUnexpected := !p.Asked.Load() || p.stopping.Load() && IsCrash(int(p.Exit))
+		if p.Lost == nil && isUnexpected && !f.Life.Over() {
 			f.Logger.Warn("a node exited unexpectedly", "node", n.ID, "how", p.Exit, "last_lines", p.Log.LastLines())
 			output, _ := p.Log.readTail(maxCrashBytes) // the warning has the error
 			f.exits.Report(harness.Exit{
 				Node: n.ID, Status: int(p.Exit), Started: started, Listened: p.listened.Load(), Cause: p.Cause,
+				Stopping: p.stopping.Load(),
 			}, output)
 		}
 	}

@@ -1,0 +1,102 @@
+package exits
+
+// This file derives whether a node was isolated or deposed when it chose to exit.
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// electionTime is how long after a heal a returning node may force an election, or a leader may learn of one.
+const electionTime = timeline.CatchUpGrace
+
+// cutsLinks are the traits of the faults that keep a running node from hearing its peers.
+const cutsLinks = histories.CutsNetwork | histories.DropsPackets | histories.DelaysNetwork | histories.Freezes
+
+// Situations returns those that may have made the node exit. It is empty unless the exit was deliberate.
+func (e Exit) Situations() (all []histories.Situation) {
+	if !e.isDeliberate() || e.IsFailedStart() && e.failsToStartForRecovery() {
+		return nil
+	}
+	if e.mayBeIsolated() {
+		all = append(all, histories.Isolated)
+	}
+	if e.mayBeDeposed() {
+		all = append(all, histories.Deposed)
+	}
+	return all
+}
+
+// IsDeclared reports whether the target declares a deliberate exit in the node's situation.
+func (e Exit) IsDeclared() bool {
+	return slices.ContainsFunc(e.Situations(), func(s histories.Situation) bool { return slices.Contains(e.Exit.Declared, s) })
+}
+
+// isDeliberate reports whether the process ended with an exit code, and without a panic of Go or Rust or an
+// uncaught exception of Java or Python.
+func (e Exit) isDeliberate() bool {
+	crashed := containsAny(e.Output(), "panicked at", "rust_backtrace", "exception in thread", "traceback (most recent call last)")
+	return e.Signal() == 0 && e.Exit.Panic == "" && !crashed
+}
+
+// lastMoments returns the end of the process's life, which is at most length long.
+func (e Exit) lastMoments(length int64) timeline.Interval {
+	return timeline.Between(max(e.started, e.Time-length), e.Time)
+}
+
+// mayBeIsolated reports whether the node may have lost contact with a majority of a group, or with an auxiliary
+// node. If the groups are unknown, any other node may be needed.
+func (e Exit) mayBeIsolated() bool {
+	during, unreachable := e.lastMoments(reactionTime), make(map[string]bool)
+	for fault := range e.run.Timeline.All(during) {
+		if fault.Has(histories.CutsOtherLinks) || fault.Has(cutsLinks) && slices.Contains(fault.Nodes, e.Node()) {
+			return true
+		}
+		for _, n := range fault.Nodes {
+			unreachable[n] = true
+		}
+	}
+	for _, other := range Of(e.run) {
+		if other.Index < e.Index && nextResponse(e.run, other.Node(), other.Time) >= during.From {
+			unreachable[other.Node()] = true
+		}
+	}
+	delete(unreachable, e.Node())
+	auxiliary := maps.Clone(unreachable)
+	for _, members := range e.run.Events.Groups() {
+		reachable := slices.DeleteFunc(slices.Clone(members), func(n string) bool { return unreachable[n] })
+		if slices.Contains(members, e.Node()) && 2*len(reachable) <= len(members) {
+			return true
+		}
+		maps.DeleteFunc(auxiliary, func(n string, _ bool) bool { return slices.Contains(members, n) })
+	}
+	return len(auxiliary) > 0
+}
+
+// mayBeDeposed reports whether the process may have led, and a fault may have caused an election.
+func (e Exit) mayBeDeposed() bool {
+	return e.mayHaveLed() && e.run.Timeline.Any(e.lastMoments(electionTime), func(fault *histories.Strike) bool {
+		slowsNode := slices.Contains(fault.Nodes, e.Node()) && fault.Has(histories.DelaysDisk|histories.HangsDisk)
+		hasEnded := fault.Healed() && fault.Heal < e.Index // a follower that is still down starts no election
+		peerMayCampaign := e.affectsOthers(fault) && (hasEnded || fault.Has(histories.TargetsLeader))
+		return slowsNode || peerMayCampaign || fault.Has(cutsLinks|histories.Promotes|histories.ElectsPreferred)
+	})
+}
+
+// mayHaveLed reports whether a sample shows the process as a leader, or the run has no samples.
+func (e Exit) mayHaveLed() bool {
+	showsLeader := func(o histories.Observation) bool {
+		log := o.Log(e.Node())
+		leads := o.Leader == e.Node() || log != nil && log.Leads
+		return leads && o.Answered >= e.started && o.Asked <= e.Time
+	}
+	for _, samples := range e.run.Events.Observations {
+		if slices.ContainsFunc(samples, showsLeader) {
+			return true
+		}
+	}
+	return len(e.run.Events.Observations) == 0
+}
