@@ -221,3 +221,21 @@ func TestExitBeforeTheLoadIsAnError(t *testing.T) {
 		require.ErrorContains(t, run(t.Context(), t, cluster, "none", nil).err, "panic: first")
 	})
 }
+
+func TestFaultBeforeTheFirstOpIsNoRejection(t *testing.T) {
+	for rejectsFor, isError := range map[time.Duration]bool{23 * time.Second: false, time.Hour: true} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			cluster := &supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1)}
+			cluster.reject = func(*histories.Op) bool { return time.Since(start) < rejectsFor }
+			err := run(t.Context(), t, cluster, "none", func(test *harness.Test) {
+				test.Nemesis = notedFault{traits: histories.Crashes, until: 18 * time.Second}
+			}).err
+			if isError {
+				require.ErrorContains(t, err, "serves no client")
+			} else {
+				require.NoError(t, err)
+			}
+		})
+	}
+}

@@ -256,3 +256,25 @@ func TestMistakesInANodesLifeAreNamed(t *testing.T) {
 	_, err = parseOwn(systems.CatalogWith("mine", systems.WithRegister(connectLeaderless)), failoverFile+"image: mine\nrejoin: rewind", true)
 	require.ErrorContains(t, err, "line 5: rejoin would never run")
 }
+
+func (leaderlessConn) Append(context.Context, int, string) (int64, error) {
+	return 0, systems.ErrNotApplied
+}
+
+func (leaderlessConn) Read(context.Context, int, int64) ([]systems.Entry, int64, error) {
+	return nil, 0, systems.ErrNotApplied
+}
+
+func TestRandomPayloadsOfAnOwnProtocolHaveAtMost64KiB(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "mine.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(ownTargetFile+"ports: {client: 7000}\ncommand: sh\n"), 0o600))
+	catalog, sizes := systems.CatalogWith("mine", systems.WithLog(connectLeaderless)), make(map[string]bool)
+	for seed := range uint64(20) {
+		r, err := catalog.Resolve(t.Context(), experiment.Spec{Target: file, Env: "linux", Seed: seed + 1, Nemesis: []string{"swarm"}})
+		require.NoError(t, err)
+		p, err := r.Prepare()
+		require.NoError(t, err)
+		sizes[p.Options["size"]] = true
+	}
+	require.Equal(t, map[string]bool{"1-1024": true, "1-65536": true}, sizes)
+}
