@@ -109,6 +109,11 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	if err != nil {
 		return harness.Effect{}, err
 	}
+	if fleet.IsCrash(after.ExitCode) {
+		started, _ := time.Parse(time.RFC3339Nano, before.StartedAt) // the engine always sets it
+		exit := harness.Exit{Node: n.ID, Status: after.ExitCode, Started: started, Listened: true, Stopping: true}
+		c.exits.Report(exit, n.output.Load().lastBytes(ctx))
+	}
 	n.markDown("it was shut down")
 	n.clearFrozen()
 	description := fmt.Sprintf("%s exited on %s after %v, exit code %d",
