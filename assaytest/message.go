@@ -83,10 +83,17 @@ func (m *message) addText(paragraph string) {
 // addLine adds a value that must stay on one line, such as a path or a command.
 func (m *message) addLine(label, value string) { *m = append(*m, label+": "+value) }
 
+func (m *message) addOtherWorkloads(s *judge.Summary) {
+	for _, other := range s.OtherWorkloads {
+		m.addLine("the "+other.Workload+" workload", other.Verdict)
+	}
+}
+
 // passMessage describes a result that passes the test. suggest formats the ways to test more promises.
 func passMessage(s *judge.Summary, suggest func(judge.SpecChange) string) string {
 	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
 	m = append(m, s.UntestedLines(suggest)...)
+	m.addOtherWorkloads(s)
 	return strings.Join(m, "\n")
 }
 
@@ -139,9 +146,7 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 	if o.requireTested || slices.Contains(s.Reasons, judge.ReasonUntested) {
 		m = append(m, s.UntestedLines(o.suggestion())...)
 	}
-	for _, other := range s.OtherWorkloads {
-		m.addLine("the "+other.Workload+" workload", other.Verdict)
-	}
+	m.addOtherWorkloads(s)
 	if len(s.Anomalies) > 0 {
 		m.addText("anomalies: " + anomalyCounts(s))
 	}

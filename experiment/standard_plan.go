@@ -17,6 +17,8 @@ import (
 // attacksOn returns the decisive episodes that attack a promise. Without the first, it usually stays untested.
 func attacksOn(p judge.Promise) []string {
 	switch p {
+	case judge.PromiseFsync:
+		return []string{"crash-all", "torn-write"}
 	case judge.PromiseFailedSync:
 		return []string{"failed-sync"}
 	case judge.PromiseReplication:

@@ -4,12 +4,10 @@ package experiment
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -58,25 +56,16 @@ func (r Resolved) runStandard(ctx context.Context, hooks Hooks) (*Result, error)
 		}
 	}
 	for i, spec := range specs {
-		if i != worst && results[worst] != nil {
-			results[worst].addWorkload(spec.Workload, exitOf(i), results[i])
+		if i == worst || results[worst] == nil {
+			continue
 		}
+		run := judge.WorkloadRun{Workload: spec.Workload, Verdict: judge.VerdictName(exitOf(i)), Exit: exitOf(i)}
+		if results[i] != nil && !results[i].Removed {
+			run.Run = results[i].Summary.Run
+		}
+		results[worst].Summary.OtherWorkloads = append(results[worst].Summary.OtherWorkloads, run)
 	}
 	return results[worst], errs[worst]
-}
-
-// addWorkload mentions another run of the standard test. other is nil if it had no result.
-func (r *Result) addWorkload(workload string, exit int, other *Result) {
-	run := judge.WorkloadRun{Workload: workload, Verdict: judge.VerdictName(exit), Exit: exit}
-	note := fmt.Sprintf("the standard test also ran the %s workload: %s", workload, strings.ToUpper(run.Verdict))
-	if other != nil && !other.Removed {
-		run.Run = other.Summary.Run
-	}
-	if run.Run != "" && exit != judge.ExitValid {
-		note += ", saved to " + run.Run
-	}
-	r.Summary.OtherWorkloads = append(r.Summary.OtherWorkloads, run)
-	r.Warnings = append(r.Warnings, note)
 }
 
 // standardWorkloads returns a spec for each workload of the standard test. The first has r's workload. The

@@ -38,6 +38,8 @@ type DecisiveConfig struct {
 	// Covers reports whether the guarantee forbids losses under a plan's steps. With andDivergence,
 	// replicas must also stay identical.
 	Covers func(steps []harness.Strike, andDivergence bool) bool
+
+	leadTime time.Duration // replaces decisiveLeadTime
 }
 
 // DecisiveEpisode describes a selected episode.
@@ -158,7 +160,7 @@ func (s *Set) newDraft(plan *harness.Plan, cfg *DecisiveConfig, name, crash stri
 	d := &episodeDraft{
 		DecisiveConfig: cfg, set: s, crash: crash, size: largestGroupSize(votersOf(cfg.Cluster)),
 		rng: rand.New(rand.NewPCG(cfg.Seed, uint64(Even(cfg.Seed, name)*(1<<53)))),
-		now: decisiveLeadTime, waits: decisiveRecoveryTime,
+		now: cmp.Or(cfg.leadTime, decisiveLeadTime), waits: decisiveRecoveryTime,
 	}
 	// With one Pick, all steps prefer the same partition.
 	d.template = harness.Strike{ID: len(plan.Strikes), Episode: 1, Scenario: name, Pick: uint64(d.rng.Uint32())}

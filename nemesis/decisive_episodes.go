@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // This file has the steps of the decisive episodes. They depend on the guarantee and on what the cluster
@@ -47,6 +48,10 @@ func decisiveDefinitions() []decisiveDefinition {
 		{
 			name: "failed-sync", write: (*episodeDraft).failSyncs, isFinal: true,
 			why: "Every sync fails for a moment, and all nodes lose power after the next writes.",
+		},
+		{
+			name: "torn-write", write: (*episodeDraft).tearWrite, isFinal: true,
+			why: "All nodes lose power while only the first sectors of a write are durable.",
 		},
 		{
 			name: "paused-leader", write: func(d *episodeDraft) { d.deposeLeader("pause:%s", longOverlap) }, needs: failover,
@@ -170,22 +175,14 @@ func (d *episodeDraft) serveFrom(damaged *harness.Strike) {
 	last.When = d.await(harness.When{Moment: harness.StateRecovered}, decisiveRecoveryTime)
 }
 
-// everyNode returns the role that includes the auxiliary nodes, if they can crash.
-func (d *episodeDraft) everyNode() string {
-	if d.supports(d.crash + ":" + RoleEverything) {
-		return RoleEverything
-	}
-	return RoleAll
-}
-
 func (d *episodeDraft) crashAll() {
-	crashed := d.crashUnderLoad(d.everyNode(), nil, nil)
+	crashed := d.crashUnderLoad(d.widestRole(), nil, nil)
 	if slow := d.steps[0]; slow != crashed {
 		for maxSyncDelay(*slow) > maxDelayBeforeCrash {
 			slow.Pick++
 		}
 	}
-	crashed.ReadsFirst = 2 * time.Second
+	crashed.ReadsFirst = time.Second
 	d.now += briefDowntime
 	d.heal(crashed)
 	d.waits += d.electionTime() + crashed.ReadsFirst
@@ -199,9 +196,18 @@ func (d *episodeDraft) failSyncs() {
 	d.now += writeTime / 2
 	d.heal(failed)
 	d.now += writeTime / 3
-	crashed := d.inject(nil, d.crash+":"+d.everyNode())
+	crashed := d.inject(nil, d.crash+":"+d.widestRole())
 	d.now += briefDowntime
 	d.heal(crashed)
+}
+
+// tearWrite waits only briefly, because a server that writes through a mapping never reaches the step.
+func (d *episodeDraft) tearWrite() {
+	d.require(d.crash == "power", "a power loss that the guarantee covers")
+	torn := d.inject(nil, "power:"+d.widestRole()+"@"+disktrace.Step{Op: disktrace.OpTear, Path: disktrace.AnyFile}.String())
+	torn.When = d.await(harness.When{Moment: harness.StateLeader, Within: decisiveRecoveryTime}, 0)
+	d.now += briefDowntime
+	d.heal(torn)
 }
 
 // isolateLeader deposes the leader. If the cluster does not report it, each node is isolated in turn. If it

@@ -163,6 +163,9 @@ func (ns *Nodes) queryGroupStates(ctx context.Context, g harness.Groups, grp gro
 func statesOf(ctx context.Context, c harness.Cluster, n harness.NodeID) ([]harness.NodeState, error) {
 	g, ok := harness.Can[harness.Groups](c)
 	if !ok {
+		if s, ok := harness.Can[harness.Supervisor](c); ok && s.HasExited(n) { // that much is known without a status
+			return []harness.NodeState{{Node: n, Role: harness.RoleFailed}}, nil
+		}
 		return nil, nil
 	}
 	var all []harness.NodeState

@@ -16,15 +16,19 @@ const (
 	None     = "none"     // no fault
 )
 
-// minControl is the shortest harness.Plan.Control of a standard test. With the first episode's lead
-// time, it makes three and a half seconds without faults.
-const minControl = 2 * time.Second
+const (
+	// minControl is the shortest harness.Plan.Control of a standard test.
+	minControl = 3 * time.Second
+	// briefLeadTime is the load before each episode of a standard test, and before a closing crash.
+	briefLeadTime = 300 * time.Millisecond
+)
 
 // StandardPlan returns a plan with a period without faults, followed by the decisive episodes that
 // cfg.Selected names. It may name one several times. The period takes what they leave of the load's duration.
 // The plan has only the episodes that the cluster supports and the guarantee covers, but all are described.
 func (s *Set) StandardPlan(cfg DecisiveConfig, load time.Duration) (plan harness.Plan, described []DecisiveEpisode) {
 	plan = harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}, Scans: hasCapability[harness.Simulator](cfg.Cluster)}
+	cfg.leadTime = briefLeadTime
 	for _, isFinal := range []bool{false, true} {
 		for _, definition := range decisiveDefinitions() {
 			for _, name := range cfg.Selected {
@@ -45,10 +49,8 @@ func (s *Set) StandardPlan(cfg DecisiveConfig, load time.Duration) (plan harness
 // covers, or nil if it covers none.
 func (s *Set) ClosingSteps(cfg DecisiveConfig) []harness.Strike {
 	var plan harness.Plan
-	s.addDecisive(&plan, &cfg, decisiveDefinition{name: histories.ClosingCrash, isFinal: true, write: func(d *episodeDraft) {
-		d.now = 0 // the harness has just waited for writes
-		d.crashAll()
-	}})
+	cfg.leadTime = briefLeadTime
+	s.addDecisive(&plan, &cfg, decisiveDefinition{name: histories.ClosingCrash, write: (*episodeDraft).crashAll, isFinal: true})
 	return slices.Clip(plan.Strikes)
 }
 

@@ -88,9 +88,12 @@ func withoutNumbers(word string) string {
 	return numberPattern.ReplaceAllString(word, "N")
 }
 
+// AnyFile is the Path of a kind that includes its operation on every file.
+const AnyFile = "*"
+
 // Includes reports whether a step is of the kind s, which may omit leading directories.
 func (s Step) Includes(step Step) bool {
-	return s.Op == step.Op && strings.HasSuffix("/"+step.Kind().Path, "/"+s.Path)
+	return s.Op == step.Op && (s.Path == AnyFile || strings.HasSuffix("/"+step.Kind().Path, "/"+s.Path))
 }
 
 // BytesBeforeTear returns the distance from the start of a write to a sector boundary near its middle, or 0

@@ -35,6 +35,7 @@ func TestKindMayOmitDirectories(t *testing.T) {
 	require.True(t, kind.Includes(Step{OpRename, "wal/log-12.tmp"}))
 	require.False(t, kind.Includes(Step{OpRename, "wal/old-log-12.tmp"}))
 	require.False(t, kind.Includes(Step{OpDelete, "log-12.tmp"}))
+	require.True(t, Step{OpRename, AnyFile}.Includes(Step{OpRename, "wal/log-12.tmp"}))
 }
 
 func TestUUIDsHaveOneKind(t *testing.T) {
