@@ -56,7 +56,7 @@ func addedTargets() (names []string) {
 func TestImportingOneTargetLinksNoOther(t *testing.T) {
 	require.NotEmpty(t, addedTargets())
 	require.Equal(t, addedTargets(), linkedTargets(t, "cmd/assay"))
-	for _, pkg := range []string{"experiment", "assaytest", "cli"} {
+	for _, pkg := range []string{"experiment", "assaytest"} { // cli has their configuration readers
 		require.Empty(t, linkedTargets(t, pkg), pkg)
 	}
 	for _, name := range addedTargets() {
