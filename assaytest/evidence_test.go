@@ -70,7 +70,7 @@ func gzipped(text []byte) []byte {
 func TestRunWithMissingEvidenceCannotPass(t *testing.T) {
 	t.Setenv("ASSAY_STORE", t.TempDir())
 	const trace, events = disktrace.FileName, histories.EventsFile
-	spec := experiment.Spec{Mode: "dledger", Time: time.Second, Rate: 30, Seed: 1, Keep: experiment.KeepAlways}
+	spec := experiment.Spec{Nemesis: []string{"none"}, Mode: "dledger", Time: time.Second, Rate: 30, Seed: 1, Keep: experiment.KeepAlways}
 	original := assaytest.Run(t, spec).Summary.Run
 	for name, damage := range map[string]func(storedRun){
 		"no trace":                         func(r storedRun) { r.remove(trace) },

@@ -33,7 +33,7 @@ func TestChoosingAnEnvironmentIsAnnouncedAndCanBeStopped(t *testing.T) {
 	}
 	catalog.Environments = []experiment.Environment{sim, probed}
 
-	out := execute(ctx, t, &options{catalog: catalog}, experiment.Spec{Seed: 1, Store: t.TempDir()})
+	out := execute(ctx, t, &options{catalog: catalog}, experiment.Spec{Nemesis: []string{"none"}, Seed: 1, Store: t.TempDir()})
 	require.Equal(t, []string{"building"}, announced)
 	require.Equal(t, []error{context.Canceled}, probeErrs)
 	require.Equal(t, outcome{stopped: errSignaled}, out)

@@ -35,7 +35,7 @@ func staleSpec() experiment.Spec {
 func TestFailureStartsWithItsCause(t *testing.T) {
 	trials.Integration(t, "runs an experiment for each cause")
 	type options = []assaytest.Option
-	quiet := experiment.Spec{Mode: "dledger", Time: 2 * time.Second, Seed: 1}
+	quiet := experiment.Spec{Nemesis: []string{"none"}, Mode: "dledger", Time: 2 * time.Second, Seed: 1}
 	gated := lossySpec()
 	gated.Gate.FailOn = []string{"lost"}
 	for name, c := range map[string]struct {
@@ -130,7 +130,7 @@ func TestErrorSaysWhatToWrite(t *testing.T) {
 
 func TestFailedRunIsAnArtifact(t *testing.T) {
 	if isChild() {
-		assaytest.Run(t, experiment.Spec{Time: time.Second}) // a passing run is not kept
+		assaytest.Run(t, experiment.Spec{Nemesis: []string{"none"}, Time: time.Second}) // a passing run is not kept
 		assaytest.Run(t, lossySpec())
 		return
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestStatedDefaultStoreIsUsed(t *testing.T) {
 	t.Chdir(t.TempDir())
-	res := assaytest.Run(t, experiment.Spec{Store: "runs", Keep: experiment.KeepAlways, Time: 2 * time.Second, Seed: 1})
+	res := assaytest.Run(t, experiment.Spec{Nemesis: []string{"none"}, Store: "runs", Keep: experiment.KeepAlways, Time: 2 * time.Second, Seed: 1})
 	require.DirExists(t, filepath.Join("runs", filepath.Base(res.Summary.Run)))
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/nemesis"
 )
 
 func TestStandardTestLeavesNoPromiseUntested(t *testing.T) {
@@ -66,7 +67,7 @@ func TestClosingCrashFollowsOnlyNamedFaults(t *testing.T) {
 	spec := experiment.Spec{Mode: "dledger", Nemesis: []string{"pause:follower"}, Time: 10 * time.Second, Rate: 40, Seed: 1}
 	named := assaytest.Run(t, spec, neverSyncs, assaytest.ExpectInvalid()).Recorded()
 	last := named.Strikes[len(named.Strikes)-1]
-	require.Equal(t, histories.ClosingCrash, last.Scenario)
+	require.Equal(t, nemesis.ClosingCrash, last.Scenario)
 	require.Equal(t, histories.HarmUnsynced, last.Harm)
 	require.Greater(t, last.Inject, named.LoadOver)
 
@@ -83,7 +84,7 @@ func TestClosingCrashStaysWithinTheGuarantee(t *testing.T) {
 }
 
 func TestDeposedLeaderIsAskedForItsSuccessorsWrite(t *testing.T) {
-	spec := experiment.Spec{Mode: "dledger", Nemesis: []string{"pause:leader"}, Time: 10 * time.Second, Rate: 2, Clients: 1, Seed: 1}
+	spec := experiment.Spec{Mode: "dledger", Nemesis: []string{"pause:leader"}, Time: 10 * time.Second, Rate: 20, Clients: 1, Seed: 1}
 	res := assaytest.Run(t, spec)
 	require.Contains(t, res.Summary.Tested, judge.PromiseFreshReads, "although the only client of the load is blocked")
 	require.Equal(t, checker.Linearizable, res.Summary.Linearizability.Result)

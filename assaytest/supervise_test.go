@@ -28,7 +28,7 @@ import (
 // On a busy machine, the child may need longer to stop than it has. It then abandons the run, which
 // also names -timeout and the seed.
 func TestTimeoutEndsTheRunWithItsSeed(t *testing.T) {
-	endless := experiment.Spec{Time: 24 * time.Hour, Seed: 7}
+	endless := experiment.Spec{Nemesis: []string{"none"}, Time: 24 * time.Hour, Seed: 7}
 	for name, run := range map[string]func(t *testing.T){
 		"simulation": func(t *testing.T) { assaytest.Run(t, endless) },
 		"build": func(t *testing.T) {
@@ -123,7 +123,7 @@ func runEndlessClusters(t *testing.T, n int) {
 	for range n {
 		t.Run("cluster", func(t *testing.T) {
 			t.Parallel()
-			assaytest.Run(t, experiment.Spec{Env: "docker", Time: time.Hour, Rate: 20})
+			assaytest.Run(t, experiment.Spec{Nemesis: []string{"none"}, Env: "docker", Time: time.Hour, Rate: 20})
 		})
 	}
 	t.Run("other", func(t *testing.T) {

@@ -39,7 +39,7 @@ func TestSavedRunRetention(t *testing.T) {
 	require.NoError(t, large.WriteFile(histories.HistoryFile, nil))
 	require.NoError(t, os.Truncate(large.HistoryPath(), 200e6))
 
-	require.Zero(t, runCLI(t, "run", "--time", "1s").code)
+	require.Zero(t, runCLI(t, "run", "--nemesis", "none", "--time", "1s").code)
 	require.NoFileExists(t, filepath.Join(run, histories.HistoryFile))
 	require.NoFileExists(t, filepath.Join(run, histories.EventsFile))
 	require.Equal(t, 4, runCLI(t, "check", run).code)
@@ -51,7 +51,7 @@ func TestSavedRunRetention(t *testing.T) {
 	require.Contains(t, r.stdout, "would remove "+run+"\n")
 	require.Contains(t, r.stdout, "kept "+large.Dir())
 	require.DirExists(t, run)
-	r = runCLI(t, "run", "--time", "1s", "--keep", "30d")
+	r = runCLI(t, "run", "--nemesis", "none", "--time", "1s", "--keep", "30d")
 	require.Contains(t, r.stderr, "removed 1 of the old runs")
 	require.NotContains(t, r.stdout, "30d", "the reproduction command must not delete runs")
 	require.NoDirExists(t, run)

@@ -70,7 +70,7 @@ func TestCompareText(t *testing.T) {
 	require.Equal(t, "seed 11", lines[0])
 	require.Equal(t, "VALID (exit 0): master-slave: valid, dledger: valid", lines[len(lines)-1])
 	require.Contains(t, lines[1], "master-slave lost none of ")
-	require.Equal(t, "assay compare --mode master-slave,dledger --time 3s --seed 11 --set-b flush=async", lines[len(lines)-3])
+	require.Equal(t, "assay compare --mode master-slave,dledger --nemesis none --time 3s --seed 11 --set-b flush=async", lines[len(lines)-3])
 	all, err := parseCompare(t, strings.Fields(lines[len(lines)-3])[2:]...)
 	require.NoError(t, err)
 	require.Equal(t, []experiment.Configuration{{Mode: "master-slave"}, {Mode: "dledger", Options: map[string]string{"flush": "async"}}}, all)

@@ -41,7 +41,7 @@ func TestHelpIsGrouped(t *testing.T) {
 		runCLI(t, "--help").stdout)
 	run := runCLI(t, "run", "--help").stdout
 	require.Regexp(t, `(?s)\nCommon flags:\n.*\n  --nemesis .*\nExisting cluster:\n  --bootstrap .*\nOther flags:\n`, run)
-	require.Regexp(t, `\(default: none\)\n +- FAULT.*\n +- none: .*\n +- all: `, run)
+	require.Regexp(t, `(?s)\(default: standard.*\n +- standard: .*\n +- FAULT.*\n +- none: .*\n +- all: `, run)
 }
 
 func TestOptionValuesHaveTheirOwnLines(t *testing.T) {

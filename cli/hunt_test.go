@@ -67,7 +67,7 @@ func TestHuntKeepsARunForEachExemption(t *testing.T) {
 
 func TestRunSaysThatASymptomDidNotRecur(t *testing.T) {
 	t.Chdir(t.TempDir())
-	run := strings.Fields("run --time 2s --rate 40 --seed 1 --symptom")
+	run := strings.Fields("run --nemesis none --time 2s --rate 40 --seed 1 --symptom")
 	out := runCLI(t, append(run, "stall-1a2b3c4d")...)
 	require.Equal(t, judge.ExitValid, out.code)
 	require.Contains(t, out.stdout, "stall-1a2b3c4d did not recur\n")

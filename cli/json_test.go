@@ -65,7 +65,7 @@ func TestLookupErrorsAsJSON(t *testing.T) {
 }
 
 func TestReplayJSON(t *testing.T) {
-	run := runJSON(t, "--time", "2s", "--seed", "1", "--keep", "always", "--store", t.TempDir()).Run
+	run := runJSON(t, "--nemesis", "none", "--time", "2s", "--seed", "1", "--keep", "always", "--store", t.TempDir()).Run
 	r := runCLI(t, "replay", run, "--runs", "1", "--until", "1500ms", "--json")
 	var got replayResult
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &got), r.stderr)

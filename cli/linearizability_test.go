@@ -68,7 +68,7 @@ func TestModesUnderIsolatedLeader(t *testing.T) {
 
 // An exemption that begins only after the run, such as for a periodic rebalance, does not count.
 func TestLinearizabilityIsGuaranteedWithoutFaults(t *testing.T) {
-	r := runCLI(t, "run", "--mode", "isr", "--time", "2s", "--seed", "1", "--store", t.TempDir())
+	r := runCLI(t, "run", "--nemesis", "none", "--mode", "isr", "--time", "2s", "--seed", "1", "--store", t.TempDir())
 	require.Contains(t, r.stdout, "linearizable: yes, as guaranteed")
 }
 

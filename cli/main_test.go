@@ -66,7 +66,7 @@ func runCLIContext(ctx context.Context, args ...string) cliResult {
 func TestStdoutWriteFailureIsAnError(t *testing.T) {
 	t.Chdir(t.TempDir())
 	path := writeLostWriteHistory(t)
-	for _, args := range []string{"version", "run --time 1s --seed 1", "run --time 1s --seed 1 --json", "run --time 1s --seed 1 --seeds 2 --json", "check --json " + path, "check " + path} {
+	for _, args := range []string{"version", "run --nemesis none --time 1s --seed 1", "run --nemesis none --time 1s --seed 1 --json", "run --nemesis none --time 1s --seed 1 --seeds 2 --json", "check --json " + path, "check " + path} {
 		var errOut bytes.Buffer
 		a := &app{catalog: experiment.Standard(), stdin: strings.NewReader(""), stdout: diskFullWriter{}, stderr: &errOut}
 		require.Equal(t, 1, a.executeWithRecovery(t.Context(), strings.Fields(args)), args)

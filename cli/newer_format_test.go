@@ -12,7 +12,7 @@ import (
 // Every command that reads runs or plans rejects a run in a newer format, and names the assay
 // version that can read it. This must work even if other manifest fields have changed type.
 func TestNewerRunFormatIsRejected(t *testing.T) {
-	r := runCLI(t, "run", "--time", "2s", "--interval", "1s", "--seed", "1", "--json", "--keep", "always", "--store", t.TempDir())
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "2s", "--interval", "1s", "--seed", "1", "--json", "--keep", "always", "--store", t.TempDir())
 	require.Equal(t, 0, r.code, r.stderr)
 	var summary struct{ Run string }
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &summary))

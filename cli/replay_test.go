@@ -57,8 +57,8 @@ func TestReplayAndShrinkTakeTheLatestRun(t *testing.T) {
 		require.Contains(t, runCLI(t, command, "--store", "other").stderr, "there is no saved run in other")
 		require.Contains(t, runCLI(t, command, "a", "b").stderr, "takes one run directory")
 	}
-	runJSON(t, "--time", "1s", "--keep", "always", "--seed", "1")
-	latest := runJSON(t, "--time", "1s", "--keep", "always", "--seed", "2").Run
+	runJSON(t, "--nemesis", "none", "--time", "1s", "--keep", "always", "--seed", "1")
+	latest := runJSON(t, "--nemesis", "none", "--time", "1s", "--keep", "always", "--seed", "2").Run
 
 	require.Contains(t, runCLI(t, "shrink").stderr, latest+" has no anomaly")
 	r := runCLI(t, "replay", "--runs", "1", "--json")

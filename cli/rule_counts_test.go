@@ -12,7 +12,7 @@ import (
 func TestRunAndCheckReportRuleCounts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var ran, checked judge.Summary
-	r := runCLI(t, "run", "--time", "1s", "--seed", "1", "--keep", "always", "--json")
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "1s", "--seed", "1", "--keep", "always", "--json")
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &ran), r.stderr)
 	require.NotEmpty(t, ran.Rules)
 	require.Equal(t, "election-safety", ran.Rules[0].Rule)

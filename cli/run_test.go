@@ -152,11 +152,11 @@ func TestSeeds(t *testing.T) {
 // The text output starts with the seed and ends with the verdict.
 func TestRunText(t *testing.T) {
 	t.Chdir(t.TempDir())
-	r := runCLI(t, "run", "--time", "3s", "--seed", "11", "--progress")
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "3s", "--seed", "11", "--progress")
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	require.Equal(t, "seed 11", lines[0])
 	require.True(t, strings.HasPrefix(lines[len(lines)-1], "VALID (exit 0): "), r.stdout)
-	require.Contains(t, lines, "assay run --time 3s --seed 11")
+	require.Contains(t, lines, "assay run --nemesis none --time 3s --seed 11")
 	require.NotContains(t, r.stdout, "\x1b")
 }

@@ -13,6 +13,6 @@ import (
 func TestRunsWithoutTemporaryFiles(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "runs")
 	t.Setenv("TMPDIR", filepath.Join(os.DevNull, "tmp"))
-	r := runCLI(t, "run", "--time", "2s", "--seed", "1", "--store", store)
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "2s", "--seed", "1", "--store", store)
 	require.Zero(t, r.code, r.stdout+r.stderr)
 }

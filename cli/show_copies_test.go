@@ -21,7 +21,7 @@ import (
 
 func TestShowAndServeReadTheDiskTrace(t *testing.T) {
 	store := t.TempDir()
-	got := runCLI(t, strings.Fields("run --mode dledger --time 3s --seed 1 --keep always --store "+store)...)
+	got := runCLI(t, strings.Fields("run --mode dledger --nemesis none --time 3s --seed 1 --keep always --store "+store)...)
 	require.Zero(t, got.code, got.stdout)
 	dir, err := latestRun(store)
 	require.NoError(t, err)

@@ -16,11 +16,11 @@ func requireTotalsAgree(t *testing.T, output string) {
 	m := regexp.MustCompile(` sent = ([\d,]+) acknowledged`).FindStringSubmatch(output)
 	require.NotNil(t, m, output)
 	require.Contains(t, output, " of "+m[1]+" messages were protected")
-	require.Regexp(t, `VALID \(exit 0\): no anomalies( in `+m[1]+` |, but)`, output)
+	require.Regexp(t, `VALID \(exit 0\): no anomalies( in `+m[1]+` |, but|; not tested)`, output)
 }
 
 func TestShowAddsWhatTheSummaryOmits(t *testing.T) {
-	run := runCLI(t, "run", "--time", "2s", "--seed", "1", "--keep", "always", "--store", t.TempDir())
+	run := runCLI(t, "run", "--nemesis", "none", "--time", "2s", "--seed", "1", "--keep", "always", "--store", t.TempDir())
 	require.Zero(t, run.code, run.stderr)
 	m := regexp.MustCompile(`details: assay show (\S+)\n`).FindStringSubmatch(run.stdout)
 	require.NotNil(t, m, run.stdout)

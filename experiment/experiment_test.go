@@ -121,6 +121,7 @@ func TestReproduceCommand(t *testing.T) {
 func shortSpec(t *testing.T) Spec {
 	s := Default()
 	s.Store, s.Time, s.Interval, s.Seed = t.TempDir(), 5*time.Second, 2500*time.Millisecond, 3
+	s.Nemesis = []string{"none"}
 	return s
 }
 

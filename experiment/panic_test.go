@@ -99,7 +99,7 @@ func TestNodePanicIsAViolation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := catalogWithBug(name)
 			s := Default()
-			s.Store, s.Time, s.Nemesis = t.TempDir(), 5*time.Second, nil
+			s.Store, s.Time, s.Nemesis = t.TempDir(), 5*time.Second, []string{"none"}
 			build := &Build{Env: []string{bugEnvVar + "=" + name}}
 			res, err := c.Run(t.Context(), s, Hooks{Build: build})
 			if name == "harness" {

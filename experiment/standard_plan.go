@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -59,9 +60,9 @@ func (s *Spec) checkWaived() error {
 // promises returns what the guarantee promises for the workload, except what the user has waived.
 func (f *forecast) promises() []judge.Promise {
 	guarantee := f.guarantee.WithCopies(f.members)
-	all := judge.PromisesOf(&guarantee, f.members[0], func(functions ...string) bool {
-		return slices.ContainsFunc(functions, f.workloadPerforms)
-	})
+	reads := f.workloadPerforms(histories.Poll) || f.workloadPerforms(histories.Get)
+	commits := f.workloadPerforms(histories.Commit) || f.workloadPerforms(histories.CommitTxn)
+	all := judge.PromisesOf(&guarantee, f.members[0], reads, commits)
 	return slices.DeleteFunc(all, func(p judge.Promise) bool { return slices.Contains(f.Waive, string(p)) })
 }
 

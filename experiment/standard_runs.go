@@ -104,9 +104,8 @@ func (r Resolved) runUntilTested(ctx context.Context, hooks Hooks) (*Result, err
 		if s := &res.Summary; len(s.Anomalies) > 0 || s.Exit != judge.ExitUnknown || ctx.Err() != nil {
 			return res, nil
 		}
-		for _, promise := range res.missed {
-			r.repeated = append(slices.Clip(r.repeated), attacksOn(promise)[0])
-		}
+		attacks := mapSlice(res.missed, func(p judge.Promise) string { return attacksOn(p)[0] })
+		r.repeated = slices.Concat(r.repeated, slices.Compact(slices.Sorted(slices.Values(attacks))))
 		if err := os.RemoveAll(res.Summary.Run); err != nil {
 			return res, err
 		}

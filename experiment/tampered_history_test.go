@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -370,9 +371,9 @@ var malformedCases = []struct {
 // inconclusive, and a malformed history must be rejected.
 func TestTamperedHistoriesAreDetected(t *testing.T) {
 	s := Default()
-	s.Store, s.Time, s.Interval, s.Seed, s.Keep = t.TempDir(), 6*time.Second, 3*time.Second, 5, KeepAlways
+	s.Store, s.Time, s.Seed, s.Keep = t.TempDir(), 6*time.Second, 5, KeepAlways
 	s.Options = map[string]string{"replication": "sync", "copies": "2", "batch": "1"}
-	s.Nemesis = []string{"kill:follower"}
+	s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill:follower", At: 1500 * time.Millisecond, For: time.Second}}}
 	s.Clients = 3
 	res, err := Standard().Run(t.Context(), s, Hooks{})
 	require.NoError(t, err)

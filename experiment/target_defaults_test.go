@@ -98,6 +98,7 @@ func (f *fakeCatalog) fakeEnvironment(name string) Environment {
 func (f *fakeCatalog) spec(t *testing.T, name string, set ...string) Spec {
 	s := Default()
 	s.Target, s.Time, s.Seed, s.Store, s.Keep, s.Options = name, time.Second, 1, t.TempDir(), KeepAlways, make(map[string]string)
+	s.Nemesis = []string{"none"}
 	for _, option := range set {
 		key, value, _ := strings.Cut(option, "=")
 		s.Options[key] = value

@@ -23,7 +23,7 @@ func TestClosingCrashNeedsAClusterThatHasRecovered(t *testing.T) {
 	}{
 		"healthy": {crashes: 1},
 		"a follower lags": {options: fakecluster.Options{Unwell: func(s harness.NodeState) harness.NodeState {
-			s.CaughtUp = false
+			s.CaughtUp = s.CaughtUp && s.Node != "n3"
 			return s
 		}}},
 		"a partition rejects writes": {options: fakecluster.Options{Mangle: func(op histories.Op, err error) (histories.Op, error) {

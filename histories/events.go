@@ -63,9 +63,6 @@ type Strike struct {
 	Late []LateRequest // the requests that it delivered late
 }
 
-// ClosingCrash is the Scenario of the crash that follows the load of a run with named faults.
-const ClosingCrash = "closing-crash"
-
 // ObservedFaultBase is below the numbers of all observed faults, and above those of injected faults.
 const ObservedFaultBase = 1 << 30
 

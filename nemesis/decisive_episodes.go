@@ -201,11 +201,10 @@ func (d *episodeDraft) failSyncs() {
 	d.heal(crashed)
 }
 
-// tearWrite waits only briefly, because a server that writes through a mapping never reaches the step.
+// tearWrite does not take place on a server that writes only through a mapping.
 func (d *episodeDraft) tearWrite() {
 	d.require(d.crash == "power", "a power loss that the guarantee covers")
 	torn := d.inject(nil, "power:"+d.widestRole()+"@"+disktrace.Step{Op: disktrace.OpTear, Path: disktrace.AnyFile}.String())
-	torn.When = d.await(harness.When{Moment: harness.StateLeader, Within: decisiveRecoveryTime}, 0)
 	d.now += briefDowntime
 	d.heal(torn)
 }

@@ -29,8 +29,8 @@ func (e *episode) heal(ctx context.Context, s *episodeStep) error {
 		return nil
 	}
 	defer s.resumeWrites()
-	// A client would otherwise retry its write after the heal.
-	for began := time.Now(); e.stage.PendingWrites() > 0 && time.Since(began) < harness.DefaultOpTimeout && ctx.Err() == nil; {
+	limit := harness.DefaultOpTimeout - s.planned.For // a client would otherwise retry its write after the heal
+	for began := time.Now(); e.stage.PendingWrites() > 0 && time.Since(began) < limit && ctx.Err() == nil; {
 		harness.Sleep(ctx, statePollInterval)
 	}
 	s.healDue.fire()

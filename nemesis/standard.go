@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/histories"
 )
 
 // Values of --nemesis that name no fault.
@@ -15,6 +14,9 @@ const (
 	Standard = "standard" // the standard test, which is the default
 	None     = "none"     // no fault
 )
+
+// ClosingCrash is the Scenario of the steps in harness.Plan.Closing.
+const ClosingCrash = "closing-crash"
 
 const (
 	// minControl is the shortest harness.Plan.Control of a standard test.
@@ -29,16 +31,18 @@ const (
 func (s *Set) StandardPlan(cfg DecisiveConfig, load time.Duration) (plan harness.Plan, described []DecisiveEpisode) {
 	plan = harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}, Scans: hasCapability[harness.Simulator](cfg.Cluster)}
 	cfg.leadTime = briefLeadTime
-	for _, isFinal := range []bool{false, true} {
-		for _, definition := range decisiveDefinitions() {
-			for _, name := range cfg.Selected {
-				if name != definition.name || definition.isFinal != isFinal {
-					continue
-				}
-				cfg.Seed++ // a repeated episode makes other random choices
-				e := s.addDecisive(&plan, &cfg, definition)
-				described, load = append(described, e), load-e.Duration
+	// The most important of the final episodes comes last, where it also tests the writes after the others.
+	final := slices.DeleteFunc(decisiveDefinitions(), func(d decisiveDefinition) bool { return !d.isFinal })
+	slices.Reverse(final)
+	others := slices.DeleteFunc(decisiveDefinitions(), func(d decisiveDefinition) bool { return d.isFinal })
+	for _, definition := range append(others, final...) {
+		for _, name := range cfg.Selected {
+			if name != definition.name {
+				continue
 			}
+			cfg.Seed++ // a repeated episode makes other random choices
+			e := s.addDecisive(&plan, &cfg, definition)
+			described, load = append(described, e), load-e.Duration
 		}
 	}
 	plan.Control = max(minControl, load)
@@ -50,7 +54,7 @@ func (s *Set) StandardPlan(cfg DecisiveConfig, load time.Duration) (plan harness
 func (s *Set) ClosingSteps(cfg DecisiveConfig) []harness.Strike {
 	var plan harness.Plan
 	cfg.leadTime = briefLeadTime
-	s.addDecisive(&plan, &cfg, decisiveDefinition{name: histories.ClosingCrash, write: (*episodeDraft).crashAll, isFinal: true})
+	s.addDecisive(&plan, &cfg, decisiveDefinition{name: ClosingCrash, write: (*episodeDraft).crashAll, isFinal: true})
 	return slices.Clip(plan.Strikes)
 }
 

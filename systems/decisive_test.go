@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/assaytest"
@@ -23,7 +24,7 @@ func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
 		{target: "kafka", omitted: "forced-promotion"},
 		{target: "etcd", omitted: "forced-promotion"},
 		{target: "nats", omitted: "forced-promotion"},
-		{target: "rocketmq", mode: "dledger", omitted: "forced-promotion"},
+		{target: "rocketmq", mode: "dledger", omitted: "failed-sync torn-write forced-promotion"},
 		{target: "rocketmq", mode: "controller", omitted: "forced-promotion"},
 		{target: "rocketmq", mode: "master-slave", omitted: "last-replica forced-promotion"},
 		{target: "rocketmq", mode: "master-slave", nodes: 2, omitted: "last-replica"},
@@ -45,7 +46,7 @@ func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
 			for _, e := range slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted == "" }) {
 				omitted, reasons = append(omitted, e.Name), append(reasons, e.Omitted)
 			}
-			require.Equal(t, c.omitted, strings.Join(omitted, " "), "%+v: %q", c, reasons)
+			assert.Equal(t, c.omitted, strings.Join(omitted, " "), "%+v: %q", c, reasons)
 		}
 	}
 }

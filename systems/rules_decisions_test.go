@@ -171,7 +171,7 @@ var commonDecisions = []decision{
 	{fields: "Assumed Retention.Verify Retention.Doubt", status: notApplicable,
 		basis: "They are set from the evidence of a run on an existing cluster."},
 	{fields: "Retention.OffsetFetchesAppend", status: notApplicable, basis: "Only the reference broker writes read barriers to its message log."},
-	{fields: "SingleNode", status: notApplicable, basis: "It is set from the size of a run's cluster."},
+	{fields: "SingleNode Unknown", status: notApplicable, basis: "They are set from a run's manifest, or the lack of one."},
 	{fields: "WritesEpoch SyncsEpoch", status: notObservable, basis: "Only a user's own client reports each node's own term."},
 	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
 }

@@ -51,6 +51,7 @@ type request struct {
 type writeAttempt struct {
 	call, value int64
 	key         int64
+	done        int64 // histories.Never if it did not complete
 	ackedAt     int64 // histories.Never if it was not acknowledged
 	part        int32
 	node        string // empty if it is unknown
@@ -119,9 +120,12 @@ func (as *attacks) collectOps() {
 		if !isWrite || contract.AckOf(invoke.Acks) != contract.AckFull {
 			continue
 		}
-		w := writeAttempt{call: invoke.Time, value: invoke.Value, key: invoke.Key, ackedAt: histories.Never, part: op.Part, node: op.Node}
+		w := writeAttempt{call: invoke.Time, value: invoke.Value, key: invoke.Key, done: histories.Never, ackedAt: histories.Never, part: op.Part, node: op.Node}
 		if len(op.Msgs) > 0 {
 			w.value = op.Msgs[0].Value
+		}
+		if done != nil {
+			w.done = done.Time
 		}
 		if op.Type == histories.OK {
 			w.ackedAt = op.Time
@@ -151,7 +155,7 @@ func (a *attack) testsGroupCommit() bool {
 		return false
 	}
 	return slices.ContainsFunc(a.writesBetween(a.write.call-atRiskFor, a.write.call-1), func(earlier writeAttempt) bool {
-		return earlier.ackedAt > a.write.call
+		return earlier.done > a.write.call
 	})
 }
 

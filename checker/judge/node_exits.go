@@ -36,7 +36,11 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 	lostPower := e.Follows(histories.HarmUnsynced)
 	mayHaveStoppedOnErrors := e.Follows(histories.HarmWrites) && !e.IsProgramFault()
 	if lostPower || mayHaveStoppedOnErrors { // a node that may stay down may also exit
-		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cmp.Or(e.Cause, histories.CauseOther)}}
+		cause := cmp.Or(e.Cause, histories.CauseOther)
+		if e.IsProgramFault() { // a disk error does not explain it
+			cause = histories.CauseOther
+		}
+		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cause}}
 		rulings = append(rulings, policy.Decide(checker.Stall, now, nil))
 	}
 	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time) {

@@ -75,15 +75,15 @@ func guaranteedBy(p *contract.Promise, members []string) (g guaranteed) {
 	return g
 }
 
-// PromisesOf returns the promises that a guarantee makes for a replication group. performs reports whether the
-// workload has any of some operations.
-func PromisesOf(p *contract.Promise, members []string, performs func(functions ...string) bool) []Promise {
+// PromisesOf returns the promises that a guarantee makes for a replication group. reads and commits say
+// whether the workload has such operations.
+func PromisesOf(p *contract.Promise, members []string, reads, commits bool) []Promise {
 	if p.NoAcks || len(members) == 0 {
 		return nil
 	}
 	g := guaranteedBy(p, members)
 	survivesPowerLoss := g.acked.Synced > 0 && g.survives[contract.AllLosePower]
-	logsCommits := !p.Offsets.Beside && p.Offsets.Checkpoints == nil && performs(histories.Commit, histories.CommitTxn)
+	logsCommits := !p.Offsets.Beside && p.Offsets.Checkpoints == nil && commits
 	made := map[Promise]bool{
 		PromiseFsync:       g.acked.Synced > 0,
 		PromiseGroupCommit: survivesPowerLoss,
@@ -92,7 +92,7 @@ func PromisesOf(p *contract.Promise, members []string, performs func(functions .
 		PromiseReplication: g.copies > 1,
 		PromiseCrash:       g.survives[contract.LeaderDies],
 		PromiseCommits:     logsCommits && g.survives[contract.LeaderDies],
-		PromiseFreshReads:  promisesFreshReads(p, members) && performs(histories.Poll, histories.Get),
+		PromiseFreshReads:  reads && promisesFreshReads(p, members),
 	}
 	return slices.DeleteFunc(Promises(), func(name Promise) bool { return !made[name] })
 }
@@ -112,7 +112,9 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		PromiseWrite: (*attack).testsWrite, PromiseReplication: (*attack).testsReplication, PromiseCrash: (*attack).testsCrash,
 		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads,
 	}
-	for _, name := range PromisesOf(&in.Promise, members, j.facts.performs) {
+	run := j.facts.run
+	commits := len(run.GroupOffsets) > 0 || len(run.Txns) > 0
+	for _, name := range PromisesOf(&in.Promise, members, len(run.Reads) > 0 || j.facts.hasGets(), commits) {
 		if measured[name] || faults.include(tests[name]) || faults.includeForEachLeader(tests[name]) {
 			tested = append(tested, name)
 		} else {
@@ -136,10 +138,9 @@ func (g guaranteed) measuredBy(measured checker.Acknowledgements) map[Promise]bo
 	}
 }
 
-// performs reports whether the run has any of some operations.
-func (f *runFacts) performs(functions ...string) bool {
+func (f *runFacts) hasGets() bool {
 	for invoke := range f.run.Walk() {
-		if slices.Contains(functions, invoke.F) {
+		if invoke.F == histories.Get {
 			return true
 		}
 	}

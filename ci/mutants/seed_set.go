@@ -165,6 +165,8 @@ func (m *mutant) targetedSeedSet(n int) (seedSet, error) {
 	}
 	if m.plan != "" {
 		flags = append(flags, "--plan", m.plan)
+	} else if !slices.Contains(flags, "--nemesis") && !slices.Contains(flags, "--plan") {
+		flags = append(flags, "--nemesis", "none")
 	}
 	return seedSet{flags: flags, seeds: seedRange(first, n)}, nil
 }

@@ -47,7 +47,7 @@ func (r *runner) probe(ctx context.Context, flags ...string) judge.Summary {
 		return judge.Summary{}
 	}
 	defer os.RemoveAll(store)
-	out := r.execute(ctx, &workItem{Args: append([]string{"run", "--time", "1s"}, flags...)}, store, 10*time.Minute)
+	out := r.execute(ctx, &workItem{Args: append([]string{"run", "--nemesis", "none", "--time", "1s"}, flags...)}, store, 10*time.Minute)
 	s, _ := out.Summary() // it also describes a rejected command
 	return s
 }

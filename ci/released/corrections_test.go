@@ -78,14 +78,6 @@ var corrections = []correction{
 	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-docker-disk", "42f284bc-own-register"}, map[string]string{
 		"tested": `["replication","crash"]`,
 	}},
-	{onlyFaultsAcquit, "42f284bc", []string{"42f284bc-own-register"}, map[string]string{
-		"untested[#1].promise": `"fsync"`,
-		"untested[#2]":         `{"promise":"fresh-reads","try":""}`,
-	}},
-	{onlyFaultsAcquit, "42f284bc", []string{"4f99b478-local-group"}, map[string]string{
-		"untested[#1].change.env": "null",
-		"untested[#1].try":        `"--nemesis kill:all --time 30s"`,
-	}},
 	{"a read is not blamed for omitting a message that may have got its offset only later", "4f99b478",
 		[]string{"5185948e-txn"}, map[string]string{
 			"incidents[poll-skip].cause.faults":   "[0]",

@@ -32,6 +32,9 @@ const (
 	failingTest = "TestLeaderAcks"
 )
 
+// changedTests fail on purpose, and CHANGELOG.md has their upgrade step. They expect no closing crash.
+var changedTests = [...]string{"TestKillsTwice", "TestImpactAndCatchUpAreRecorded"}
+
 // serverExamples are the modules whose tests all need real servers. They are only compiled.
 var serverExamples = [...]string{"examples/raftkv", "examples/databases"}
 
@@ -54,7 +57,7 @@ func TestDocumentedProgramsStillWork(t *testing.T) {
 	runGo(t, dir, compile...)
 
 	results, output := runTests(t, dir, store)
-	require.Equal(t, []string{failingTest}, results["fail"], "%s", output)
+	require.ElementsMatch(t, append(changedTests[:], failingTest), results["fail"], "%s", output)
 	require.Empty(t, results["skip"], "%s", output)
 	require.Subset(t, results["pass"], []string{"TestModes", "TestRaftLosesNothing", "TestEachOrderIsBilled", "TestSwarm"},
 		"the tests of examples, the pages, docs/examples and docs/guide must all run")

@@ -57,6 +57,7 @@ func compareValues(path string, was, now any) (all []difference) {
 	nowObject, stillObject := now.(map[string]any)
 	switch {
 	case field == "check_ms": // a measured duration
+	case field == "untested": // it grows with the promises that assay knows, and "tested" shows what was lost or gained
 	case slices.Contains(proseFields, field):
 		if !isEmpty(was) && isEmpty(now) {
 			all = append(all, difference{path, was, now})

@@ -91,7 +91,7 @@ func TestStarvedRunIsNoPass(t *testing.T) {
 			h := &hunter{setup: setup{Options: testOptions(t), catalog: s.catalog()}, scheduler: newScheduler(1)}
 			require.NoError(t, h.prepare(t.Context()))
 			spec := h.result.Configurations[0].spec
-			spec.Nemesis = nil
+			spec.Nemesis = []string{"none"}
 			run := h.runExperiment(t.Context(), kindSearch, spec, h.Hooks)
 			require.Equal(t, judge.ExitValid, run.Summary.Exit, run.Summary.Unknown)
 			run.overloaded = c.overloaded

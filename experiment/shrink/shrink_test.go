@@ -130,6 +130,7 @@ func TestShrinkInRealTimeRespectsTimeLimit(t *testing.T) {
 func TestShrinkRejectsRunWithoutAnomaly(t *testing.T) {
 	s := experiment.Default()
 	s.Seed, s.Time, s.Keep, s.Store = 1, time.Second, experiment.KeepAlways, t.TempDir()
+	s.Nemesis = []string{"none"}
 	res, err := experiment.Standard().Run(t.Context(), s, experiment.Hooks{})
 	require.NoError(t, err)
 	_, err = shrink.Run(t.Context(), experiment.Standard(), res.Summary.Run, shrink.Options{Within: time.Minute, Jobs: 1})

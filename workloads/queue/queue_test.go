@@ -224,7 +224,7 @@ func TestVerdictsEndToEnd(t *testing.T) {
 				return &memoryCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3), start: time.Now(), intercept: c.intercept}, nil, nil
 			}}}
 			s := experiment.Default()
-			s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", queue.Name, nil, load, 50, 1
+			s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", queue.Name, []string{"none"}, load, 50, 1
 			s.Options = map[string]string{"abandon": "10", "hold": "10"} // a client may ignore both
 			if c.want == "" {
 				assaytest.Run(t, s, assaytest.With(catalog))

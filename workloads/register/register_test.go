@@ -268,7 +268,7 @@ func TestVerdictsEndToEnd(t *testing.T) {
 			return &memoryCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3), values: make(map[int64]int64), rollsBack: rollsBack, matches: matches}, nil, nil
 		}}}
 		s := experiment.Default()
-		s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", register.Name, nil, 30*time.Second, 100, 1
+		s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", register.Name, []string{"none"}, 30*time.Second, 100, 1
 		return &assaytest.Run(t, s, append(opts, assaytest.With(catalog))...).Summary
 	}
 	run(false, nil)

@@ -54,7 +54,7 @@ func (b *bench) run(ctx context.Context, keepDir string, duration time.Duration,
 		defer os.RemoveAll(dir)
 	}
 	// source.repeat does not support runs that delete and recreate topics.
-	if _, err := b.timeCommand(ctx, "run", "--rate", "2000", "--clients", "10", "--time", duration.String(), "--set", "remake=never",
+	if _, err := b.timeCommand(ctx, "run", "--nemesis", "none", "--rate", "2000", "--clients", "10", "--time", duration.String(), "--set", "remake=never",
 		"--seed", "1", "--keep", "always", "--store", dir); err != nil {
 		return err
 	}

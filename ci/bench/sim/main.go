@@ -44,7 +44,7 @@ func printTable(ctx context.Context, programs []string, seeds int) error {
 			for column, load := range loadFlags() {
 				for i, program := range programs {
 					ops, cpuTime, err := measureRun(ctx, program,
-						append(strings.Fields(load), "--mode", mode, "--seed", strconv.Itoa(seed+1)))
+						append(strings.Fields(load), "--mode", mode, "--nemesis", "none", "--seed", strconv.Itoa(seed+1)))
 					switch {
 					case err != nil:
 						return err

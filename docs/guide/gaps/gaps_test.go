@@ -63,7 +63,7 @@ func TestRunReportsOffsetGap(t *testing.T) {
 		},
 	})
 	s := experiment.Default()
-	s.Env, s.Time, s.Rate = "fake", 5*time.Second, 50
+	s.Env, s.Nemesis, s.Time, s.Rate = "fake", []string{"none"}, 5*time.Second, 50
 	res := assaytest.Run(t, s, assaytest.With(c), assaytest.ExpectInvalid())
 	found := make(map[checker.Class]bool)
 	for _, a := range res.Summary.Anomalies {

@@ -25,7 +25,7 @@ func TestLeaderReadsAreLinearizable(t *testing.T) {
 
 // The checker detects stale reads from a lagging follower.
 func TestStaleReadsAreCaught(t *testing.T) {
-	s := spec()
+	s := spec("none")
 	s.Store, s.Keep = t.TempDir(), experiment.KeepAlways
 	lagging := fakecluster.Options{Latency: time.Millisecond, Lag: 2}
 	res := assaytest.Run(t, s, assaytest.With(catalog(lagging, true)), assaytest.ExpectInvalid())

@@ -123,5 +123,5 @@ func TestWeakAcksAreRecorded(t *testing.T) {
 			return weakAckClient{client}, err
 		}
 	}))
-	require.Positive(t, assaytest.Run(t, spec(), assaytest.With(c)).Summary.Ops.Weak)
+	require.Positive(t, assaytest.Run(t, spec("none"), assaytest.With(c)).Summary.Ops.Weak)
 }

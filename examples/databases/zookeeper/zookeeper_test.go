@@ -14,7 +14,6 @@ import (
 var env = flag.String("env", "docker", "where the nodes run: docker or linux")
 
 func spec(options map[string]string) assaytest.Spec {
-	options["disk"] = "ext4"
 	return assaytest.Spec{Env: *env, Target: "zookeeper.yaml", Rate: 50, Options: options}
 }
 
@@ -28,7 +27,7 @@ func TestZooKeeper(t *testing.T) {
 func TestWithoutForceSync(t *testing.T) {
 	t.Parallel()
 	s := spec(map[string]string{"forceSync": "no"})
-	s.Time = 5 * time.Second
+	s.Time, s.Nemesis = 5*time.Second, []string{"none"}
 	res := assaytest.Run(t, s, assaytest.With(Catalog), assaytest.ExpectInvalid())
 	require.Equal(t, checker.EarlyAck, res.Summary.Incidents[0].Class)
 }

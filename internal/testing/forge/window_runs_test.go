@@ -93,6 +93,9 @@ type simulation struct {
 
 func simulate(t *testing.T, spec experiment.Spec) *simulation {
 	spec.Store, spec.Keep = t.TempDir(), experiment.KeepAlways
+	if spec.Nemesis == nil {
+		spec.Nemesis = []string{"none"}
+	}
 	res, err := experiment.Standard().Run(t.Context(), spec, experiment.Hooks{})
 	require.NoError(t, err)
 	return newSimulation(t, res)

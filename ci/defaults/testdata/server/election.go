@@ -1,7 +1,7 @@
 package main
 
-// Elections follow the Raft dissertation, with Pre-Vote (section 9.6). A leader that cannot reach a
-// majority steps down (section 6.2).
+// Elections follow the Raft dissertation, with Pre-Vote (Raft section 9.6). A leader that cannot reach a
+// majority steps down (Raft section 6.2).
 
 import (
 	"cmp"

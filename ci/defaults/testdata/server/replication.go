@@ -55,7 +55,7 @@ func (n *node) advanceCommit() {
 	if *noMajority {
 		index = n.syncedIndex()
 	}
-	if n.log[index].Term == n.Term { // section 3.6.2 of the Raft dissertation
+	if n.log[index].Term == n.Term { // Raft section 3.6.2, in the dissertation
 		n.commitUpTo(index)
 	}
 }

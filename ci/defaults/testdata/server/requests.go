@@ -48,7 +48,7 @@ func (n *node) awaitOwnCommit() bool {
 	return n.await(electionTimeout, func() bool { return !n.leads(term) || hasCommitted() }) && n.leads(term)
 }
 
-// read first confirms with a majority that the node still leads (Raft dissertation, section 6.4).
+// read first confirms with a majority that the node still leads (Raft section 6.4, in the dissertation).
 func (n *node) read(c command) response {
 	if *localReads || *longLease {
 		return n.store.read(c)

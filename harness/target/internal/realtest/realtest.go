@@ -19,7 +19,6 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/internal/trends/stats"
-	"github.com/assay-project/assay/nemesis"
 )
 
 // System is a real system that can run on this machine.
@@ -59,7 +58,7 @@ func newSystem(t *testing.T, system *target.Target, required bool) *System {
 	s := &System{t: t, target: system, catalog: experiment.Standard(), Spec: experiment.Default()}
 	s.catalog.Targets = append(s.catalog.Targets, system)
 	s.catalog.Workloads = append(s.catalog.Workloads, experiment.QueueWorkload())
-	s.Spec.Env, s.Spec.Target, s.Spec.Nemesis = experiment.EnvLinux, system.Name, []string{nemesis.None}
+	s.Spec.Env, s.Spec.Target, s.Spec.Nemesis = experiment.EnvLinux, system.Name, []string{"none"}
 	return s
 }
 
