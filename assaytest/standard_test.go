@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/assaytest"
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/availability"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
@@ -92,4 +93,21 @@ func TestDeposedLeaderIsAskedForItsSuccessorsWrite(t *testing.T) {
 	require.True(t, slices.ContainsFunc(res.History, func(op histories.Op) bool {
 		return op.F == histories.Poll && op.Type == histories.Invoke && op.Node == paused.Nodes[0] && op.Time < paused.To
 	}))
+}
+
+// The writes and reads that precede the closing crash say nothing about the recovery from it.
+func TestOutageAfterTheClosingCrashIsAStall(t *testing.T) {
+	spec := experiment.Spec{Mode: "dledger", Nemesis: []string{"pause:follower"}, Time: 10 * time.Second, Rate: 40, Seed: 1}
+	res := assaytest.Run(t, spec)
+	run := res.Recorded()
+	require.Greater(t, run.FaultsOver, run.LoadOver)
+	h := slices.Clone(res.History)
+	for i := run.FaultsOver; i < int64(len(h)); i++ {
+		if op := &h[i]; op.F == histories.Send && op.Type == histories.OK {
+			op.Type, op.Err = histories.Fail, "forged"
+		}
+	}
+	found := availability.New(availability.Config{Budget: 10 * time.Second}).Check(t.Context(), h).Anomalies
+	require.NotEmpty(t, found)
+	require.Equal(t, checker.Stall, found[0].Class)
 }

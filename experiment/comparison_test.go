@@ -84,7 +84,7 @@ func TestCompareExpandsAllToCommonFaults(t *testing.T) {
 	require.Contains(t, c.sides[0].Nemesis, "transfer")
 	require.NotContains(t, c.sides[0].Nemesis, "promote")
 	require.Less(t, c.sides[0].Interval, spec.Interval)
-	require.Equal(t, c.sides[0].plan.Strikes, c.sides[1].plan.Strikes)
+	require.Equal(t, c.sides[0].plan, c.sides[1].plan)
 	require.NotEmpty(t, c.sides[0].plan.Strikes)
 	require.Contains(t, c.command(Seeds{N: 1}), "--nemesis all", "the command must keep the unexpanded flag")
 }

@@ -63,7 +63,7 @@ func (r Resolved) Prepare() (*Prepared, error) {
 	if err = p.adaptToCluster(); err != nil {
 		return p, err
 	}
-	return p, p.addClosingCrash()
+	return p, p.planClosingCrash()
 }
 
 // lookUpComponents validates the catalog, and finds the environment, target and workload.

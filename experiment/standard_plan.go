@@ -4,6 +4,7 @@ package experiment
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -137,10 +138,19 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 	return plan, p.checkEpisodes(plan)
 }
 
-// addClosingCrash completes the plan of a list of named faults, unless assay did not start the cluster.
-func (p *Prepared) addClosingCrash() error {
-	namesFaults := p.Plan.Plan == nil && len(p.randomFaults()) > 0 && !p.isSwarm() && !p.requested.isStandard()
-	if !namesFaults || p.Env == EnvExternal {
+// planClosingCrash completes the plan of a list of named faults. A given plan keeps its closing crash only
+// where such a list could have got it.
+func (p *Prepared) planClosingCrash() error {
+	namesFaults := p.Plan.Plan == nil && len(p.randomFaults()) > 0 && !p.isSwarm() && !p.requested.isStandard() && !p.isCompared
+	given := p.plan.Closing
+	if p.plan.Closing = nil; !namesFaults && given == nil {
+		return nil
+	}
+	const omitted = "the plan's closing crash was omitted, because "
+	if p.Env == EnvExternal {
+		if given != nil {
+			p.warnings = append(p.warnings, omitted+"assay did not start this cluster")
+		}
 		return nil
 	}
 	cfg, f, err := p.decisiveConfig()
@@ -150,8 +160,23 @@ func (p *Prepared) addClosingCrash() error {
 	cfg.Covers = func(steps []harness.Strike, _ bool) bool {
 		return f.coversDecisive(steps, false) && !f.widensExemptions(steps)
 	}
-	p.plan.Closing = p.faults.ClosingSteps(cfg)
-	p.plan.DeposedReads = slices.Contains(f.promises(), judge.PromiseFreshReads)
+	if namesFaults {
+		p.plan.Closing = p.faults.ClosingSteps(cfg)
+		// That client finds a new leader at once, and would hide the outage that the others have.
+		p.plan.DeposedReads = slices.Contains(f.promises(), judge.PromiseFreshReads) && p.Gate.MaxUnavailable == 0
+		return nil
+	}
+	n, err := p.faults.NewClosing(harness.Plan{Closing: given}, nemesis.Servers{})
+	switch {
+	case err != nil:
+		return fmt.Errorf("--plan %s: closing: %w", p.Plan.File, err)
+	case n.Supports(cfg.Cluster) != nil:
+		p.warnings = append(p.warnings, omitted+"this cluster does not support it")
+	case !f.coversDecisive(given, false):
+		p.warnings = append(p.warnings, omitted+"this guarantee allows a loss in it")
+	default:
+		p.plan.Closing = given
+	}
 	return nil
 }
 

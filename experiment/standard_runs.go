@@ -3,7 +3,9 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"runtime"
@@ -23,8 +25,8 @@ const (
 
 // runStandard returns the result of the workload with the worst verdict.
 func (r Resolved) runStandard(ctx context.Context, hooks Hooks) (*Result, error) {
-	specs := r.standardWorkloads()
-	if len(specs) == 1 {
+	specs, skipped := r.standardWorkloads()
+	if len(specs) == 1 && len(skipped) == 0 {
 		return r.runUntilTested(ctx, hooks)
 	}
 	results, errs := make([]*Result, len(specs)), make([]error, len(specs))
@@ -43,54 +45,76 @@ func (r Resolved) runStandard(ctx context.Context, hooks Hooks) (*Result, error)
 		})
 	}
 	_ = running.Wait() // the errors are in errs
-	exitOf := func(i int) int {
-		if results[i] == nil {
-			return judge.ExitError
-		}
-		return results[i].Summary.Exit
-	}
+	return mergeWorkloads(specs, results, errs, skipped)
+}
+
+// mergeWorkloads returns the worst of the results, which mentions the others. Another run's error does not
+// hide a violation.
+func mergeWorkloads(specs []Resolved, results []*Result, errs []error, notes []string) (*Result, error) {
+	exits := make([]int, len(specs))
 	worst := 0
-	for i := range specs {
-		if judge.WorseExit(exitOf(worst), exitOf(i)) != exitOf(worst) {
+	for i, res := range results {
+		if exits[i] = judge.ExitError; res != nil {
+			exits[i] = res.Summary.Exit
+		}
+		if judge.WorseExit(exits[worst], exits[i]) != exits[worst] {
 			worst = i
 		}
 	}
-	for i, spec := range specs {
-		if i == worst || results[worst] == nil {
+	if i := slices.Index(exits, judge.ExitInvalid); i >= 0 {
+		worst = i
+	}
+	merged := results[worst]
+	for i, res := range results {
+		if i == worst || merged == nil {
 			continue
 		}
-		run := judge.WorkloadRun{Workload: spec.Workload, Verdict: judge.VerdictName(exitOf(i)), Exit: exitOf(i)}
-		if results[i] != nil && !results[i].Removed {
-			run.Run = results[i].Summary.Run
+		run := judge.WorkloadRun{Workload: specs[i].Workload, Verdict: judge.VerdictName(exits[i]), Exit: exits[i]}
+		if errs[i] != nil {
+			notes = append(notes, fmt.Sprintf("the %s workload: %s", run.Workload, judge.OneLine(errs[i])))
 		}
-		results[worst].Summary.OtherWorkloads = append(results[worst].Summary.OtherWorkloads, run)
+		if res != nil && !res.Removed {
+			run.Run = res.Summary.Run
+		}
+		for _, warning := range cmp.Or(res, new(Result)).Warnings {
+			if !slices.Contains(merged.Warnings, warning) {
+				notes = append(notes, fmt.Sprintf("the %s workload: %s", run.Workload, warning))
+			}
+		}
+		merged.Summary.OtherWorkloads = append(merged.Summary.OtherWorkloads, run)
 	}
-	return results[worst], errs[worst]
+	if merged != nil {
+		merged.Warnings = append(merged.Warnings, notes...)
+	}
+	return merged, errs[worst]
 }
 
 // standardWorkloads returns a spec for each workload of the standard test. The first has r's workload. The
-// others have only the options and pass conditions that apply to them.
-func (r Resolved) standardWorkloads() []Resolved {
+// others have only the options and pass conditions that apply to them. skipped says which the settings rule out.
+func (r Resolved) standardWorkloads() (all []Resolved, skipped []string) {
 	first, err := r.configured()
 	isOpen := r.Workload == r.defaultWorkload && !slices.Contains(r.Pinned, settingWorkload)
 	if err != nil || !isOpen || !first.workloadDef.Standard || first.target.FunctionsIn(first.config.Mode) == nil {
-		return []Resolved{r}
+		return []Resolved{r}, nil
 	}
 	r.pin(settingWorkload)
-	all := []Resolved{r}
+	all = []Resolved{r}
 	for _, w := range r.catalog.Workloads {
-		if !w.Standard || w.Name == r.Workload {
+		if !w.Standard || w.Name == r.Workload || !supportsWorkload(first.target, first.config.Mode, w) {
 			continue
 		}
 		other := r
 		other.Workload, other.Options = w.Name, maps.Clone(r.Options)
 		maps.DeleteFunc(other.Options, func(key, _ string) bool { return !r.catalog.isKnownOption(first.target, w, first.config.Mode, key) })
-		if p, err := other.configured(); err == nil { // otherwise the target or its settings rule the workload out
-			other.Gate = r.Gate.forWorkload(p.workloadPerforms)
-			all = append(all, other)
+		p, err := other.configured()
+		if err != nil {
+			skipped = append(skipped, fmt.Sprintf("the standard test omitted the %s workload: %v", w.Name, err))
+			continue
 		}
+		other.Gate = r.Gate.forWorkload(p.workloadPerforms)
+		all = append(all, other)
 	}
-	return all
+	return all, skipped
 }
 
 // runUntilTested runs the standard test of one workload, and repeats it if an attack did not count. A run

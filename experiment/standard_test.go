@@ -66,7 +66,9 @@ func TestStandardTestUsesTheWorkloadsOfTheTarget(t *testing.T) {
 	resolve := func(spec experiment.Spec) []experiment.Resolved {
 		r, err := systems.Catalog().ResolveOffline(spec)
 		require.NoError(t, err)
-		return r.StandardWorkloads()
+		all, skipped := r.StandardWorkloads()
+		require.Empty(t, skipped)
+		return all
 	}
 	spec := experiment.Spec{Target: "redis", Options: map[string]string{"partitions": "1", "appendfsync": "always"}}
 	spec.Gate.FailOn = []string{"lost", "reordered", "nonlinearizable"}

@@ -1,6 +1,8 @@
 package experiment
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,4 +45,43 @@ func TestSeedsListOnlyWhatNoSeedTested(t *testing.T) {
 	require.Equal(t, []judge.Untested{fsync}, mergeSummaries(&Spec{}, seeds, "").Untested)
 	seeds[2].Exit = judge.ExitInvalid
 	require.Empty(t, mergeSummaries(&Spec{}, seeds, "").Untested)
+}
+
+func TestErrorOfOneWorkloadHidesNoViolationOfAnother(t *testing.T) {
+	specs := mapSlice([]string{"log", "register", "queue"}, func(w string) Resolved { return Resolved{Spec: Spec{Workload: w}} })
+	valid, invalid := new(Result), new(Result)
+	valid.Warnings, valid.Removed, invalid.Summary.Exit = []string{"cleanup failed"}, true, judge.ExitInvalid
+	res, err := mergeWorkloads(specs, []*Result{valid, nil, invalid}, []error{nil, errors.New("no space"), nil}, nil)
+	require.NoError(t, err)
+	require.Same(t, invalid, res)
+	require.Equal(t, []string{"the log workload: cleanup failed", "the register workload: no space"}, res.Warnings)
+	require.Equal(t, []judge.WorkloadRun{
+		{Workload: "log", Verdict: "valid"}, {Workload: "register", Verdict: "error", Exit: judge.ExitError},
+	}, res.Summary.OtherWorkloads)
+
+	_, err = mergeWorkloads(specs[:2], []*Result{valid, nil}, []error{nil, errors.New("no space")}, nil)
+	require.Error(t, err, "a workload without a result is no pass")
+}
+
+func TestGivenPlanKeepsItsClosingCrashOnlyWhereItIsSafe(t *testing.T) {
+	named, err := Standard().prepare(Spec{Mode: "dledger", Nemesis: []string{"pause:follower"}})
+	require.NoError(t, err)
+	require.NotEmpty(t, named.plan.Closing)
+	for reason, spec := range map[string]Spec{
+		"":                             {Mode: "dledger"},
+		"this guarantee allows a loss": {Mode: "isr"},
+		"does not support it":          {Mode: "dledger", Env: EnvLocal},
+	} {
+		spec.Plan.Plan = &named.plan
+		p, err := Standard().prepare(spec)
+		require.NoError(t, err)
+		require.Equal(t, reason == "", len(p.plan.Closing) > 0, reason)
+		require.Contains(t, strings.Join(p.warnings, "\n"), reason)
+	}
+	for _, given := range []*harness.Plan{nil, &named.plan} {
+		existing := *named
+		existing.Env, existing.Plan.Plan = EnvExternal, given
+		require.NoError(t, existing.planClosingCrash())
+		require.Empty(t, existing.plan.Closing)
+	}
 }

@@ -105,7 +105,7 @@ func (r *run) runFinalWrites(ctx context.Context) (err error) {
 	if r.hasLostQuorum() {
 		return nil
 	}
-	if err := r.runProbes(ctx); err != nil {
+	if _, err := r.runProbes(ctx); err != nil {
 		return err
 	}
 	w, ok := r.test.Workload.(Settling)

@@ -2,39 +2,39 @@ package harness
 
 // This file runs the closing crash, which follows the load. A restart can end an outage or repair a replica,
 // and would then hide what the earlier faults did. So the crash is injected only into a cluster that has
-// recovered, has been read, and has acknowledged writes again.
+// recovered, has been read, and serves the load again.
 
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/histories"
 )
 
+// firstClosingProcess is the first process number of the reads and probes that precede the closing crash.
+const firstClosingProcess = (firstExtraProcess + firstNemesisActorProcess) / 2
+
 // runClosing resumes the load for Test.Closing, unless the cluster has not recovered.
 func (l *loadDriver) runClosing(ctx context.Context) {
-	if l.err != nil || ctx.Err() != nil || !l.awaitRecovered(ctx) {
+	if l.err != nil || ctx.Err() != nil || !l.awaitRecovered(ctx) || !l.probeAndRead(ctx) {
 		return
 	}
-	if l.fail(l.readEverything(ctx)); l.err != nil {
-		return
-	}
-	l.written, l.finished = make(map[int32]bool), false
+	l.finished, l.hasDequeued = false, false
 	l.overtime.ended.Store(false)
-	allWritten := func() bool {
-		return len(l.written) > 0 && !slices.Contains(slices.Collect(maps.Values(l.written)), false)
-	}
-	began := time.Now()
+	began, earlierWrites := time.Now(), l.writes.Load()
+	_, isQueue := l.r.functions[histories.Dequeue]
+	isServing := func() bool { return l.writes.Load() > earlierWrites && (l.hasDequeued || !isQueue) }
 	l.driveUntil(ctx, func() bool {
 		elapsed := time.Since(began)
-		return elapsed >= quietPeriod && (allWritten() || len(l.written) == 0) || elapsed >= 2*l.r.test.OpTimeout
+		return elapsed >= quietPeriod && isServing() || elapsed >= l.r.test.OpTimeout
 	})
-	if l.err != nil || ctx.Err() != nil || !allWritten() {
+	if l.err != nil || ctx.Err() != nil || !isServing() {
 		return
 	}
+	l.r.health = nil // the operator may intervene again
 	l.stopNemesis()
 	l.startNemesis(ctx, l.r.test.Closing, false)
 	l.driveUntil(ctx, func() bool { return l.nemesisResult == nil })
@@ -63,22 +63,34 @@ func (l *loadDriver) awaitRecovered(ctx context.Context) bool {
 	return true
 }
 
-// readEverything reads the partitions, replicas and registers. It leaves a queue alone, because a read
-// would remove the messages that the crash is to test.
-func (l *loadDriver) readEverything(ctx context.Context) (err error) {
+// probeAndRead does what otherwise ends a run: it probes the partitions, and reads them, their replicas and the
+// registers. It reports whether the probes and the registers' reads succeeded. It leaves a queue alone, because
+// a read would remove the messages that the crash is to test.
+func (l *loadDriver) probeAndRead(ctx context.Context) bool {
+	r := l.r
+	r.nextProcess = firstClosingProcess
+	defer func() { r.nextProcess = 0 }() // close sets it
+	isAvailable, err := r.runProbes(ctx)
+	if l.fail(err); err != nil || !isAvailable {
+		return false
+	}
 	if l.stage.Reread != nil {
 		_, err = l.stage.Reread(ctx)
 	}
 	if l.stage.Scan != nil {
 		err = errors.Join(err, l.stage.Scan(ctx))
 	}
-	gets := slices.DeleteFunc(slices.Concat(l.r.test.Workload.Finals(l.r.test.Cluster)...), func(read FinalRead) bool {
-		return read.Op.F != histories.Get
-	})
-	for i := range gets {
-		gets[i].Op.Type, gets[i].Op.Process = histories.Invoke, firstNemesisActorProcess-1-i
+	var gets []FinalRead
+	var finished atomic.Int64
+	for _, read := range slices.Concat(r.test.Workload.Finals(r.test.Cluster)...) {
+		if read.Op.F == histories.Get {
+			read.Op.Type, read.Op.Process = histories.Invoke, r.nextProcess
+			r.nextProcess++
+			gets = append(gets, read.counted(&finished))
+		}
 	}
-	return errors.Join(err, l.r.readAll(ctx, gets, nil))
+	l.fail(errors.Join(err, r.readAll(ctx, gets, nil)))
+	return l.err == nil && finished.Load() == int64(len(gets))
 }
 
 // driveUntil issues ops at the test's rate, until isOver reports true or the nemesis ends the load.
@@ -88,10 +100,4 @@ func (l *loadDriver) driveUntil(ctx context.Context, isOver func() bool) {
 		l.seedForOp(int64(i))
 		l.issue(int64(i))
 	}
-}
-
-// isAcknowledgeable reports whether an op is a write that expects an acknowledgement.
-func (r *run) isAcknowledgeable(op *histories.Op) bool {
-	isAdmin := op.F == histories.Create || op.F == histories.Delete || op.F == histories.Trim
-	return !r.functions[op.F].ReadOnly && !isAdmin && op.Acks != histories.AcksNone
 }

@@ -132,6 +132,9 @@ func (d *deposedReader) writeAndRead(ctx context.Context, a *deposedAttempts, pa
 	a.reads[part]++
 	d.mu.Unlock()
 	read, _ := probe.Next(probe.Op, ack)
+	if !d.load.r.functions[read.F].ReadOnly { // a queue's probe reads nothing
+		return nil
+	}
 	if read.F == histories.Get {
 		read.From = histories.Unset // it is no final read, so an old value is stale and not lost
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/histories"
@@ -172,4 +173,19 @@ func (fr *finalReader) maybeRestartProbe(f Function) bool {
 // sameRequest reports whether two ops have the same function and arguments.
 func sameRequest(a, b *histories.Op) bool {
 	return a.F == b.F && a.Node == b.Node && a.Part == b.Part && a.Key == b.Key && a.Value == b.Value && a.From == b.From
+}
+
+// counted returns a read that increments finished when it has reached its end.
+func (read FinalRead) counted(finished *atomic.Int64) FinalRead {
+	step := read.Next
+	read.Next = func(req, resp histories.Op) (next histories.Op, done bool) {
+		if next, done = req, true; step != nil {
+			next, done = step(req, resp)
+		}
+		if done {
+			finished.Add(1)
+		}
+		return next, done
+	}
+	return read
 }

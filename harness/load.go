@@ -50,10 +50,8 @@ type loadDriver struct {
 
 	lastResponse time.Duration // the time of the latest completion in the history
 
-	stage Stage // what every nemesis of the run shares
-	// written has each partition that got a write since the closing crash became due, and whether one was
-	// acknowledged. It is nil before then.
-	written map[int32]bool
+	stage       Stage // what every nemesis of the run shares
+	hasDequeued bool  // since the closing crash became due
 }
 
 // runLoad generates load and runs the nemesis for Test.Time. It then waits until the ops in flight
@@ -226,9 +224,6 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 		if op.F == histories.Send && op.Acks != histories.AcksNone && l.r.test.Owed != nil {
 			l.outages.onSend(op.Part)
 		}
-		if l.written != nil && l.r.isAcknowledgeable(&op) && !l.written[op.Part] {
-			l.written[op.Part] = false
-		}
 		l.inFlight[slot] = t
 		l.workers[slot].work <- t // does not block, because the slot is idle
 	case Starved:
@@ -292,9 +287,7 @@ func (l *loadDriver) handleCompletion(c completion) {
 	l.lastResponse = max(l.lastResponse, time.Duration(c.op.Time))
 	if !l.r.functions[c.op.F].ReadOnly && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.writes.Add(1)
-		if l.written != nil {
-			l.written[c.op.Part] = true
-		}
+		l.hasDequeued = l.hasDequeued || c.op.F == histories.Dequeue
 	}
 	if c.op.F == histories.Send && c.op.Acks != histories.AcksNone && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.outages.onAck(c.op.Part)

@@ -3,6 +3,7 @@ package harness
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/waits"
@@ -21,18 +22,19 @@ type Prober interface {
 
 // probeSource creates the probes of a run. It is safe for concurrent use.
 type probeSource struct {
-	r *run
+	r        *run
+	finished atomic.Int64
 
 	mu     sync.Mutex // guards prober and r.nextProcess; held while creating a probe, which does no I/O
 	prober Prober
 }
 
-// runProbes tests that every partition is available. A probe that does not succeed within
+// runProbes reports whether every partition is available. A probe that does not succeed within
 // probeTimeout stays unsuccessful in the history, where the checkers detect it.
-func (r *run) runProbes(ctx context.Context) error {
+func (r *run) runProbes(ctx context.Context) (isAvailable bool, err error) {
 	p, ok := r.load.gen.(Prober)
 	if !ok {
-		return nil
+		return true, nil
 	}
 	s := &probeSource{r: r, prober: p}
 	var all []FinalRead
@@ -43,7 +45,7 @@ func (r *run) runProbes(ctx context.Context) error {
 		}
 		read := s.newProbe(part)
 		if _, ok := r.functions[read.Op.F]; !ok {
-			return undeclaredFunctionError(r.test.Workload, read.Op.F)
+			return false, undeclaredFunctionError(r.test.Workload, read.Op.F)
 		}
 		all = append(all, read)
 	}
@@ -52,9 +54,9 @@ func (r *run) runProbes(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if err := r.readAll(limited, all, s.newProbe); err != nil || ctx.Err() != nil {
-		return err
+		return false, err
 	}
-	return r.checkFirstWrite()
+	return s.finished.Load() == int64(len(all)), r.checkFirstWrite()
 }
 
 // newProbe returns a probe for a partition, under a new process number.
@@ -64,5 +66,5 @@ func (s *probeSource) newProbe(part int32) FinalRead {
 	read := s.prober.Probe(part)
 	read.Op.Type, read.Op.Process, read.Op.Part = histories.Invoke, s.r.nextProcess, part
 	s.r.nextProcess++
-	return read
+	return read.counted(&s.finished)
 }

@@ -40,7 +40,9 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 			continue
 		}
 		if s.Invoke > cs.run.LoadOver {
-			x.probes = append(x.probes, s)
+			if s.Invoke > cs.run.FaultsOver {
+				x.probes = append(x.probes, s)
+			}
 			continue
 		}
 		if s.Acks == histories.AcksNone { // an acks=0 send gets no response

@@ -30,8 +30,6 @@ type attacks struct {
 	copies     int
 	acked      contract.Durability
 	unverified bool // see Input.UnverifiedFaults
-	// assumedLeader stands for the leader wherever the history does not name it. It may be empty.
-	assumedLeader string
 	// The operations of the run are collected on demand.
 	writes         []writeAttempt // in order of invocation
 	reads, commits []request      // in order of completion
@@ -83,18 +81,6 @@ func (as *attacks) include(test func(*attack) bool) bool {
 		}
 	}
 	return false
-}
-
-// includeForEachLeader reports whether the attacks pass a test whichever member was the leader, as when each
-// was isolated in turn.
-func (as *attacks) includeForEachLeader(test func(*attack) bool) bool {
-	defer func() { as.assumedLeader = "" }()
-	for _, as.assumedLeader = range as.members {
-		if !as.include(test) {
-			return false
-		}
-	}
-	return true
 }
 
 func (as *attacks) writesBetween(from, to int64) []writeAttempt {
@@ -278,7 +264,7 @@ func (a *attack) replacedLeader() bool {
 func (a *attack) hitsLeader() bool { return slices.ContainsFunc(a.fault.Nodes, a.wasLeader) }
 
 // wasLeader reports whether a node led the write's partition when the fault began. If the history does
-// not name that leader, the fault's role decides.
+// not name that leader, the fault's role or its effect decides.
 func (a *attack) wasLeader(node string) bool {
 	leader, cached := a.leaders[a.write.part]
 	if !cached {
@@ -289,8 +275,22 @@ func (a *attack) wasLeader(node string) bool {
 		return node == leader
 	}
 	hitsAll := !slices.ContainsFunc(a.group, func(node string) bool { return !slices.Contains(a.fault.Nodes, node) })
-	includesLeader := hitsAll || a.fault.Has(histories.TargetsLeader) || node == a.assumedLeader
+	includesLeader := hitsAll || a.fault.Has(histories.TargetsLeader) || a.stoppedOtherNodes()
 	return includesLeader && slices.Contains(a.fault.Nodes, node) && slices.Contains(a.group, node)
+}
+
+// stoppedOtherNodes reports whether the other nodes acknowledged no write just after a network partition, as
+// during an election. They would have continued without a follower.
+func (a *attack) stoppedOtherNodes() bool {
+	const minElectionTime = int64(300 * time.Millisecond)
+	if a.fault.Apart == nil {
+		return false
+	}
+	until := a.fault.Apart.From + minElectionTime
+	writes := a.writesBetween(a.fault.Apart.From, until)
+	return len(writes) > 0 && !slices.ContainsFunc(writes, func(w writeAttempt) bool {
+		return w.ackedAt < until && !slices.Contains(a.fault.Nodes, w.node)
+	})
 }
 
 // leaderBefore returns the last sampled leader of a partition, or else the only node that had recently

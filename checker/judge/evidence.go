@@ -272,8 +272,7 @@ func (ev *evidence) checkLoadDuringFaults() []string {
 
 // plannedFaults omits the closing crash, which says nothing about the faults that the user asked for.
 func (ev *evidence) plannedFaults() []histories.Strike {
-	isClosing := func(s histories.Strike) bool { return s.Episode != 0 && s.Inject > ev.run.LoadOver }
-	return slices.DeleteFunc(slices.Clone(ev.run.Events.Strikes), isClosing)
+	return slices.DeleteFunc(slices.Clone(ev.run.Events.Strikes), func(s histories.Strike) bool { return ev.run.IsClosing(&s) })
 }
 
 // checkFaultEffects reports the faults that never had an effect.

@@ -81,7 +81,7 @@ func (a anomaly) rulingFromExit() ruling {
 	isFinal := recovery != nil && a.endTime >= recovery.Time
 	for i, e := range slices.Backward(a.nodeExits) {
 		isLatest := !slices.ContainsFunc(a.nodeExits[i+1:], func(later exits.Exit) bool { return later.Node() == e.Node() })
-		keptDown := isLatest && e.Index > a.run.Events.LoadOver() && e.MayBeDueToMachine()
+		keptDown := isLatest && e.Index > a.run.FaultsOver && e.MayBeDueToMachine()
 		if r := a.doubtAbout(e); r.Status != losses.Forbidden && e.Time <= a.endTime && (!isFinal || keptDown) {
 			return r
 		}

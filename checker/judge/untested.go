@@ -115,7 +115,7 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 	run := j.facts.run
 	commits := len(run.GroupOffsets) > 0 || len(run.Txns) > 0
 	for _, name := range PromisesOf(&in.Promise, members, len(run.Reads) > 0 || j.facts.hasGets(), commits) {
-		if measured[name] || faults.include(tests[name]) || faults.includeForEachLeader(tests[name]) {
+		if measured[name] || faults.include(tests[name]) {
 			tested = append(tested, name)
 		} else {
 			untested = append(untested, Untested{Promise: name})

@@ -107,3 +107,6 @@ func (v *Run) Members(p *Part) []string {
 	}
 	return members
 }
+
+// IsClosing reports whether a fault is a step of the closing crash, which is the only episode after the load.
+func (v *Run) IsClosing(s *histories.Strike) bool { return s.Episode != 0 && s.Inject > v.LoadOver }

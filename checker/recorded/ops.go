@@ -62,6 +62,12 @@ func (v indexer) buildIndex(scan prescan) *Run {
 	v.completeSampledLeaders()
 	v.Strikes, v.Timeline = v.Events.DisturbingNodes().Struck(), timeline.Of(v.Events)
 	v.LoadOver = v.Events.LoadOver()
+	v.FaultsOver = v.LoadOver
+	for i := range v.Events.Strikes {
+		if s := &v.Events.Strikes[i]; v.IsClosing(s) {
+			v.FaultsOver = max(v.FaultsOver, s.Inject, s.Heal)
+		}
+	}
 	v.findWorkloadBounds()
 	v.initParts()
 	for _, p := range v.Parts {

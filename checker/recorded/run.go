@@ -197,9 +197,11 @@ type Run struct {
 	Strikes []histories.Strike
 	// Problem says why the history cannot be checked at all; empty if it can.
 	Problem string
-	// LoadOver is the index of the op that ended the workload ("the load"), or Never. Later sends
-	// and polls only test whether the cluster has recovered.
+	// LoadOver is the index of the op that ended the workload ("the load"), or Never.
 	LoadOver int64
+	// FaultsOver is LoadOver, or the index of the heal of the closing crash that followed it. Only later ops
+	// show that the cluster has recovered, and what it has kept.
+	FaultsOver int64
 	// LoadEnd is the invocation time of the workload's last send, in ns.
 	LoadEnd int64
 	// Scanned is the index of the first invocation of a final scan; histories.Never without one.

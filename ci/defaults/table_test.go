@@ -89,6 +89,7 @@ func bugRows() []row {
 
 		// Reads and compare-and-set.
 		{target: threeNodes, variant: "deposed-leader-reads", classes: stale, inDocker: true},
+		{target: threeNodes, variant: "deposed-leader-reads", classes: stale, withoutStatus: true},
 		{target: threeNodes, variant: "long-lease", classes: stale},
 		{target: threeNodes, variant: "follower-reads", classes: stale},
 		{target: threeNodes, variant: "new-leader-reads", classes: wrongValue},

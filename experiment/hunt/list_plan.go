@@ -14,6 +14,8 @@ import (
 const (
 	// shortListLength is the number of episodes for a workload that is not the first of any mode.
 	shortListLength = 2
+	// standardListLength is that number for a workload of the standard test, whose episodes come first.
+	standardListLength = 7
 	// assumedOverhead stands for listProgress.overhead until a control run has measured it.
 	assumedOverhead = 15 * time.Second
 	// restartShare is the part of the overhead that the restart of a node is expected to take.
@@ -80,7 +82,7 @@ func (h *hunter) planList() error {
 	all := h.result.Configurations
 	for _, c := range all {
 		if !h.hasTask(func(other *Configuration) bool { return other.Mode == c.Mode }) {
-			if err := cmp.Or(h.addEpisodes(c, true), h.result.addPromises(c)); err != nil {
+			if err := h.addEpisodes(c, true); err != nil {
 				return err
 			}
 		}
@@ -136,9 +138,19 @@ func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 	if err != nil {
 		return err
 	}
+	isStandard := slices.ContainsFunc(h.catalog.Workloads, func(w experiment.Workload) bool { return w.Name == c.Workload && w.Standard })
+	if wholeList || isStandard {
+		if err := h.result.addPromises(c); err != nil {
+			return err
+		}
+	}
 	if !wholeList {
+		length := shortListLength
+		if isStandard {
+			length = standardListLength
+		}
 		episodes = slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted != "" })
-		episodes = episodes[:min(len(episodes), shortListLength)]
+		episodes = episodes[:min(len(episodes), length)]
 	}
 	// With two nodes, each acknowledgement may wait for all of them, and the guarantee then covers more.
 	var inPair []nemesis.DecisiveEpisode

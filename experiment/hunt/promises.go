@@ -11,21 +11,22 @@ import (
 	"github.com/assay-project/assay/experiment"
 )
 
-// UntestedPromise is a promise of a mode's guarantee that no run has tested, and that was not waived.
+// UntestedPromise is a promise of a mode's guarantee that no run of a workload has tested, and that was not waived.
 type UntestedPromise struct {
-	Mode    string        `json:"mode"`
-	Promise judge.Promise `json:"promise"`
-	Why     string        `json:"why"`
+	Mode     string        `json:"mode"`
+	Workload string        `json:"workload"`
+	Promise  judge.Promise `json:"promise"`
+	Why      string        `json:"why"`
 
 	attack experiment.PromiseAttack
 }
 
-// addPromises adds those of a mode's first configuration, which gets the episodes of the standard test.
+// addPromises adds those of a configuration that gets the episodes of the standard test.
 func (r *Result) addPromises(c *Configuration) error {
 	attacks, err := c.listSpec.Promises()
 	for _, a := range attacks {
 		why := cmp.Or(a.Untestable, "no run with the episode "+a.Episode+" has tested it")
-		r.Untested = append(r.Untested, UntestedPromise{Mode: c.Mode, Promise: a.Promise, Why: why, attack: a})
+		r.Untested = append(r.Untested, UntestedPromise{Mode: c.Mode, Workload: c.Workload, Promise: a.Promise, Why: why, attack: a})
 	}
 	return err
 }
@@ -38,14 +39,14 @@ func (r *Result) markTested(run *completedRun, entries ...*ListEntry) {
 			return e.Episode == u.attack.Episode && e.isDone && run.Summary.Exit == judge.ExitInvalid &&
 				(e.Status == statusFailed || e.Status == statusPassed)
 		})
-		return u.Mode == run.config.Mode && (slices.Contains(run.Summary.Tested, u.Promise) || exposedFailure)
+		return u.Mode == run.config.Mode && u.Workload == run.config.Workload && (slices.Contains(run.Summary.Tested, u.Promise) || exposedFailure)
 	})
 }
 
 // repeatIfUncounted makes an entry pending again if it has passed without testing its promise.
 func (r *Result) repeatIfUncounted(e *ListEntry) {
 	isUncounted := slices.ContainsFunc(r.Untested, func(u UntestedPromise) bool {
-		return u.Mode == e.Mode && u.attack.Episode == e.Episode && u.attack.Untestable == ""
+		return u.Mode == e.Mode && u.Workload == e.Workload && u.attack.Episode == e.Episode && u.attack.Untestable == ""
 	})
 	if e.Status == statusPassed && isUncounted {
 		e.attempts++
@@ -60,7 +61,8 @@ func (r *Result) untestedReason() string {
 		return "a loss is undecided, and " + r.undecidedLoss + " is not accepted"
 	case len(r.Untested) > 0:
 		u := r.Untested[0]
-		return fmt.Sprintf("the promise %s was not tested in %s mode: %s (to pass without it, waive %[1]s)", u.Promise, u.Mode, u.Why)
+		return fmt.Sprintf("the promise %s was not tested in %s mode with the %s workload: %s (to pass without it, waive %[1]s)",
+			u.Promise, u.Mode, u.Workload, u.Why)
 	}
 	return ""
 }

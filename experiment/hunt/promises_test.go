@@ -17,7 +17,7 @@ func TestUntestedPromiseKeepsAHuntFromPassing(t *testing.T) {
 		r := new(fakeSystem).runHunt(t, o, time.Hour)
 		require.Equal(t, want, r.Exit, r.Text())
 		if want == judge.ExitUnknown {
-			require.Contains(t, r.Unknown[0], "the promise fsync was not tested in master-slave mode: the nodes did not lose power")
+			require.Contains(t, r.Unknown[0], "the promise fsync was not tested in master-slave mode with the log workload: the nodes did not lose power")
 		}
 	}
 }

@@ -120,7 +120,7 @@ func (an *analysis) indexHistory() error {
 		case isDelivery(done):
 			m := messageFor(done.Value)
 			m.deliveries, m.dequeues, an.emptyFrom = append(m.deliveries, done), append(m.dequeues, inv), nil
-		case isDequeueResponse(done) && inv.Index > an.run.LoadOver:
+		case isDequeueResponse(done) && inv.Index > an.run.FaultsOver:
 			an.emptyTo = done
 			if an.emptyFrom == nil {
 				an.emptyFrom = done

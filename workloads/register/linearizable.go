@@ -163,7 +163,7 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 			res.Reason = "the check timed out"
 			break
 		}
-		if !r.markFinalRead(run.LoadOver) {
+		if !r.markFinalRead(run.FaultsOver) {
 			unread++
 		}
 		r.ignoresExpected = ignoresExpected
@@ -228,13 +228,13 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 	return registers, nil
 }
 
-// markFinalRead requires the register's last read to be current if it began after loadEnd, the
-// history index at which the regular client traffic ended. It returns false if the register has an
+// markFinalRead requires the register's last read to be current if it began after faultsOver, the
+// history index at which the load and the faults ended. It returns false if the register has an
 // acknowledged write but no such read.
-func (r *register) markFinalRead(loadEnd int64) bool {
+func (r *register) markFinalRead(faultsOver int64) bool {
 	for _, a := range slices.Backward(r.accesses) {
 		if a.completedAs(histories.OK) {
-			isFinal := a.invoke.F == histories.Get && a.invoke.Index > loadEnd
+			isFinal := a.invoke.F == histories.Get && a.invoke.Index > faultsOver
 			if isFinal {
 				a.mustBeCurrent, a.exempt = true, false
 			}

@@ -16,6 +16,8 @@ const electionTime = timeline.CatchUpGrace
 // cutsLinks are the traits of the faults that keep a running node from hearing its peers.
 const cutsLinks = histories.CutsNetwork | histories.DropsPackets | histories.DelaysNetwork | histories.Freezes
 
+const stopsNode = histories.Crashes | histories.StopsCleanly | histories.Restarts | histories.RemovesMember
+
 // Situations returns those that may have made the node exit. It is empty unless the exit was deliberate.
 func (e Exit) Situations() (all []histories.Situation) {
 	if !e.isDeliberate() || e.IsFailedStart() && e.failsToStartForRecovery() {
@@ -56,7 +58,7 @@ func (e Exit) mayBeIsolated() bool {
 			return true
 		}
 		for _, n := range fault.Nodes {
-			unreachable[n] = true
+			unreachable[n] = unreachable[n] || fault.Has(cutsLinks|stopsNode)
 		}
 	}
 	for _, other := range Of(e.run) {
@@ -64,7 +66,7 @@ func (e Exit) mayBeIsolated() bool {
 			unreachable[other.Node()] = true
 		}
 	}
-	delete(unreachable, e.Node())
+	maps.DeleteFunc(unreachable, func(n string, isUnreachable bool) bool { return !isUnreachable || n == e.Node() })
 	auxiliary := maps.Clone(unreachable)
 	for _, members := range e.run.Events.Groups() {
 		reachable := slices.DeleteFunc(slices.Clone(members), func(n string) bool { return unreachable[n] })

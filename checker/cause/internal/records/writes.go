@@ -47,7 +47,7 @@ func (ix *Index) indexWrites() *writeIndex {
 	}
 	if len(ix.Run.Sends) == 0 {
 		x.addOtherWrites(ix.Run)
-		x.addFinalValues(ix.indexRegisters(), ix.Run.LoadOver)
+		x.addFinalValues(ix.indexRegisters(), ix.Run.FaultsOver)
 	}
 	for _, list := range x.survivors {
 		slices.SortFunc(list, func(a, b survivor) int { return cmp.Compare(a.sentAt, b.sentAt) })
