@@ -1,5 +1,5 @@
 # The test cluster as an image: docker build -t assay .  See docs/your-code.md.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 # Any user can write /tmp and /certs, so that --user and runAsUser work.

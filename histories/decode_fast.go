@@ -5,7 +5,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // fastParser is the decoder's fast path, which handles nearly all lines of a run: those with the

@@ -11,8 +11,8 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 )
 
 // taggedOp is an Op with the JSON keys of its fields.

@@ -33,12 +33,12 @@ jobs:
           fetch-depth: 0 # the build version is derived from the tags
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache: false # its cache is saved only when go.sum changes
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
       # One cache a day: one for each commit would evict the nightly run's failure history.
       - id: today
@@ -69,6 +69,6 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - name: Build the archives for Linux and macOS, on amd64 and arm64
         run: ci/release.sh snapshot dist

@@ -31,7 +31,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - name: Restore the failure history
         uses: actions/cache/restore@v5
@@ -68,11 +68,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - uses: ./
         with:
@@ -98,12 +98,12 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
@@ -125,11 +125,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - run: sudo apt-get update && sudo apt-get install -y rabbitmq-server redis-server
       - run: ci/noskip.sh TestRealEtcd,TestRealRedis,TestRealRabbitMQ make systems
@@ -140,7 +140,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v6
@@ -154,11 +154,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: ci/noskip.sh TestAuditStepsOnRealKafka make audit-steps
 
   groundtruth: # other tools' histories with known verdicts
@@ -168,7 +168,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: ci/noskip.sh TestKnownVerdicts make groundtruth
 
   findings: # at least ten runs of the bad and the fixed side
@@ -182,11 +182,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'rabbitmq' || matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.system }}-server
@@ -220,11 +220,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - name: Run # it is interrupted before the job times out, so that it still saves its violations
         shell: bash # with pipefail
@@ -261,11 +261,11 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # for --env linux
       - if: matrix.system == 'redis'
         run: sudo apt-get update && sudo apt-get install -y redis-server
@@ -301,7 +301,7 @@ jobs:
           fetch-depth: 0 # the summary lists the commits since a failure was last absent
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - uses: actions/download-artifact@v7
         with:
           pattern: shard-*

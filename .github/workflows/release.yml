@@ -13,7 +13,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: ci/release.sh "$GITHUB_REF_NAME" dist
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "assay $GITHUB_REF_NAME" --notes-file dist/notes.txt dist/*.tar.gz dist/SHA256SUMS
         env:

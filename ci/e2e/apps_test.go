@@ -86,7 +86,7 @@ type appCluster struct {
 // buildApps compiles the sample applications, and returns their class path.
 func buildApps(t *testing.T) string {
 	trials.Integration(t, "needs Java and Maven")
-	if !checkDependency(t, "Kafka Streams and Spring Kafka (Java 17 with Maven)", "mvn", "--version") {
+	if !checkDependency(t, "Kafka Streams and Spring Kafka (Java 25 with Maven)", "mvn", "--version") {
 		t.Skip("needs Java and Maven")
 	}
 	jars, classes := buildJava(t, "apps", "-Xlint:all", "-Werror")

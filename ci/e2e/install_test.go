@@ -86,7 +86,7 @@ const debianPython = "/usr/bin/python3"
 // Both are empty if Java is missing.
 func installJava(t *testing.T) (jars, classes string) {
 	t.Helper()
-	if !checkDependency(t, "Apache's Java client, Kafka's tools and Kafka itself (Java 17 with Maven)", "mvn", "--version") {
+	if !checkDependency(t, "Apache's Java client, Kafka's tools and Kafka itself (Java 25 with Maven)", "mvn", "--version") {
 		return "", ""
 	}
 	return buildJava(t, "java", "-nowarn")

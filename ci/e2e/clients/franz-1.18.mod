@@ -2,7 +2,7 @@
 // still valid after a change of leaders.
 module github.com/assay-project/assay/ci/e2e
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/twmb/franz-go v1.18.0
