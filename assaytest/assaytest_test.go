@@ -49,7 +49,7 @@ func TestSeedSelection(t *testing.T) {
 	const childEnv = "ASSAYTEST_SEEDS"
 	if specSeed := os.Getenv(childEnv); specSeed != "" {
 		s := newSpec(t)
-		s.Time, s.Seed = 2*time.Second, 0
+		s.Nemesis, s.Time, s.Seed = []string{"none"}, 2*time.Second, 0
 		if specSeed == "7" {
 			s.Seed = 7
 		}

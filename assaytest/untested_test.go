@@ -79,9 +79,12 @@ func TestGuaranteeWithoutExemptionsPromisesFsyncAndReplication(t *testing.T) {
 func TestOnlyAPowerLossTestsCommits(t *testing.T) {
 	for _, workload := range []string{"group", "txn"} {
 		for fault, testsCommits := range map[string]bool{"kill:all": false, "power:all": true} {
-			plan := harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: fault, At: 8 * time.Second, For: time.Second}}}
+			var plan harness.Plan
+			for i := 1; i <= 3; i++ { // one of them follows a commit closely enough
+				plan.Strikes = append(plan.Strikes, harness.Strike{ID: i, Fault: fault, At: time.Duration(i) * 8 * time.Second, For: time.Second})
+			}
 			s := assaytest.Run(t, experiment.Spec{
-				Mode: "dledger", Workload: workload, Plan: experiment.PlanFile{Plan: &plan}, Time: 12 * time.Second, Rate: 20, Seed: 1,
+				Mode: "dledger", Workload: workload, Plan: experiment.PlanFile{Plan: &plan}, Time: 28 * time.Second, Rate: 20, Seed: 1,
 			}).Summary
 			require.Contains(t, s.Tested, judge.PromiseReplication, workload)
 			require.Equal(t, testsCommits, slices.Contains(s.Tested, judge.PromiseCommits), "%s, %s", workload, fault)

@@ -27,7 +27,7 @@ func TestClosingCrashNeedsAClusterThatHasRecovered(t *testing.T) {
 			return s
 		}}},
 		"a partition rejects writes": {options: fakecluster.Options{Mangle: func(op histories.Op, err error) (histories.Op, error) {
-			if op.F == histories.Send && op.Part == 1 && time.Now().After(loadEnd) {
+			if op.F == histories.Send && op.Part == 1 && !time.Now().Before(loadEnd) {
 				return op, errors.New("no response")
 			}
 			return op, err
