@@ -2,8 +2,10 @@ package kafka_test
 
 import (
 	"encoding/binary"
+	"math"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,6 +48,7 @@ func TestMalformedFramesCloseTheConnection(t *testing.T) {
 		"huge array":             frame(append(header(3, 1), 0x7f, 0xff, 0xff, 0xff)),
 		"four billion tags":      frame(append(header(3, 9), 0, 0xff, 0xff, 0xff, 0xff, 0x0f)),
 		"four billion body tags": frame(append(header(60, 0), 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f)),
+		"string above the limit": frame(slices.Concat(header(3, 9), []byte{0, 2, 0x81, 0x80, 0x02}, make([]byte, 1<<15+5))),
 		"bad varint":             frame(append(header(3, 9), 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,6 +61,21 @@ func TestMalformedFramesCloseTheConnection(t *testing.T) {
 			tc.requireServing()
 		})
 	}
+}
+
+// The error message quotes the name, which makes it too long for the protocol.
+func TestResponseThatCannotBeEncodedClosesTheConnection(t *testing.T) {
+	tc := startLoopback(t, 1, defaultConfig())
+	tc.createTopic("t", 1)
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: strings.Repeat("x", math.MaxInt16), Value: new("1")}},
+	}}
+	r := tc.connect(0)
+	r.send(req)
+	r.requireClosed()
+	tc.requireServing()
 }
 
 func TestRequestsBeforeMalformedFrameGetResponses(t *testing.T) {

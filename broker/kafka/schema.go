@@ -133,7 +133,15 @@ func (w *schemaWalker) readLength(size int, flexible bool) int64 {
 	return max(n, 0)
 }
 
-func (w *schemaWalker) skipString(flexible bool) { w.skip(w.readLength(2, flexible)) }
+// skipString rejects a compact string above the protocol's limit, as Kafka does. kmsg would decode
+// it, but could not encode it again in a response or a record.
+func (w *schemaWalker) skipString(flexible bool) {
+	n := w.readLength(2, flexible)
+	if n > math.MaxInt16 {
+		w.fail("a string is longer than 32767 bytes")
+	}
+	w.skip(n)
+}
 
 func (w *schemaWalker) skipFields(fs []field) {
 	for i := range fs {

@@ -74,14 +74,12 @@ func TestTransactionalOffsetsWithSideStore(t *testing.T) {
 	})
 }
 
-func TestBadTransactionalIDs(t *testing.T) {
+func TestEmptyTransactionalID(t *testing.T) {
 	withCluster(t, 1, dledger, func(c *cluster) {
-		for _, id := range []string{"", strings.Repeat("x", 1<<15)} {
-			req := kmsg.NewPtrInitProducerIDRequest()
-			req.TransactionalID, req.TransactionTimeoutMillis = &id, 1000
-			resp, err := req.RequestWith(c.Context(), c.client().SeedBrokers()[0])
-			require.NoError(c, err)
-			require.Equal(c, kerr.InvalidRequest.Code, resp.ErrorCode)
-		}
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID, req.TransactionTimeoutMillis = new(""), 1000
+		resp, err := req.RequestWith(c.Context(), c.client().SeedBrokers()[0])
+		require.NoError(c, err)
+		require.Equal(c, kerr.InvalidRequest.Code, resp.ErrorCode)
 	})
 }
