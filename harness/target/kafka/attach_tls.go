@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -198,10 +199,14 @@ func (s *certStore) addCert(der []byte) error {
 func (s *certStore) addJKS(b []byte, pw storePasswords) error {
 	ks := keystore.New(keystore.WithOrderedAliases())
 	// The store password is only used for an integrity check, so Java also reads a store without
-	// it.
+	// it. The library always checks, so it gets the digest that the format defines for no password.
+	if end := len(b) - sha1.Size; pw.store == "" && end > 0 {
+		digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), b[:end]))
+		b = slices.Concat(b[:end], digest[:])
+	}
 	if err := ks.Load(bytes.NewReader(b), []byte(pw.store)); err != nil && !strings.Contains(err.Error(), "invalid digest") {
 		return fmt.Errorf("the JKS file is damaged: %w", err)
-	} else if err != nil && pw.store != "" {
+	} else if err != nil {
 		return errPassword
 	}
 	for _, alias := range ks.Aliases() {
