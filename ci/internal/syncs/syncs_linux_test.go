@@ -153,7 +153,10 @@ type response struct {
 
 func connect(ctx context.Context, addr string, dial systems.DialFunc) (conn, error) {
 	c, err := dial(ctx, "tcp", addr)
-	return conn{json.NewEncoder(c), json.NewDecoder(c)}, err
+	if err != nil {
+		return conn{}, err
+	}
+	return conn{json.NewEncoder(c), json.NewDecoder(c)}, nil
 }
 
 func (c conn) call(request map[string]any) (r response, err error) {

@@ -231,7 +231,7 @@ func TestNodeBusyLoopIsReportedAsPanic(t *testing.T) {
 }
 
 func TestPreemptedBusyLoopIsDetected(t *testing.T) {
-	const head = "goroutine 13 gp=0x1 m=nil [runnable, synctest bubble 1 labels:{\"assay-node\": \"n2\"}]:\n"
+	const head = "goroutine 13 gp=0x1 m=nil [runnable, synctest bubble 1] {\"assay-node\": n2}:\n"
 	const frame = "example.org/broker.spin()\n\texample.org/broker/spin.go:7 +0x1\n"
 	got := findNodeBusyLoop(head + "runtime.asyncPreempt2()\n\truntime/preempt.go:1 +0x1\nruntime.asyncPreempt()\n\truntime/preempt.s:1 +0x1\n" + frame)
 	require.NotNil(t, got)
@@ -242,7 +242,7 @@ func TestPreemptedBusyLoopIsDetected(t *testing.T) {
 // A node's goroutine also runs the simulated disk's code, and both call the standard library. The
 // innermost frame outside the standard library determines the blame.
 func TestBusyLoopInSimulatorIsNotBlamedOnNode(t *testing.T) {
-	const stack = "goroutine 7 [running, synctest bubble 1 labels:{\"assay-node\": \"n2\"}]:\nsync.(*Mutex).Lock(...)\n\tsync/mutex.go:46\n" +
+	const stack = "goroutine 7 [running, synctest bubble 1] {\"assay-node\": n2}:\nsync.(*Mutex).Lock(...)\n\tsync/mutex.go:46\n" +
 		"github.com/assay-project/assay/%s.work(0x1)\n\tgithub.com/assay-project/assay/work.go:3 +0x1\n"
 	require.Nil(t, findNodeBusyLoop(fmt.Sprintf(stack, "internal/simulation/vfs")))
 	require.ErrorContains(t, findNodeBusyLoop(fmt.Sprintf(stack, "broker/node")), "broker/node.work (work.go:3)")

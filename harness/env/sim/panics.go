@@ -18,7 +18,8 @@ import (
 // goroutines carry its name as a pprof label, which the runtime prints in stack traces.
 const (
 	nodeLabel       = "assay-node"
-	tracebackLabels = "tracebacklabels=1" // for GODEBUG
+	labelPattern    = `\] \{.*"` + nodeLabel + `": "?([^",}]+).*:` // ends a goroutine's header
+	tracebackLabels = "tracebacklabels=1"                          // for GODEBUG
 )
 
 // PanicError is returned (wrapped) by Spawn when a node's panic terminated the simulation's child
@@ -31,8 +32,8 @@ func (e *PanicError) Error() string { return fmt.Sprintf("node %s: %s", e.Node, 
 
 // findNodePanic returns the node panic in a child's output, or nil if there is none.
 func findNodePanic(output string) *PanicError {
-	header := regexp.MustCompile(`(?m)^goroutine \d+ .*\]:$`).FindString(output)
-	node := regexp.MustCompile(`"` + nodeLabel + `": "([^"]+)"`).FindStringSubmatch(header)
+	header := regexp.MustCompile(`(?m)^goroutine \d+ .*:$`).FindString(output)
+	node := regexp.MustCompile(labelPattern).FindStringSubmatch(header)
 	if summary := harness.PanicMessage(output); node != nil && isInNodeCode(summary) {
 		return &PanicError{harness.Panic{Node: harness.NodeID(node[1]), Message: summary}}
 	}
@@ -43,9 +44,9 @@ func findNodePanic(output string) *PanicError {
 // returns nil if there is none. Such a node is to blame: packet delivery takes virtual time, so its
 // peers cannot be keeping it busy.
 func findNodeBusyLoop(output string) *PanicError {
-	running := regexp.MustCompile(`(?m)^goroutine \d+ .*\[running, .*"` + nodeLabel + `": "([^"]+)".*\]:\n(.+\n)*`).FindStringSubmatch(output)
+	running := regexp.MustCompile(`(?m)^goroutine \d+ .*\[running, .*` + labelPattern + `\n(.+\n)*`).FindStringSubmatch(output)
 	if running == nil { // the runtime may have just preempted it, as it does with every long loop
-		running = regexp.MustCompile(`(?m)^goroutine \d+ .*\[runnable, .*"` + nodeLabel + `": "([^"]+)".*\]:\nruntime\.asyncPreempt(.+\n)*`).FindStringSubmatch(output)
+		running = regexp.MustCompile(`(?m)^goroutine \d+ .*\[runnable, .*` + labelPattern + `\nruntime\.asyncPreempt(.+\n)*`).FindStringSubmatch(output)
 	}
 	if running == nil {
 		return nil

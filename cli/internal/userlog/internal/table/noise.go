@@ -70,7 +70,7 @@ func (n *noiseDetector) isNoise(raw []byte) bool {
 		return false
 	case bytes.HasSuffix(line, []byte("Config values:")):
 		n.block, n.sawConfig = configBlock, true
-	case hasPrefix(line, "goroutine ") && bytes.HasSuffix(line, []byte("]:")):
+	case hasPrefix(line, "goroutine ") && (bytes.HasSuffix(line, []byte("]:")) || bytes.HasSuffix(line, []byte("}:"))): // with labels
 		n.block = goStack
 	case hasPrefix(line, `File "`) && containsAny(line, `", line `):
 		n.block = pythonFrame
