@@ -32,9 +32,9 @@ func TestOnlySeededSimulationsAreCached(t *testing.T) {
 	}{
 		{name: "control", userTest: func(*testing.T) {}, cacheable: true},
 		{name: "seeded", userTest: run(func(*assaytest.Spec) {}), cacheable: true},
-		{name: "random", userTest: run(func(s *assaytest.Spec) { s.Seed, s.Nemesis = 0, nil })},
+		{name: "random", userTest: run(func(s *assaytest.Spec) { s.Seed, s.Nemesis = 0, []string{"none"} })},
 		{name: "kept", userTest: run(func(s *assaytest.Spec) { s.Keep = experiment.KeepAlways })},
-		{name: "processes", isSlow: true, userTest: run(func(s *assaytest.Spec) { s.Env, s.Nemesis = "local", nil })},
+		{name: "processes", isSlow: true, userTest: run(func(s *assaytest.Spec) { s.Env, s.Nemesis = "local", []string{"none"} })},
 		{name: "Corpus", userTest: func(t *testing.T) {
 			const entry = "master-slave-invalid-lost-write-9"
 			dir := t.TempDir()

@@ -48,7 +48,7 @@ func TestFailureStartsWithItsCause(t *testing.T) {
 		"stale":        {staleSpec(), options{assaytest.RequireLinearizable()}, `not linearizable.* witness: .* invalid \(exit 3\), \S+ acknowledged, 0 lost`},
 		"allowed-loss": {lossySpec(), options{assaytest.RequireLinearizable(), assaytest.AllowPermitted()}, `not linearizable`},
 		"no-loss":      {quiet, options{assaytest.ExpectLoss()}, `no acknowledged message was lost`},
-		"untested":     {quiet, options{assaytest.RequireTested()}, `a promise .* not tested: surviving a crash \(try Nemesis: \[\]string\{"kill:leader"\}`},
+		"untested":     {quiet, options{assaytest.RequireTested()}, `a promise .* not tested: .*surviving a crash.* \(try Nemesis: \[\]string\{"standard"\}`},
 		"no-violation": {lossySpec(), options{assaytest.ExpectLoss(), assaytest.ExpectInvalid()}, `no guarantee was violated`},
 		"gate-passed":  {quiet, options{assaytest.RequireLinearizable(), assaytest.ExpectInvalid()}, `no guarantee was violated`},
 	} {

@@ -30,7 +30,7 @@ func TestRunContinuesAfterStdoutCloses(t *testing.T) {
 				dockertest.RequireDocker(t)
 			}
 			dir := t.TempDir()
-			cmd := exec.Command(os.Args[0], "run", "--env", env, "--nodes", "2", "--time", "2s", "--seed", "1", "--store", dir)
+			cmd := exec.Command(os.Args[0], "run", "--nemesis", "none", "--env", env, "--nodes", "2", "--time", "2s", "--seed", "1", "--store", dir)
 			cmd.Env = append(os.Environ(), commandTestEnv+"="+filepath.Join(dir, "no-panic-trigger"))
 			var stderr bytes.Buffer
 			cmd.Stderr = &stderr

@@ -30,7 +30,7 @@ func TestDeadlockedSimulationIsAborted(t *testing.T) {
 	trials.Integration(t, "waits for a real timeout")
 	t.Chdir(t.TempDir())
 	t.Setenv(deadlockTestEnv, "1")
-	r := runCLI(t, "run", "--time", "3s", "--seed", "1", "--json")
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "3s", "--seed", "1", "--json")
 	require.Equal(t, judge.ExitError, r.code, r.stderr)
 	var s judge.Summary
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &s))

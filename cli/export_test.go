@@ -104,7 +104,7 @@ func TestExportCSVEscapesFormulas(t *testing.T) {
 func TestExportAfterRetention(t *testing.T) {
 	trials.Integration(t, "long simulation")
 	store := t.TempDir()
-	runResult := runCLI(t, "run", "--set", "retention.bytes=8192", "--set", "segment.bytes=4096", "--time", "10s", "--seed", "1", "--keep", "always", "--store", store)
+	runResult := runCLI(t, "run", "--nemesis", "none", "--set", "retention.bytes=8192", "--set", "segment.bytes=4096", "--time", "10s", "--seed", "1", "--keep", "always", "--store", store)
 	require.Zero(t, runResult.code, runResult.stderr)
 	runs, err := filepath.Glob(filepath.Join(store, "*"))
 	require.NoError(t, err)

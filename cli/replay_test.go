@@ -28,7 +28,7 @@ func TestReplaysAndShrinksExactly(t *testing.T) {
 	var shrunk shrinkResult
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &shrunk))
 	require.Equal(t, s.Anomalies[0].Class, shrunk.Anomalies[0].Class)
-	require.Len(t, s.Faults, shrunk.Before.Injections)
+	require.Len(t, s.Faults, shrunk.Before.Injections+1, "the last fault is the closing crash")
 	require.Len(t, shrunk.Faults, shrunk.After.Injections)
 	require.Less(t, shrunk.After.Injections, shrunk.Before.Injections)
 	require.Less(t, shrunk.After.Sends, shrunk.Before.Sends)

@@ -74,7 +74,7 @@ func TestValkeyExample(t *testing.T) {
 	}
 	requireLossOnlyWith(t, "../examples/valkey.yaml", "appendfsync=no")
 	withoutFaults := requireExitCode(t, judge.ExitInvalid, programtest.Assay(t), "run", "--target", "../examples/valkey.yaml",
-		"--time", "4s", "--set", "appendfsync=no", "--store", t.TempDir())
+		"--nemesis", "none", "--time", "4s", "--set", "appendfsync=no", "--store", t.TempDir())
 	require.Contains(t, withoutFaults, "early-ack")
 }
 
@@ -95,7 +95,7 @@ func TestKfakeExample(t *testing.T) {
 	t.Run("old release", func(t *testing.T) { testOldKafkaRelease(t, dir) })
 	t.Run("compacted", func(t *testing.T) {
 		requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
-			"--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
+			"--nemesis=none", "--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
 	})
 	t.Run("request faults", func(t *testing.T) {
 		out := requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
@@ -106,7 +106,7 @@ func TestKfakeExample(t *testing.T) {
 	// request's size limit.
 	t.Run("txn", func(t *testing.T) {
 		for aborts, want := range map[string]int{"aborts=0": judge.ExitValid, "aborts=50": judge.ExitInvalid} {
-			requireExitCode(t, want, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"), "--workload=txn",
+			requireExitCode(t, want, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"), "--nemesis=none", "--workload=txn",
 				"--set", aborts, "--set=churn=never", "--set=members=0", "--time=5s", "--seed=1", "--store", t.TempDir())
 		}
 	})
@@ -144,7 +144,7 @@ func testOldKafkaRelease(t *testing.T, dir string) {
 	assay := programtest.Assay(t)
 	file := writeTarget(t, kfakeTarget+"command: "+dir+"/kfake -listen {{.host}}:9092 -release 2.4\n")
 	run := func(code int, flags string) string {
-		args := []string{"run", "--target", file, "--time=3s", "--rate=50", "--seed=1", "--store", t.TempDir()}
+		args := []string{"run", "--target", file, "--nemesis=none", "--time=3s", "--rate=50", "--seed=1", "--store", t.TempDir()}
 		return requireExitCode(t, code, assay, append(args, strings.Fields(flags)...)...)
 	}
 	run(judge.ExitValid, "--set remake=1s --set linger.ms=20")
@@ -159,7 +159,7 @@ func testViewingRunsNoCommands(t *testing.T, dir string) {
 	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")
 	text := kfakeTarget + fmt.Sprintf("format: touch %s\ncommand: %s/kfake -listen {{.host}}:9092\n", marker, dir)
 	file := writeTarget(t, text)
-	requireExitCode(t, judge.ExitValid, assay, "run", "--target", file, "--time=2s", "--seed=1", "--keep=always", "--store", store)
+	requireExitCode(t, judge.ExitValid, assay, "run", "--target", file, "--nemesis=none", "--time=2s", "--seed=1", "--keep=always", "--store", store)
 	require.NoError(t, os.Remove(marker))
 	require.NoError(t, os.Remove(file))
 	saved := glob(store, "2*/target.yaml")

@@ -23,7 +23,7 @@ func testEarlyAcksWithoutEventLogs(t *testing.T, shared sharedBinary) {
 		raft       = "--mode dledger"
 		isr        = "--mode isr --set min.insync.replicas=2 --set flush.messages=1"
 		replicated = "--set replication=sync --set copies=2"
-		brief      = " --time 4s --rate 400 --clients 20"
+		brief      = " --nemesis none --time 4s --rate 400 --clients 20"
 		delayed    = " --plan delayed-syncs --time 16s --rate 400 --clients 20"
 		readme     = raft + " --nemesis kill:leader,partition:leader --time 30s"
 	)

@@ -60,6 +60,8 @@ var (
 )
 
 var corrections = []correction{
+	{"no client asked the deposed leader for a write that its successor had acknowledged", "3f75ddff",
+		[]string{"3f75ddff-sim-rename"}, map[string]string{"tested": `["fsync","replication","crash"]`}},
 	{"the start script deletes the term with the log, and n3 led in term 1 after term 2", "3f75ddff",
 		[]string{"3f75ddff-hunt-loss+2"}, map[string]string{
 			"anomalies[invariant]":                         `{"class":"invariant","count":1,"permitted":false,"witnesses":[]}`,

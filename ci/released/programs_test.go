@@ -32,8 +32,9 @@ const (
 	failingTest = "TestLeaderAcks"
 )
 
-// changedTests fail on purpose, and CHANGELOG.md has their upgrade step. They expect no closing crash.
-var changedTests = [...]string{"TestKillsTwice", "TestImpactAndCatchUpAreRecorded"}
+// changedTests fail on purpose, and CHANGELOG.md has their upgrade step. The first two expect no closing
+// crash. The third states no faults, and its client's weak acknowledgements cannot test fresh reads.
+var changedTests = [...]string{"TestKillsTwice", "TestImpactAndCatchUpAreRecorded", "TestWeakAcksAreRecorded"}
 
 // serverExamples are the modules whose tests all need real servers. They are only compiled.
 var serverExamples = [...]string{"examples/raftkv", "examples/databases"}

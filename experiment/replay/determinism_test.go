@@ -72,7 +72,7 @@ func TestIdleAndBusyMachinesReplayExactly(t *testing.T) {
 	}
 	var busyReplays []func()
 	for name, change := range map[string]func(s *experiment.Spec){
-		"no faults": func(s *experiment.Spec) { s.Seed, s.Nodes, s.Options = 7, 2, async },
+		"no faults": func(s *experiment.Spec) { s.Seed, s.Nodes, s.Options, s.Nemesis = 7, 2, async, []string{"none"} },
 		"processes": func(s *experiment.Spec) { s.Seed, s.Nemesis = 11, []string{"kill", "partition", "pause"} },
 		"power": func(s *experiment.Spec) {
 			s.Seed, s.Nemesis, s.Options = 5, []string{"power:leader"}, map[string]string{"flush": "sync"}

@@ -18,6 +18,7 @@ func TestRepeatedRunIsValid(t *testing.T) {
 	c := experiment.Standard()
 	spec := c.Default()
 	spec.Time, spec.Seed, spec.Store, spec.Keep = 2*time.Second, 1, t.TempDir(), experiment.KeepAlways
+	spec.Nemesis = []string{"none"}
 	spec.Options = map[string]string{"remake": "never"}
 	original, err := c.Run(t.Context(), spec, experiment.Hooks{Bubble: func(record func(context.Context)) {
 		synctest.Test(t, func(t *testing.T) { record(t.Context()) })
