@@ -23,6 +23,7 @@ func TestEpisodeWithExemptWritesHasNoVerdict(t *testing.T) {
 	}
 	slowResponses := func(int64) fakecluster.Options { return fakecluster.Options{Latency: 900 * time.Millisecond} }
 	o := testOptions(t)
+	o.Spec.Clients = 40 // with too few, the result would depend on how busy the machine is
 	r := (&fakeSystem{permitted: afterLongOutage, options: slowResponses}).runHunt(t, o, 3*time.Minute)
 	require.True(t, r.List.Finished)
 	require.Equal(t, statusNoVerdict, statuses(r)["master-slave crash-all"])

@@ -23,7 +23,6 @@ import (
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/files/yamlfile"
 	"github.com/assay-project/assay/internal/output/usage"
-	"github.com/assay-project/assay/nemesis"
 )
 
 //go:embed table.yaml
@@ -217,7 +216,7 @@ func (r *rowSpec) spec(sys *systemConfig, level map[string]string) experiment.Sp
 	}
 	if len(injections) == 0 {
 		s.Clients, s.Time, s.Rate, s.Options["loop"] = throughputClients, throughputTime, throughputRate, "closed"
-		s.Nemesis = []string{nemesis.None}
+		s.Nemesis = []string{"none"}
 		return s
 	}
 	s.Plan.Plan, s.Time = new(harness.Plan), 0
