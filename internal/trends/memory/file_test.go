@@ -51,7 +51,7 @@ func TestUnreadableFileIsReportedAndKept(t *testing.T) {
 		`{"past_format": 2, "nights": [], "problems": [null]}`: true,
 		`{"past_format": 3, "nights": 5}`:                      false,
 		`{"hotel": "x", "nights": [{"price": 90}]}`:            false,
-		`{"out": "hunt"}`:                                      false, "name: broker": false, "null": false,
+		`{"out": "hunt"}`: false, "name: broker": false, "null": false,
 	} {
 		file := fileWith(t, content)
 		_, warning := Load(file)
