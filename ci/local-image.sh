@@ -13,8 +13,9 @@ chmod 1777 "$extra/tmp"
 printf 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n' >"$extra/etc/passwd"
 printf 'root:x:0:\npostgres:x:999:\n' >"$extra/etc/group"
 
-# PostgreSQL's optional JIT compiler would add all of LLVM.
-find -L /bin/sh "$@" -name 'llvmjit*' -prune -o -type f -print >"$extra/files"
+# The loader's cache locates libraries outside the default directories. PostgreSQL's optional JIT
+# compiler would add all of LLVM.
+find -L /bin/sh /etc/ld.so.cache "$@" -name 'llvmjit*' -prune -o -type f -print >"$extra/files"
 libraries=$({ grep -E '/bin/|\.so$' "$extra/files" | xargs -d '\n' ldd 2>/dev/null || true; } | # it fails on scripts
 	sed -n 's|^\t\(.* => \)\?\(/.*\) (0x.*|\2|p')
 path=$(find -L "$@" -type d -name bin -printf '%p:')/usr/bin:/bin
