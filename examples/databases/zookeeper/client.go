@@ -35,9 +35,10 @@ func (c conn) Close() error {
 	return nil
 }
 
-// Get begins with a sync, because a follower may be stale.
+// Get begins with a write, because a node may be stale. A sync is no quorum operation, so a deposed
+// leader would still answer.
 func (c conn) Get(_ context.Context, key string) (string, error) {
-	if _, err := c.session.Sync("/"); err != nil {
+	if _, err := c.session.Set("/", nil, -1); err != nil {
 		return "", err
 	}
 	value, _, err := c.session.Get("/" + key)
