@@ -143,7 +143,7 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 func (p *Prepared) planClosingCrash() error {
 	namesFaults := p.Plan.Plan == nil && len(p.randomFaults()) > 0 && !p.isSwarm() && !p.requested.isStandard() && !p.isCompared
 	given := p.plan.Closing
-	if p.plan.Closing = nil; !namesFaults && given == nil {
+	if p.plan.Closing = nil; !namesFaults && (given == nil || p.isCompared) {
 		return nil
 	}
 	const omitted = "the plan's closing crash was omitted, because "
@@ -172,7 +172,7 @@ func (p *Prepared) planClosingCrash() error {
 		return fmt.Errorf("--plan %s: closing: %w", p.Plan.File, err)
 	case n.Supports(cfg.Cluster) != nil:
 		p.warnings = append(p.warnings, omitted+"this cluster does not support it")
-	case !f.coversDecisive(given, false):
+	case !cfg.Covers(given, false):
 		p.warnings = append(p.warnings, omitted+"this guarantee allows a loss in it")
 	default:
 		p.plan.Closing = given

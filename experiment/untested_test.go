@@ -83,5 +83,10 @@ func TestGivenPlanKeepsItsClosingCrashOnlyWhereItIsSafe(t *testing.T) {
 		existing.Env, existing.Plan.Plan = EnvExternal, given
 		require.NoError(t, existing.planClosingCrash())
 		require.Empty(t, existing.plan.Closing)
+
+		compared := *named
+		compared.isCompared, compared.Plan.Plan = true, given
+		require.NoError(t, compared.planClosingCrash())
+		require.Empty(t, compared.plan.Closing)
 	}
 }

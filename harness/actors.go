@@ -105,8 +105,10 @@ func (r *run) runFinalWrites(ctx context.Context) (err error) {
 	if r.hasLostQuorum() {
 		return nil
 	}
-	if _, err := r.runProbes(ctx); err != nil {
-		return err
+	if !r.probesFailed { // a second round would double the outage that passes
+		if _, err := r.runProbes(ctx); err != nil {
+			return err
+		}
 	}
 	w, ok := r.test.Workload.(Settling)
 	if !ok || r.actors == nil || ctx.Err() != nil {

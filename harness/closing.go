@@ -64,7 +64,7 @@ func (l *loadDriver) awaitRecovered(ctx context.Context) bool {
 }
 
 // probeAndRead does what otherwise ends a run: it probes the partitions, and reads them, their replicas and the
-// registers. It reports whether the probes and the registers' reads succeeded. It leaves a queue alone, because
+// registers. It reports whether the probes and the clients' reads succeeded. It leaves a queue alone, because
 // a read would remove the messages that the crash is to test.
 func (l *loadDriver) probeAndRead(ctx context.Context) bool {
 	r := l.r
@@ -72,8 +72,10 @@ func (l *loadDriver) probeAndRead(ctx context.Context) bool {
 	defer func() { r.nextProcess = 0 }() // close sets it
 	isAvailable, err := r.runProbes(ctx)
 	if l.fail(err); err != nil || !isAvailable {
+		r.probesFailed = true
 		return false
 	}
+	earlierFailures := r.failedRereads.Load()
 	if l.stage.Reread != nil {
 		_, err = l.stage.Reread(ctx)
 	}
@@ -90,7 +92,8 @@ func (l *loadDriver) probeAndRead(ctx context.Context) bool {
 		}
 	}
 	l.fail(errors.Join(err, r.readAll(ctx, gets, nil)))
-	return l.err == nil && finished.Load() == int64(len(gets))
+	isReadable := r.failedRereads.Load() == earlierFailures && finished.Load() == int64(len(gets))
+	return l.err == nil && isReadable
 }
 
 // driveUntil issues ops at the test's rate, until isOver reports true or the nemesis ends the load.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/harness"
@@ -27,8 +28,15 @@ func TestClosingCrashNeedsAClusterThatHasRecovered(t *testing.T) {
 			return s
 		}}},
 		"a partition rejects writes": {options: fakecluster.Options{Mangle: func(op histories.Op, err error) (histories.Op, error) {
-			if op.F == histories.Send && op.Part == 1 && !time.Now().Before(loadEnd) {
+			if late := time.Since(loadEnd); op.F == histories.Send && op.Part == 1 && late >= 0 {
+				assert.Less(t, late, 45*time.Second, "the probes had a second round")
 				return op, errors.New("no response")
+			}
+			return op, err
+		}}},
+		"old offsets are unreadable": {options: fakecluster.Options{Mangle: func(op histories.Op, err error) (histories.Op, error) {
+			if op.F == histories.Poll && op.From == 0 && !time.Now().Before(loadEnd) {
+				return op, errors.New("corrupt index")
 			}
 			return op, err
 		}}},

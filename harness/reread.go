@@ -118,10 +118,16 @@ type rereadSession struct {
 
 // readToEnd polls up to the end offset in the first response, and returns the number of messages.
 func (s *rereadSession) readToEnd(ctx context.Context) (messages int64) {
-	defer func() { s.positions.Store(s.poll.Part, s.poll.From) }()
+	isFailing := false
+	defer func() {
+		s.positions.Store(s.poll.Part, s.poll.From)
+		if isFailing {
+			s.r.failedRereads.Add(1)
+		}
+	}()
 	for end := int64(histories.Never); s.poll.From < end && s.err == nil && time.Now().Before(s.deadline); {
 		got := s.do(ctx, s.r.functions[histories.Poll], s.poll)
-		if got.Type != histories.OK {
+		if isFailing = got.Type != histories.OK; isFailing {
 			s.close() // a new client finds the current leader
 			if got.Code == histories.CodePastEnd {
 				s.poll.From = 0

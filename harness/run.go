@@ -73,6 +73,8 @@ type run struct {
 	actors        *actorGroup         // nil: the workload has none
 	health        *healthMonitor      // nil until the first wait for the recovery
 	recoveryWait  time.Duration       // spent on a wait for the recovery that has failed
+	probesFailed  bool                // the probes before the closing crash have used up their time
+	failedRereads atomic.Int64        // the rereads of a partition whose last poll failed
 	sampler       *sampler            // nil: the cluster is not observed
 	functions     map[string]Function // the workload's functions, by name
 	sawCatchUp    bool                // the target has reported a follower as caught up

@@ -279,11 +279,13 @@ func (a *attack) wasLeader(node string) bool {
 	return includesLeader && slices.Contains(a.fault.Nodes, node) && slices.Contains(a.group, node)
 }
 
-// stoppedOtherNodes reports whether the other nodes acknowledged no write just after a network partition, as
-// during an election. They would have continued without a follower.
+// stoppedOtherNodes reports whether the other nodes acknowledged no write just after a minority was cut
+// off or paused, as during an election. They would have continued without a follower.
 func (a *attack) stoppedOtherNodes() bool {
 	const minElectionTime = int64(300 * time.Millisecond)
-	if a.fault.Apart == nil {
+	isolates := a.fault.Apart != nil && a.fault.Has(histories.CutsNetwork|histories.Freezes)
+	leavesMajority := 2*len(a.fault.Nodes) < len(a.group)
+	if !isolates || !leavesMajority {
 		return false
 	}
 	until := a.fault.Apart.From + minElectionTime
