@@ -144,7 +144,9 @@ func failureMessage(t *testing.T, o *options, out outcome) string {
 		m = append(m, s.Acknowledgements.String())
 	}
 	if o.requireTested || slices.Contains(s.Reasons, judge.ReasonUntested) {
-		m = append(m, s.UntestedLines(o.suggestion())...)
+		for _, line := range s.UntestedLines(o.suggestion()) {
+			m.addText(line)
+		}
 	}
 	m.addOtherWorkloads(s)
 	if len(s.Anomalies) > 0 {
