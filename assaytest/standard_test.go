@@ -78,7 +78,8 @@ func TestClosingCrashFollowsOnlyNamedFaults(t *testing.T) {
 }
 
 func TestClosingCrashStaysWithinTheGuarantee(t *testing.T) {
-	spec := experiment.Spec{Mode: "isr", Nemesis: []string{"pause:follower"}, Time: 10 * time.Second, Rate: 40, Seed: 1}
+	spec := experiment.Spec{Mode: "isr", Nemesis: []string{"slow:follower"}, Time: 10 * time.Second, Rate: 100, Seed: 1}
+	spec.Options = map[string]string{"topics": "1", "partitions": "1"}
 	spec.Gate.MaxUnavailable = 5 * time.Second // the crash is not a part of the load
 	faults := assaytest.Run(t, spec).Recorded().Strikes
 	require.Equal(t, "kill", faults[len(faults)-1].Name, "without a sync, a power loss may lose messages")
