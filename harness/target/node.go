@@ -102,7 +102,7 @@ type Causer interface {
 type Process struct {
 	Program string   // path; defaults to the running executable
 	Args    []string // without the program's name
-	Env     []string // "key=value", in addition to the environment of this process
+	Env     []string // "key=value", in addition to PATH and a few other variables of this process
 	// Files are written before each start, into the node's own directory. That is also its working
 	// directory.
 	Files map[string][]byte

@@ -22,6 +22,8 @@ import (
 
 func TestNodeEnvironmentIsIsolated(t *testing.T) {
 	t.Setenv("ASSAY_SUPERVISED", "1")
+	t.Setenv("TOKEN", "secret")
+	t.Setenv("JAVA_HOME", "/opt/java")
 	tc := startTestCluster(t, 2)
 	require.Equal(t, "10.66.0.2:7000", tc.place.Addr("n2", "main"))
 	require.Equal(t, fmt.Sprint("n2 ", os.Getuid(), " 10.66.0.254"), tc.call("n2", "who"))
@@ -30,6 +32,8 @@ func TestNodeEnvironmentIsIsolated(t *testing.T) {
 	require.Equal(t, fmt.Sprint("n1 ", os.Getuid(), " 10.66.128.8"), identity, "each client has its own address")
 	require.Equal(t, "given", tc.call("n1", "read etc/given"))
 	require.Empty(t, tc.call("n1", "env ASSAY_SUPERVISED")+tc.call("n1", "env ASSAY_ROOM")+tc.call("n1", "env ASSAY_INIT"))
+	require.Empty(t, tc.call("n1", "env TOKEN"))
+	require.Equal(t, "/opt/java", tc.call("n1", "env JAVA_HOME"))
 	hostRun, _ := filepath.Glob("/run/*")
 	require.Subset(t, strings.Fields(tc.call("n1", "glob /run/*")), hostRun, "its own /run hides nothing")
 	require.Empty(t, tc.call("n1", "dial n2:7001"), "nodes resolve each other's host names")

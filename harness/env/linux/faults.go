@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/internal/nodes/machine"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 // The paths at which a node finds its server logs, its clock file and the clock shim. Its user may have
@@ -39,12 +40,8 @@ func (c *Cluster) sendRequest(ctx context.Context, id harness.NodeID, req machin
 
 // spawn starts a program on the machine of a node.
 func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec, p *fleet.Process) error {
-	// The node does not inherit assay's variables, which configure this process only. It also has
-	// its own temporary and working directories.
-	isExcluded := func(envVar string) bool {
-		return strings.HasPrefix(envVar, "ASSAY_") || strings.HasPrefix(envVar, "TMPDIR=") || strings.HasPrefix(envVar, "PWD=")
-	}
-	inherited := slices.DeleteFunc(os.Environ(), isExcluded)
+	isTempDir := func(variable string) bool { return strings.HasPrefix(variable, "TMPDIR=") }
+	inherited := slices.DeleteFunc(osproc.ToolchainEnv(), isTempDir) // the node has its own
 	if spec.User != nil {
 		inherited = append(inherited, spec.User.Env()...)
 	}

@@ -67,12 +67,14 @@ func TestStartAndStop(t *testing.T) {
 
 func TestNodeWorkingDirectoryAndEnvironment(t *testing.T) {
 	t.Setenv("ASSAY_SUPERVISED", "1")
-	t.Setenv("SOMETHING", "else")
+	t.Setenv("TOKEN", "secret")
+	t.Setenv("JAVA_HOME", "/opt/java")
 	tc := startTestCluster(t, 1)
 	got := tc.call("n1", request{Op: "self"}).Self
 	require.Equal(t, filepath.Join(tc.cluster.runDir.root, "n1"), got.Dir)
 	require.Contains(t, got.Env, "PROBE=n1")
-	require.Contains(t, got.Env, "SOMETHING=else")
+	require.Subset(t, got.Env, []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=/opt/java"})
+	require.NotContains(t, got.Env, "TOKEN=secret")
 	require.NotContains(t, got.Env, "ASSAY_SUPERVISED=1", "nodes do not inherit assay's variables")
 }
 

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/assay-project/assay/harness/env/internal/fleet"
@@ -32,9 +31,6 @@ const (
 	// markerEnv is an environment variable that all nodes and their children inherit. Its value is
 	// the run's marker.
 	markerEnv = "ASSAY_LOCAL_HOME"
-	// assayEnvPrefix is the prefix of assay's environment variables. They configure this process
-	// only, so nodes do not inherit them.
-	assayEnvPrefix = "ASSAY_"
 )
 
 // runDir is the directory that contains one run's node directories.
@@ -137,13 +133,7 @@ func isSymlinkTo(link, path string) bool {
 
 // nodeEnv returns a node's base environment, to which the target adds its own variables.
 func (rd *runDir) nodeEnv() []string {
-	var env []string
-	for _, envVar := range os.Environ() {
-		if !strings.HasPrefix(envVar, assayEnvPrefix) {
-			env = append(env, envVar)
-		}
-	}
-	return append(env, markerEnv+"="+rd.marker)
+	return append(osproc.ToolchainEnv(), markerEnv+"="+rd.marker)
 }
 
 // killStrayProcesses kills all processes that carry the run's marker, such as a node's children

@@ -198,16 +198,3 @@ func TestOptionsAreValidatedAndPassedThrough(t *testing.T) {
 	require.NoError(t, err)
 	require.Subset(t, p.Args, []string{"--unsafe-no-fsync", "--snapshot-count=10"})
 }
-
-func TestEtcdEnvironmentVariablesAreCleared(t *testing.T) {
-	t.Setenv("ETCD_UNSAFE_NO_FSYNC", "true")
-	c := target.Config{Mode: etcd.Target().Modes[0].Name, Nodes: 1}
-	var err error
-	c.Options, err = etcd.Target().Effective(c)
-	require.NoError(t, err)
-	s, err := etcd.Target().System(c, target.Place{Addr: func(n harness.NodeID, port string) string { return string(n) + ":1" }})
-	require.NoError(t, err)
-	p, err := s.Process("n1")
-	require.NoError(t, err)
-	require.Contains(t, p.Env, "ETCD_UNSAFE_NO_FSYNC=")
-}

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/assay-project/assay/harness/target/internal/passthrough"
 	"github.com/assay-project/assay/harness/target/internal/server"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/process/osproc"
 )
 
 const (
@@ -118,7 +118,6 @@ func newSystem(c target.Config, place target.Place) (*target.System, error) {
 			return target.Process{
 				Program: c.ForNode(n).Program,
 				Args:    flags,
-				Env:     append(noProxyEnv(), clearEtcdEnv(os.Environ())...),
 				Log:     isWALFile,
 			}, err
 		},
@@ -171,23 +170,11 @@ func checkFlags(c target.Config) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, c.Program, append(flags, "--version")...)
-	cmd.Env = append(os.Environ(), clearEtcdEnv(os.Environ())...)
+	cmd.Env = osproc.ToolchainEnv() // as for a node, so no ETCD_ variable applies
 	out, err := cmd.CombinedOutput()
 	first, _, _ := strings.Cut(string(out), "\n")
 	if err != nil {
 		return fmt.Errorf("bad option for etcd: %s (etcd --help lists its flags)", cmp.Or(first, err.Error()))
 	}
 	return nil
-}
-
-// clearEtcdEnv returns an empty assignment for each ETCD_ variable in an environment, so that etcd
-// ignores it. Otherwise a variable in the user's shell would change etcd's behavior without
-// changing the guarantee that is checked.
-func clearEtcdEnv(environment []string) (cleared []string) {
-	for _, setting := range environment {
-		if name, _, _ := strings.Cut(setting, "="); strings.HasPrefix(name, "ETCD_") {
-			cleared = append(cleared, name+"=")
-		}
-	}
-	return cleared
 }

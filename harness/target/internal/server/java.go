@@ -143,6 +143,7 @@ type TrainingRun struct {
 // is nil, the program must exit by itself.
 func (r TrainingRun) Run(ctx context.Context, args []string, exercise func(ctx context.Context) error) error {
 	cmd := toolCommand(ctx, r.Dir, r.Java, append(r.Args[:len(r.Args):len(r.Args)], args...)...)
+	cmd.Env = osproc.ToolchainEnv() // an archive is valid only with the JVM options of a node
 	if exercise == nil {
 		return runTool(ctx, cmd)
 	}
