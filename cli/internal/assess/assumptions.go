@@ -63,7 +63,7 @@ func (cand *candidate) tryAlternatives() {
 
 // decisiveAssumptions returns the assumptions that would change the reported risk if they were
 // wrong: either some candidate would become weaker than worst, or worst would become safer. It
-// considers pairs of wrong assumptions only if no single one changes the risk.
+// considers a pair of wrong assumptions only if neither changes the risk alone.
 func decisiveAssumptions(all []*candidate, worst *candidate, scenario string) (decisive []target.Setting) {
 	reported := worst.risks.forScenario(scenario).Severity()
 	add := func(cand *candidate, wrong []target.Setting) {
@@ -71,17 +71,20 @@ func decisiveAssumptions(all []*candidate, worst *candidate, scenario string) (d
 			if cand.Offsets && s.Option == target.OptNodes {
 				s.Option = "" // --nodes does not apply to the offsets topic
 			}
-			if !slices.ContainsFunc(decisive, func(o target.Setting) bool { return o.Name == s.Name }) {
+			if !hasSetting(decisive, s) {
 				decisive = append(decisive, s)
 			}
 		}
 	}
-	for size := 1; size <= 2 && decisive == nil; size++ {
+	for size := 1; size <= 2; size++ {
+		decisiveAlone := slices.Clone(decisive)
+		isDecisiveAlone := func(s target.Setting) bool { return hasSetting(decisiveAlone, s) }
 		for _, cand := range all {
 			for _, other := range cand.alternatives {
 				severity := other.risks.forScenario(scenario).Severity()
 				safer := cand == worst && severity < reported && !other.fewerNodes
-				if len(other.wrongAssumptions) == size && (severity > reported || safer) {
+				isMinimal := len(other.wrongAssumptions) == size && !slices.ContainsFunc(other.wrongAssumptions, isDecisiveAlone)
+				if isMinimal && (severity > reported || safer) {
 					add(cand, other.wrongAssumptions)
 				}
 			}
@@ -95,6 +98,10 @@ func decisiveAssumptions(all []*candidate, worst *candidate, scenario string) (d
 		}
 	}
 	return decisive
+}
+
+func hasSetting(all []target.Setting, s target.Setting) bool {
+	return slices.ContainsFunc(all, func(other target.Setting) bool { return other.Name == s.Name })
 }
 
 // optionSettings describes the target's options when there are no files. A default of assay that

@@ -190,6 +190,7 @@ func TestContractReportsJointlyDecisiveAssumptions(t *testing.T) {
 	r, err := evaluateContract(t, "", "server.properties\nnode.id=1")
 	require.NoError(t, err)
 	require.Empty(t, r.Risks[0].Loses)
-	require.Len(t, r.Risks[0].Assumed, 2)
-	require.Equal(t, "acks", r.Risks[0].Assumed[1].Name)
+	require.Len(t, r.Risks[0].Assumed, 3)
+	require.Equal(t, "ephemeral storage", r.Risks[0].Assumed[0].Name, "it is decisive alone, and must not hide the pair")
+	require.Equal(t, "acks", r.Risks[0].Assumed[2].Name)
 }

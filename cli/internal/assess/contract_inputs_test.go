@@ -105,7 +105,6 @@ func TestContractEvaluatesClustersSeparately(t *testing.T) {
 }
 
 func TestContractFindsEphemeralStorage(t *testing.T) {
-	const persistent, ephemeral, assumed = "", "true file", "false assumed"
 	const claim, chart = "persistentVolumeClaim: {claimName: c}", "values.yaml\nimage: {tag: 4.0.0-debian-12-r1}\nkraft: {}\n"
 	cases := map[string]string{
 		composeFile(durableRedis+", volumes: [d:/data]") + "volumes: {d: {driver_opts: {type: tmpfs}}}": ephemeral,

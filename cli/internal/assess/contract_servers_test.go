@@ -33,7 +33,7 @@ func TestContractOfRedisAndNATSFiles(t *testing.T) {
 		{"redis", durable + "|port 26379\nsentinel monitor main 127.0.0.1 6379 2\n", "LLLL-", "failover sentinel file"},
 		{"redis", durable + "|replicaof 127.0.0.1 6379\n", "LLLLL", "redis1.conf"},
 		{"redis", "appendfsync sometimes\n", "", "line 1"},
-		{"nats", "jetstream {}\n", "-LL", "temporary directory"},
+		{"nats", "jetstream {}\n", "-LL", "/tmp/nats/jetstream is in /tmp"},
 		{"nats", "jetstream: enabled\ncluster { name: c }\n", "-LL", "num_replicas 1 assumed"},
 		{"nats", synced, "-L-", "sync_interval always file"},
 		{"nats", "jetstream { sync: \"Always\" }\n", "-L-", ""},

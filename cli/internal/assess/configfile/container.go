@@ -110,15 +110,9 @@ func (c *container) markUnknownImage() {
 	}
 }
 
-var (
-	rocketCommand    = lazyRegexp(`mq(broker|controller|namesrv)$`)
-	rocketBroker     = lazyRegexp(`mqbroker$`)
-	rocketController = lazyRegexp(`mqcontroller$`)
-	rocketImage      = lazyRegexp(`(^|/)apache(rocketmq)?/rocketmq($|[:@])`)
-	// vendorScript matches the scripts whose effect is known.
-	vendorScript = lazyRegexp(`(^|/)(kafka-(server-start|storage|topics|configs|acls)|start-kafka|docker-entrypoint)\.sh$|` +
-		`^(/opt/bitnami/scripts/[\w-]+)?/(run|setup|entrypoint)\.sh$`)
-)
+// vendorScript matches the scripts whose effect is known.
+var vendorScript = lazyRegexp(`(^|/)(kafka-(server-start|storage|topics|configs|acls)|start-kafka|docker-entrypoint)\.sh$|` +
+	`^(/opt/bitnami/scripts/[\w-]+)?/(run|setup|entrypoint)\.sh$`)
 
 // addContainer adds the server that a container runs, its producers, and the topics that it
 // creates. A container with none of these is recorded as skipped.
@@ -146,6 +140,8 @@ func (l *loader) addContainerServer(c *container) {
 		switch {
 		case i > 0 && c.command[i-1].Text == "export" && strings.Contains(word.Text, "="):
 			env = append(env, parseAssignment(word))
+		case i > 0 && c.command[i-1].Text == "cd":
+			c.workDir = resolvePath(c.workDir, word.Text)
 		case isUserScript(word):
 			c.Gaps = append(c.Gaps, Gap{"the script", printableScript(word.Text), word.At})
 		}
@@ -167,6 +163,14 @@ func (l *loader) addContainerServer(c *container) {
 	}
 }
 
+// resolvePath returns the path of a file in a container. It stays relative if workDir is unknown.
+func resolvePath(workDir, name string) string {
+	if path.IsAbs(name) || strings.HasPrefix(name, "$") {
+		return path.Clean(name)
+	}
+	return path.Join(workDir, name)
+}
+
 func isUserScript(word Value) bool {
 	return strings.HasSuffix(word.Text, ".sh") && !vendorScript.MatchString(word.Text)
 }
@@ -182,31 +186,6 @@ func (c *container) description() string {
 
 func (c *container) commandStartsWith(program lazyPattern) bool {
 	return len(c.command) > 0 && program.MatchString(c.command[0].Text)
-}
-
-func (l *loader) addRocketMQContainer(c *container) {
-	src, _ := c.configFileFromCommand(confFile)
-	file := parseProperties(src)
-	if !c.commandMatches(rocketBroker) {
-		if hasKey(file, rocketControllerKey) || c.commandMatches(rocketController) {
-			dir, stated := lookup(file, keyControllerDir)
-			dir.At = cmp.Or(dir.At, c.At)
-			c.Storage = c.dataStorage(dir, stated)
-			l.addScope(c.withKind(RocketMQ, Controller), file, imageVersion(RocketMQ, c.image), c.derivedSettings)
-		}
-		return
-	}
-	var dir string // in the user's home directory
-	switch user, _, _ := strings.Cut(c.user, ":"); {
-	case slices.ContainsFunc(c.env, func(e entry) bool { return strings.Contains(e.Text, "-Duser.home") }):
-	case !rocketImage.MatchString(c.image.Text):
-	case user == "root" || user == "0":
-		dir = "/root/store/commitlog"
-	case user == "":
-		dir = "/home/rocketmq/store/commitlog"
-	}
-	l.noteUnusedConfigFiles(c, "name it with mqbroker -c", "broker.conf")
-	l.addServer(c, RocketMQ, dir, file)
 }
 
 func (c *container) isKafka(settings []entry) bool {

@@ -163,6 +163,7 @@ func (l *loader) addNodeGroup(s Scope, c kafkaChart, group *node, derived ...ent
 		}
 	}
 	s.Storage = cmp.Or(c.declaredStorage(&s, group), c.directoryStorage(group, fullConfig, settings))
+	s.dataLocated = !c.bitnami.empty()
 	l.addScope(s, derived, settings, nodeGroupSettings(c.node), nodeGroupSettings(group),
 		c.get("version").asEntry(KeyVersion), imageVersion(Kafka, c.image))
 }

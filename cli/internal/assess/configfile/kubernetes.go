@@ -99,6 +99,7 @@ func (l *loader) addConfigMap(s Scope, data *node) {
 		}
 	}
 	l.addContainer(&container{Scope: s, env: variables})
+	s.Storage = UnknownStorage(s.At)
 	l.addProperties(s, settings)
 }
 

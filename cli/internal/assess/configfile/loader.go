@@ -1,9 +1,11 @@
 package configfile
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,8 +34,9 @@ type Input struct {
 
 // readVariant reads files that have no template tags. The result has the system's scopes even if
 // there is an error about a file that was not recognized.
-func readVariant(files []source, system System) (*Input, error) {
+func readVariant(files []source, system System, version string) (*Input, error) {
 	l := &loader{
+		version:  version,
 		included: map[string]bool{}, consumed: map[Position]bool{}, variableSources: map[string]bool{},
 		tmpfsVolumes: map[string]bool{}, releases: map[Position]*node{},
 	}
@@ -68,6 +71,9 @@ type source struct {
 	offset     int    // the number of lines that precede text in the file
 	owner      string // identifies the ConfigMap of an embedded file
 	inline     bool   // text is a quoted YAML value, so all of it has one position
+	// markedLines is the number of leading lines that Java's properties reader misreads, because it
+	// knows no byte order mark: the first line in UTF-8, and all lines in UTF-16.
+	markedLines int
 
 	gaps    []Gap // parts of the file around or within text that may override its settings
 	excerpt bool  // text is the output of a filter such as grep
@@ -82,7 +88,15 @@ func newSource(path string, content []byte) source {
 		enc = charmap.ISO8859_1 // as Java reads them
 	}
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(content, enc)))
-	return source{path: path, name: filepath.Base(path), text: terminalEscape.ReplaceAllString(text, "")}
+	src := source{path: path, name: filepath.Base(path), text: terminalEscape.ReplaceAllString(text, "")}
+	switch {
+	case !confFile.MatchString(path): // such as saved output, which no server reads
+	case bytes.HasPrefix(content, []byte("\ufeff")):
+		src.markedLines = 1
+	case bytes.HasPrefix(content, []byte("\xff\xfe")), bytes.HasPrefix(content, []byte("\xfe\xff")):
+		src.markedLines = math.MaxInt
+	}
+	return src
 }
 
 func (s source) id() string { return fmt.Sprint(s.path, ":", s.offset, ":", s.name) }
@@ -121,6 +135,7 @@ func (s source) addContext(scopes []Scope) {
 
 // loader holds the state of one call to readVariant.
 type loader struct {
+	version         string // overrides the servers' version; may be empty
 	inputs          []source
 	scopes          []Scope
 	zooKeepers      []Scope
@@ -249,6 +264,9 @@ func (l *loader) markConsumed(entries []entry) {
 
 func (l *loader) applyEntries(s *Scope, entries []entry) {
 	for _, e := range entries {
+		if e.hiddenByMark {
+			l.fail(e.At, "Java ignores this setting because of the file's byte order mark (want UTF-8 without one)")
+		}
 		if start := templateMarker.FindString(e.Text); start != "" && e.Unresolved == "" {
 			e.Unresolved = cmp.Or(strings.Trim(start, "${(<%@"), templateExpression)
 		}

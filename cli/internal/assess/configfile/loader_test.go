@@ -63,7 +63,7 @@ func readAndFormat(t *testing.T, args []string) string {
 		require.NoError(t, err)
 		files = append(files, target.UserFile{Path: path, Text: text})
 	}
-	variants, err := Read(files, System(args[0]))
+	variants, err := Read(files, System(args[0]), "")
 	if err != nil {
 		return err.Error()
 	}
@@ -131,7 +131,7 @@ func TestImageVersion(t *testing.T) {
 
 func TestReaderRejectsUnusableValues(t *testing.T) {
 	for value, want := range map[string]string{"${ISR}": "depends on ISR", "2 # two": "a comment needs", "0": "a number from 1"} {
-		input, err := Read([]target.UserFile{{Path: "f", Text: []byte("log.dirs=C:\\ \nmin.insync.replicas=" + value)}}, Kafka)
+		input, err := Read([]target.UserFile{{Path: "f", Text: []byte("log.dirs=C:\\ \nmin.insync.replicas=" + value)}}, Kafka, "")
 		require.NoError(t, err)
 		r := input[0].Scopes[0].Reader()
 		r.PositiveInt("min.insync.replicas", 1)

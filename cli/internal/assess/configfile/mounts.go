@@ -146,9 +146,16 @@ func (c *container) configFileFromCommand(name lazyPattern) (source, bool) {
 			continue
 		}
 		file, gaps := word.Text[strings.LastIndex(word.Text, "=")+1:], len(c.Gaps)
+		file = resolvePath(c.workDir, file)
 		src := c.mountedFile(file)
-		if src.path == "" && len(c.Gaps) == gaps {
+		switch {
+		case len(c.Gaps) > gaps:
+		case src.path == "" && Printable(file) == file:
+			c.Gaps = append(c.Gaps, Gap{"the container's file", file, word.At})
+		case src.path == "":
 			c.Gaps = append(c.Gaps, Gap{"the container's file", path.Base(file), word.At})
+		case !path.IsAbs(file):
+			c.Gaps = append(c.Gaps, Gap{"the image's working directory, which decides the path of", file, word.At})
 		}
 		return src, true
 	}
@@ -156,11 +163,17 @@ func (c *container) configFileFromCommand(name lazyPattern) (source, bool) {
 }
 
 // mountedFile returns the first of the paths that a mount provides. A relative path matches in any
-// directory. If a mount may contain the file but cannot be read, it adds a Gap.
+// directory, so the caller must not rely on that file. If a mount may contain the file but cannot be
+// read, mountedFile adds a Gap.
 func (c *container) mountedFile(paths ...string) source {
 	var gaps []Gap
 	for _, file := range paths {
-		for _, m := range slices.Backward(c.mounts) {
+		mounts := c.mounts
+		if path.IsAbs(file) { // the innermost mount hides the others
+			innermost, _ := c.mountOf(file)
+			mounts = []mount{innermost}
+		}
+		for _, m := range slices.Backward(mounts) {
 			relative, below := strings.CutPrefix(file, path.Clean(m.target)+"/")
 			same := path.Clean(m.target) == file ||
 				!path.IsAbs(file) && strings.HasSuffix(m.target, "/"+strings.TrimLeft(file, "./"))

@@ -138,8 +138,12 @@ var (
 )
 
 func (l *loader) addNATSContainer(c *container) {
+	official := officialNATS.MatchString(c.image.Text)
+	if official {
+		c.workDir = resolvePath("/", c.workDir)
+	}
 	src, _ := c.configFileFromCommand(confFile)
-	switch official := officialNATS.MatchString(c.image.Text); {
+	switch {
 	case len(c.command) > 0: // replaces the image's command, which names the default file
 	case official && strings.Contains(c.image.Text, "alpine"):
 		src = c.mountedFile("/etc/nats/nats-server.conf")
@@ -148,9 +152,6 @@ func (l *loader) addNATSContainer(c *container) {
 	default:
 		c.markUnknownImage()
 		src = c.mountedFile("nats-server.conf")
-	}
-	if c.workDir == "" && officialNATS.MatchString(c.image.Text) {
-		c.workDir = "/"
 	}
 	all := l.parseNATSConfig(src, &c.Scope)
 	if c.commandMatches(jetStreamFlag) {
@@ -167,6 +168,6 @@ func (l *loader) addNATSContainer(c *container) {
 		all = slices.Concat(all, selectAs(options, "sd", keyStoreDir), selectAs(options, "store_dir", keyStoreDir))
 	}
 	l.noteUnusedConfigFiles(c, "name it in the command, with -c", "nats-server.conf", "nats.conf")
-	l.addServer(c, NATS, "/tmp/nats/jetstream", all, selectAs(options, "routes", "cluster.routes"),
+	l.addServer(c, NATS, natsDefaultDir, all, selectAs(options, "routes", "cluster.routes"),
 		selectAs(options, "cluster", "cluster.listen"))
 }

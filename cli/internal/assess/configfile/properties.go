@@ -44,7 +44,8 @@ func parseProperties(src source) (all []entry) {
 	for _, p := range userfile.ParseProperties(src.text, userfile.Backslash) {
 		exact := userfile.Unescape(p.Raw)
 		text := strings.TrimRightFunc(exact, unicode.IsSpace)
-		all = append(all, entry{p.Key, Value{Text: text, At: src.at(p.Line), Padded: text != exact}})
+		at := src.at(p.Line)
+		all = append(all, entry{p.Key, Value{Text: text, At: at, Padded: text != exact, hiddenByMark: at.Line <= src.markedLines}})
 	}
 	return all
 }
@@ -83,6 +84,9 @@ func (l *loader) readFlatFiles() {
 
 func (l *loader) readFlat(src source) {
 	s := Scope{Kind: Broker, At: src.at(1)}
+	if src.owner != "" { // a ConfigMap without its pod
+		s.Storage = UnknownStorage(s.At)
+	}
 	switch java := hasJavaKeys(src); {
 	case !java && isNATS(src):
 		entries := l.parseNATSConfig(src, &s)
@@ -104,7 +108,7 @@ func (l *loader) readFlat(src source) {
 		}
 	default:
 		for _, part := range src.split(dumpHeader) {
-			l.addProperties(Scope{At: part.at(1)}, l.expandAll(parseProperties(part), shellSyntax, l.inputVariables()))
+			l.addProperties(Scope{At: part.at(1), Storage: s.Storage}, l.expandAll(parseProperties(part), shellSyntax, l.inputVariables()))
 		}
 	}
 }

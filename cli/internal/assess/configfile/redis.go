@@ -97,12 +97,14 @@ func (l *loader) addRedisContainer(c *container) {
 	if i := slices.IndexFunc(c.command, func(w Value) bool { return w.Text == "--cluster-config-file" }); i >= 0 {
 		c.command = c.command[:i]
 	}
+	if officialRedis.MatchString(c.image.Text) {
+		c.workDir = resolvePath("/data", c.workDir)
+	}
 	src, _ := c.configFileFromCommand(confFile)
 	settings, remedy := l.parseRedisConfig(src, &c.Scope), "name it in the command"
 	var extra []entry
 	switch name, direct := imageName(c.image.Text), c.commandMatches(redisServer); {
 	case officialRedis.MatchString(c.image.Text):
-		c.workDir = cmp.Or(c.workDir, "/data")
 		if name == "valkey" {
 			extra = c.takeVariable("VALKEY_EXTRA_FLAGS", "")
 		}

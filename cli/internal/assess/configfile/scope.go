@@ -74,6 +74,8 @@ type Value struct {
 	Default bool // the value is a default of the server, framework or chart
 	// Caveat says why the value may not be in effect.
 	Caveat string
+
+	hiddenByMark bool // Java misreads the key, because of the file's byte order mark
 }
 
 // Gap is a source of settings that could not be read, such as a missing include. It may override
@@ -117,7 +119,10 @@ type Scope struct {
 	chartImage      Value    // the image of the innermost chart that names one
 	conditionalKeys []string // keys whose presence or value depends on a template's condition
 	excerpt         bool     // the file was filtered, so it may lack settings
+	dataLocated     bool     // Storage follows from the data directory, or from a known chart or operator
 }
+
+const excerptCaveat = "the pasted text is only an excerpt of the file"
 
 // UnsetCaveat says why a key that has no value may be set nonetheless, or returns "".
 func (s Scope) UnsetCaveat(key string) string {
@@ -125,7 +130,7 @@ func (s Scope) UnsetCaveat(key string) string {
 	case slices.Contains(s.conditionalKeys, key):
 		return conditionalCaveat
 	case s.excerpt:
-		return "the pasted text is only an excerpt of the file"
+		return excerptCaveat
 	}
 	return ""
 }

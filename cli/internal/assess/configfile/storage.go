@@ -57,6 +57,14 @@ func (m medium) storage(dir string, at Position) Storage {
 	}
 }
 
+// UnknownStorage describes a data directory that the files do not locate.
+func UnknownStorage(at Position) Storage { return unknownMedium.storage("", at) }
+
+// uncertainStorage describes a data directory that is on a persistent volume, unless doubt applies.
+func uncertainStorage(doubt string, at Position) Storage {
+	return Storage{Reason: "the data directory may not be on a persistent volume: " + doubt, At: at}
+}
+
 // filesystem is the directory tree of a server.
 type filesystem struct {
 	root   medium // backs the paths that are outside all mounts
@@ -118,6 +126,8 @@ func (f filesystem) storage(dirs Value, certain bool) Storage {
 			m.medium, dir = unknownMedium, ""
 		case hasVolume && m.medium == containerLayer:
 			m.medium = outsideVolume
+		case m.medium == persistent && (m.target == "" && !known || f.hasEphemeralMountIn(dir)):
+			m.medium = unknownMedium
 		}
 		if !printable || !certain && m.target == "" {
 			dir = ""
@@ -126,7 +136,23 @@ func (f filesystem) storage(dirs Value, certain bool) Storage {
 			worst, result = m.medium, m.medium.storage(dir, cmp.Or(m.at, dirs.At))
 		}
 	}
+	switch {
+	case worst != persistent:
+	case dirs.Assumed != "":
+		return uncertainStorage("the environment may override the placeholder "+dirs.Assumed, dirs.At)
+	case dirs.Caveat != "":
+		return uncertainStorage(dirs.Caveat, dirs.At)
+	}
 	return result
+}
+
+// hasEphemeralMountIn reports whether a part of a directory is on a writable mount that does not
+// outlive the server.
+func (f filesystem) hasEphemeralMountIn(dir string) bool {
+	return slices.ContainsFunc(f.mounts, func(m mount) bool {
+		isPart := isWithinDir(m.target, dir) && !isWithinDir(dir, m.target)
+		return isPart && m.medium >= containerLayer && !m.readOnly
+	})
 }
 
 // mountOf returns the innermost mount that contains a directory, or the root with an empty target.
@@ -148,59 +174,6 @@ func (f filesystem) mountOf(dir string) (found mount, known bool) {
 	return found, known
 }
 
-// dataDirectory returns a server's data directories, and reports whether the settings specify any.
-func dataDirectory(system System, settings []entry) (Value, bool) {
-	type location struct{ key, subdirectory string }
-	locations := map[System][]location{
-		Kafka:    {{keyLogDirs, ""}, {"log.dir", ""}},
-		RocketMQ: {{"storePathCommitLog", ""}, {"storePathRootDir", "/commitlog"}},
-		Redis:    {{"dir", ""}},
-		NATS: {
-			{keyStoreDir, "/jetstream"}, {"jetstream.store", "/jetstream"}, {"jetstream.storedir", "/jetstream"},
-			{"store_dir", "/jetstream"}, {"storedir", "/jetstream"},
-		},
-	}
-	for _, at := range locations[system] {
-		if v, _ := lookup(settings, at.key); v.Text != "" && v.Text != "null" || v.Unresolved != "" {
-			if v.Text != "" {
-				v.Text = path.Clean(v.Text + at.subdirectory)
-			}
-			return v, true
-		}
-	}
-	return Value{}, false
-}
-
-// addServer adds the server of a container. defaultDir is the image's data directory, or "".
-func (l *loader) addServer(c *container, system System, defaultDir string, layers ...[]entry) {
-	s := c.withKind(system, Broker)
-	dir, stated := dataDirectory(system, slices.Concat(layers...))
-	if !stated {
-		dir = Value{Text: defaultDir, At: c.At}
-	}
-	if dir.Text != "" && !path.IsAbs(dir.Text) && !strings.ContainsAny(dir.Text, "${<,") {
-		dir.Text = path.Join(c.workDir, dir.Text)
-	}
-	if c.complete {
-		s.Storage = c.dataStorage(dir, stated || len(c.Gaps) == 0)
-		s.setMetadataStorage(slices.Concat(layers...), c.dataStorage)
-	}
-	l.addScope(s, append(layers, imageVersion(system, c.image), c.derivedSettings)...)
-}
-
-// setMetadataStorage records the storage of a KRaft controller's log, if it has its own directory.
-func (s *Scope) setMetadataStorage(settings []entry, storageOf func(dirs Value, certain bool) Storage) {
-	roles, _ := lookup(settings, keyRoles)
-	dir, _ := lookup(settings, keyMetadataDir)
-	switch {
-	case dir.Text == "" || dir.Text == "null":
-	case roles.Text == string(Controller):
-		s.Storage = storageOf(dir, true)
-	case strings.Contains(roles.Text, string(Controller)):
-		s.Metadata = storageOf(dir, true)
-	}
-}
-
 const hostnameVariable = "HOSTNAME"
 
 // variableReference matches $A, ${A}, $(A) and `a`.
@@ -215,6 +188,9 @@ func (c *container) usesInstanceVariable(text string) bool {
 // dataStorage is like filesystem.storage. In addition, a directory that is named after the container
 // is lost with it, even on a volume.
 func (c *container) dataStorage(dirs Value, certain bool) Storage {
+	if dirs.Text != "" && !strings.ContainsAny(dirs.Text, "${<,") {
+		dirs.Text = resolvePath(c.workDir, dirs.Text)
+	}
 	if dirs.Unresolved != "" { // Compose takes the variable from the host
 		return c.storage(dirs, certain)
 	}
@@ -236,15 +212,6 @@ func (c *container) addImageVolumes(dirs ...string) {
 			c.mounts = slices.Insert(c.mounts, 0, mount{target: dir, medium: containerLayer})
 		}
 	}
-}
-
-// addHostServer adds a server from its own configuration file.
-func (l *loader) addHostServer(s Scope, settings []entry) {
-	if dir, stated := dataDirectory(s.System, settings); stated {
-		s.Storage = hostFilesystem().storage(dir, true)
-	}
-	s.setMetadataStorage(settings, hostFilesystem().storage)
-	l.addScope(s, settings)
 }
 
 // declaredStorage returns the storage that the values of a chart or of an operator's resource ask for.

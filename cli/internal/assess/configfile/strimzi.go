@@ -36,12 +36,12 @@ func (l *loader) addKafkaResource(s Scope, r *node) {
 		})
 	}
 	spec := cmp.Or(r.get("spec", "kafka"), r.get("spec"))
-	s.Cluster, s.Storage = s.Name, declaredStorage(spec)
+	s.Cluster, s.Storage, s.dataLocated = s.Name, declaredStorage(spec), spec.get("storage") != nil
 	l.addScope(s, clusterSettings(r), poolSettings(spec))
 }
 
 func (l *loader) addNodePool(s Scope, pool *node) {
-	s.Storage = declaredStorage(pool.get("spec"))
+	s.Storage, s.dataLocated = declaredStorage(pool.get("spec")), pool.get("spec", "storage") != nil
 	clusters := l.candidateClusters(pool)
 	for _, r := range clusters {
 		s.Cluster, s.Files = r.text("metadata", "name"), []string{r.At.File}

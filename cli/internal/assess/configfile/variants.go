@@ -78,11 +78,11 @@ func renderVariants(templates []*template) (variants [][]source, complete bool) 
 // Read returns the scopes of one system, with an Input for each variant of the files. Files without
 // template conditions have one variant. A scope is the configuration of one server, topic or client.
 // Read also reads the files that the given ones refer to, but never the environment of this process,
-// which need not be the server's.
+// which need not be the server's. version overrides the servers' version, unless it is empty.
 //
 // A file in which nothing is recognized is an error. If the system has no scope, the error matches
 // target.ErrOtherSystem. Read returns an error only if every variant has one.
-func Read(files []target.UserFile, system System) ([]*Input, error) {
+func Read(files []target.UserFile, system System, version string) ([]*Input, error) {
 	var templates []*template
 	for _, f := range files {
 		t, err := parseTemplate(newSource(f.Path, f.Text))
@@ -96,7 +96,7 @@ func Read(files []target.UserFile, system System) ([]*Input, error) {
 	var firstErr error
 	readable := false
 	for _, variant := range variants {
-		input, err := readVariant(variant, system)
+		input, err := readVariant(variant, system, version)
 		all, firstErr, readable = append(all, input), cmp.Or(firstErr, err), readable || err == nil
 	}
 	if !readable {
@@ -108,9 +108,11 @@ func Read(files []target.UserFile, system System) ([]*Input, error) {
 	all = slices.DeleteFunc(all, func(input *Input) bool { return len(input.Scopes) == 0 })
 	for _, input := range all {
 		for i := range input.Scopes {
-			if s := &input.Scopes[i]; !complete {
+			s := &input.Scopes[i]
+			if !complete {
 				s.Gaps = append(slices.Clip(s.Gaps), Gap{"a part of the templates' many branches (give the rendered files)", "", s.At})
 			}
+			s.assumeUnresolvedStorage()
 		}
 	}
 	return all, nil

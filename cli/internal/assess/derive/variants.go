@@ -14,9 +14,10 @@ import (
 // several variants, and the result has the distinct configurations of all. A variant that cannot be
 // converted, such as one for a slave, gets a note. It is an error only if there is no other.
 func ReadSettings(
-	files []target.UserFile, system configfile.System, convert func(*configfile.Input) (*target.Settings, error),
+	files []target.UserFile, system configfile.System, version string,
+	convert func(*configfile.Input) (*target.Settings, error),
 ) (*target.Settings, error) {
-	variants, err := configfile.Read(files, system)
+	variants, err := configfile.Read(files, system, version)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,8 @@ type scopeGroup struct {
 
 // placeholderGroup returns an empty group for a file that the user did not provide.
 func placeholderGroup(kind configfile.Kind) *scopeGroup {
-	return &scopeGroup{Scope: &configfile.Scope{System: configfile.Kafka, Kind: kind}}
+	storage := configfile.UnknownStorage(configfile.Position{})
+	return &scopeGroup{Scope: &configfile.Scope{System: configfile.Kafka, Kind: kind, Storage: storage}}
 }
 
 func (g *scopeGroup) isFromFile() bool { return derive.IsFromFile(g.Scope) }
@@ -151,7 +152,7 @@ func (groups scopeGroups) controllers(broker *scopeGroup) (found []*scopeGroup) 
 // ReadSettings implements target.Target.ReadSettings. The files do not show which producer writes
 // to which topic or which broker leads it, so every combination is a separate configuration.
 func ReadSettings(files []target.UserFile, version string) (*target.Settings, error) {
-	return derive.ReadSettings(files, configfile.Kafka, func(input *configfile.Input) (*target.Settings, error) {
+	return derive.ReadSettings(files, configfile.Kafka, version, func(input *configfile.Input) (*target.Settings, error) {
 		return deriveSettings(input, version)
 	})
 }

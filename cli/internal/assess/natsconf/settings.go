@@ -17,7 +17,7 @@ import (
 // ReadSettings implements target.Target.ReadSettings, for nats.conf. Keys and their aliases are those of
 // server/opts.go.
 func ReadSettings(files []target.UserFile, versionFlag string) (*target.Settings, error) {
-	return derive.ReadSettings(files, configfile.NATS, func(input *configfile.Input) (*target.Settings, error) {
+	return derive.ReadSettings(files, configfile.NATS, versionFlag, func(input *configfile.Input) (*target.Settings, error) {
 		return deriveSettings(input, versionFlag)
 	})
 }
@@ -98,11 +98,6 @@ func readStorage(b *derive.Builder, s *configfile.Scope) {
 			Hint:     "a stream with one replica can set async (since 2.12), and then acknowledges before it writes, whatever sync_interval is",
 		})
 		b.ApplyStorage(s, contract.SizeNone, nats.PersistentStorage().Text())
-		if s.Storage.Reason == "" && jetStreamKey(s, "store_dir", "store", "storedir") == "" &&
-			!s.Reader().Has("store_dir", "storedir") {
-			b.Notef("%s sets no store_dir: unless the server starts with -sd, streams are in a temporary directory "+
-				"that a reboot may clear", s.At.File)
-		}
 		return
 	}
 	b.Exposures = append(b.Exposures, target.Exposure{

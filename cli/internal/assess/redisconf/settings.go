@@ -18,7 +18,7 @@ import (
 // ReadSettings implements target.Target.ReadSettings, for redis.conf. A replica's file is evaluated like a
 // master's, because the replica may be promoted. Defaults are those of src/config.c.
 func ReadSettings(files []target.UserFile, versionFlag string) (*target.Settings, error) {
-	return derive.ReadSettings(files, configfile.Redis, func(input *configfile.Input) (*target.Settings, error) {
+	return derive.ReadSettings(files, configfile.Redis, versionFlag, func(input *configfile.Input) (*target.Settings, error) {
 		return deriveSettings(input, versionFlag)
 	})
 }

@@ -19,7 +19,7 @@ const keyPeers, slaveRole = "dLegerPeers", "SLAVE"
 
 // ReadSettings implements target.Target.ReadSettings. Each broker that can be a master is evaluated alone.
 func ReadSettings(files []target.UserFile, version string) (*target.Settings, error) {
-	return derive.ReadSettings(files, configfile.RocketMQ, func(input *configfile.Input) (*target.Settings, error) {
+	return derive.ReadSettings(files, configfile.RocketMQ, version, func(input *configfile.Input) (*target.Settings, error) {
 		return deriveSettings(input, version)
 	})
 }
