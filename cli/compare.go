@@ -10,6 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/output/listflag"
 	"github.com/assay-project/assay/report"
 )
 
@@ -62,6 +63,7 @@ func (f *compareFlags) bind(cmd *cobra.Command, environments []string) {
 		groupFlags(cmd.Flags(), commonFlags, name)
 	}
 	f.runFlags.bind(cmd, environments)
+	listflag.AcceptLinesIn(cmd.Flags().Lookup("mode"))
 	for name, usage := range map[string]string{
 		"mode": "replication modes to compare, separated by commas, or one mode for all; see assay list modes",
 		"set":  "option for all configurations, as `KEY=VALUE`; may be repeated; see assay list options",

@@ -90,6 +90,7 @@ func (a *app) parseRunFlagsLeniently(args []string, ignored ...string) experimen
 	isSet := make(map[string]bool)
 	var cmd cobra.Command
 	f.bind(&cmd, nil)
+	acceptLinesInLists(&cmd)
 	for i := 0; i < len(args); i++ {
 		name, value, ok := strings.Cut(strings.TrimPrefix(args[i], "--"), "=")
 		flag := cmd.Flags().Lookup(name)

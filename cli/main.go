@@ -27,6 +27,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
+	"github.com/assay-project/assay/internal/output/listflag"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
@@ -251,7 +252,16 @@ Exit codes of a run (each command's help lists its own):
 	addCommands(root, "Use the reference broker", a.clusterCommand(), a.nodeCommand(), a.adminCommand(), a.benchCommand())
 	root.AddCommand(a.versionCommand(), a.completionCommand(), a.agentCommand())
 	a.substituteProgramName(root)
+	acceptLinesInLists(root)
 	return root
+}
+
+// acceptLinesInLists lets a newline separate the items of every list flag of cmd and its subcommands.
+func acceptLinesInLists(cmd *cobra.Command) {
+	listflag.AcceptLines(cmd.Flags())
+	for _, c := range cmd.Commands() {
+		acceptLinesInLists(c)
+	}
 }
 
 // programName returns the name of this binary for messages and help.

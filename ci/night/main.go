@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/experiment/series"
+	"github.com/assay-project/assay/internal/output/listflag"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -138,6 +139,7 @@ func parseFlags(args []string) (*options, error) {
 	fl.BoolVar(&o.merge, "merge", false, "merge the shard directories given as arguments")
 	fl.StringVar(&o.jobsFile, "jobs-file", "", "also report the workflow's other jobs, from this `file` with GitHub's list of them")
 	fl.StringVar(&o.runner.binDir, "bin", "bin", "directory with the assay and mutants binaries, inside the source tree")
+	listflag.AcceptLines(fl)
 	if err := fl.Parse(args); err != nil {
 		return nil, err
 	}
