@@ -11,13 +11,15 @@ import (
 // so that the dependent fields stay consistent.
 //
 // The reasons explain exit, and are dropped if the summary is already worse. Each string in
-// undecided describes a check without a result. It is listed in s.Unknown if the verdict is
-// UNKNOWN, and in s.Incomplete otherwise.
+// undecided describes a check without a result: see judge.Outcome.AddUndecided.
 func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided ...string) {
 	if judge.WorseExit(s.Exit, exit) != s.Exit {
 		s.Exit, s.Reasons, s.NotPromised = exit, nil, nil
 	}
-	s.Verdict = judge.VerdictName(s.Exit)
+	o := judge.Outcome{Exit: s.Exit, Unknown: s.Unknown, Incomplete: s.Incomplete}
+	o.Worsen(exit)
+	o.AddUndecided(undecided...)
+	s.Verdict, s.Exit, s.Unknown, s.Incomplete = o.Verdict, o.Exit, o.Unknown, o.Incomplete
 	for _, r := range reasons {
 		if s.Exit == exit && !slices.Contains(s.Reasons, r) {
 			s.Reasons = append(s.Reasons, r)
@@ -26,10 +28,6 @@ func worsenVerdict(s *judge.Summary, exit int, reasons []judge.Reason, undecided
 	passedItsChecks := s.Exit == judge.ExitValid || s.Exit == judge.ExitPermitted || slices.Contains(s.Reasons, judge.ReasonUntested)
 	if !passedItsChecks {
 		s.Tested, s.Untested = nil, nil
-	}
-	s.Unknown = append(s.Unknown, undecided...)
-	if s.Exit != judge.ExitUnknown {
-		s.Unknown, s.Incomplete = nil, append(s.Unknown, s.Incomplete...)
 	}
 }
 

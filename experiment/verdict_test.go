@@ -24,6 +24,6 @@ func TestWorsenVerdict(t *testing.T) {
 	worsenVerdict(&s, judge.ExitInvalid, nil)
 	worsenVerdict(&s, judge.ExitUnknown, missing, "c")
 	require.Equal(t, judge.Summary{
-		Exit: judge.ExitInvalid, Verdict: judge.VerdictName(judge.ExitInvalid), Incomplete: []string{"c", "a", "b"},
+		Exit: judge.ExitInvalid, Verdict: judge.VerdictName(judge.ExitInvalid), Unknown: []string{}, Incomplete: []string{"a", "b", "c"},
 	}, s)
 }
