@@ -25,7 +25,8 @@ import (
 // (--fail-on, --max-unavailable), which can fail a run even if the system kept its guarantees.
 type gateFlags struct {
 	experiment.Gate
-	junit string
+	junit   string
+	subject string // see junitSubject; empty for a run, which its configuration names
 }
 
 func (f *gateFlags) bind(fl *pflag.FlagSet) {
@@ -38,10 +39,7 @@ func (f *gateFlags) bind(fl *pflag.FlagSet) {
 
 // resolve validates and normalizes the flags, and resets the JUnit file.
 func (f *gateFlags) resolve(isSet func(flag string) bool) error {
-	if err := f.normalize(isSet); err != nil {
-		return err
-	}
-	return cmp.Or(f.resetJUnit(), f.Validate())
+	return cmp.Or(f.normalize(isSet), f.resetJUnit(), f.Validate())
 }
 
 // normalize rejects empty values. They most likely come from an unset shell variable, which must not
@@ -77,13 +75,13 @@ func (f *gateFlags) resetJUnit() error {
 		}
 	}
 	var s judge.Summary
-	s.Fail(errors.New("the command ended without a result; see its output"))
+	s.Fail(errors.New(junitPending))
 	return f.writeJUnit(&s)
 }
 
 // writeJUnit writes the file that --junit names, if any.
 func (f *gateFlags) writeJUnit(s *judge.Summary) error {
-	return f.writeJUnitWith(func(w io.Writer) error { return report.SummaryJUnit(w, s) })
+	return f.writeJUnitWith(func(w io.Writer) error { return report.SummaryJUnit(w, s, f.subject) })
 }
 
 func (f *gateFlags) writeJUnitWith(write func(io.Writer) error) error {

@@ -116,8 +116,8 @@ func (a *app) execute(ctx context.Context, args []string) int {
 		args = redirectRunFlags(args)
 	}
 	root.SetArgs(args)
-	stop := func() {}
-	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { stop = a.startDefaultProgress(cmd) }
+	stop, hasStarted := func() {}, false
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { stop, hasStarted = a.startDefaultProgress(cmd), true }
 	cmd, err := root.ExecuteContextC(ctx)
 	stop()
 	var code exitError
@@ -128,7 +128,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 		return int(code)
 	}
 	failure := withSuggestion(cmd, err)
-	err = a.printJSONError(args, failure)
+	err = errors.Join(a.printJSONError(args, failure), writeJUnitError(cmd, hasStarted, failure))
 	a.printError(errorText(failure))
 	if err != nil {
 		a.printError(oneLine(err))

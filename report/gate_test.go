@@ -59,7 +59,7 @@ func TestLostRangesSurviveReorderedAcknowledgements(t *testing.T) {
 func TestJUnitHasReasonsAsTextAndNamesTheConfiguration(t *testing.T) {
 	var out strings.Builder
 	s := judge.Summary{Verdict: "error", Error: "no disk", Mode: "isr", Set: map[string]string{"acks": "1"}}
-	require.NoError(t, SummaryJUnit(&out, &s))
+	require.NoError(t, SummaryJUnit(&out, &s, ""))
 	require.Contains(t, out.String(), `">the harness failed: no disk</error>`)
 	require.Contains(t, out.String(), `classname="assay isr acks=1"`)
 }

@@ -18,7 +18,7 @@ func TestEveryViewShowsLostWeakAcknowledgements(t *testing.T) {
 			var seeds, page, junit strings.Builder
 			require.NoError(t, SeedsText(&seeds, &d.Summary, Terminal{}))
 			require.NoError(t, HTML(&page, d, smallHistory(), Figures{}))
-			require.NoError(t, SummaryJUnit(&junit, &d.Summary))
+			require.NoError(t, SummaryJUnit(&junit, &d.Summary, ""))
 			for _, out := range []string{renderSummary(t, d, smallHistory(), Terminal{}), seeds.String()} {
 				require.Regexp(t, `outcome +sent +survived +missing +undetermined\n +weak +87 +\d+ +\d+ +7\n`, out)
 				lines := strings.Split(strings.TrimSpace(out), "\n")
