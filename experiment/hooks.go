@@ -20,6 +20,9 @@ type Hooks struct {
 	// Removing is called by Run before it removes the directory of a valid run. If it returns an
 	// error, the run is kept: the result may have been lost.
 	Removing func(res *Result) error
+	// KeepValid leaves the removal of a valid run to the caller. Unlike KeepAlways, it does not
+	// protect the run from later cleanups.
+	KeepValid bool
 	// Cluster is called with a function that stops and removes the cluster of the run at once, for
 	// a process that must end without waiting for Run. Run calls release when the run is over.
 	Cluster func(stop func(context.Context) error) (release func())

@@ -191,7 +191,7 @@ func (r *Recording) Check(ctx context.Context) (*Result, error) {
 // Save either removes the run directory, or saves the verdict and the report in it. res is the
 // result of Check.
 func (r *Recording) Save(res *Result) error {
-	res.Removed = r.Keep == KeepOnFailure && res.Summary.Exit == judge.ExitValid
+	res.Removed = r.Keep == KeepOnFailure && !r.hooks.KeepValid && res.Summary.Exit == judge.ExitValid
 	if res.Removed && r.hooks.Removing != nil {
 		res.Removed = r.hooks.Removing(res) == nil
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 const (
@@ -118,10 +119,14 @@ func (r Resolved) standardWorkloads() (all []Resolved, skipped []string) {
 }
 
 // runUntilTested runs the standard test of one workload, and repeats it if an attack did not count. A run
-// with an anomaly is never replaced.
+// with an anomaly is never replaced. A replaced run is deleted, unless all runs are kept.
 func (r Resolved) runUntilTested(ctx context.Context, hooks Hooks) (*Result, error) {
+	var replaced []string
 	for attempt := 1; ; attempt++ {
 		res, err := r.runOnce(ctx, hooks)
+		if res != nil && len(replaced) > 0 {
+			res.Warnings = append(res.Warnings, "this run replaces "+text.And(replaced)+", which left a promise untested")
+		}
 		if err != nil || attempt == maxStandardRuns || len(res.missed) == 0 {
 			return res, err
 		}
@@ -130,7 +135,9 @@ func (r Resolved) runUntilTested(ctx context.Context, hooks Hooks) (*Result, err
 		}
 		attacks := mapSlice(res.missed, func(p judge.Promise) string { return attacksOn(p)[0] })
 		r.repeated = slices.Concat(r.repeated, slices.Compact(slices.Sorted(slices.Values(attacks))))
-		if err := os.RemoveAll(res.Summary.Run); err != nil {
+		if r.Keep == KeepAlways {
+			replaced = append(replaced, res.Summary.Run)
+		} else if err := os.RemoveAll(res.Summary.Run); err != nil {
 			return res, err
 		}
 	}
