@@ -12,9 +12,11 @@ import (
 	"sync"
 )
 
-// nameEnding matches the end of a secret's name. So "password-file" and "token.ttl" are not secrets.
-const nameEnding = `(?:password|passwd|passphrase|pwd|secret|token|credentials?|(?:\b|_)(?:pass|pw)|` +
-	`(?:secret|access|api|license|private|account|auth)[_.-]?key)`
+// A secret's name ends with one of these words. So "password-file" and "token.ttl" are not secrets.
+const (
+	nameWords  = `password|passwd|passphrase|pwd|secret|token|credential|credentials`
+	nameEnding = `(?:` + nameWords + `|(?:\b|_)(?:pass|pw)|(?:secret|access|api|license|private|account|auth)[_.-]?key)`
+)
 
 // The parts of the patterns. A zero byte separates the words of a command that no shell splits.
 const (
@@ -73,7 +75,15 @@ var (
 )
 
 // IsName reports whether the name of an option or a variable says that its value is a secret.
-func IsName(name string) bool { return secretName().MatchString(name) }
+func IsName(name string) bool {
+	lower := strings.ToLower(name)
+	for word := range strings.SplitSeq(nameWords+"|pass|pw|key", "|") { // much faster than the pattern alone
+		if strings.HasSuffix(lower, word) {
+			return secretName().MatchString(name)
+		}
+	}
+	return false
+}
 
 // span is the position of a secret in a text.
 type span struct{ from, to int }

@@ -23,8 +23,6 @@ const (
 	maskInterval     = time.Second
 )
 
-var endsWithName = lazyPattern(`(?i)` + nameEnding + `\\?["']?[=: ] ?\\?["']?$`)
-
 // occurrences returns the positions of the secrets in a text.
 func occurrences(text []byte, secrets []string) (all []span) {
 	for _, secret := range secrets {
@@ -59,11 +57,7 @@ func isInPasswordPosition(text []byte, s span) bool {
 	if !isWholeValue {
 		return false
 	}
-	context := text[max(0, s.from-contextBytes):s.from]
-	// Most occurrences follow a number or an ordinary word, and this test is much cheaper than the pattern.
-	name := bytes.TrimRight(context, "=: \"'\\")
-	mayEndName := len(name) > 0 && bytes.IndexByte([]byte("detnlswyDETNLSWY"), name[len(name)-1]) >= 0
-	return mayEndName && endsWithName().Match(context)
+	return IsName(string(bytes.TrimRight(text[max(0, s.from-contextBytes):s.from], "=: \"'\\")))
 }
 
 func overwrite(secret []byte) {
