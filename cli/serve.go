@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +27,8 @@ func (a *app) serveCommand() *cobra.Command {
 		Long: `Serve the runs in DIR and its subdirectories, with their verdicts and reports, until Ctrl-C.
 A served report lists the events of any period and finds any message, even in a long run.
 
-The server is read-only and listens only on 127.0.0.1. Any user of this machine can access it.`,
+The server is read-only and listens only on 127.0.0.1. The address that it prints has a random token, which
+every request needs.`,
 		Example: `  assay serve                          the runs in runs/
   assay serve bin/matrix --port 8080   the runs in another directory`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,13 +69,33 @@ func (a *app) serveRuns(ctx context.Context, dir string, port int) error {
 		return fmt.Errorf("%w (omit --port to use a free port)", err)
 	}
 	defer listener.Close()
-	if err := a.printf("Serving the runs in %s at http://%s/ until Ctrl-C\n", dir, listener.Addr()); err != nil {
+	token := rand.Text()
+	if err := a.printf("Serving the runs in %s at http://%s/%s/ until Ctrl-C\n", dir, listener.Addr(), token); err != nil {
 		return err
 	}
-	server := &http.Server{Handler: newRunSite(root, a.catalog), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: requireToken(token, newRunSite(root, a.catalog)), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // the server is read-only, so an abrupt close loses nothing
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
+}
+
+// requireToken serves a site below /TOKEN/, because every user of the machine can connect to loopback.
+// Relative links keep the token. A cookie would not do: browsers send it to every port of a host.
+func requireToken(token string, site http.Handler) http.Handler {
+	site = http.StripPrefix("/"+token, site)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		given, rest, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.EscapedPath(), "/"), "/")
+		isRunWithoutSlash := strings.HasPrefix(rest, "runs/") && strings.Count(rest, "/") == 1 && rest != "runs/"
+		w.Header().Set("Referrer-Policy", "no-referrer")
+		switch {
+		case subtle.ConstantTimeCompare([]byte(given), []byte(token)) == 0:
+			http.Error(w, "the token is missing or wrong (want the address that the server printed)", http.StatusForbidden)
+		case !hasSlash || isRunWithoutSlash: // the site's own redirect would lose the token
+			http.Redirect(w, r, r.URL.EscapedPath()+"/", http.StatusFound)
+		default:
+			site.ServeHTTP(w, r)
+		}
+	})
 }

@@ -52,7 +52,7 @@ func TestServedPages(t *testing.T) {
 		return w.Body.String()
 	}
 	const baseURL = "http://127.0.0.1:8080"
-	require.Regexp(t, `3 of 3 runs.*verdict.json cannot be read.*no verdict.*<a href="/runs/a%20b/">&lt;gone&gt;</a>`, request("GET", baseURL+"/", http.StatusOK))
+	require.Regexp(t, `3 of 3 runs.*verdict.json cannot be read.*no verdict.*<a href="runs/a%20b/">&lt;gone&gt;</a>`, request("GET", baseURL+"/", http.StatusOK))
 	writeFile("runs/torn/verdict.json", `{"summary":{"verdict":"error","error":"repaired"}}`)
 	require.Contains(t, request("GET", "http://localhost/", http.StatusOK), "repaired (no report)", "a verdict that changed is read again")
 	require.Contains(t, request("GET", baseURL+"/runs/a%20b/", http.StatusOK), `id="window"`, "an older report is rendered again")
@@ -104,7 +104,7 @@ func TestServesNestedRunsAndTheirWindows(t *testing.T) {
 		return w.Body.String()
 	}
 	const runURL = "/runs/hunt%2Fproblems%2F2/"
-	require.Regexp(t, `2 of 2 runs.*href="`+runURL+`"`, get("/", http.StatusOK))
+	require.Regexp(t, `2 of 2 runs.*href="`+runURL[1:]+`"`, get("/", http.StatusOK))
 	require.Contains(t, get(runURL, http.StatusOK), `id="window"`, "a run without a report gets one")
 
 	var window report.Window
@@ -119,6 +119,29 @@ func TestServesNestedRunsAndTheirWindows(t *testing.T) {
 
 	writeFile("night/"+strings.Repeat("d/", maxRunDepth+1)+"verdict.json", verdict)
 	require.Regexp(t, `too many subdirectories.*2 of 2 runs`, get("/", http.StatusOK))
+}
+
+func TestServeNeedsItsToken(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(filepath.Join(dir, "hunt", "1"), os.DirFS("../report/testdata/topology-isr")))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "hunt", "1", "verdict.json"), []byte(`{"summary":{"verdict":"valid"}}`), 0o600))
+	root, err := os.OpenRoot(dir)
+	require.NoError(t, err)
+	defer root.Close()
+	server := httptest.NewServer(requireToken("TOKEN", newRunSite(root, experiment.Standard())))
+	defer server.Close()
+	status := func(path string) int {
+		resp, err := server.Client().Get(server.URL + path) //nolint:noctx // a local server
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		return resp.StatusCode
+	}
+	for _, path := range []string{"", "/", "/runs/hunt%2F1", "/runs/hunt%2F1/", "/runs/hunt%2F1/window?from=0&to=1"} {
+		require.Equal(t, http.StatusOK, status("/TOKEN"+path), path)
+		for _, wrong := range []string{"", "/TOKE", "/TOKENS"} {
+			require.Equal(t, http.StatusForbidden, status(wrong+path), wrong+path)
+		}
+	}
 }
 
 func TestServesOlderRunWithIncidents(t *testing.T) {

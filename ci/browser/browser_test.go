@@ -106,7 +106,7 @@ func startServer(t *testing.T, program, store string) string {
 	})
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
-	address := regexp.MustCompile(`http://127\.0\.0\.1:\d+/`).FindString(line)
+	address := regexp.MustCompile(`http://127\.0\.0\.1:\d+/\w+/`).FindString(line)
 	require.NotEmpty(t, address, line)
 	return address
 }
