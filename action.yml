@@ -14,6 +14,9 @@ inputs:
   permitted:
     description: Whether to accept exit code 4 from `run` or `hunt` (only anomalies that the configuration allows)
     default: "false"
+  logs:
+    description: Whether a public repository also publishes server logs, and the reports that embed them
+    default: "false"
   working-directory:
     description: Where the command runs
     default: .
@@ -46,6 +49,8 @@ runs:
         PAST: ${{ inputs.past }}
         TEST: ${{ inputs.test }}
         PERMITTED: ${{ inputs.permitted }}
+        LOGS: ${{ inputs.logs }}
+        PRIVATE: ${{ github.event.repository.private }}
         VERSION: ${{ github.action_ref }}
         SOURCE: ${{ github.action_path }}
       run: |
@@ -79,7 +84,14 @@ runs:
         args=()
         while IFS= read -r word; do args+=("$word"); done <<<"$words"
         store=$(mktemp -d "$RUNNER_TEMP/assay-runs-XXXXXX")
-        upload() { printf 'runs=%s\nartifact=%s\n' "$store" "${store##*/}" >>"$GITHUB_OUTPUT"; }
+        # A repository counts as public unless GitHub says otherwise.
+        withheld=('nodes/**' 'disks/**' '*.log' '*.log.gz' panic.txt report.html report.md)
+        if [ "$LOGS" = true ] || [ "$PRIVATE" = true ]; then withheld=(); fi
+        upload() {
+          printf 'runs=%s\nartifact=%s\npaths<<END\n%s\n' "$store" "${store##*/}" "$store"
+          for pattern in "${withheld[@]}"; do printf '!%s/**/%s\n' "$store" "$pattern"; done
+          echo END
+        } >>"$GITHUB_OUTPUT"
         if [ -n "$TEST" ]; then
           title='go test' command=(go test)
         elif [ -n "$RUN" ]; then
@@ -118,7 +130,9 @@ runs:
           for report in "$store"/*/report.md; do
             [ -f "$report" ] || continue
             name=${report#"$store"/} size=$(($(wc -c <"$report")))
-            if [ "$size" -gt "$room" ]; then
+            if [ "${#withheld[@]}" != 0 ]; then
+              printf '\n`%s` has server logs, and is published only with the input `logs: true`.\n' "$name"
+            elif [ "$size" -gt "$room" ]; then
               printf '\n`%s` is only in the artifact.\n' "$name"
             else
               room=$((room - size))
@@ -139,4 +153,4 @@ runs:
       uses: actions/upload-artifact@v7
       with:
         name: ${{ steps.assay.outputs.artifact }}
-        path: ${{ steps.assay.outputs.runs }}
+        path: ${{ steps.assay.outputs.paths }}

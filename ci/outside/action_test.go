@@ -73,7 +73,7 @@ func runActionStep(t *testing.T, inputs map[string]string, env ...string) stepRe
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
 	a := readAction(t)
-	values := map[string]string{"github.action_ref": "v0.1.0", "github.action_path": root}
+	values := map[string]string{"github.action_ref": "v0.1.0", "github.action_path": root, "github.event.repository.private": "true"}
 	for name, input := range a.Inputs {
 		values["inputs."+name] = input.Default
 	}
@@ -145,6 +145,36 @@ func TestActionRuns(t *testing.T) {
 	r = runActionStep(t, map[string]string{"run": lossyFlags, "permitted": "true"})
 	require.Zero(t, r.exitCode, r.log)
 	require.Equal(t, "exit=4\n", r.outputs)
+}
+
+func TestActionWithholdsLogsInPublicRepositories(t *testing.T) {
+	trials.Integration(t, "runs the GitHub action")
+	uploaded := func(logs, isPrivate string) (names []string) {
+		const flags = "--nemesis none --time 1s --seed 1 --keep always --max-unavailable 1ns"
+		r := runActionStep(t, map[string]string{"run": flags, "logs": logs}, "PRIVATE="+isPrivate)
+		paths := regexp.MustCompile(`(?s)paths<<END\n(.*)\nEND\n`).FindStringSubmatch(r.outputs)
+		require.Len(t, paths, 2, r.log)
+		patterns := strings.Split(paths[1], "\n")
+		store := patterns[0]
+		require.NoError(t, filepath.WalkDir(store, func(path string, entry os.DirEntry, err error) error {
+			excludes := func(pattern string) bool {
+				name := strings.TrimSuffix(strings.TrimPrefix(pattern, "!"+store+"/**/"), "/**")
+				matches, _ := filepath.Match(name, entry.Name())
+				return matches
+			}
+			switch isExcluded := slices.ContainsFunc(patterns[1:], excludes); {
+			case isExcluded && entry.IsDir():
+				return filepath.SkipDir
+			case !isExcluded && !entry.IsDir():
+				names = append(names, entry.Name())
+			}
+			return err
+		}))
+		return names
+	}
+	require.ElementsMatch(t, []string{"events.jsonl", "history.jsonl", "manifest.json", "verdict.json"}, uploaded("false", ""))
+	require.Subset(t, uploaded("true", "false"), []string{"n1.log", "report.html"})
+	require.Subset(t, uploaded("false", "true"), []string{"n1.log", "report.html"})
 }
 
 // TestActionTests covers the action's test input. The action re-executes this test, which then acts
