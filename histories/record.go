@@ -25,7 +25,8 @@ type Recorder struct {
 	validator    Validator
 	chunks       []History // the in-memory history; growing one slice would cost more than recording
 	keepInMemory bool
-	err          error // the first failed write; sticky
+	mask         func(string) string // nil: texts are recorded as they are
+	err          error               // the first failed write; sticky
 }
 
 // NewRecorder returns a Recorder that writes to w. clock returns the time since the start of the
@@ -43,6 +44,33 @@ func (r *Recorder) Keep() *Recorder {
 	return r
 }
 
+// Mask makes the Recorder pass each text that can quote another program through a function, which
+// removes secrets. No checker decides by those texts. Call it before the first Record.
+func (r *Recorder) Mask(mask func(text string) string) *Recorder {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mask = mask
+	return r
+}
+
+// maskTexts does not modify anything that op points to.
+func (op *Op) maskTexts(mask func(string) string) {
+	for _, text := range [...]*string{&op.Err, &op.Effect} {
+		if *text != "" {
+			*text = mask(*text)
+		}
+	}
+	if op.Event == nil || op.Event.Exit == nil {
+		return
+	}
+	event, exit := *op.Event, *op.Event.Exit
+	exit.Panic, exit.LastLines = mask(exit.Panic), slices.Clone(exit.LastLines)
+	for i, line := range exit.LastLines {
+		exit.LastLines[i] = mask(line)
+	}
+	event.Exit, op.Event = &exit, &event
+}
+
 // Record gives op its index and time, writes it, and returns it as written. The Msgs of op belong
 // to the Recorder afterwards. Long texts, such as a server's error message, are shortened.
 //
@@ -57,6 +85,9 @@ func (r *Recorder) Record(op Op) (Op, error) {
 	}
 	op.Index = r.validator.nextIndex
 	op.Time = max(int64(r.clock()), r.validator.lastTime)
+	if r.mask != nil { // before a text is shortened, which could split a secret
+		op.maskTexts(r.mask)
+	}
 	op.limitTexts()
 	if err := r.encodeIfValid(&op); err != nil {
 		return op, fmt.Errorf("recording an op: %w", err)
