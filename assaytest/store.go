@@ -1,11 +1,14 @@
 package assaytest
 
 import (
+	"cmp"
 	"flag"
 	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
+
+	"github.com/assay-project/assay/internal/files/privatedir"
 )
 
 // storeDir returns the directory in which runs are recorded. It outlives the test.
@@ -21,7 +24,11 @@ func storeDir(t *testing.T) string {
 	if uid := os.Getuid(); uid >= 0 { // -1 on Windows, where the temporary directory is already per user
 		dir += "-" + strconv.Itoa(uid)
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	err := privatedir.Make(dir)
+	if err != nil { // another user may have taken the name
+		dir, err = os.MkdirTemp("", filepath.Base(dir)+"-")
+	}
+	if err != nil {
 		t.Fatalf("assay: creating the run directory (set %s to use another): %v", StoreEnv, err)
 	}
 	return dir
@@ -43,5 +50,5 @@ func copyToArtifacts(t *testing.T, run string) error {
 	if _, err := os.Stat(artifact); err == nil {
 		return nil
 	}
-	return os.CopyFS(artifact, os.DirFS(run))
+	return cmp.Or(os.Mkdir(artifact, 0o700), os.CopyFS(artifact, os.DirFS(run)), privatedir.Restrict(artifact))
 }

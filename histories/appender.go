@@ -36,7 +36,7 @@ var _ io.WriteCloser = (*Appender)(nil)
 
 // CreateAppender creates a file that must not exist yet.
 func CreateAppender(path string) (*Appender, error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("creating the history: %w", err)
 	}

@@ -44,8 +44,9 @@ type RunName struct {
 }
 
 // Create creates a unique run directory named <time>-<mode>-<workload>-<seed>-<random suffix>.
+// Only the user can read it.
 func (s *Store) Create(name RunName) (*Run, error) {
-	if err := os.MkdirAll(s.dir, 0o755); err != nil {
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("creating the run store: %w", err)
 	}
 	base := fmt.Sprintf("%s-%s-%s-%d-", name.Time.UTC().Format("20060102T150405Z"),
@@ -54,13 +55,8 @@ func (s *Store) Create(name RunName) (*Run, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a run directory in %s: %w", s.dir, err)
 	}
-	// MkdirTemp creates a private directory, but other users, such as a CI artifact collector, must
-	// be able to read a run.
-	if err := os.Chmod(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("creating a run directory: %w", err)
-	}
 	r := &Run{dir: dir}
-	if err := os.Mkdir(r.NodesDir(), 0o755); err != nil {
+	if err := os.Mkdir(r.NodesDir(), 0o700); err != nil {
 		return nil, fmt.Errorf("creating a run directory: %w", err)
 	}
 	return r, nil
@@ -169,7 +165,7 @@ func (r *Run) WriteJSON(name string, v any) error {
 
 // WriteFile atomically writes the named file in the run's directory.
 func (r *Run) WriteFile(name string, content []byte) error {
-	if err := atomicfile.Replace(r.Path(name), 0o644, content); err != nil {
+	if err := atomicfile.Replace(r.Path(name), 0o600, content); err != nil {
 		return fmt.Errorf("writing %s: %w", r.Path(name), err)
 	}
 	return nil

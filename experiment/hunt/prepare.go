@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/files/privatedir"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -65,7 +66,7 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	// If two hunts use the same directory, only one can create the work directory.
-	return cmp.Or(os.MkdirAll(h.Out, 0o755), os.Mkdir(h.path(workDir), 0o755))
+	return cmp.Or(os.MkdirAll(h.Out, 0o700), privatedir.Restrict(h.Out), os.Mkdir(h.path(workDir), 0o700))
 }
 
 func (o *Options) validate() error {

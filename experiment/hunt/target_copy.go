@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/files/atomicfile"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 const (
@@ -37,7 +39,7 @@ func copyTarget(groupDir string, f *target.UserFile) (string, error) {
 	}
 	for _, name := range names {
 		file := filepath.Join(to, name)
-		if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o755), copyFile(file, filepath.Join(from, name))); err != nil {
+		if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o700), copyFile(file, filepath.Join(from, name))); err != nil {
 			return "", err
 		}
 	}
@@ -60,7 +62,7 @@ func namedFiles(f *target.UserFile) (names []string) {
 }
 
 // mayCopy reports whether all names are regular files within dir, and not too large. Reports are meant to
-// be shared, so a file that other users cannot read, such as a private key, is not copied.
+// be shared, so a file that has a password or that other users cannot read, such as a key, is not copied.
 func mayCopy(dir string, names []string) bool {
 	var size int64
 	for _, name := range names {
@@ -71,9 +73,17 @@ func mayCopy(dir string, names []string) bool {
 		if isPublic := info.Mode().Perm()&0o004 != 0; !isPublic || !info.Mode().IsRegular() {
 			return false
 		}
-		size += info.Size()
+		if size += info.Size(); size > maxNamedFilesBytes || hasSecret(filepath.Join(dir, name)) {
+			return false
+		}
 	}
-	return size <= maxNamedFilesBytes
+	return true
+}
+
+// hasSecret reports whether a file is text with a password. A program has such words among its messages.
+func hasSecret(path string) bool {
+	content, err := os.ReadFile(path)
+	return err != nil || utf8.Valid(content) && secret.In(string(content))
 }
 
 // targetNote says which target file a report's command uses.

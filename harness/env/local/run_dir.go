@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/internal/files/privatedir"
 	"github.com/assay-project/assay/internal/process/osproc"
 	"github.com/assay-project/assay/internal/process/owner"
 )
@@ -61,7 +62,7 @@ func newRunDir(dir, runID string) (*runDir, error) {
 
 // create creates the directory, its owner file and, if needed, the symlink.
 func (rd *runDir) create() error {
-	if err := os.MkdirAll(rd.root, 0o700); err != nil {
+	if err := privatedir.Make(rd.root); err != nil {
 		return fmt.Errorf("create the directory of the nodes: %w", err)
 	}
 	entries, err := os.ReadDir(rd.root)

@@ -8,13 +8,12 @@ import (
 	"path/filepath"
 )
 
-// Write replaces a file with one of mode 0644 less the umask. It creates the directory if
-// necessary.
+// Write replaces a file with one that only the user can read. It creates the directory if necessary.
 func Write(file string, b []byte) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	return Replace(file, 0o644, b)
+	return Replace(file, 0o600, b)
 }
 
 // Replace replaces a file in an existing directory.

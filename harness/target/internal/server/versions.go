@@ -17,10 +17,14 @@ var (
 	_ target.Published = Maven{}
 )
 
+// neutralDir is a working directory without a project. In the temporary directory, another user could
+// leave a go.mod or Maven extensions.
+const neutralDir = "/"
+
 // Versions lists the versions that the Go module proxy has. Package has to be the root of its
 // module.
 func (m Module) Versions(ctx context.Context) ([]string, error) {
-	cmd := toolCommand(ctx, os.TempDir(), "go", "list", "-m", "-versions", m.Package)
+	cmd := toolCommand(ctx, neutralDir, "go", "list", "-m", "-versions", m.Package)
 	cmd.Env = append(os.Environ(), "GOFLAGS=", "GOWORK=off")
 	out, err := cmd.Output()
 	if err != nil {
@@ -38,7 +42,7 @@ func (m Maven) Versions(ctx context.Context) ([]string, error) {
 	newest := "-Dartifact=" + group + ":" + name + ":RELEASE:pom"
 	// With -X, mvn prints the path of its local repository. The newest version itself is not
 	// needed.
-	out, err := toolCommand(ctx, os.TempDir(), "mvn", "-X", "-B", "-U", "dependency:get", "-Dtransitive=false", newest).Output()
+	out, err := toolCommand(ctx, neutralDir, "mvn", "-X", "-B", "-U", "dependency:get", "-Dtransitive=false", newest).Output()
 	local := regexp.MustCompile(`Using local repository at ([^\r\n]+)`).FindSubmatch(out)
 	if local == nil {
 		return nil, fmt.Errorf("mvn did not report its local repository (%w)", err)
