@@ -53,6 +53,7 @@ func TestDifferentPIDLengthReplaysExactly(t *testing.T) {
 func setLastPID(t *testing.T, last string) {
 	t.Helper()
 	if err := os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte(last), 0); err != nil {
+		require.NotEqual(t, "true", os.Getenv("CI"), "CI must be able to choose process IDs: %v", err)
 		t.Skipf("NOT TESTED: replay with a process ID of a different length: %v", err)
 	}
 }

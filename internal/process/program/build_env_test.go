@@ -78,6 +78,8 @@ func TestBuildReusesThePackagesOfTheTest(t *testing.T) {
 	info, _ := debug.ReadBuildInfo()
 	r, ok := likeTest(info, pkg, runtime.GOOS, runtime.GOARCH)
 	if !ok {
+		isExpected := os.Getenv("CI") != "true" || trials.Race // nodes never have the race detector
+		require.True(t, isExpected, "CI must build nodes with the settings of its tests: %v", info.Settings)
 		t.Skip("NOT TESTED: nodes are not built with this test's settings")
 	}
 	r.flags = append(r.flags, "-n")
@@ -90,6 +92,7 @@ func TestBuildReusesThePackagesOfTheTest(t *testing.T) {
 func TestBuildFromAnotherUsersCheckout(t *testing.T) {
 	trials.Integration(t, "needs root and git")
 	if os.Getuid() != 0 {
+		require.NotEqual(t, "true", os.Getenv("CI"), "CI must run as root")
 		t.Skip("NOT TESTED: only root can change the owner of a checkout")
 	}
 	useTempUserCache(t)
