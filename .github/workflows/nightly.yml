@@ -44,11 +44,7 @@ jobs:
           BUDGET: ${{ inputs.budget || '5h' }}
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
           SEED: ${{ github.run_number }}000000
-        # An exact replay needs real-time scheduling. The limit permits it without CAP_SYS_NICE; see sched(7).
-        run: |
-          sudo prlimit --pid $$ --rtprio=1
-          chrt --fifo 1 true || echo '::warning::real-time scheduling is unavailable, so failures may not replay exactly'
-          ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --out night
+        run: ci/nightly --budget "$BUDGET" --shard "$SHARD" --seed "$SEED" --out night
         continue-on-error: true # the merged result decides
       - uses: actions/upload-artifact@v7
         if: always()

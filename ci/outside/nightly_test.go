@@ -3,7 +3,6 @@
 package outside_test
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -77,24 +76,6 @@ func TestHuntsOnRealSystemsHaveTheirOwnJob(t *testing.T) {
 	require.Contains(t, hunt.With["hunt"], "--target ${{ matrix.system }} ")
 	require.Contains(t, hunt.With["hunt"], "--accept ${{ matrix.system }}-*")
 	require.Contains(t, hunt.With["past"], "${{ matrix.system }}")
-}
-
-// The step runs with substitutes for its commands. Each records its arguments and its parent process.
-func TestShardsMayUseRealTimeScheduling(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.Mkdir(filepath.Join(dir, "ci"), 0o755))
-	for name, script := range map[string]string{"sudo": `echo "$*"`, "chrt": "exit $STATUS", "ci/nightly": "echo child of $PPID"} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script), 0o755))
-	}
-	for _, status := range []string{"0", "1"} {
-		// The last command keeps the shell from replacing itself with ci/nightly.
-		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", nightlyJobs(t)["shard"].step(t, "ci/nightly").Run+"\n:")
-		cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir, "STATUS=" + status}
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, string(out))
-		require.Regexp(t, fmt.Sprintf(`(?s)^prlimit --pid %d --rtprio=1\n.*child of %[1]d\n`, cmd.Process.Pid), string(out))
-		require.Equal(t, status != "0", strings.Contains(string(out), "::warning::"))
-	}
 }
 
 func TestNightlyRunsEveryFinding(t *testing.T) {

@@ -140,9 +140,11 @@ func TestChildWithDisturbedStartupIsReplaced(t *testing.T) {
 		require.Equal(t, "1", undisturbed[0], "without determinism, no extra child is started")
 		return
 	}
-	require.Equal(t, "2", undisturbed[0])
-	require.Equal(t, []string{"3", undisturbed[1]}, spawnDisturbing("1"))
-	require.Equal(t, []string{"3", undisturbed[1]}, spawnDisturbing("2"))
+	for _, disturbed := range []int{1, 2, 3} {
+		got := spawnDisturbing(fmt.Sprint(disturbed))
+		require.Equal(t, undisturbed[1], got[1])
+		require.GreaterOrEqual(t, int(got[0][0]-'0'), disturbed+3, "three children in a row must agree")
+	}
 }
 
 // runClusterInChild sends ten values to a cluster, restarts the leader halfway, and returns without

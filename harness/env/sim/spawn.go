@@ -31,6 +31,7 @@ const (
 	pollsPerStallTimeout    = 40               // how often the watchdog polls the child within Request.Stall
 	stopGrace               = time.Minute      // time for the child to exit after a stop request
 	stackDumpTimeout        = 10 * time.Second // time for an aborted child to print its stacks
+	maxCheckedStartups      = 10               // a program whose startup never repeats then runs unchecked
 )
 
 // Request is a request to a child process.
@@ -59,7 +60,7 @@ type Request struct {
 // was killed. In the latter cases, the error quotes the child's standard error. If a node panicked
 // or looped forever, the error wraps a PanicError instead of ErrChild.
 //
-// Where simulations are deterministic, Spawn starts up to two extra children, which exit in
+// Where simulations are deterministic, Spawn starts extra children, which exit in
 // ChildMain or ChildTest. Any code that precedes that call therefore runs several times.
 //
 // Children are never reused. Reuse would save about 5% of a run, but replay would not be exact.
@@ -72,17 +73,21 @@ func Spawn(ctx context.Context, req Request, onMessage func(json.RawMessage)) (j
 	}
 	req.Stall = cmp.Or(max(0, req.Stall), defaultStallTimeout)
 	req.Limit = cmp.Or(max(0, req.Limit), defaultVirtualTimeLimit)
-	// A fingerprint is a hash of the Go runtime's state after startup. The first child only reports
-	// its fingerprint, and the second runs the request if its fingerprint is the same. Otherwise
-	// the OS scheduler disturbed one of the two startups. That is rare enough for the third child
-	// to run unchecked.
-	for attempt, wantFingerprint := 0, matchNoFingerprint; attempt < 2 && Repeatable().Ordered; attempt++ {
+	// A fingerprint is a hash of the Go runtime's state after startup. The OS scheduler disturbs
+	// about one startup in a hundred, mostly in the same way. So a child runs the request only if
+	// the two before it had its fingerprint, and otherwise just reports it.
+	previous, wantFingerprint := "", matchNoFingerprint
+	for attempt := 0; attempt < maxCheckedStartups && Repeatable().Ordered; attempt++ {
 		result, err := spawnOnce(ctx, req, wantFingerprint, onMessage)
 		actual, mismatch := errors.AsType[fingerprintMismatchError](err)
 		if !mismatch {
 			return result, err
 		}
-		wantFingerprint = string(actual)
+		wantFingerprint = matchNoFingerprint
+		if string(actual) == previous {
+			wantFingerprint = previous
+		}
+		previous = string(actual)
 	}
 	return spawnOnce(ctx, req, matchAnyFingerprint, onMessage)
 }

@@ -225,39 +225,39 @@ func decodeWord(b []byte) uint64 {
 	return binary.NativeEndian.Uint64(b)
 }
 
-// serializeThreads pins the process to one CPU with SCHED_FIFO, so that each thread runs until it
-// blocks. Settle undoes this.
+// serializeThreads pins the process to the tracer's CPU with SCHED_BATCH, under which a thread does
+// not preempt the one that wakes it. So each thread runs until it blocks, unless its time slice ends
+// first: see Fingerprint. That needs no privilege, and takes no CPU time from other programs.
 func (t tracee) serializeThreads() error {
-	var allowed, one unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
-		return fmt.Errorf("get the processors of this process: %w", err)
+	var cpu uint32
+	if _, _, errno := unix.RawSyscall(unix.SYS_GETCPU, uintptr(unsafe.Pointer(&cpu)), 0, 0); errno != 0 {
+		return fmt.Errorf("get the processor of this process: %w", errno)
 	}
-	for cpu := range len(allowed) * strconv.IntSize {
-		if allowed.IsSet(cpu) {
-			one.Set(cpu)
-			break
-		}
-	}
+	var one unix.CPUSet
+	one.Set(int(cpu))
 	if err := unix.SchedSetaffinity(int(t), &one); err != nil {
 		return fmt.Errorf("bind process %d to one processor: %w", t, err)
 	}
-	if err := unix.SchedSetAttr(int(t), &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
-		// Users read this after "not deterministic:". A cgroup can deny it despite the capability.
-		return fmt.Errorf("real-time scheduling is unavailable; it needs CAP_SYS_NICE: %w", err)
+	// Unlike sched_setattr, sched_setscheduler keeps the nice value, which the process may not be
+	// allowed to lower.
+	var priority int32
+	_, _, errno := unix.Syscall(unix.SYS_SCHED_SETSCHEDULER, uintptr(t), unix.SCHED_BATCH, uintptr(unsafe.Pointer(&priority)))
+	if errno != 0 {
+		return fmt.Errorf("batch scheduling is unavailable: %w", errno)
 	}
 	return nil
 }
 
 // Settle ends the serialized startup of a process that was launched by Start. The process calls it
-// once its initialization is complete. It restores normal scheduling on all of the parent's CPUs,
-// and freezes the clock if possible.
+// once its initialization is complete. It lets the process use all of the parent's CPUs, and
+// freezes the clock if possible.
 func Settle() error {
 	_ = freezeClock(false) // Available reports whether this works
 	attr, err := unix.SchedGetAttr(0, 0)
 	if err != nil {
-		return fmt.Errorf("reset the scheduling of this process: %w", err)
+		return fmt.Errorf("get the scheduling policy of this process: %w", err)
 	}
-	if attr.Policy != unix.SCHED_FIFO {
+	if attr.Policy != unix.SCHED_BATCH {
 		return nil
 	}
 	var all unix.CPUSet
@@ -269,16 +269,7 @@ func Settle() error {
 		return err
 	}
 	for _, id := range threads {
-		// Unlike sched_setattr, sched_setscheduler keeps the nice value, which the process may not
-		// be allowed to lower.
-		var priority int32
-		_, _, errno := unix.Syscall(unix.SYS_SCHED_SETSCHEDULER,
-			uintptr(id), unix.SCHED_NORMAL, uintptr(unsafe.Pointer(&priority)))
-		if errno == 0 {
-			err = unix.SchedSetaffinity(id, &all)
-		} else {
-			err = errno
-		}
+		err := unix.SchedSetaffinity(id, &all)
 		if err != nil && !errors.Is(err, unix.ESRCH) { // the thread may have exited
 			return fmt.Errorf("release the processors of thread %d: %w", id, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/assay-project/assay/internal/testing/trials"
 )
@@ -84,6 +85,18 @@ func TestSettleFreezesClock(t *testing.T) {
 	}
 	_, _, clock := runTestProgram(t, exe, 1, Available())
 	require.Equal(t, "clock goes on: true, then false", clock)
+}
+
+// A program's own initialization runs before Settle, and must not be able to starve the machine.
+func TestStartupHasNoRealTimePriority(t *testing.T) {
+	cmd := exec.Command(buildTestProgram(t))
+	cmd.Env = Environment()
+	p, err := Start(cmd, 1, Available()) // it spins for 200 ms before it calls Settle
+	require.NoError(t, err)
+	attr, err := unix.SchedGetAttr(p.PID(), 0)
+	require.NoError(t, err)
+	require.NoError(t, p.Wait())
+	require.NotContains(t, []uint32{unix.SCHED_FIFO, unix.SCHED_RR}, attr.Policy)
 }
 
 func TestEnvironmentInheritsOnlyTestVariables(t *testing.T) {
