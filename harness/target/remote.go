@@ -102,6 +102,9 @@ type Found struct {
 	// Election is how long a leader must be unreachable before it is replaced. If it is 0,
 	// Target.Timeouts applies.
 	Election time.Duration
+	// GroupSession is the shortest session timeout that the brokers give the members of a KIP-848
+	// consumer group, or 0 if it is unknown.
+	GroupSession time.Duration
 	// Notes are shown with the verdict. Each is one sentence.
 	Notes []string
 	// Unforced means that unclean leader election is impossible, as with Raft: an operator cannot

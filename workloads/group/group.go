@@ -43,6 +43,9 @@ const (
 	OptSession = "group.consumer.session.timeout.ms"
 )
 
+// MaxSession is the largest value of OptSession.
+const MaxSession = maxSessionMillis * time.Millisecond
+
 // Target options that the workload also reads.
 const (
 	optAcks       = "acks" // "0": no acknowledgements
