@@ -51,6 +51,39 @@ func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
 	}
 }
 
+// RocketMQ leaves a failing disk unspecified, so no run could test it.
+func TestFailedSyncIsPromisedOnlyIfItsLossIsForbidden(t *testing.T) {
+	for _, c := range []struct {
+		target, mode string
+		set          map[string]string
+		isPromised   bool
+	}{
+		{"rocketmq", "master-slave", map[string]string{"flushDiskType": "SYNC_FLUSH"}, false},
+		{"kafka", "", map[string]string{"min.insync.replicas": "2", "flush.messages": "1"}, true},
+		{"etcd", "", nil, true},
+		{"nats", "", map[string]string{"sync_interval": "always"}, true},
+		{"redis", "", map[string]string{"appendfsync": "always"}, true},
+		{"rabbitmq", "quorum", nil, true},
+		{"../examples/valkey.yaml", "", nil, true},
+		{"../examples/valkey.yaml", "", map[string]string{"guarantee": "majority-flushed"}, true},
+		{"reference", "dledger", nil, true},
+		{"reference", "master-slave", map[string]string{"replication": "sync", "flush": "sync"}, true},
+		{"reference", "isr", map[string]string{"min.insync.replicas": "2", "flush.messages": "1"}, true},
+	} {
+		r, err := systems.Catalog().Resolve(t.Context(), experiment.Spec{Target: c.target, Mode: c.mode, Options: c.set, Env: "linux", Seed: 1})
+		require.NoError(t, err, c)
+		attacks, err := r.Promises()
+		require.NoError(t, err, c)
+		var promises []string
+		for _, a := range attacks {
+			promises = append(promises, string(a.Promise))
+			assert.Empty(t, a.Untestable, c)
+		}
+		assert.Contains(t, promises, "fsync", c)
+		assert.Equal(t, c.isPromised, slices.Contains(promises, "failed-sync"), c)
+	}
+}
+
 func TestLastReplicaNeedsDedicatedControllers(t *testing.T) {
 	spec := experiment.Spec{Mode: "isr", Seed: 1, Nemesis: []string{"swarm/last-replica"}}
 	require.True(t, assaytest.Run(t, spec).Summary.Episodes[0].TookPlace)

@@ -94,6 +94,13 @@ func (p Promise) Risks(brokers int) []Risk {
 	return all
 }
 
+// SurvivesFailedSync reports whether no message may be lost if the syncs of a whole replication group
+// fail for a moment, and it then loses power.
+func (p Promise) SurvivesFailedSync(group []string) bool {
+	s := newScenario(group).inject(histories.HarmWrites, 8, 9, group).inject(histories.HarmUnsynced, 10, 12, group)
+	return p.scenarioRisk(&s.Facts).Size == SizeNone
+}
+
 // riskWithManualFailover evaluates both orders of events after a leader loses its disk: the
 // promotion first, or the old leader's restart first. A loss that needs the early restart is
 // unspecified, because the operator can prevent it.

@@ -87,7 +87,7 @@ func PromisesOf(p *contract.Promise, members []string, reads, commits bool) []Pr
 	made := map[Promise]bool{
 		PromiseFsync:       g.acked.Synced > 0,
 		PromiseGroupCommit: survivesPowerLoss,
-		PromiseFailedSync:  survivesPowerLoss,
+		PromiseFailedSync:  survivesPowerLoss && p.SurvivesFailedSync(members),
 		PromiseWrite:       g.acked.Written > g.acked.Synced,
 		PromiseReplication: g.copies > 1,
 		PromiseCrash:       g.survives[contract.LeaderDies],
