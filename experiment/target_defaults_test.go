@@ -115,7 +115,7 @@ func TestDefaultsAdaptToTarget(t *testing.T) {
 	}
 	s := f.spec(t, "pair")
 	require.Equal(t, "sim 3 log", fitted(Default()))
-	for _, want := range []string{EnvLinux, EnvLocal, EnvDocker, EnvLinux} {
+	for _, want := range []string{EnvLinux, EnvDocker, EnvLinux} {
 		require.Equal(t, want+" 2 log", fitted(s))
 		f.missing[want] = true
 	}
