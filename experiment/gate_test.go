@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -98,6 +99,27 @@ func TestGateOnOutages(t *testing.T) {
 		c := r.checkMaxUnavailable(3 * time.Second)
 		require.Equal(t, want, c.Status, "%q: %s", seconds, c.Detail)
 	}
+}
+
+// The reserved client's writes are all acknowledged, while those of the load fail for five seconds.
+func TestGateIgnoresTheClientThatTestsFreshReads(t *testing.T) {
+	const loadProcess, reservedProcess = 0, 999_999_999
+	require.True(t, harness.IsNemesisProcess(reservedProcess))
+	r := &Result{}
+	for second, result := range []histories.Type{histories.OK, histories.Fail, histories.Fail, histories.Fail, histories.Fail, histories.Fail, histories.OK} {
+		for _, process := range []int{loadProcess, reservedProcess} {
+			n := int64(len(r.History))
+			inv := histories.New(histories.Invoke, process, histories.Send)
+			inv.Index, inv.Time, inv.Part, inv.Value = n, int64(second)*int64(time.Second), 0, n
+			done := inv
+			done.Index, done.Type = n+1, result
+			if process == reservedProcess {
+				done.Type = histories.OK
+			}
+			r.History = append(r.History, inv, done)
+		}
+	}
+	require.Equal(t, "partition 0 was unavailable for 5.00 s", r.checkMaxUnavailable(3*time.Second).Detail)
 }
 
 // Each character is one second of polls: ok, fail, past the end, or none. Sends go to partition 0.

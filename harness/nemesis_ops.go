@@ -10,6 +10,12 @@ import (
 // firstNemesisActorProcess is the first process number of Stage.NewActor.
 const firstNemesisActorProcess = (firstExtraProcess + firstActorProcess) / 2
 
+// IsNemesisProcess reports whether a process is a client of Stage.NewActor. Such a client chooses its
+// nodes, as no application does.
+func IsNemesisProcess(process int) bool {
+	return firstNemesisActorProcess <= process && process < firstActorProcess
+}
+
 // allowClientOps lets a nemesis perform client ops of its own. A harness error in one of them calls
 // stop, and is stored in the returned group.
 func (l *loadDriver) allowClientOps(s *Stage, stop context.CancelFunc) *actorGroup {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -66,8 +67,12 @@ func MeasureAvailability(run *recorded.Run) *Availability {
 	return a.Finish()
 }
 
-// Observe processes the next operation of the history.
+// Observe processes the next operation of the history. It ignores the client that tests fresh reads,
+// which finds a new leader at once, and would hide the outage that the others have.
 func (a *Availability) Observe(op *histories.Op) {
+	if harness.IsNemesisProcess(op.Process) {
+		return
+	}
 	if op.F == histories.Note && op.Fault == histories.NoteLoad {
 		a.loadEnd = min(a.loadEnd, op.Time)
 	}
