@@ -135,6 +135,7 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 		p.attacks = append(p.attacks, a)
 	}
 	plan.DeposedReads = slices.Contains(promises, judge.PromiseFreshReads)
+	plan.FinalShutdown = !p.env.Virtual
 	return plan, p.checkEpisodes(plan)
 }
 
@@ -162,8 +163,7 @@ func (p *Prepared) planClosingCrash() error {
 	}
 	if namesFaults {
 		p.plan.Closing = p.faults.ClosingSteps(cfg)
-		// That client finds a new leader at once, and would hide the outage that the others have.
-		p.plan.DeposedReads = slices.Contains(f.promises(), judge.PromiseFreshReads) && p.Gate.MaxUnavailable == 0
+		p.plan.DeposedReads = slices.Contains(f.promises(), judge.PromiseFreshReads)
 		return nil
 	}
 	n, err := p.faults.NewClosing(harness.Plan{Closing: given}, nemesis.Servers{})

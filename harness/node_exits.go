@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/waits"
 )
 
 // Supervisor is an environment that runs its nodes as real processes, and sees them exit.
@@ -139,6 +140,30 @@ func (r *run) bootExited(ctx context.Context, n NodeID) (err error) {
 		return fmt.Errorf("starting %s after its exit: %w", n, err)
 	}
 	return nil
+}
+
+// shutDownBrokers implements Test.FinalShutdown. The supervisor reports a crash. Auxiliary nodes keep
+// running, because a broker may need them for its shutdown.
+func (r *run) shutDownBrokers(ctx context.Context) error {
+	k, ok := Can[Killer](r.test.Cluster)
+	if !ok || !r.test.FinalShutdown || r.exits.supervisor == nil {
+		return nil
+	}
+	ctx, end := waits.Begin(ctx, "the nodes to shut down")
+	defer end()
+	brokers := slices.Compact(slices.Sorted(slices.Values(slices.Concat(GroupsOf(r.test.Cluster)...))))
+	errs := make([]error, len(brokers))
+	var wg sync.WaitGroup
+	for i, n := range brokers {
+		wg.Go(func() {
+			defer Guard("shutting down "+string(n), &errs[i])
+			if _, err := k.Shutdown(ctx, n); ctx.Err() == nil {
+				errs[i] = err
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // staysDown reports whether all of the nodes have exited again after restartExited, so that waiting for

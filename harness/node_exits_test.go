@@ -72,6 +72,26 @@ func (c rejectingClient) Invoke(ctx context.Context, op histories.Op) (histories
 	return c.Client.Invoke(ctx, op)
 }
 
+// crashesOnShutdown is a node with a bug in its shutdown.
+type crashesOnShutdown struct{ *supervised }
+
+func (s crashesOnShutdown) Shutdown(ctx context.Context, n harness.NodeID) (harness.Effect, error) {
+	s.report(harness.Exit{Node: n, Status: 139, Started: time.Now(), Stopping: true})
+	return s.Kill(ctx, n)
+}
+
+func TestCrashInTheFinalShutdownIsRecorded(t *testing.T) {
+	for _, shutsDown := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := crashesOnShutdown{&supervised{Cluster: fakecluster.New(fakecluster.Options{}, 1)}}
+			r := run(t.Context(), t, c, "none", func(test *harness.Test) { test.FinalShutdown = shutsDown })
+			require.NoError(t, r.err)
+			isCrash := func(n histories.Noted) bool { return n.Note == histories.NoteExit && n.Exit.Stopping }
+			require.Equal(t, shutsDown, slices.ContainsFunc(histories.EventsOf(r.file).Notes, isCrash))
+		})
+	}
+}
+
 func TestExitedNodeIsRecordedAndStartedOnce(t *testing.T) {
 	for failsStart, want := range map[bool][]string{
 		false: {"exit", "panic"},

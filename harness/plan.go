@@ -101,6 +101,9 @@ type Plan struct {
 	// DeposedReads reserves a client that tests fresh reads. While a fault isolates or pauses some nodes, it
 	// writes through the others, and asks those nodes for each write as soon as it is acknowledged.
 	DeposedReads bool `json:"deposed_reads,omitempty"`
+	// FinalShutdown makes the run end with a clean shutdown of real nodes, so that a crash in it is seen.
+	// Otherwise they are killed.
+	FinalShutdown bool `json:"final_shutdown,omitempty"`
 	// Closing has the steps of the closing crash: an episode that follows the load, once the cluster has
 	// recovered from Strikes and has been read.
 	Closing []Strike `json:"closing,omitempty"`

@@ -95,7 +95,8 @@ func (r *run) execute(ctx context.Context) (err error) {
 	stopRestarts := r.startRestarts(ctx)
 	defer func() { err = cmp.Or(err, stopRestarts()) }()
 	err = r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
-		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks)
+		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks,
+			r.shutDownBrokers)
 	})
 	return cmp.Or(err, extra.Close())
 }

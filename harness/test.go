@@ -22,6 +22,8 @@ type Test struct {
 	Closing Nemesis
 	// DeposedReads is Plan.DeposedReads. It needs a Prober.
 	DeposedReads bool
+	// FinalShutdown is Plan.FinalShutdown.
+	FinalShutdown bool
 	// Time is how long load and faults last, without set-up, recovery and final reads. The load
 	// continues if the faults take longer than planned: see Stage.HoldLoad.
 	Time    time.Duration

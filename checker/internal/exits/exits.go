@@ -34,7 +34,7 @@ const (
 )
 
 // crashSignals names the signals with which a process crashes.
-var crashSignals = map[int]string{4: "SIGILL", sigabrt: "SIGABRT", sigbus: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
+var crashSignals = map[int]string{4: "SIGILL", 5: "SIGTRAP", sigabrt: "SIGABRT", sigbus: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
 
 // goFaultPattern matches the message with which Go's runtime reports an invalid operation.
 var goFaultPattern = regexp.MustCompile(`^(panic: runtime error:|SIG(SEGV|ILL|FPE):|fatal error: unexpected signal)`)

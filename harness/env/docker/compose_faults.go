@@ -67,8 +67,12 @@ func (p *Project) Act(ctx context.Context, verb string, n harness.NodeID) error 
 		if err = errors.Join(err, p.refreshContainers(ctx)); err != nil {
 			return fmt.Errorf("%s service %s: %w", verb, ctr.service, err)
 		}
-		if verb == "stop" && ctr.state.Running && p.containerOf(n).state.ExitCode == sigkillExitCode {
+		switch status := p.containerOf(n).state.ExitCode; {
+		case verb != "stop" || !ctr.state.Running:
+		case status == sigkillExitCode:
 			return fmt.Errorf("service %s was killed, because it ignored its stop signal for %d s", ctr.service, stopTimeoutSeconds)
+		case fleet.IsCrash(status):
+			return fmt.Errorf("service %s crashed during its shutdown, with exit status %d", ctr.service, status)
 		}
 		if verb == "start" && p.rules.HasActive() {
 			return p.applyRules(ctx)

@@ -65,7 +65,7 @@ func TestCrashDuringShutdownIsReported(t *testing.T) {
 	for _, c := range []struct {
 		onTerm string
 		want   []int
-	}{{"exit 1", nil}, {"kill -SEGV $$", []int{139}}, {"kill -ABRT $$", []int{134}}} {
+	}{{"exit 1", nil}, {"kill -SEGV $$", []int{139}}, {"kill -ABRT $$", []int{134}}, {"kill -TRAP $$", []int{133}}} {
 		probes := newProbeSystem(1)
 		probes.configureNode = func(_ harness.NodeID, p *target.Process, _ *config) {
 			script := fmt.Sprintf(`ulimit -c 0; trap '%s' TERM; "$@" & wait`, c.onTerm)

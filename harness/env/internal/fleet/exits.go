@@ -44,9 +44,9 @@ func (x *Exits) Report(e harness.Exit, output string) {
 	}
 }
 
-// IsCrash reports whether an exit status stands for SIGILL, SIGABRT, SIGBUS, SIGFPE or SIGSEGV. No clean shutdown
-// ends in that way.
-func IsCrash(status int) bool { return slices.Contains([]int{4, 6, 7, 8, 11}, status-128) }
+// IsCrash reports whether an exit status stands for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or
+// SIGSEGV. No clean shutdown ends in that way.
+func IsCrash(status int) bool { return slices.Contains([]int{4, 5, 6, 7, 8, 11}, status-128) }
 
 // lastLines returns the last lines of output, shortened and without control characters. It prefers
 // lines that are not indented, so that the frames of a stack trace do not displace its message.
