@@ -1,6 +1,7 @@
 package fixed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ func resolveProgram(ctx context.Context, flag, ref string) (program, error) {
 		}
 	}
 	var err error
-	if p.commit, err = commandOutput(ctx, "", "git", "rev-parse", "--short", "--verify", "--end-of-options", ref+"^{commit}"); err != nil {
+	if p.commit, err = commandOutput(ctx, "", nil, "git", "rev-parse", "--short", "--verify", "--end-of-options", ref+"^{commit}"); err != nil {
 		return p, fmt.Errorf("%s %q is neither an executable file nor a git revision: %w", flag, ref, err)
 	}
 	return p, nil
@@ -67,56 +68,44 @@ func (b *builder) ensureBuilt(ctx context.Context, p *program) error {
 	return nil
 }
 
-// worktreeDir returns the directory in which a revision is checked out.
-func (b *builder) worktreeDir() string { return filepath.Join(b.dir, "tree") }
-
-// build checks out p.commit in a temporary worktree, and compiles the main package.
-func (b *builder) build(ctx context.Context, p *program) (err error) {
-	subdir, err := commandOutput(ctx, "", "git", "rev-parse", "--show-prefix") // the module may be in a subdirectory
-	if err != nil {
+// build checks out p.commit in the build directory, and compiles the main package. The checkout has an
+// index of its own and is no git worktree, so even a killed process leaves the repository unchanged.
+func (b *builder) build(ctx context.Context, p *program) error {
+	top, topErr := commandOutput(ctx, "", nil, "git", "rev-parse", "--show-toplevel")
+	subdir, err := commandOutput(ctx, "", nil, "git", "rev-parse", "--show-prefix") // the module may be in a subdirectory
+	if err = cmp.Or(topErr, err); err != nil {
 		return fmt.Errorf("find the directory within the repository: %w", err)
 	}
-	defer func() { err = errors.Join(err, b.removeWorktree(context.WithoutCancel(ctx))) }()
-	// Disable the repository's hooks, which are meant for interactive checkouts.
-	if _, err := commandOutput(ctx, "", "git", "-c", "core.hooksPath="+os.DevNull, "worktree", "add", "--quiet", "--detach", b.worktreeDir(), p.commit); err != nil {
-		return fmt.Errorf("check out the revision: %w", err)
+	tree := p.path + "-source"
+	// The repository's hooks and index settings are meant for its own checkout.
+	settings := []string{"-c", "core.hooksPath=" + os.DevNull, "-c", "core.splitIndex=false", "-c", "core.sparseCheckout=false"}
+	for _, args := range [][]string{{"read-tree", p.commit}, {"checkout-index", "--all", "--prefix=" + tree + "/"}} {
+		if _, err := commandOutput(ctx, top, []string{"GIT_INDEX_FILE=" + tree + ".index"}, "git", slices.Concat(settings, args)...); err != nil {
+			return fmt.Errorf("check out the revision: %w", err)
+		}
 	}
 	version := "-X github.com/assay-project/assay/cli.version=" + p.commit
-	args := slices.Concat([]string{"build", "-trimpath"}, goflags.Inherited(), []string{"-ldflags", "-s -w " + version, "-o", p.path, b.pkg})
-	if _, err := commandOutput(ctx, filepath.Join(b.worktreeDir(), subdir), "go", args...); err != nil {
+	args := slices.Concat([]string{"build", "-trimpath", "-buildvcs=false"}, goflags.Inherited(), []string{"-ldflags", "-s -w " + version, "-o", p.path, b.pkg})
+	if _, err := commandOutput(ctx, filepath.Join(tree, subdir), nil, "go", args...); err != nil {
 		return fmt.Errorf("build %s: %w", b.pkg, err)
 	}
 	return nil
 }
 
-// removeWorktree deletes the worktree and git's metadata about it.
-func (b *builder) removeWorktree(ctx context.Context) error {
-	if _, err := os.Stat(b.worktreeDir()); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	// The second --force is needed because git locks a worktree until its checkout is complete.
-	if _, err := commandOutput(ctx, "", "git", "worktree", "remove", "--force", "--force", b.worktreeDir()); err != nil {
-		return fmt.Errorf("remove the worktree %s: %w", b.worktreeDir(), err)
-	}
-	return nil
-}
-
 // close removes all build output. It may be called at any time, and more than once.
-func (b *builder) close(ctx context.Context) error {
-	return errors.Join(b.removeWorktree(ctx), os.RemoveAll(b.dir))
-}
+func (b *builder) close(context.Context) error { return os.RemoveAll(b.dir) }
 
-// commandOutput runs a command in dir and returns its standard output. If the command fails, the
-// error is its standard error. If ctx is canceled, the command is interrupted and has time to clean
-// up.
-func commandOutput(ctx context.Context, dir, name string, args ...string) (string, error) {
+// commandOutput runs a command in dir, with further variables, and returns its standard output. If the
+// command fails, the error is its standard error. If ctx is canceled, the command is interrupted and
+// has time to clean up.
+func commandOutput(ctx context.Context, dir string, env []string, name string, args ...string) (string, error) {
 	const cleanupTimeout = 10 * time.Second
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir, cmd.WaitDelay = dir, cleanupTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	// Clear GOWORK so that the go command searches for a workspace. The inherited value would point
 	// to the user's checkout.
-	cmd.Env = append(cmd.Environ(), "GOWORK=")
+	cmd.Env = slices.Concat(cmd.Environ(), env, []string{"GOWORK="})
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -51,15 +51,16 @@ func setUpRepository(t *testing.T) (tmp string) {
 	return tmp
 }
 
-// requireCleanedUp asserts that no build directory or git worktree remains.
+// requireCleanedUp asserts that no build directory remains, and that the repository is unchanged.
 func requireCleanedUp(t *testing.T, tmp string) {
 	t.Helper()
 	leftovers, err := filepath.Glob(filepath.Join(tmp, "assay-*"))
 	require.NoError(t, err)
 	require.Empty(t, leftovers)
-	out, err := exec.Command("git", "worktree", "list").Output()
+	out, err := exec.Command("git", "status", "--porcelain", "--untracked-files=no").Output()
 	require.NoError(t, err)
-	require.Equal(t, 1, strings.Count(string(out), "\n"), "%s", out)
+	require.Empty(t, string(out))
+	require.NoDirExists(t, filepath.Join("..", ".git", "worktrees"))
 }
 
 func testOptions(bad, good string) Options {
