@@ -62,6 +62,8 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"mode: raft":                          `line 4: unknown mode "raft"`,
 		"files:\n  a: |\n    x\n    {{.hst}}": "line 7: invalid template",
 		"files:\n  ../a: x":                   `line 5: file "../a" is outside`,
+		"writable: [cache]":                   `line 4: writable has "cache" (want an absolute path`,
+		"writable: /cache":                    "line 4: ",
 		"format: sh -c 'a b'":                 "line 4: no shell interprets",
 		"env:\n  DB_PASSWORD: hunter2":        "line 5: DB_PASSWORD would be saved",
 		"options:\n  wait: 9":                 "line 5: bad option wait",

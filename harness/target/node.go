@@ -120,6 +120,9 @@ type Process struct {
 	// User is the account that runs the program, by name or as UID[:GID]. It owns the node's
 	// directories. If it is empty, or assay does not run as root, assay's own account runs the program.
 	User string
+	// Writable lists existing paths of this machine that the program may change. In the linux
+	// environment, all others are read-only, except the node's own directories.
+	Writable []string
 	// StopSignal requests a clean shutdown, such as "SIGINT". The default is SIGTERM.
 	StopSignal string
 	// Logs names the subdirectory of the node's directory to which the program writes its server

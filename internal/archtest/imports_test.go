@@ -82,7 +82,7 @@ var layers = []layer{
 	{root: "cli/internal/nodemetrics", allowed: []string{"broker"}, reason: "it only measures a node", thirdParty: true},
 	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},
 	{root: "cli/internal/userlog", allowed: []string{"checker/judge", "internal/files"}, reason: "it depends only on files and exit codes", thirdParty: true},
-	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "internal/files", "internal/process/osproc"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
+	{root: "cli/internal/service", allowed: []string{"cluster/testcluster", "checker/judge", "=harness", "=histories", "=report", "internal/kafka/kafkaproxy", "internal/files", "internal/process/osproc", "internal/process/seccomp"}, reason: "it accesses the brokers only through the test cluster", thirdParty: true},
 	{root: "cli/internal/assess", allowed: []string{"checker/contract", "=experiment", "experiment/findings", "=workloads/log", "=harness", "harness/target", "internal/files"}, reason: "it evaluates guarantees, and runs no experiment", thirdParty: true},
 	{root: "cli/internal/canary", allowed: []string{"checker", "=experiment", "experiment/live", "experiment/summaries", "harness", "histories", "=report", "=workloads/log", "internal/files"}, reason: "it monitors a run of experiment", thirdParty: true},
 	{root: "cli/internal/table", allowed: []string{"checker", "=cli/internal/assess", "experiment", "=harness", "=harness/target/reference", "histories", "=report", "internal/files"}, reason: "it is built on experiment", thirdParty: true},
@@ -107,7 +107,7 @@ var utilities = []string{
 }
 
 // fileUtilities may be imported by every package that may import other modules.
-var fileUtilities = []string{"internal/files/atomicfile", "internal/files/textfile", "internal/files/yamlfile"}
+var fileUtilities = []string{"internal/files/atomicfile", "internal/files/privatedir", "internal/files/textfile", "internal/files/yamlfile"}
 
 func isUtility(pkg string) bool {
 	return slices.ContainsFunc(utilities, func(utility string) bool { return isUnder(pkg, utility) })

@@ -51,11 +51,11 @@ func (c *clocks) attach(n harness.NodeID, spec *machine.Spec) error {
 		return nil
 	}
 	spec.Env = append(spec.Env, wallclock.FileVariable+"="+clockFile)
-	spec.Binds[clockFile] = filepath.Join(c.dir, string(n))
+	spec.View.Binds[clockFile] = filepath.Join(c.dir, string(n))
 	if isGoBinary(spec.Program) { // with the shim, clock reads by its C code would be mistaken for the server's
 		return nil
 	}
-	spec.Env, spec.Binds[shimDir] = shim.Preload(spec.Env, shimDir), c.libraryDir()
+	spec.Env, spec.View.Binds[shimDir] = shim.Preload(spec.Env, shimDir), c.libraryDir()
 	return c.compileShim()
 }
 

@@ -151,7 +151,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	c.logTimes.Start(c.LogDir, c.sys.Nodes)
 	if err := c.Launch(ctx); err != nil {
-		return err
+		return cmp.Or(c.newDeniedWrites().check(), err)
 	}
 	if err := c.clocks.verify(slices.Concat(harness.GroupsOf(c)...)); err != nil {
 		return err
@@ -197,21 +197,30 @@ func (c *Cluster) openSandbox(ctx context.Context) (err error) {
 	return nil
 }
 
-// Watch blocks until ctx is done or the supervisor, the process that owns the nodes' namespaces,
-// exits. An exit before Stop is an error. It implements harness.Watcher.
+// Watch blocks until ctx is done, a node reports a write to the host's files, or the supervisor, the
+// process that owns the nodes' namespaces, exits. An exit before Stop is an error. It implements
+// harness.Watcher.
 func (c *Cluster) Watch(ctx context.Context) error {
 	box := c.sandbox.Load()
 	if box == nil {
 		return nil
 	}
-	select {
-	case <-box.Gone():
-		if !c.Life.Over() {
-			return sandbox.ErrGone
+	const pollInterval = 250 * time.Millisecond
+	for denied, ticks := c.newDeniedWrites(), time.Tick(pollInterval); ; {
+		select {
+		case <-box.Gone():
+			if !c.Life.Over() {
+				return sandbox.ErrGone
+			}
+			return nil
+		case <-ctx.Done():
+			return denied.check()
+		case <-ticks:
+			if err := denied.check(); err != nil {
+				return err
+			}
 		}
-	case <-ctx.Done():
 	}
-	return nil
 }
 
 // Stop implements harness.Cluster. It kills all processes and removes the disks, even if Start did

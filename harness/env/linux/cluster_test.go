@@ -34,8 +34,6 @@ func TestNodeEnvironmentIsIsolated(t *testing.T) {
 	require.Empty(t, tc.call("n1", "env ASSAY_SUPERVISED")+tc.call("n1", "env ASSAY_ROOM")+tc.call("n1", "env ASSAY_INIT"))
 	require.Empty(t, tc.call("n1", "env TOKEN"))
 	require.Equal(t, "/opt/java", tc.call("n1", "env JAVA_HOME"))
-	hostRun, _ := filepath.Glob("/run/*")
-	require.Subset(t, strings.Fields(tc.call("n1", "glob /run/*")), hostRun, "its own /run hides nothing")
 	require.Empty(t, tc.call("n1", "dial n2:7001"), "nodes resolve each other's host names")
 	require.NotContains(t, tc.call("n1", "routes"), "eth0\t00000000", "there is no default route")
 

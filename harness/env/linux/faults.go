@@ -14,12 +14,14 @@ import (
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/process/osproc"
+	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
-// The paths at which a node finds its server logs, its clock file and the clock shim. Its user may have
-// no access to the run's directory.
+// The paths at which a node finds its server logs, its event files, its clock file and the clock shim.
+// It has no write access to the run's directory.
 const (
 	logsDir   = machine.NodeDir + "/logs"
+	eventsDir = machine.NodeDir + "/events"
 	clockFile = machine.NodeDir + "/clock"
 	shimDir   = machine.NodeDir + "/lib"
 )
@@ -39,16 +41,26 @@ func (c *Cluster) sendRequest(ctx context.Context, id harness.NodeID, req machin
 }
 
 // spawn starts a program on the machine of a node.
-func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec, p *fleet.Process) error {
+func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec, p *fleet.Process) (err error) {
 	isTempDir := func(variable string) bool { return strings.HasPrefix(variable, "TMPDIR=") }
 	inherited := slices.DeleteFunc(osproc.ToolchainEnv(), isTempDir) // the node has its own
 	if spec.User != nil {
 		inherited = append(inherited, spec.User.Env()...)
 	}
-	spec.Env, spec.Binds = append(inherited, spec.Env...), map[string]string{}
+	spec.Env = append(inherited, spec.Env...)
+	spec.View = &machine.View{Binds: map[string]string{}, Sockets: hostSockets()}
+	if c.Events != nil {
+		spec.Env, spec.View.Binds[eventsDir] = append(spec.Env, eventlog.DirVariable+"="+eventsDir), c.Events.Dir(string(n.ID))
+		if err := os.MkdirAll(spec.View.Binds[eventsDir], 0o700); err != nil {
+			return err
+		}
+	}
+	if spec.View.Writable, err = c.resolveWritable(n.Writable()); err != nil {
+		return err
+	}
 	links := map[string]string{}
 	for name, dir := range spec.Links { // at most one: target.Process.Logs
-		links[name], spec.Binds[logsDir] = logsDir, dir
+		links[name], spec.View.Binds[logsDir] = logsDir, dir
 	}
 	spec.Links = links
 	spec.Program, spec.UID, spec.GID = cmp.Or(spec.Program, c.assayPath), os.Geteuid(), os.Getegid()

@@ -24,6 +24,7 @@ type node struct {
 	Ports      map[string]scalar
 	Env        map[string]scalar
 	Files      map[string]scalar
+	Writable   []scalar
 	Ready      struct{ Port, HTTP, Timeout scalar }
 }
 

@@ -189,7 +189,7 @@ func (c *cluster) process(id harness.NodeID) (p target.Process, err error) {
 	n := c.node(id)
 	r := c.newRenderer(id, start, c.place.DataDir, c.place.ConfigDir)
 	p.Args, p.Env, p.Config = r.args(n.Command), r.env(n.Env), r.files(n.Files, ".")
-	p.User, p.StopSignal = n.User.text, n.StopSignal.text
+	p.User, p.StopSignal, p.Writable = n.User.text, n.StopSignal.text, r.writable(n.Writable)
 	p.Program, err = c.findProgram(id, n.Command)
 	commandLine := func(cmd command) []string {
 		if !cmd.isGiven() {
@@ -227,6 +227,7 @@ func (c *cluster) renderContainer(id harness.NodeID, start operator.Start) (targ
 		Image: r.render(n.Image), Command: r.command(n.Command), Format: r.command(format), Prepare: r.command(rejoin),
 		Env: r.env(n.Env), Files: r.files(n.Files, configDir), Data: n.dataDir(), User: n.User.text, StopSignal: n.StopSignal.text,
 	}
+	r.writable(n.Writable) // only validated: a container has its own file system
 	return container, r.err
 }
 

@@ -1,16 +1,20 @@
-// A node's container has privileges that only the agent needs. This file withholds them from the
-// program, which then has what `docker run` would give it.
+// A node's container or sandbox has privileges that only assay needs. This file withholds them from
+// the program. It then has what `docker run` would give it, or in a sandbox, none.
 
 package machine
 
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"os"
+	"os/exec"
 	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/assay-project/assay/internal/process/seccomp"
 )
 
 // DropCapabilities withholds the agent's capabilities from every program that this thread or its
@@ -19,23 +23,53 @@ import (
 // The thread keeps them until it executes a program. Otherwise a child could trace it, and so
 // control the other threads.
 func DropCapabilities() error {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var sets [2]unix.CapUserData // the first has the capabilities below 32
-	err := unix.Capget(&header, &sets[0])
-	for _, capability := range []uintptr{unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN, unix.CAP_SYS_PTRACE} {
-		sets[0].Inheritable &^= 1 << capability // the kernel clears it in the ambient set too
-		err = cmp.Or(err, unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0))
-	}
-	if err = cmp.Or(err, unix.Capset(&header, &sets[0])); err != nil {
+	if err := dropCapabilities(unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN, unix.CAP_SYS_PTRACE); err != nil {
 		return fmt.Errorf("drop the agent's capabilities: %w", err)
 	}
 	return nil
+}
+
+func dropCapabilities(capabilities ...uintptr) error {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var sets [2]unix.CapUserData // each has 32 capabilities
+	err := unix.Capget(&header, &sets[0])
+	for _, capability := range capabilities {
+		sets[capability/32].Inheritable &^= 1 << (capability % 32) // the kernel clears it in the ambient set too
+		err = cmp.Or(err, unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0))
+	}
+	return cmp.Or(err, unix.Capset(&header, &sets[0]))
 }
 
 // confine implements Spec.Confined for the programs that this thread starts. containerProc is the
 // /proc that MountProc has covered.
 func confine(containerProc *os.File) error {
 	return cmp.Or(restoreProcMounts(containerProc), denyUserNamespaces(), DropCapabilities())
+}
+
+// confineToView keeps a command that this thread starts in dir from undoing mountView. The command
+// has no capabilities, and cannot gain any.
+func confineToView(cmd *exec.Cmd, dir string) error {
+	// As in Docker, any user may listen on any port of the node's own network.
+	_ = os.WriteFile("/proc/sys/net/ipv4/ip_unprivileged_port_start", []byte("0"), 0) // few servers need it
+	// A process in a chroot cannot create a user namespace, in which it would have every capability.
+	// Unlike denyUserNamespaces, that still lets the command itself start in one.
+	const root = NodeDir + "/.root"
+	cmd.Dir, cmd.SysProcAttr.Chroot = dir, root
+	err := cmp.Or(protectProc(), os.Mkdir(root, 0o755), bind("/", root))
+	// A descriptor that assay has inherited could lead to a writable mount.
+	err = cmp.Or(err, unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC))
+	if err = cmp.Or(err, dropAllCapabilities(), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)); err != nil {
+		return fmt.Errorf("drop the node's privileges: %w", err)
+	}
+	return nil
+}
+
+func dropAllCapabilities() error {
+	var all []uintptr
+	for capability := uintptr(0); unix.Prctl(unix.PR_CAPBSET_READ, capability, 0, 0, 0) == nil; capability++ {
+		all = append(all, capability)
+	}
+	return dropCapabilities(all...)
 }
 
 // restoreProcMounts repeats the mounts with which the engine hides parts of /proc, or makes them
@@ -59,6 +93,7 @@ func restoreProcMounts(containerProc *os.File) error {
 // have every capability. Docker's seccomp profile does that only in a container without CAP_SYS_ADMIN.
 func denyUserNamespaces() error {
 	const and, jumpIfSet = unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, unix.BPF_JMP | unix.BPF_JSET | unix.BPF_K
+	const load, jumpIfEqual, ret = seccomp.Load, seccomp.JumpIfEqual, seccomp.Return
 	const x32Bit = 1 << 30 // the x32 ABI adds it to the numbers of x86-64
 	var filter []unix.SockFilter
 	for _, abi := range []struct{ arch, clone, unshare uint32 }{

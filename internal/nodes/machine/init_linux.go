@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 
 	"github.com/assay-project/assay/internal/nodes/powerfs"
 	"github.com/assay-project/assay/internal/process/osproc"
+	"github.com/assay-project/assay/internal/process/seccomp"
 )
 
 const (
@@ -34,8 +34,6 @@ const (
 	// freezeTimeout limits the wait for all threads to stop. A thread may be blocked on a slow
 	// disk.
 	freezeTimeout = 5 * time.Second
-	// shmDir holds shared memory files, which outlive the programs that create them.
-	shmDir = "/dev/shm"
 )
 
 // initResponse is sent by init after each startup step and each operation. Blind says why the
@@ -112,30 +110,12 @@ func setUpMounts(s Spec) error {
 	if err := MountProc(); err != nil {
 		return err
 	}
-	if len(s.Binds) > 0 {
-		if err := mountNodeDir(s); err != nil {
-			return fmt.Errorf("create %s: %w", NodeDir, err)
+	if s.View != nil {
+		if err := mountView(s); err != nil {
+			return fmt.Errorf("protect the host's files: %w", err)
 		}
 	}
-	if err := MountDisk(s.Mount, deviceFD); err != nil {
-		return err
-	}
-	if s.Hosts == "" {
-		return nil
-	}
-	if err := unix.Mount(s.Hosts, "/etc/hosts", "", unix.MS_BIND, ""); err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("mount /etc/hosts: %w", err)
-	}
-	if !isUnderShmDir(s.Hosts) && !isUnderShmDir(s.Program) { // Hosts is in the directory of the run
-		_ = unix.Mount("shm", shmDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "") // the host may have no /dev/shm
-	}
-	return nil
-}
-
-// isUnderShmDir reports whether a mount over shmDir would hide a path.
-func isUnderShmDir(path string) bool {
-	resolved, _ := filepath.EvalSymlinks(path) // a missing path cannot be hidden
-	return strings.HasPrefix(path, shmDir) || strings.HasPrefix(resolved, shmDir)
+	return MountDisk(s.Mount, deviceFD)
 }
 
 // MountProc makes the caller's new mount namespace private, and gives it its own /proc.
@@ -161,7 +141,8 @@ func MountDisk(path string, device int) error {
 // cannot be installed, the program still starts, and syncInterceptErr gives the reason.
 func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err error) {
 	defer outerProc.Close()
-	if err := os.Chdir(cmp.Or(s.Dir, s.Mount)); err != nil {
+	dir := cmp.Or(s.Dir, s.Mount)
+	if err := os.Chdir(dir); err != nil {
 		return 0, "", err
 	}
 	cmd := exec.Command(s.Program, s.Args...)
@@ -179,16 +160,20 @@ func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err er
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that no other goroutine gets the filter
+		var err error
 		if s.Confined {
-			if err := confine(outerProc); err != nil {
-				started <- err
-				return
-			}
+			err = confine(outerProc)
+		} else if s.View != nil {
+			err = confineToView(cmd, dir)
+		}
+		if err != nil {
+			started <- err
+			return
 		}
 		if listener, err := installSyncFilter(); err != nil {
 			syncInterceptErr = err.Error()
 		} else {
-			go serveSyncs(listener, s.Mount)
+			go listener.Serve(func(call seccomp.Call) unix.Errno { return handleSync(call, s.Mount) }, seccomp.Emulate)
 		}
 		started <- cmd.Start()
 		select {} // keep the thread alive: the program may set PR_SET_PDEATHSIG

@@ -19,7 +19,7 @@ const CmdInit = "init"
 // LastPIDFile is the file in a machine's directory that has the latest process ID which it assigned.
 const LastPIDFile = "last-pid"
 
-// NodeDir has the mount points of Spec.Binds. It exists only in the program's mount namespace. Its path
+// NodeDir has the mount points of View.Binds. It exists only in the program's mount namespace. Its path
 // is short, because that of a Unix socket has at most 108 bytes.
 const NodeDir = "/run/assay-node"
 
@@ -62,7 +62,6 @@ type Spec struct {
 	Dir     string            // working directory; defaults to the mount point
 	Output  string            // file to append output to; defaults to the caller's output
 	Host    string            // host name; defaults to the caller's
-	Hosts   string            // file to mount as /etc/hosts; defaults to the caller's
 	// UID and GID are the program's IDs in a new user namespace. If UID is 0, the program keeps the
 	// caller's IDs.
 	UID, GID int
@@ -71,15 +70,27 @@ type Spec struct {
 	User *Account `json:",omitempty"`
 	// StopSignal is the name that the function StopSignal resolves for OpTerm.
 	StopSignal string `json:",omitempty"`
-	// Binds has the caller's files and directories, by their mount points in NodeDir. User becomes their
-	// owner. If there are any, Mount must be in NodeDir too.
-	Binds map[string]string `json:",omitempty"`
+	// View, if not nil, protects the caller's files from the program, which then has no capabilities.
+	// Mount must be in NodeDir.
+	View *View `json:",omitempty"`
 	// Config has files by their path in sandbox.ConfigDir. Only a sandbox writes them.
 	Config map[string][]byte `json:",omitempty"`
 	// Settle syncs the disk after the program exits, so that all of its writes are durable.
 	Settle bool
 	// Confined withholds from the program the privileges that a container has for the machine's sake.
 	Confined bool `json:",omitempty"`
+}
+
+// View describes the files that a program sees. The caller's are read-only, and the program has its
+// own /run, /tmp and /dev.
+type View struct {
+	// Binds has the caller's files and directories, by their mount points in NodeDir. They are
+	// writable, and Spec.User becomes their owner.
+	Binds    map[string]string
+	Writable []string // the caller's paths that stay writable, without symbolic links
+	Sockets  []string // the caller's Unix sockets to hide
+	Temp     string   // the directory to mount as /tmp
+	Hosts    string   // the file to mount as /etc/hosts
 }
 
 // Reply is the result of an operation.

@@ -163,7 +163,9 @@ func (s *supervisor) open(cfg Config) error {
 		if n.network, err = b.newNodeNetwork(i); err != nil {
 			return err
 		}
-		if err := os.MkdirAll(n.hostPath(tempDir), 0o700); err != nil {
+		err := cmp.Or(os.MkdirAll(n.hostPath(tempDir), 0o700), os.Mkdir(n.rootTempPath(), 0o700),
+			os.Chmod(n.rootTempPath(), os.ModeSticky|0o777))
+		if err != nil {
 			return fmt.Errorf("create the disk of node %s: %w", name, err)
 		}
 		cfg.Disk.TraceDir = cfg.TraceDirs[name]
@@ -184,6 +186,10 @@ func (s *supervisor) hostsPath() string { return filepath.Join(s.dir, ".hosts") 
 
 // hostPath returns the directory behind ConfigDir or tempDir, which is removed with the sandbox.
 func (n *node) hostPath(dir string) string { return filepath.Join(n.dir, filepath.Base(dir)) }
+
+// rootTempPath returns the directory behind the node's /tmp. Unlike its $TMPDIR, that also has
+// mount points for the entries of the host's /tmp.
+func (n *node) rootTempPath() string { return filepath.Join(n.dir, "root-tmp") }
 
 // writeConfig writes files to the node's ConfigDir. It follows no link that leads out of it.
 func (n *node) writeConfig(files map[string][]byte) error {
@@ -209,10 +215,11 @@ func (s *supervisor) startNode(n *node, req machine.Request) (machine.Reply, err
 	if err := n.writeConfig(req.Spec.Config); err != nil {
 		return machine.Reply{}, fmt.Errorf("write its configuration: %w", err)
 	}
+	view := cmp.Or(req.Spec.View, &machine.View{})
 	binds := map[string]string{ConfigDir: n.hostPath(ConfigDir), tempDir: n.hostPath(tempDir)}
-	maps.Copy(binds, req.Spec.Binds)
-	req.Spec.Mount, req.Spec.Binds, req.Spec.Config = DataDir, binds, nil
-	req.Spec.Host, req.Spec.Hosts = n.name, s.hostsPath()
+	maps.Copy(binds, view.Binds)
+	view.Binds, view.Temp, view.Hosts = binds, n.rootTempPath(), s.hostsPath()
+	req.Spec.Mount, req.Spec.View, req.Spec.Config, req.Spec.Host = DataDir, view, nil, n.name
 	req.Spec.Env = append([]string{"TMPDIR=" + tempDir}, req.Spec.Env...)
 	if user := req.Spec.User; user != nil && !canChangeUser() { // the program then only appears to be that user
 		req.Spec.User, req.Spec.UID, req.Spec.GID = nil, int(user.UID), int(user.GID)
@@ -272,5 +279,6 @@ func probe(includeOptional bool) (missing []string, err error) {
 		return nil, err
 	}
 	defer unix.Close(device)
-	return missing, machine.MountDisk("/dev", device) // hiding /dev is harmless: this process is about to exit
+	// These mounts are harmless: this process is about to exit.
+	return missing, cmp.Or(machine.MountDisk("/dev", device), machine.ProtectHost())
 }

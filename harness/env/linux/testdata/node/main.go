@@ -26,6 +26,9 @@ func main() {
 	case "fail":
 		fmt.Println("my last words")
 		os.Exit(3)
+	case "overwrite":
+		must(os.WriteFile(os.Getenv("FILE"), nil, 0o644))
+		return
 	case "tick": // a daemon
 		for n := 0; ; n++ {
 			_ = os.WriteFile("logs/ticks.new", fmt.Append(nil, n), 0o644)
@@ -85,6 +88,23 @@ func do(conn net.Conn, words []string) (string, error) {
 			return "", err
 		}
 		return "", peer.Close()
+	case "connect": // to a Unix socket
+		peer, err := net.Dial("unix", words[1])
+		if err != nil {
+			return "", err
+		}
+		return "", peer.Close()
+	case "listen":
+		_, err := net.Listen("tcp", words[1])
+		return "", err
+	case "access": // without writing
+		return "", unix.Access(words[1], unix.W_OK)
+	case "userns":
+		cmd := exec.Command("/proc/self/exe", "format")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER}
+		return "", cmd.Run()
+	case "print":
+		fmt.Println(strings.Join(words[1:], " "))
 	case "read":
 		data, err := os.ReadFile(words[1])
 		return string(data), err
