@@ -21,6 +21,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/cli/internal/service/internal/egress"
 	"github.com/assay-project/assay/cli/internal/service/view"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/histories"
@@ -41,6 +42,8 @@ const defaultOutage = 25 * time.Second
 // Options describes a test. Start from Default.
 type Options struct {
 	Command []string
+	// AllowHosts lists the other machines that the service may reach on Linux, as HOST or HOST:PORT.
+	AllowHosts []string
 	// In is the topic that the service consumes.
 	In         string
 	Out        []string // the topics to which the service produces
@@ -126,10 +129,14 @@ func Run(ctx context.Context, o Options) (*view.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	network, err := egress.New(o.AllowHosts)
+	if err != nil {
+		return nil, fmt.Errorf("--allow-host: %w", err)
+	}
 	shared := new(runContext)
 	d := &driver{
 		runContext: shared,
-		procs:      &supervisor{runContext: shared, command: o.Command},
+		procs:      &supervisor{runContext: shared, command: o.Command, network: network},
 		Options:    o,
 		plan:       plan,
 		ids:        newIDScheme(),

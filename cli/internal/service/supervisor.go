@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/assay-project/assay/cli/internal/service/internal/egress"
 	"github.com/assay-project/assay/cli/internal/service/internal/proctree"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/harness"
@@ -35,11 +36,14 @@ const (
 const bootstrapVariables = "ASSAY_BROKERS BROKERS BOOTSTRAP_SERVERS KAFKA_BROKERS KAFKA_BOOTSTRAP_SERVERS " +
 	"SPRING_KAFKA_BOOTSTRAP_SERVERS SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS"
 
+const anyHostHint = "--allow-host '" + egress.AnyHost + "' runs it with your whole network"
+
 // supervisor starts, restarts and signals the service's processes. It knows nothing of messages or
 // rounds. Unless a method says otherwise, only the driving goroutine calls it.
 type supervisor struct {
 	*runContext
 	command   []string
+	network   *egress.Guard
 	hasGroup  bool // the service was in a consumer group in the baseline
 	instances []*instance
 	crashed   atomic.Pointer[process] // the process whose requests are dropped; see blockRequests
@@ -104,8 +108,16 @@ func (s *supervisor) spawn(inst *instance) error {
 	fmt.Fprintf(log, "[assay] started at %s\n", text.Seconds(s.elapsed(time.Now()), 1))
 	cmd := exec.Command(s.command[0], s.command[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(s.environment(), fmt.Sprint("ASSAY_INSTANCE=", inst.number))
-	tree, err := proctree.Start(cmd)
-	if err != nil {
+	var tree *proctree.Tree
+	err = s.network.Start(func() (err error) {
+		tree, err = proctree.Start(cmd)
+		return err
+	}, func(err error) {
+		s.abort(inconclusiveError(fmt.Sprintf("assay cannot see where the service connects to (%v). %s", err, anyHostHint)))
+	})
+	if errors.Is(err, egress.ErrUnsupported) {
+		return fmt.Errorf("%w. %s", err, anyHostHint)
+	} else if err != nil {
 		return fmt.Errorf("cannot run the service: %w", err)
 	}
 	inst.process = &process{Tree: tree, instance: inst.number, log: inst.log}
@@ -235,6 +247,10 @@ func (s *supervisor) killAll() (err error) {
 			err = errors.Join(err, inst.process.Close())
 		}
 		inst.log.stop()
+	}
+	if blocked := s.network.Blocked(); len(blocked) > 0 {
+		s.addNote("assay kept the service from reaching " + strings.Join(blocked, ", ") +
+			". If it needs a test server on another machine, name that with --allow-host.")
 	}
 	return err
 }

@@ -42,8 +42,17 @@ type Outcome uint32
 // The outcomes of a call.
 const (
 	Emulate  Outcome = 0                                     // it returns 0
-	Continue Outcome = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE // the kernel executes it; needs Linux 5.5
+	Continue Outcome = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE // the kernel executes it
 )
+
+// CanContinue reports whether the kernel supports Continue, which came with Linux 5.5.
+func CanContinue() bool {
+	var system unix.Utsname
+	var major, minor int
+	_ = unix.Uname(&system) // cannot fail
+	_, _ = fmt.Sscanf(unix.ByteSliceToString(system.Release[:]), "%d.%d", &major, &minor)
+	return major > 5 || major == 5 && minor >= 5
+}
 
 // Listener receives the calls for which a filter returns SECCOMP_RET_USER_NOTIF.
 type Listener int
@@ -103,6 +112,11 @@ func (l Listener) Serve(handle func(Call) unix.Errno, success Outcome) {
 			}
 		})
 	}
+}
+
+// IsWaiting reports whether a call still waits for its response.
+func (l Listener) IsWaiting(call Call) bool {
+	return l.ioctl(unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&call.id)) == 0
 }
 
 func (l Listener) ioctl(request uintptr, argument unsafe.Pointer) unix.Errno {
