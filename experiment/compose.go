@@ -229,9 +229,6 @@ func (p *Prepared) useCompose(cfg *external.Config) error {
 		cfg.Remote.Bootstrap, cfg.Remote.Dial, cfg.Driver = c.bootstrap, c.Dial, c
 		cfg.Found = c.found
 		p.warnings = append(p.warnings, c.notes...)
-		if mounts := c.ReplacedTmpfs(); len(mounts) > 0 {
-			cfg.Stated = withOption(cfg.Stated, settingReplacedTmpfs, strings.Join(mounts, " "))
-		}
 		if hosts := p.Remote.ComposeAllowHosts; len(hosts) > 0 {
 			cfg.Stated = withOption(cfg.Stated, settingAllowedHosts, strings.Join(hosts, " "))
 		}

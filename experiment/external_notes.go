@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
@@ -47,19 +46,5 @@ func (c Catalog) withholdGuessedRisks(r *Result, m *harness.Manifest) {
 		r.Summary.NotPromised = nil
 		r.Warnings = append(r.Warnings, "it is unknown which failures can lose data, because the cluster did not report "+
 			text.And(assumed))
-	}
-}
-
-// settingReplacedTmpfs is the name under which a history records the tmpfs mounts of a Compose file.
-const settingReplacedTmpfs = "tmpfs-as-volume"
-
-// addTmpfsRisk names the loss that a Compose run cannot show, because its storage was more durable
-// than the file's.
-func (r *Result) addTmpfsRisk() {
-	if mounts, ok := r.run.Events.Settings[settingReplacedTmpfs]; ok {
-		r.Summary.NotPromised = slices.Insert(r.Summary.NotPromised, 0, judge.NotPromised{
-			Scenario: "tmpfs-emptied",
-			When:     "a container stops with its data on tmpfs (" + mounts.Value + "), which this run replaced with a volume",
-		})
 	}
 }

@@ -149,7 +149,6 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	if m := in.manifest; m != nil && m.Nodes > 0 && res.Summary.Exit == judge.ExitValid {
 		res.Summary.NotPromised = c.uncoveredScenarios(&input.Promise, m)
 		c.withholdGuessedRisks(res, m)
-		res.addTmpfsRisk()
 	}
 	if in.manifest != nil {
 		res.reportUntested(in.manifest)

@@ -165,7 +165,7 @@ func TestComposeSafeSettingsSurviveFaults(t *testing.T) {
 	s := r.finish()
 	require.Equal(t, judge.ExitValid, s.Exit, r.stdout.String())
 	require.Contains(t, r.log.String(), "n1 is one, n2 is two, n3 is three")
-	require.Contains(t, r.stdout.String(), "a container stops with its data on tmpfs (two:/cache)")
+	require.Contains(t, r.log.String()+r.stdout.String(), "/cache is a tmpfs")
 	for name, effect := range map[string]string{
 		"kill": "stopped responding", "pause": "stopped responding", "restart": "stopped responding", "partition": "packets dropped",
 	} {

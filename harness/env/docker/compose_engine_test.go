@@ -140,7 +140,9 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 	docker("exec %s /job write /store/f kept", p.nodes["n1"])
 	require.NoError(t, p.Act(ctx, "kill", "n1"))
 	require.NoError(t, p.Act(ctx, "start", "n1"))
-	docker("exec %s /job read /store/f kept", p.nodes["n1"])
+	out, err := exec.Command("docker", "exec", p.nodes["n1"], "/job", "read", "/store/f", "kept").CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "no such file", "a restart empties a tmpfs")
 
 	fixed := isolatedNetwork{name: p.name + "_fixed", fixedAddrs: []netip.Addr{host.Next()}}
 	fixed.ipam.Subnet = subnet

@@ -36,7 +36,7 @@ func (m *model) isolateMounts() error {
 				}
 				uses = append(uses, use)
 			case "tmpfs":
-				m.replaceTmpfs(name, entry)
+				m.noteTmpfs(stringAt(entry, "target"))
 			case "volume":
 				named[source] = append(named[source], entry)
 			case "image": // always read-only
@@ -46,6 +46,13 @@ func (m *model) isolateMounts() error {
 			kept = append(kept, entry)
 		}
 		s["volumes"] = kept
+		for _, entry := range listAt(s, "tmpfs") {
+			target, _, _ := strings.Cut(fmt.Sprint(entry), ":")
+			m.noteTmpfs(target)
+		}
+		if strings.Contains(fmt.Sprint(s["command"], s["entrypoint"], s["environment"]), "/dev/shm") {
+			m.noteTmpfs("/dev/shm")
+		}
 	}
 	for _, name := range sortedKeys(declared) {
 		uses = append(uses, m.isolateVolume(name, lookup(declared, name), named[name])...)
@@ -60,8 +67,7 @@ func (m *model) isolateMounts() error {
 	return m.isolateHostPaths(uses)
 }
 
-// extractMounts returns a service's mounts in the long syntax, including tmpfs mounts that may hold
-// data.
+// extractMounts returns a service's mounts in the long syntax.
 func extractMounts(s mapping) (mounts []mapping) {
 	for _, entry := range listAt(s, "volumes") {
 		long, ok := entry.(mapping)
@@ -69,22 +75,6 @@ func extractMounts(s mapping) (mounts []mapping) {
 			long = parseMount(fmt.Sprint(entry))
 		}
 		mounts = append(mounts, long)
-	}
-	addTmpfs := func(target string) {
-		if !slices.ContainsFunc(mounts, func(entry mapping) bool { return entry["target"] == target }) {
-			mounts = append(mounts, mapping{"type": "tmpfs", "target": target})
-		}
-	}
-	keepItems(s, "tmpfs", func(entry string) bool {
-		target, _, _ := strings.Cut(entry, ":")
-		if isRuntimeDir(target) {
-			return true
-		}
-		addTmpfs(target)
-		return false
-	})
-	if strings.Contains(fmt.Sprint(s["command"], s["entrypoint"], s["environment"]), "/dev/shm") {
-		addTmpfs("/dev/shm")
 	}
 	return mounts
 }
@@ -121,27 +111,11 @@ func toBindMount(entry mapping, source string) hostPathUse {
 	return hostPathUse{entry: entry, key: "source", path: realPath(source), canModify: relabels || !isSet(entry["read_only"])}
 }
 
-// isRuntimeDir reports whether a directory holds PID files and locks, which must not outlive a kill.
-func isRuntimeDir(target string) bool {
-	return containsWord("/run /run/lock /var/run", path.Clean(target))
-}
-
-const tmpfsNote = "the tmpfs %s is a volume in this run; your own instance loses its contents whenever the container stops"
-
-// replaceTmpfs makes a mount durable, because the checkers assume that a kill keeps the disk.
-func (m *model) replaceTmpfs(service string, entry mapping) {
-	if isRuntimeDir(stringAt(entry, "target")) {
-		return
+// noteTmpfs names a mount that may explain a loss. Directories for PID files and locks do not.
+func (m *model) noteTmpfs(name string) {
+	if !containsWord("/run /run/lock /var/run", path.Clean(name)) {
+		m.addNote("%s is a tmpfs, which loses its contents whenever the container stops", name)
 	}
-	m.addNote(tmpfsNote, entry["target"])
-	m.tmpfs = append(m.tmpfs, service+":"+stringAt(entry, "target"))
-	delete(entry, "tmpfs")
-	s := lookup(m.services, service)
-	if replicas := cmp.Or[any](s["scale"], lookup(s, "deploy")["replicas"], 1); fmt.Sprint(replicas) != "1" {
-		entry["type"] = "volume" // anonymous, so that the replicas do not share it
-		return
-	}
-	m.addVolume(&preparedVolume{}).mountAt(entry)
 }
 
 // isolateVolume replaces a named volume. If its driver options bind a host path, isolateVolume
@@ -160,9 +134,8 @@ func (m *model) isolateVolume(name string, declared mapping, mounts []mapping) (
 		}
 		return uses
 	case containsWord("tmpfs ramfs", stringAt(options, "type")):
-		m.addNote(tmpfsNote, name)
-		m.tmpfs = append(m.tmpfs, name)
-		prepared = m.addVolume(&preparedVolume{})
+		m.noteTmpfs(name)
+		replacement["driver_opts"] = options
 	case isSet(declared["external"]) && !written: // copy it to leave out the sockets of the user's instance
 		prepared = m.addVolume(&preparedVolume{original: cmp.Or(stringAt(declared, "name"), name)})
 	case containsWord("nfs nfs4 cifs", stringAt(options, "type")) && !written:

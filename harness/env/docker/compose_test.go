@@ -113,19 +113,17 @@ func TestIsolateMounts(t *testing.T) {
 		`"DIR/missing:/a:ro"`:             "p.copy-0",
 		`"DIR/conf:/a:ro", "DIR/link:/b"`: "p.copy-0 p.copy-0",
 		`"DIR/conf:/a", "DIR/conf-2:/b:ro", "DIR/conf/f:/c:ro"`: "p.copy-0 DIR/conf-2 /copy/f",
-		`"DIR/run/pipe:/a:ro"`:                "",
-		`"DIR/run:/a:ro"`:                     "p.copy-0",
-		`"/dev/null:/a", "/:/host:ro"`:        "/dev/null",
-		`"device:/a", "DIR/conf:/b:ro"`:       "p.copy-0 p.copy-0",
-		`"outer:/a:ro"`:                       "p.copy-0",
-		`"outer:/a", "nfs:/b"`:                "outer nfs",
-		`{type: tmpfs, target: /a}, "ram:/b"`: "p.copy-0 p.copy-1",
+		`"DIR/run/pipe:/a:ro"`:          "",
+		`"DIR/run:/a:ro"`:               "p.copy-0",
+		`"/dev/null:/a", "/:/host:ro"`:  "/dev/null",
+		`"device:/a", "DIR/conf:/b:ro"`: "p.copy-0 p.copy-0",
+		`"outer:/a:ro"`:                 "p.copy-0",
+		`"outer:/a", "nfs:/b"`:          "outer nfs",
 	} {
 		m, err := isolateText(t, strings.ReplaceAll(`services: {a: {volumes: [`+mounts+`]}}
 volumes:
   outer: {name: mine, external: true}
   nfs: {driver_opts: {type: nfs}}
-  ram: {driver_opts: {type: tmpfs}}
   device: {driver_opts: {o: bind, device: DIR/conf}}`, "DIR", dir))
 		require.NoError(t, err, mounts)
 		for _, v := range m.volumes {
@@ -143,11 +141,16 @@ volumes:
 	}
 }
 
-func TestReplacedTmpfs(t *testing.T) {
-	m, err := isolateText(t, `services: {a: {tmpfs: [/run, "/data:size=1g"], volumes: ["ram:/b", "disk:/c"]}}
-volumes: {ram: {driver_opts: {type: tmpfs}}, disk: {}}`)
+func TestTmpfsStaysInMemory(t *testing.T) {
+	m, err := isolateText(t, `services: {a: {tmpfs: [/run, "/data:size=1g"], volumes: ["ram:/b", {type: tmpfs, target: /c}]}}
+volumes: {ram: {name: mine, driver_opts: {type: tmpfs, device: tmpfs}}}`)
 	require.NoError(t, err)
-	require.Equal(t, []string{"a:/data", "ram"}, (&Project{model: m}).ReplacedTmpfs())
+	service, volume := lookup(m.services, "a"), lookup(m.root, "volumes", "ram")
+	require.Equal(t, []any{"/run", "/data:size=1g"}, service["tmpfs"])
+	require.Contains(t, listAt(service, "volumes"), mapping{"type": "tmpfs", "target": "/c"})
+	require.Equal(t, mapping{"type": "tmpfs", "device": "tmpfs"}, volume["driver_opts"])
+	require.NotContains(t, volume, "name", "it must not be the volume of the user's instance")
+	require.Len(t, m.notes, 3)
 }
 
 func TestVolumeCopyGivesNoHostAccess(t *testing.T) {
