@@ -6,9 +6,8 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// reportSnapshots says how many of the run's snapshot requests succeeded.
-func (r *Result) reportSnapshots(notes []histories.Noted) {
-	succeeded, total, failure := 0, 0, ""
+// countSnapshots counts a run's snapshot requests. failure is a clause about the first failed one, or "".
+func countSnapshots(notes []histories.Noted) (succeeded, total int, failure string) {
 	for _, n := range notes {
 		if n.Note != histories.NoteSnapshot {
 			continue
@@ -20,6 +19,12 @@ func (r *Result) reportSnapshots(notes []histories.Noted) {
 			failure = fmt.Sprintf("; the first failure was on %s: %s", n.Node(), n.Err)
 		}
 	}
+	return succeeded, total, failure
+}
+
+// reportSnapshots says how many of the run's snapshot requests succeeded.
+func (r *Result) reportSnapshots(notes []histories.Noted) {
+	succeeded, total, failure := countSnapshots(notes)
 	if succeeded > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%d of %d snapshot requests succeeded%s", succeeded, total, failure))
 	} else if total > 0 {

@@ -47,7 +47,9 @@ func (r *Result) reportUntested(m *harness.Manifest) {
 // obstacleTo says why no repetition of an attack can test a promise, or returns "".
 func (r *Result) obstacleTo(p judge.Promise, m *harness.Manifest) string {
 	isNoOverlap := func(n histories.Noted) bool { return n.Note == histories.NoteNoSyncOverlap }
-	switch {
+	switch succeeded, _, failure := countSnapshots(r.run.Events.Notes); {
+	case p == judge.PromiseSnapshots && succeeded == 0:
+		return "every snapshot request failed" + failure
 	case p != judge.PromiseGroupCommit:
 	case m.Load.Clients == 1:
 		return "with one client, no write can overlap a sync"

@@ -205,6 +205,15 @@ func (a *attack) testsFreshReads() bool {
 	})
 }
 
+// testsSnapshots requires that a node crashed after it had taken a snapshot.
+func (a *attack) testsSnapshots() bool {
+	precedesFault := func(n histories.Noted) bool {
+		succeeded := n.Note == histories.NoteSnapshot && n.Err == ""
+		return succeeded && n.Time < a.fault.From && slices.Contains(a.fault.Nodes, n.Node())
+	}
+	return crashes(a.fault) && slices.ContainsFunc(a.run.Events.Notes, precedesFault) && a.followsProtectedAck()
+}
+
 func crashes(s *histories.Strike) bool {
 	return s.Has(histories.Crashes) && !s.Has(histories.StopsCleanly)
 }

@@ -209,6 +209,8 @@ type Summary struct {
 	// others. They are set only for a valid or permitted run.
 	Tested   []Promise  `json:"tested,omitempty"`
 	Untested []Untested `json:"untested,omitempty"`
+	// Attacked is like Tested, but an invalid run has it too, for a hunt that accepts its violations.
+	Attacked []Promise `json:"-"`
 	// OtherWorkloads lists the other runs of a standard test with several workloads. None has a worse verdict.
 	OtherWorkloads []WorkloadRun `json:"other_workloads,omitempty"`
 
@@ -269,7 +271,7 @@ func (s *Summary) Fail(err error) {
 	}
 	s.Exit, s.Verdict, s.Error, s.Reasons = ExitError, VerdictName(ExitError), OneLine(err), reasonsOf(err)
 	s.Unknown, s.Incomplete = []string{}, append(append([]string{}, s.Unknown...), s.Incomplete...)
-	s.Tested, s.Untested = nil, nil
+	s.Tested, s.Untested, s.Attacked = nil, nil, nil
 	if s.Linearizability.Result == "" {
 		s.Linearizability = uncheckedAfterError()
 	}

@@ -25,12 +25,14 @@ const (
 	PromiseCrash       Promise = "crash"        // it survives a crash of its leader
 	PromiseCommits     Promise = "commits"      // the same holds for the commit of an offset or a transaction
 	PromiseFreshReads  Promise = "fresh-reads"  // a leader that has been replaced serves no stale reads
+	PromiseSnapshots   Promise = "snapshots"    // a node recovers from a snapshot that its client requested
 )
 
 // Promises returns all promises, in the order in which a result lists them.
 func Promises() []Promise {
 	return []Promise{
 		PromiseFsync, PromiseGroupCommit, PromiseFailedSync, PromiseWrite, PromiseReplication, PromiseCrash, PromiseCommits, PromiseFreshReads,
+		PromiseSnapshots,
 	}
 }
 
@@ -97,11 +99,19 @@ func PromisesOf(p *contract.Promise, members []string, reads, commits bool) []Pr
 	return slices.DeleteFunc(Promises(), func(name Promise) bool { return !made[name] })
 }
 
-// classifyPromises divides the promises of a passing run's guarantee into tested and untested ones.
+// WithSnapshots extends the result of PromisesOf for nodes that take snapshots on request.
+func WithSnapshots(promises []Promise) []Promise {
+	if !slices.Contains(promises, PromiseCrash) {
+		return promises
+	}
+	return append(promises, PromiseSnapshots)
+}
+
+// classifyPromises divides the promises of a conclusive run's guarantee into tested and untested ones.
 func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Untested) {
-	passed := j.Exit == ExitValid || j.Exit == ExitPermitted
+	isConclusive := j.Exit == ExitValid || j.Exit == ExitPermitted || j.Exit == ExitInvalid
 	members := j.facts.groupMembers(in.Expected)
-	if !passed || len(members) == 0 {
+	if !isConclusive || len(members) == 0 {
 		return nil, nil
 	}
 	faults := attacks{runFacts: j.facts, members: members, unverified: in.UnverifiedFaults}
@@ -110,11 +120,15 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 	tests := map[Promise]func(*attack) bool{
 		PromiseFsync: (*attack).testsFsync, PromiseGroupCommit: (*attack).testsGroupCommit, PromiseFailedSync: (*attack).testsFailedSync,
 		PromiseWrite: (*attack).testsWrite, PromiseReplication: (*attack).testsReplication, PromiseCrash: (*attack).testsCrash,
-		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads,
+		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads, PromiseSnapshots: (*attack).testsSnapshots,
 	}
 	run := j.facts.run
 	commits := len(run.GroupOffsets) > 0 || len(run.Txns) > 0
-	for _, name := range PromisesOf(&in.Promise, members, len(run.Reads) > 0 || j.facts.hasGets(), commits) {
+	promises := PromisesOf(&in.Promise, members, len(run.Reads) > 0 || j.facts.hasGets(), commits)
+	if slices.ContainsFunc(run.Events.Notes, func(n histories.Noted) bool { return n.Note == histories.NoteSnapshot }) {
+		promises = WithSnapshots(promises)
+	}
+	for _, name := range promises {
 		if measured[name] || faults.include(tests[name]) {
 			tested = append(tested, name)
 		} else {

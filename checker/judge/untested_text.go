@@ -49,6 +49,7 @@ func describePromise(p Promise) string {
 		PromiseCrash:       "surviving a crash",
 		PromiseCommits:     "durable commits",
 		PromiseFreshReads:  "fresh reads",
+		PromiseSnapshots:   "recovery from a snapshot",
 	}
 	return cmp.Or(phrases[p], string(p))
 }
