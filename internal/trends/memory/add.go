@@ -11,8 +11,11 @@ import (
 )
 
 // Add records a night, or more observations of a recorded night. It ignores those that the night
-// already has, so a merge can be repeated.
+// already has, so a merge can be repeated. An observation replaces its unfinished version.
 func (h *History) Add(night Night, observations ...Observation) {
+	for _, o := range observations {
+		h.removeUnfinished(night.StartTime, o.ID)
+	}
 	observations = h.addNight(night, observations)
 	markOf := func(o *Observation) Mark { return Mark{night.StartTime, o.Build.revision()} }
 	type markedSighting struct {
@@ -56,7 +59,7 @@ func (h *History) Add(night Night, observations ...Observation) {
 // addNight stores a night, and returns the observations that are new to it, ordered by ID.
 func (h *History) addNight(night Night, observations []Observation) (fresh []Observation) {
 	old := h.nightAt(night.StartTime)
-	night.Parts = slices.Clone(old.Parts)
+	night.Parts, night.Unfinished = slices.Clone(old.Parts), old.Unfinished
 	night.Tested = maps.Collect(maps.All(old.Tested))
 	night.Searches = maps.Clone(old.Searches)
 	for _, o := range slices.SortedFunc(slices.Values(observations), func(a, b Observation) int { return cmp.Compare(a.ID, b.ID) }) {
@@ -70,9 +73,14 @@ func (h *History) addNight(night Night, observations []Observation) (fresh []Obs
 			night.Tested[o.Build.System] = o.Build.revision()
 		}
 	}
+	h.putNight(night)
+	return fresh
+}
+
+// putNight stores a night, and replaces one with the same start.
+func (h *History) putNight(night Night) {
 	h.Nights = append(slices.DeleteFunc(h.Nights, func(n Night) bool { return n.StartTime.Equal(night.StartTime) }), night)
 	slices.SortFunc(h.Nights, func(a, b Night) int { return a.StartTime.Compare(b.StartTime) })
-	return fresh
 }
 
 // sameAs returns the problem that was seen with a sighting's symptom, or nil.

@@ -42,6 +42,8 @@ type Night struct {
 	Tested   map[string]Revision `json:"tested,omitempty"`   // by system
 	Parts    []string            `json:"parts,omitempty"`    // the IDs of its observations
 	Searches map[string]Search   `json:"searches,omitempty"` // by system
+	// Unfinished has the IDs of the observations that are in progress, or whose command was killed.
+	Unfinished []string `json:"unfinished,omitempty"`
 }
 
 // Revision identifies the tested code. Either field may be unknown.
@@ -91,6 +93,8 @@ type Seen struct {
 	Groups   []string `json:"groups,omitempty"`
 	Report   string   `json:"report,omitempty"` // relative to Dir
 	Dir      string   `json:"dir,omitempty"`    // shards have different output directories
+	// Unfinished has the share of Count of each observation in Night.Unfinished. Clones share it.
+	Unfinished map[string]int `json:"unfinished,omitempty"`
 }
 
 // Last returns the latest night on which the problem was seen.
