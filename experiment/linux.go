@@ -26,11 +26,12 @@ const (
 	diskExt4, diskPOSIX = "ext4", "posix"
 )
 
-// diskOptions returns the options of disks that can lose power. The defaults match Linux.
+// diskOptions returns the options of disks that can lose power. The defaults match Linux. Swarm never
+// chooses disk=posix, because few servers promise to survive it.
 func diskOptions() []harness.Option {
 	return []harness.Option{
 		{
-			Name: optDisk, Default: diskExt4, Values: []string{diskExt4, diskPOSIX}, Swarm: []string{diskExt4, diskPOSIX},
+			Name: optDisk, Default: diskExt4, Values: []string{diskExt4, diskPOSIX},
 			Doc: "which data survives a power loss: as on ext4, or only as POSIX guarantees",
 		},
 		{

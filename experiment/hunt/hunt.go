@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -89,8 +88,9 @@ type hunter struct {
 	randomRuns  int           // completed search runs with random faults
 	randomTime  time.Duration // their total duration
 	list        listProgress
-	keptBytes   int64 // counts toward maxKeptBytes
-	err         error // the first error that ended the hunt
+	keptBytes   int64    // counts toward maxKeptBytes
+	uncopied    []string // kept runs that have to stay in the work directory
+	err         error    // the first error that ended the hunt
 }
 
 // Run hunts until the budget is spent or ctx ends. Either way, it stops every cluster and saves the
@@ -115,7 +115,7 @@ func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, e
 	defer timer.Stop()
 	h.Hooks.Stderr = nil // each concurrent run reports its waits in its own log
 	h.scheduler = newScheduler(h.initialJobs())
-	h.update(h.logConfigurations)
+	h.update(func() error { return errors.Join(h.reserveSpace(), h.logConfigurations()) })
 	var monitor sync.WaitGroup
 	monitor.Go(func() { h.monitor(runCtx) })
 	if h.past != nil {
@@ -135,7 +135,7 @@ func Run(ctx context.Context, catalog experiment.Catalog, o Options) (*Result, e
 	monitor.Wait()
 	h.update(func() error {
 		h.result.Finished, h.result.Interrupted = true, ctx.Err() != nil
-		return os.RemoveAll(h.path(workDir))
+		return h.removeWorkDir()
 	})
 	return h.result, nil
 }

@@ -31,6 +31,7 @@ type fakeSystem struct {
 	faulty           int64                                   // the first this many clusters have the bug
 	options          func(cluster int64) fakecluster.Options // adds bugs to the n-th cluster; may be nil
 	permitted        contract.Rule                           // replaces the exemptions of the guarantee; may be nil
+	snapshot         func() error                            // nil: the nodes take no snapshots
 	startDelay       time.Duration
 	closeErr         error
 	startErr         error
@@ -49,10 +50,24 @@ func (c fakeCluster) Kill(ctx context.Context, id harness.NodeID) (harness.Effec
 	return c.Cluster.Kill(ctx, id)
 }
 
+type snapshottingCluster struct {
+	fakeCluster
+	snapshot func() error
+}
+
+func (c snapshottingCluster) Snapshot(context.Context, harness.NodeID) error { return c.snapshot() }
+
+func (s *fakeSystem) withSnapshots(c fakeCluster) harness.Cluster {
+	if s.snapshot == nil {
+		return c
+	}
+	return snapshottingCluster{c, s.snapshot}
+}
+
 func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, func() error, error) {
 	c := fakeCluster{Cluster: fakecluster.New(fakecluster.Options{Latency: time.Millisecond}, cfg.Config.Nodes)}
 	if cfg.Run == nil {
-		return c, nil, nil
+		return s.withSnapshots(c), nil, nil
 	}
 	number := s.created.Add(1)
 	c.faulty = number <= s.faulty
@@ -63,7 +78,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	}
 	s.running.Add(1)
 	time.Sleep(s.startDelay)
-	return c, func() error { s.running.Add(-1); return s.closeErr }, s.startErr
+	return s.withSnapshots(c), func() error { s.running.Add(-1); return s.closeErr }, s.startErr
 }
 
 func (s *fakeSystem) catalog() experiment.Catalog {

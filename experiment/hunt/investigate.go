@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"time"
 
@@ -115,7 +114,7 @@ func (h *hunter) rerunShorter(ctx context.Context, a *timeAccount, plan *harness
 				h.logf("%s: recurred with only %s", g.ID, text.Count(g.Reproducer.Faults, "fault"))
 			}
 		}
-		return errors.Join(err, os.RemoveAll(run.Summary.Run))
+		return errors.Join(err, h.discard(run.Summary.Run))
 	})
 }
 
@@ -170,7 +169,7 @@ func (h *hunter) rerun(ctx context.Context, a *timeAccount, n int, groups ...*Gr
 				if counts {
 					err = errors.Join(err, h.countRerun(run, groups))
 				}
-				return errors.Join(err, os.RemoveAll(run.Summary.Run))
+				return errors.Join(err, h.discard(run.Summary.Run))
 			})
 			if counts {
 				return
@@ -308,7 +307,7 @@ func (h *hunter) shrink(ctx context.Context, g *Group, a *timeAccount, depth shr
 	h.update(func() error {
 		switch {
 		case smallest != nil && err == nil:
-			if err := cmp.Or(h.replaceReproducer(g, smallest.Result), os.RemoveAll(smallest.Summary.Run)); err != nil {
+			if err := cmp.Or(h.replaceReproducer(g, smallest.Result), h.discard(smallest.Summary.Run)); err != nil {
 				return err
 			}
 			shrunk = true

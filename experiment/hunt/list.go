@@ -31,7 +31,7 @@ type ListEntry struct {
 	Workload string   `json:"workload"`
 	Nodes    int      `json:"nodes"`
 	Episode  string   `json:"episode"`        // --nemesis swarm/EPISODE runs it
-	Disk     string   `json:"disk,omitempty"` // posix if it repeats an episode that passed on ext4
+	Disk     string   `json:"disk,omitempty"` // posix with --set disk=posix
 	Purpose  string   `json:"purpose"`
 	Status   string   `json:"status"`           // passed, failed, no verdict, not run or not applicable
 	Why      string   `json:"why,omitempty"`    // explains the status

@@ -4,7 +4,6 @@ package hunt
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -21,16 +20,12 @@ const (
 	// crashShare is the part of the budget in which such runs may start. A server can have hundreds of kinds of
 	// step, and the reruns and the random search wait for the list.
 	crashShare = 0.75
-
-	diskOption, strictDisk = "disk", "posix"
 )
 
 // crashTask is what a listTask with crash episodes has in addition.
 type crashTask struct {
 	learner *steplearn.Learner // shared by the tasks of a configuration
 	options map[string]string
-	// isStrict means that its episodes have passed on ext4, and are repeated on a strict POSIX disk.
-	isStrict bool
 	// then is a survey that follows this one, so that the cheaper cluster learns a step first.
 	then func()
 }
@@ -105,25 +100,15 @@ func (h *hunter) learnCrashes(lr *listRun, run *completedRun) {
 		t.crash.then = nil
 		then()
 	}
-	if run.Summary.Run == "" || t.crash.isStrict {
+	if run.Summary.Run == "" {
 		return
 	}
 	next := crashTask{learner: t.crash.learner, options: steplearn.SameOptions(t.crash.options, &run.Summary, experiment.Drawable())}
-	var learned, repeated []string
+	var learned []string
 	for _, e := range next.learner.Learn(run.Recorded()) {
 		learned = append(learned, e.Name())
 	}
 	h.addCrashes(t.config, t.nodes, next, learned)
-	for _, entry := range lr.entries {
-		if e, _ := crashsteps.Parse(entry.Episode); entry.Status == statusPassed && e.DependsOnDiskModel() {
-			repeated = append(repeated, entry.Episode)
-		}
-	}
-	if _, isGiven := h.Spec.Options[diskOption]; !isGiven {
-		next.options, next.isStrict = maps.Clone(next.options), true
-		next.options[diskOption] = strictDisk
-		h.addCrashes(t.config, t.nodes, next, repeated)
-	}
 }
 
 // crashCost orders the tasks that crash at disk steps: a smaller cluster is faster. Other tasks come before them,
@@ -149,14 +134,6 @@ func (h *hunter) warnOfNoCompaction() {
 			h.result.List.Warning = steplearn.NoCompaction
 		}
 	}
-}
-
-// describeStrictFailure compares a failed repeat with its original, whose fault may have been another.
-func (e *ListEntry) describeStrictFailure() string {
-	if episode, _ := crashsteps.Parse(e.Episode); episode.Steps[len(episode.Steps)-1].Op.RemovesName() {
-		return "it passed with a kill on ext4, and failed with a power loss on a strict POSIX disk"
-	}
-	return "it passed on ext4, and failed on a strict POSIX disk"
 }
 
 func (e *ListEntry) isCrash() bool { return crashsteps.IsName(e.Episode) }

@@ -115,8 +115,8 @@ func (h *hunter) addEntry(t *listTask, e nemesis.DecisiveEpisode) {
 	entry := &ListEntry{
 		Mode: t.config.Mode, Workload: t.config.Workload, Nodes: t.nodes, Episode: e.Name, Purpose: e.Why, Status: statusNotRun, planned: e,
 	}
-	if t.crash != nil && t.crash.isStrict {
-		entry.Disk = strictDisk
+	if disk := h.Spec.Options["disk"]; disk == "posix" {
+		entry.Disk = disk
 	}
 	if e.Omitted != "" {
 		entry.finish(statusNotApplicable, e.Omitted)

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -133,7 +132,7 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		case lr.needsMoreNodes(ctx, run):
 			lr.entries[0].finish(statusNotApplicable, "a single node did not work: "+text.Shorten(s.Error, 300))
 			h.learnCrashes(lr, run)
-			return os.RemoveAll(s.Run)
+			return h.discard(s.Run)
 		case hasFailed, !run.isControl() && !lr.missedItsSteps(run):
 			err = h.recordRun(ctx, run)
 		default: // without faults, or without the intended ones, it says too little to count as a run
@@ -160,7 +159,7 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		if !run.isControl() {
 			h.logf("seed %d, %s mode, %s workload: %s", s.Seed, s.Mode, run.config.Workload, (&List{Entries: lr.entries}).describeCounts())
 		}
-		return errors.Join(err, os.RemoveAll(s.Run))
+		return errors.Join(err, h.discard(s.Run))
 	})
 	release()
 	if run.firstRerun != nil {
@@ -224,8 +223,6 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 		unprotected = "the cluster did not recover in time for the second crash"
 	}
 	switch {
-	case len(e.Groups) > 0 && e.Disk == strictDisk:
-		e.finish(statusFailed, e.describeStrictFailure())
 	case len(e.Groups) > 0:
 		e.finish(statusFailed, "")
 	case isCanceled:

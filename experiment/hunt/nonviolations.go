@@ -27,7 +27,7 @@ func (r *Result) violationGroups() []*Group {
 }
 
 // addGateFailures adds the anomalies that only --fail-on forbids to their groups.
-func (h *hunter) addGateFailures(run *completedRun) error {
+func (h *hunter) addGateFailures(run *completedRun) (err error) {
 	if run.Summary.Gate == nil {
 		return nil
 	}
@@ -43,12 +43,10 @@ func (h *hunter) addGateFailures(run *completedRun) error {
 			if !g.Accepted {
 				run.openFailures++
 			}
-			if err := h.addToGroups(run, nil, a); err != nil {
-				return err
-			}
+			err = cmp.Or(err, h.addToGroups(run, nil, a))
 		}
 	}
-	return nil
+	return err
 }
 
 // gateFailures returns the failures of a run under one value of --fail-on, except its violations.
@@ -72,7 +70,7 @@ func gateFailures(res *experiment.Result, kind string) []failure {
 }
 
 // addInconclusive reports the anomalies of a run without a verdict.
-func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) error {
+func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) (err error) {
 	s := &run.Summary
 	if s.Exit != judge.ExitUnknown && !run.isUndecided() || run.repeatsAGroup() || wasCanceled(ctx, s) {
 		return nil
@@ -87,11 +85,9 @@ func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) error {
 			continue
 		}
 		a.group.NoVerdict = cmp.Or(a.group.NoVerdict, slices.Concat(s.Unknown, s.Incomplete, []string{"a check was undecided"})[0])
-		if err := h.addToGroups(run, nil, a); err != nil {
-			return err
-		}
+		err = cmp.Or(err, h.addToGroups(run, nil, a))
 	}
-	return nil
+	return err
 }
 
 // isUndecided reports whether a run has only accepted failures, and is inconclusive without them.

@@ -81,13 +81,16 @@ func (h *hunter) addViolations(ctx context.Context, run *completedRun) error {
 	return nil
 }
 
-// addToGroups counts a run in some groups, and writes their reports. symptoms has those to list as Group.Also.
-func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all ...*assignment) error {
+// addToGroups counts a run in some groups, and writes their reports. symptoms has those to list as
+// Group.Also. A failure is listed and remembered even if its files cannot be written.
+func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all ...*assignment) (err error) {
 	for _, a := range all { // a report links to the other groups of its run, so they must exist
 		if !a.opens {
 			continue
 		}
-		if err := h.openGroup(a.group, run, a.failures[0]); err != nil {
+		err = errors.Join(err, h.openGroup(a.group, run, a.failures[0]))
+		if a.group.Reproducer == nil { // the run cannot be read
+			h.uncopied = append(h.uncopied, run.Summary.Run)
 			return err
 		}
 	}
@@ -97,15 +100,13 @@ func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all
 	for _, a := range all {
 		g := a.group
 		h.result.markMatched(g)
-		if err := cmp.Or(h.result.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g)); err != nil {
-			return err
-		}
+		err = cmp.Or(err, h.result.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g))
 		if a.opens {
 			h.updatePast()
 			h.logf("%s: %s failure %s: %s", run.name(), h.result.status(g), g.ID, g.Title)
 		}
 	}
-	return nil
+	return err
 }
 
 // markMatched removes a group's ID from r.UnmatchedIDs.
@@ -119,7 +120,7 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	if h.virtual && run.kind == kindSearch {
 		g.Search = h.catalog.Command(run.spec.Spec)
 	}
-	if g.Reproducer, err = h.saveReproducer(g, run.Result, f, "run"); err != nil {
+	if g.Reproducer, err = h.saveReproducer(g, run.Result, f, "run"); g.Reproducer == nil {
 		return err
 	}
 	run.keptAs = g.Reproducer.Run
@@ -142,7 +143,7 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	default:
 		g.NotShrunk = "the hunt did not get to it"
 	}
-	return nil
+	return err
 }
 
 // addOtherSymptoms lists a run's symptoms in g.Also, and reports whether an unaccepted one was missing.

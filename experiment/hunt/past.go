@@ -44,6 +44,11 @@ type loadedPast struct {
 	warning string
 	dir     string // the absolute output directory
 	source  memory.Source
+
+	// The following fields describe what the hunt has saved before its end. hunter.mu guards them.
+	night         time.Time // zero before the first save
+	savedFailures int
+	saveWarning   string
 }
 
 // maxShardDelay is the longest time between the starts of two shards of one night.
@@ -86,39 +91,68 @@ func (h *hunter) isOwnProblem(p *memory.Problem) bool {
 	return p.Symptom.Target == h.result.Observation.Build.System
 }
 
-// addTo adds the hunt to a history, and returns the start of its night. A shard joins the night of the
-// other shards.
+// addTo adds the hunt to a history, and returns the start of its night.
 func (h *hunter) addTo(history *memory.History) time.Time {
+	night := h.nightIn(history)
+	history.Add(night, h.result.Observation)
+	return night.StartTime
+}
+
+// nightIn returns the hunt's night. A shard joins the night of the other shards.
+func (h *hunter) nightIn(history *memory.History) memory.Night {
 	r := h.result
 	night := memory.Night{
-		StartTime: h.start.UTC(), Commit: r.Observation.Build.Commit, Exit: r.Exit, URL: h.Past.URL, Dir: h.past.dir,
+		StartTime: cmp.Or(h.past.night, h.start.UTC()), Commit: r.Observation.Build.Commit, Exit: r.Exit, URL: h.Past.URL, Dir: h.past.dir,
 		Minutes: int(time.Since(h.start).Minutes()), Counts: map[string]int{},
 	}
 	for _, other := range slices.Backward(history.Nights) {
-		if !h.isShardOf(&other) {
+		joins := other.StartTime.Equal(h.past.night) || h.past.night.IsZero() && h.isShardOf(&other)
+		if !joins {
 			continue
 		}
 		night.StartTime = other.StartTime
 		night.Minutes += other.Minutes
-		if other.Exit == judge.ExitInvalid || night.Exit == judge.ExitValid {
+		if hasFinishedShard := len(other.Parts) > 0; other.Exit == judge.ExitInvalid || night.Exit == judge.ExitValid && hasFinishedShard {
 			night.Exit = other.Exit
 		}
 		break
 	}
-	history.Add(night, r.Observation)
-	return night.StartTime
+	return night
+}
+
+// saveFailures adds the failures so far to the history file, so that they survive a kill. After an
+// error, the next update tries again, and the last one reports it.
+func (h *hunter) saveFailures() {
+	failures := 0
+	for _, s := range h.result.Observation.Sightings {
+		failures += s.Count
+	}
+	if failures == h.past.savedFailures {
+		return
+	}
+	var night memory.Night
+	_, warning, err := memory.Edit(context.Background(), h.Past.File, h.past.History, func(stored *memory.History) {
+		night = h.nightIn(stored)
+		if h.result.countNewGroups() > 0 {
+			night.Exit = judge.ExitInvalid
+		}
+		stored.AddUnfinished(night, h.result.Observation)
+	})
+	if err == nil {
+		h.past.night, h.past.savedFailures, h.past.saveWarning = night.StartTime, failures, cmp.Or(h.past.saveWarning, warning)
+	}
 }
 
 func (h *hunter) isShardOf(n *memory.Night) bool {
 	o := &h.result.Observation
-	hasSameShardCount := len(n.Parts) > 0 && strings.HasSuffix(n.Parts[0], fmt.Sprint("/", h.Shard.Count))
+	shards := slices.Concat(n.Parts, n.Unfinished)
+	hasSameShardCount := len(shards) > 0 && strings.HasSuffix(shards[0], fmt.Sprint("/", h.Shard.Count))
 	revision, hasSameSystem := n.Tested[o.Build.System]
 	hasSameBuild := hasSameSystem && revision == memory.Revision{Commit: o.Build.Commit, Version: o.Build.Version}
-	return hasSameShardCount && hasSameBuild && !slices.Contains(n.Parts, o.ID) && h.start.Sub(n.StartTime).Abs() < maxShardDelay
+	return hasSameShardCount && hasSameBuild && !slices.Contains(shards, o.ID) && h.start.Sub(n.StartTime).Abs() < maxShardDelay
 }
 
-// updatePast sets Result.Past. Once the hunt has finished, it also saves the history. The caller holds
-// the lock.
+// updatePast sets Result.Past, and saves the history. The caller holds the lock.
 func (h *hunter) updatePast() {
 	r := h.result
 	r.Observation.Inconclusive = r.Runs.conclusive()+r.conclusiveReruns() == 0
@@ -130,6 +164,7 @@ func (h *hunter) updatePast() {
 		return
 	}
 	if !r.Finished {
+		h.saveFailures()
 		history := h.past.Filter(h.isOwnProblem)
 		r.Past = history.Report(h.addTo(history), h.past.warning)
 		return
@@ -137,7 +172,7 @@ func (h *hunter) updatePast() {
 	ctx := context.Background() // an interrupted hunt is remembered too
 	var tonight time.Time
 	history, warning, err := memory.Edit(ctx, h.Past.File, h.past.History, func(stored *memory.History) { tonight = h.addTo(stored) })
-	r.Past = history.Filter(h.isOwnProblem).Report(tonight, h.past.warning, warning)
+	r.Past = history.Filter(h.isOwnProblem).Report(tonight, h.past.warning, cmp.Or(h.past.saveWarning, warning))
 	r.Past.AddBisection(ctx, h.past.source, r.Observation)
 	if err != nil {
 		r.Past.Warnings = append(r.Past.Warnings, judge.OneLine(err))

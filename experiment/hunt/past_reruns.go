@@ -5,7 +5,6 @@ package hunt
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"time"
 
@@ -142,7 +141,7 @@ func (h *hunter) rerunSavedPlan(ctx context.Context, a *timeAccount, r *planRunn
 		if counts && run.Summary.Exit == judge.ExitError {
 			err = errors.Join(err, h.addProblem(run, &run.Summary))
 		}
-		return errors.Join(err, os.RemoveAll(run.Summary.Run))
+		return errors.Join(err, h.discard(run.Summary.Run))
 	})
 	return counts
 }

@@ -31,15 +31,18 @@ func (r *Result) addPromises(c *Configuration) error {
 	return err
 }
 
-// markTested removes the promises that a run has tested. If an episode led to a failure, which may be
-// accepted, its attack has counted too.
+// markTested removes the promises that a run has tested. A failing run, whose failures may be
+// accepted, counts only if they hid nothing else. The attack of an episode that exposed one counts too.
 func (r *Result) markTested(run *completedRun, entries ...*ListEntry) {
+	if run.Summary.Exit == judge.ExitInvalid && !run.wasCheckedInFull() {
+		return
+	}
 	r.Untested = slices.DeleteFunc(r.Untested, func(u UntestedPromise) bool {
 		exposedFailure := u.attack.Untestable == "" && slices.ContainsFunc(entries, func(e *ListEntry) bool {
-			return e.Episode == u.attack.Episode && e.isDone && run.Summary.Exit == judge.ExitInvalid &&
-				(e.Status == statusFailed || e.Status == statusPassed)
+			return e.Episode == u.attack.Episode && e.Status == statusFailed
 		})
-		return u.Mode == run.config.Mode && u.Workload == run.config.Workload && (slices.Contains(run.Summary.Tested, u.Promise) || exposedFailure)
+		isTested := slices.Contains(run.Summary.Attacked, u.Promise) || exposedFailure
+		return u.Mode == run.config.Mode && u.Workload == run.config.Workload && isTested
 	})
 }
 

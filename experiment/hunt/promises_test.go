@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
 )
 
 func TestUntestedPromiseKeepsAHuntFromPassing(t *testing.T) {
@@ -38,4 +39,24 @@ func TestUndecidedLossKeepsAHuntFromPassingUntilItIsAccepted(t *testing.T) {
 		ids = append(ids, g.ID)
 	}
 	require.Equal(t, judge.ExitValid, hunt(ids...).Exit)
+}
+
+func TestRunWithAnAcceptedFailureTestsOnlyWhatItAttacked(t *testing.T) {
+	for name, c := range map[string]struct {
+		status   string
+		attacked []judge.Promise
+		gaps     []judge.Reason
+		tested   bool
+	}{
+		"passed without effect":    {status: statusPassed},
+		"passed, and counted":      {status: statusPassed, attacked: []judge.Promise{judge.PromiseFsync}, tested: true},
+		"exposed the failure":      {status: statusFailed, tested: true},
+		"failed, and not verified": {status: statusFailed, attacked: []judge.Promise{judge.PromiseFsync}, gaps: []judge.Reason{judge.ReasonMissingEvidence}},
+	} {
+		r := Result{Untested: []UntestedPromise{{Promise: judge.PromiseFsync, attack: experiment.PromiseAttack{Episode: "crash-all"}}}}
+		run := &completedRun{Result: &experiment.Result{Gaps: c.gaps}, config: new(Configuration)}
+		run.Summary.Exit, run.Summary.Attacked = judge.ExitInvalid, c.attacked
+		r.markTested(run, &ListEntry{Episode: "crash-all", Status: c.status, isDone: true})
+		require.Equal(t, c.tested, len(r.Untested) == 0, name)
+	}
 }

@@ -5,6 +5,7 @@ package hunt
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -54,16 +55,17 @@ func (p *Reproducer) describeRecurrence() string {
 	return s
 }
 
-// saveReproducer copies a run to the given name in its group's directory, and writes plan.yaml.
-func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, name string) (*Reproducer, error) {
+// saveReproducer copies a run to the given name in its group's directory, and writes plan.yaml. If
+// only writing fails, it returns the reproducer too.
+func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, name string) (*Reproducer, error) {
 	spec, err := experiment.RerunSpec(res.Summary.Run)
 	if err != nil {
 		return nil, err
 	}
 	if !g.isViolation() {
-		spec.Gate = su.Spec.Gate
+		spec.Gate = h.Spec.Gate
 	}
-	resolved, err := su.catalog.ResolveOffline(spec) // it states its environment
+	resolved, err := h.catalog.ResolveOffline(spec) // it states its environment
 	if err != nil {
 		return nil, err
 	}
@@ -73,18 +75,18 @@ func (su *setup) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 		spec: resolved, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
-	p.evidence = su.describeRun(res, f, &spec)
-	if spec.TargetFile != nil {
-		if p.target, err = copyTarget(su.path(g.ID), spec.TargetFile); err != nil {
-			return nil, err
+	p.evidence = h.describeRun(res, f, &spec)
+	spec.Plan.File = h.path(p.Run)
+	p.Run, err = h.copyRun(res, p.Run, h.catalog.Command(spec))
+	if file := spec.TargetFile; file != nil {
+		var copyErr error
+		if p.target, copyErr = copyTarget(h.path(g.ID), file); copyErr != nil {
+			p.target = file.Path
+			err = errors.Join(err, copyErr, os.RemoveAll(h.path(g.ID, targetDir)))
 		}
-		p.evidence += targetNote(p.target, spec.TargetFile)
+		p.evidence += targetNote(p.target, file)
 	}
-	if err := su.savePlan(g, p, "plan.yaml"); err != nil {
-		return nil, err
-	}
-	spec.Plan.File = su.path(p.Run)
-	return p, su.copyRun(res, p.Run, su.catalog.Command(spec))
+	return p, errors.Join(err, h.savePlan(g, p, "plan.yaml"))
 }
 
 func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {
@@ -110,7 +112,7 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	}
 	f := h.known.recurrenceOf(g, smaller)
 	p, err := h.saveReproducer(g, smaller, f, name)
-	if err != nil {
+	if p == nil {
 		return err
 	}
 	g.Original, g.Reproducer, g.NotShrunk = original, p, ""
@@ -118,5 +120,5 @@ func (h *hunter) replaceReproducer(g *Group, smaller *experiment.Result) error {
 	if p.Faults == 0 {
 		g.Title = f.titleWithoutFaults()
 	}
-	return nil
+	return err
 }

@@ -257,10 +257,13 @@ func (r *Result) setVerdict(fatal error) {
 	r.Error, r.Unknown = "", []string{}
 	failed := find(r.Problems, func(p *Problem) bool { return p.Verdict != judge.VerdictName(judge.ExitUnknown) })
 	switch why := r.inconclusiveReason(); {
+	case r.openFailures > 0: // no error hides a failure
+		r.Exit = judge.ExitInvalid
+		if fatal != nil {
+			r.Error = judge.OneLine(fatal)
+		}
 	case fatal != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(fatal)
-	case r.openFailures > 0:
-		r.Exit = judge.ExitInvalid
 	case r.pastErr != nil:
 		r.Exit, r.Error = judge.ExitError, judge.OneLine(r.pastErr)
 	case failed != nil:
@@ -285,7 +288,7 @@ func (r *Result) inconclusiveReason() string {
 	case r.RerunsOnly && r.conclusiveReruns() == 0:
 		return "no saved plan was rerun to a verdict"
 	case r.RerunsOnly:
-		return ""
+		return r.untestedReason()
 	case r.Runs.Total == 0:
 		return "no run finished within the budget"
 	case r.Runs.Total == r.failedControls:

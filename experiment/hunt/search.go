@@ -100,7 +100,7 @@ func (h *hunter) searchOnce(ctx context.Context) bool {
 		if h.Hooks.Finished != nil {
 			h.Hooks.Finished(run.Summary)
 		}
-		return errors.Join(h.recordRun(ctx, run), os.RemoveAll(run.Summary.Run))
+		return errors.Join(h.recordRun(ctx, run), h.discard(run.Summary.Run))
 	})
 	return true
 }
@@ -173,7 +173,7 @@ func (su *setup) appendRecord(run *completedRun) error {
 		record.Covered = new(*s.Covered)
 		record.Covered.Reachable = nil // long, and nearly the same in every run
 	}
-	f, err := os.OpenFile(su.path(runsFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(su.path(runsFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}

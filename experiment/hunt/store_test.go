@@ -16,3 +16,14 @@ func TestKeptRunOmitsLeftoverDisks(t *testing.T) {
 	require.Equal(t, "started", readFile(t, to, "nodes", "n1.log"))
 	require.NoDirExists(t, filepath.Join(to, "disks"))
 }
+
+func TestKeptRunNeedsNoSpace(t *testing.T) {
+	from, to := t.TempDir(), filepath.Join(t.TempDir(), "copy")
+	require.NoError(t, os.WriteFile(filepath.Join(from, "history"), nil, 0o600))
+	require.NoError(t, copyEvidence(to, from))
+	original, err := os.Stat(filepath.Join(from, "history"))
+	require.NoError(t, err)
+	kept, err := os.Stat(filepath.Join(to, "history"))
+	require.NoError(t, err)
+	require.True(t, os.SameFile(original, kept))
+}

@@ -153,6 +153,9 @@ func (r *Result) headline() string {
 		runs = append(runs, text.CountOf(reruns, "rerun of a saved plan", "reruns of saved plans"))
 	}
 	s := r.describeFailures() + " in " + text.And(runs)
+	if r.Error != "" {
+		s += "; then the harness failed: " + r.Error
+	}
 	if r.Exit == judge.ExitPermitted {
 		s += fmt.Sprintf("; %d had anomalies that the configuration allows", r.Runs.Permitted)
 	}

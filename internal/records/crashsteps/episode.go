@@ -73,16 +73,6 @@ func (e Episode) Name() string {
 // HasOneSubject reports whether the steps are those of a particular node, instead of any.
 func (e Episode) HasOneSubject() bool { return e.Situation == Lag || e.Situation == Rejoin }
 
-// DependsOnDiskModel reports whether the last crash may lose more on a strict POSIX disk. There, a sync covers less,
-// and a rename or deletion can overtake earlier changes.
-func (e Episode) DependsOnDiskModel() bool {
-	if len(e.Steps) == 0 {
-		return false
-	}
-	op := e.Steps[len(e.Steps)-1].Op
-	return op.IsSync() || op.RemovesName()
-}
-
 // Describe returns the episode's purpose as a sentence.
 func (e Episode) Describe() string {
 	subject := map[Situation]string{
