@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/cli/internal/service"
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
 )
@@ -126,7 +127,7 @@ func (r runFiles) readRecords() (*recorded.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	events, err := r.Open(r.recordedName(histories.EventsFile))
+	events, _, err := experiment.OpenEvidence(r, histories.EventsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return run, nil
 	}
@@ -143,7 +144,7 @@ func (r runFiles) readRecords() (*recorded.Run, error) {
 
 // readDiskTrace returns the trace of the run's disks, or one that says why there is none.
 func (r runFiles) readDiskTrace() *disktrace.Trace {
-	f, err := r.Open(r.recordedName(disktrace.FileName))
+	f, _, err := experiment.OpenEvidence(r, disktrace.FileName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return disktrace.Unavailable("the run has no " + disktrace.FileName)
 	}

@@ -5,8 +5,9 @@ package experiment
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
+	"path"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/records/disktrace"
 	"github.com/assay-project/assay/internal/records/disktrace/recorder"
 	"github.com/assay-project/assay/internal/records/eventlog"
@@ -73,35 +75,36 @@ func saveDiskTrace(run *histories.Run, disks *eventlog.Collector, historyStart t
 	if lost == nil && len(recording.Files) == 0 {
 		return nil
 	}
-	f, err := os.Create(run.Path(disktrace.FileName))
-	if err != nil {
-		return err
-	}
-	out := disktrace.NewWriter(f, recording.ClockError)
-	for _, files := range recording.Files {
-		for _, path := range files {
-			lost = errors.Join(lost, importDiskRecords(out, path, recording.Origin))
+	return atomicfile.Stream(run.Path(disktrace.FileName), 0o600, func(w io.Writer) error { return mergeDiskRecords(w, recording, lost) })
+}
+
+// mergeDiskRecords writes a trace. lost is the error that came with the recording.
+func mergeDiskRecords(to io.Writer, r eventlog.Recording, lost error) error {
+	out := disktrace.NewWriter(to, r.ClockError)
+	for _, files := range r.Files {
+		for _, file := range files {
+			lost = errors.Join(lost, importDiskRecords(out, r, file))
 		}
 	}
 	if lost != nil {
 		out.MarkLost("while collecting its records, " + judge.OneLine(lost))
 	}
-	return errors.Join(out.Close(), f.Close())
+	return out.Close()
 }
 
-// importDiskRecords copies one file of a collector, whose directory is named after the node.
-func importDiskRecords(out *disktrace.Writer, path string, origin int64) error {
-	f, err := os.Open(path)
+// importDiskRecords copies one file of a recording, whose directory is named after the node.
+func importDiskRecords(out *disktrace.Writer, r eventlog.Recording, file string) error {
+	f, err := r.FS.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return out.Import(f, filepath.Base(filepath.Dir(path)), origin)
+	return out.Import(f, path.Dir(file), r.Origin)
 }
 
 // readDiskTrace returns the trace of a run, or one that says why there is none.
 func readDiskTrace(run *histories.Run, m *harness.Manifest) *disktrace.Trace {
-	f, err := os.Open(run.Recorded(disktrace.FileName))
+	f, _, err := OpenEvidence(os.DirFS(run.Dir()), disktrace.FileName)
 	switch {
 	case err == nil:
 		defer f.Close()

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
@@ -22,7 +24,7 @@ const nodeEventsDir = "node-events"
 
 // collectEvents returns the collector for a real-time run, and a function to call after the cluster
 // has stopped. That function writes the run's event log and disk trace, or else warns: a run without
-// them is still checked, from its history alone.
+// them is still checked, from its history alone. If the disk is too full for them, the nodes' files stay.
 func (c *ClusterConfig) collectEvents() (_ *eventlog.Collector, save func(), err error) {
 	if c.historyStart == nil {
 		return nil, func() {}, nil
@@ -32,26 +34,32 @@ func (c *ClusterConfig) collectEvents() (_ *eventlog.Collector, save func(), err
 		return nil, nil, fmt.Errorf("finding the directory for the nodes' events: %w", err)
 	}
 	collector := eventlog.NewCollector(dir)
+	collector.KeepRecoverable(c.historyStart)
 	return collector, func() {
-		defer os.RemoveAll(dir)
-		if err := saveDiskTrace(c.Run, collector.Disks(), c.historyStart()); err != nil {
-			c.warn("the trace of the disks was not saved: " + judge.OneLine(err))
+		traceErr := saveDiskTrace(c.Run, collector.Disks(), c.historyStart())
+		recording, eventsErr := collector.Finish(c.historyStart())
+		if eventsErr == nil && len(recording.Files) > 0 {
+			eventsErr = atomicfile.Stream(c.Run.Path(histories.EventsFile), 0o600, func(w io.Writer) error { return mergeEvents(w, recording) })
 		}
-		recording, err := collector.Finish(c.historyStart())
-		if err == nil && len(recording.Files) > 0 {
-			err = atomicfile.Stream(c.Run.Path(histories.EventsFile), 0o644, func(w io.Writer) error { return mergeEvents(w, recording) })
+		if traceErr != nil {
+			c.warn("the trace of the disks was not saved: " + judge.OneLine(traceErr))
 		}
-		if err != nil {
-			c.warn("the run was checked without the nodes' events: " + judge.OneLine(err))
+		if eventsErr != nil {
+			c.warn("the nodes' events were not saved: " + judge.OneLine(eventsErr))
+		}
+		if err := errors.Join(traceErr, eventsErr); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+			_ = os.RemoveAll(dir) // readers prefer the merged files
 		}
 	}, nil
 }
 
-// mergeEvents writes the events of all nodes in the order of their times, on the history's clock.
+// mergeEvents writes the events of all nodes in the order of their times, on the history's clock. The
+// events of a killed run end with the first node's last one, because its later ones may be missing.
 func mergeEvents(to io.Writer, r eventlog.Recording) (err error) {
+	wasKilled := r.End == eventlog.EndUnknown
 	var streams []*eventStream // those with an event left
 	for _, files := range r.Files {
-		s := startEventStream(files)
+		s := startEventStream(r.FS, files)
 		if s.advance() {
 			streams = append(streams, s)
 		}
@@ -69,7 +77,10 @@ func mergeEvents(to io.Writer, r eventlog.Recording) (err error) {
 			e.Time, e.RealTime, e.ClockError = max(0, e.Time-r.Origin), true, r.ClockError
 			_, _ = w.Write(append(histories.AppendNodeEvent(w.AvailableBuffer(), &e), '\n')) // Flush returns the error
 		}
-		if !streams[first].advance() {
+		if last := streams[first].head.Time; !streams[first].advance() {
+			if wasKilled {
+				r.End = min(r.End, last)
+			}
 			streams = slices.Delete(streams, first, first+1)
 		}
 	}
@@ -83,12 +94,12 @@ type eventStream struct {
 	err    error                    // set before events is closed
 }
 
-func startEventStream(files []string) *eventStream {
+func startEventStream(dir fs.FS, files []string) *eventStream {
 	s := &eventStream{events: make(chan histories.NodeEvent, 1024)}
 	go func() {
 		defer close(s.events)
 		for _, path := range files {
-			if s.err = s.decodeFile(path); s.err != nil {
+			if s.err = s.decodeFile(dir, path); s.err != nil {
 				return
 			}
 		}
@@ -96,8 +107,8 @@ func startEventStream(files []string) *eventStream {
 	return s
 }
 
-func (s *eventStream) decodeFile(path string) error {
-	f, err := os.Open(path)
+func (s *eventStream) decodeFile(dir fs.FS, path string) error {
+	f, err := dir.Open(path)
 	if err != nil {
 		return err
 	}

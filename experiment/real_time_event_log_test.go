@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -25,23 +26,30 @@ func flushedLine(node string, at int64) string {
 }
 
 func TestNodeEventsAreMergedOnTheHistorysClock(t *testing.T) {
+	files := fstest.MapFS{}
 	file := func(lines ...string) string {
-		path := filepath.Join(t.TempDir(), "events")
-		require.NoError(t, os.WriteFile(path, []byte(strings.Join(lines, "")), 0o644))
-		return path
+		name := fmt.Sprint(len(files))
+		files[name] = &fstest.MapFile{Data: []byte(strings.Join(lines, ""))}
+		return name
 	}
 	var merged strings.Builder
-	require.NoError(t, mergeEvents(&merged, eventlog.Recording{Origin: 1000, End: 1050, ClockError: 3, Files: [][]string{
+	r := eventlog.Recording{FS: files, Origin: 1000, End: 1050, ClockError: 3, Files: [][]string{
 		{file(flushedLine("n1", 1010), `{"t":1015,"no`), file(), file(flushedLine("n1", 1040), flushedLine("n1", 1060))},
 		{file()},
 		{file(flushedLine("n3", 999), flushedLine("n3", 1020), flushedLine("n3", 1050))},
-	}}))
+	}}
+	require.NoError(t, mergeEvents(&merged, r))
 	require.Equal(t, `{"t":0,"node":"n3","did":"flushed","real_time":1,"clock_error":3}
 {"t":10,"node":"n1","did":"flushed","real_time":1,"clock_error":3}
 {"t":20,"node":"n3","did":"flushed","real_time":1,"clock_error":3}
 {"t":40,"node":"n1","did":"flushed","real_time":1,"clock_error":3}
 {"t":50,"node":"n3","did":"flushed","real_time":1,"clock_error":3}
 `, merged.String())
+
+	var killed strings.Builder
+	r.End = eventlog.EndUnknown
+	require.NoError(t, mergeEvents(&killed, r))
+	require.Equal(t, merged.String(), killed.String(), "n3's events after 1050 may be missing")
 }
 
 // If the events of one node are unusable, the run gets a warning, and no event log.

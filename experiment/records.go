@@ -27,11 +27,12 @@ func readRecords(history string, eventsDir *histories.Run, progress Progress) (r
 	var wg sync.WaitGroup
 	f, err := m.open(history)
 	if eventsDir != nil {
-		if events, err := m.open(eventsDir.Recorded(histories.EventsFile)); err == nil {
+		if events, size, err := OpenEvidence(os.DirFS(eventsDir.Dir()), histories.EventsFile); err == nil {
+			m.total += size
 			wg.Go(func() {
-				defer events.file.Close()
-				if log, err = recorded.ReadNodeLog(events); err != nil {
-					r.eventsErr = fmt.Errorf("reading %s: %w", events.file.Name(), err)
+				defer events.Close()
+				if log, err = recorded.ReadNodeLog(meteredFile{m, events}); err != nil {
+					r.eventsErr = fmt.Errorf("reading %s: %w", eventsDir.Recorded(histories.EventsFile), err)
 				}
 			})
 		} else if !errors.Is(err, os.ErrNotExist) { // not every environment records them
@@ -68,7 +69,7 @@ type progressMeter struct {
 // meteredFile is a file whose bytes are counted.
 type meteredFile struct {
 	*progressMeter
-	file *os.File
+	file io.ReadCloser
 }
 
 var _ io.Reader = meteredFile{}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -109,24 +110,33 @@ func packHistory(run *histories.Run) ([]byte, error) {
 }
 
 func packEvents(run *histories.Run) ([]byte, error) {
-	events, err := run.ReadNodeEvents()
-	if err != nil || len(events) == 0 {
+	f, _, err := experiment.OpenEvidence(os.DirFS(run.Dir()), histories.EventsFile)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
 		return nil, err
 	}
+	defer f.Close()
 	var lines []byte
-	for i := range events {
-		lines = append(histories.AppendNodeEvent(lines, &events[i]), '\n')
+	err = histories.ReadEachNodeEvent(f, func(e *histories.NodeEvent) { lines = append(histories.AppendNodeEvent(lines, e), '\n') })
+	if err != nil || len(lines) == 0 {
+		return nil, err
 	}
 	return compress(lines)
 }
 
 func packDiskTrace(run *histories.Run) ([]byte, error) {
-	path := run.Recorded(disktrace.FileName)
-	content, err := os.ReadFile(path)
+	f, _, err := experiment.OpenEvidence(os.DirFS(run.Dir()), disktrace.FileName)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
-	if err != nil || strings.HasSuffix(path, histories.PackedSuffix) {
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(f)
+	if err != nil || strings.HasSuffix(run.Recorded(disktrace.FileName), histories.PackedSuffix) {
 		return content, err
 	}
 	return compress(content)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -98,7 +99,7 @@ func TestLimitCoversAllProcessesOfANode(t *testing.T) {
 	require.NoError(t, runProcess(t, c, "n1"))
 	r, err := c.Finish(time.Now())
 	require.NoError(t, err)
-	require.NoError(t, os.Truncate(r.Files[0][0], maxDirBytes-4))
+	require.NoError(t, os.Truncate(c.Dir(r.Files[0][0]), maxDirBytes-4))
 	require.NoError(t, runProcess(t, c, "n1", "a"))
 	require.ErrorIs(t, runProcess(t, c, "n1", "b", "c"), errDirFull)
 	_, err = c.Finish(time.Now())
@@ -117,7 +118,7 @@ func TestCollectorListsFilesByNodeAndAge(t *testing.T) {
 	got := make([]string, len(r.Files))
 	for i, files := range r.Files {
 		for _, path := range files {
-			text, err := os.ReadFile(path)
+			text, err := fs.ReadFile(r.FS, path)
 			require.NoError(t, err)
 			got[i] += string(text)
 		}
