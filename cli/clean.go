@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/keep"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // cleanTimeout bounds `assay clean`. A busy Docker engine takes seconds to remove each container.
@@ -37,22 +39,28 @@ func (f *cleanFlags) removalVerb() string {
 func (a *app) cleanCommand() *cobra.Command {
 	var f cleanFlags
 	cmd := &cobra.Command{
-		Use:   "clean",
+		Use:   "clean [NAME...]",
 		Short: "Remove leftovers of interrupted runs, or delete saved runs",
 		Long: `Remove the containers, networks, volumes and node directories left behind by interrupted runs. If no
 run is in progress, also remove all node images except the newest. In existing clusters (--bootstrap),
-heal the faults injected through --operator and delete assay's topics, including those kept as evidence.
-A stopped canary loses its topic and its state, so its next start checks no earlier messages.
-
+heal the faults injected through --operator and delete the temporary topics of interrupted runs.
 Runs in progress, saved runs, and resources that assay did not create are not affected.
 
-With --runs, delete saved runs instead, regardless of their verdict. Runs that you renamed are kept.`,
+With --runs, delete saved runs instead, regardless of their verdict. Runs that you renamed are kept.
+
+What was kept on purpose is listed, and deleted only if you give its NAME: a topic that is evidence,
+a stopped canary's topic with its state, or the directory of a run saved with --keep always.`,
 		Example: `  assay clean --dry-run             list what interrupted runs left behind
   assay clean --runs 7d --dry-run   list the runs that are older than a week
   assay clean --runs 500MB          remove the oldest runs, down to 500 MB`,
-		Args: exactArgs(0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, names []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), cleanTimeout)
+			defer cancel()
 			switch isSet := cmd.Flags().Changed; {
+			case len(names) > 0 && (isSet("runs") || isSet("env") || isSet("store")):
+				return errors.New("a NAME cannot be combined with --runs, --store or --env")
+			case len(names) > 0:
+				return a.cleanNamed(ctx, &f, names)
 			case isSet("runs") && isSet("env"):
 				return errors.New("--runs and --env cannot be combined")
 			case isSet("runs"):
@@ -60,8 +68,6 @@ With --runs, delete saved runs instead, regardless of their verdict. Runs that y
 			case isSet("store"):
 				return errors.New("--store needs --runs to select the saved runs to delete")
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), cleanTimeout)
-			defer cancel()
 			return a.clean(ctx, &f)
 		},
 	}
@@ -75,9 +81,35 @@ With --runs, delete saved runs instead, regardless of their verdict. Runs that y
 	return cmd
 }
 
-// clean removes the leftovers of interrupted runs in each environment. An error in one environment
-// does not stop the cleanup of the others.
-func (a *app) clean(ctx context.Context, f *cleanFlags) error {
+// cleanNamed deletes the saved runs, topics and consumer groups with these names.
+func (a *app) cleanNamed(ctx context.Context, f *cleanFlags, names []string) error {
+	var runs []keep.Run
+	var topics []string
+	for _, name := range names {
+		if run, ok := keep.Open(name); ok {
+			runs = append(runs, run)
+		} else {
+			topics = append(topics, name)
+		}
+	}
+	if len(topics) > 0 {
+		f.env = experiment.EnvExternal
+		if err := a.clean(ctx, f, topics...); err != nil {
+			return err
+		}
+	}
+	_, _, err := a.removeRuns(f, runs)
+	return err
+}
+
+// printKept lists something that is deleted only by name.
+func (a *app) printKept(description, name string) {
+	fmt.Fprintf(a.stdout, "kept %s; to delete it:\n  %s clean %s\n", description, a.programName(), text.ShellWord(name))
+}
+
+// clean removes the leftovers of interrupted runs in each environment, or only the named ones. An
+// error in one environment does not stop the cleanup of the others.
+func (a *app) clean(ctx context.Context, f *cleanFlags, names ...string) error {
 	if err := a.validateEnvironment(f.env); err != nil {
 		return err
 	}
@@ -95,13 +127,18 @@ func (a *app) clean(ctx context.Context, f *cleanFlags) error {
 			errs = append(errs, fmt.Errorf("the %s environment does not support --dry-run", env.Name))
 			continue
 		}
-		leftovers, err := clean(ctx, experiment.CleanOptions{Force: f.force, Targets: a.catalog.Targets})
+		leftovers, err := clean(ctx, experiment.CleanOptions{Force: f.force, Names: names, Targets: a.catalog.Targets})
 		errs = append(errs, err)
 		found += len(leftovers)
 		for _, l := range leftovers {
-			if l.Kept {
+			switch {
+			case l.DeletedAs != "":
+				a.printKept(l.Name, l.DeletedAs)
+			case l.Kept && len(names) > 0:
+				errs = append(errs, fmt.Errorf("%s is in use: stop its run, or add --force", l.Name))
+			case l.Kept:
 				fmt.Fprintln(a.stdout, "kept", l.Name, "(its run is in progress, or was started elsewhere)")
-			} else {
+			default:
 				fmt.Fprintln(a.stdout, f.removalVerb(), l.Kind, l.Name)
 			}
 		}
@@ -124,11 +161,27 @@ func (a *app) cleanRuns(f *cleanFlags) error {
 	if f.store == "" {
 		return errors.New("--store is empty (want a directory, such as runs)")
 	}
-	now := time.Now()
-	selected, err := rule.Named(f.store, now)
-	var runs, bytes int64
+	selected, listErr := rule.Named(f.store, time.Now())
+	selected = slices.DeleteFunc(selected, func(r keep.Run) bool {
+		if r.IsKeptAlways() {
+			a.printKept("a run saved with --keep always", r.Dir())
+		}
+		return r.IsKeptAlways()
+	})
+	runs, bytes, err := a.removeRuns(f, selected)
+	if err = errors.Join(listErr, err); err != nil {
+		return err
+	}
+	if runs == 0 {
+		return a.printf("nothing to remove\n")
+	}
+	return a.printf("%s %d of the runs in %s, %.1f MB\n", f.removalVerb(), runs, f.store, float64(bytes)/1e6)
+}
+
+// removeRuns removes saved runs, except those in progress, and returns their number and size.
+func (a *app) removeRuns(f *cleanFlags, selected []keep.Run) (runs, bytes int64, err error) {
 	for _, r := range selected {
-		if r.MayGoOn(now) && !f.force {
+		if r.MayGoOn(time.Now()) && !f.force {
 			err = errors.Join(err, a.printWrapped("kept %s (it may be in progress; --force removes it)\n", r.Dir()))
 			continue
 		}
@@ -142,13 +195,7 @@ func (a *app) cleanRuns(f *cleanFlags) error {
 		runs, bytes = runs+1, bytes+size
 		fmt.Fprintln(a.stdout, f.removalVerb(), r.Dir())
 	}
-	if err != nil {
-		return err
-	}
-	if runs == 0 {
-		return a.printf("nothing to remove\n")
-	}
-	return a.printf("%s %d of the runs in %s, %.1f MB\n", f.removalVerb(), runs, f.store, float64(bytes)/1e6)
+	return runs, bytes, err
 }
 
 // parseKeep validates --keep. If it is an age or size limit, such as 7d, parseKeep moves it from

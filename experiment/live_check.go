@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment/live"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/env/external"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/workloads/log"
 )
@@ -49,7 +50,15 @@ func (l *LiveCheck) Config(c harness.Cluster) live.Config {
 	return live.Config{
 		Open: c.Open, Clock: func() time.Duration { return time.Since(start) },
 		Retention: l.rec.guarantee.Retention, Counters: l.Counters, Unavailable: l.announceOutages,
-		Check: func(w *live.Window) []checker.Anomaly { return l.Announce(l.CheckWindow(w)) },
+		Check: func(w *live.Window) []checker.Anomaly {
+			j := l.CheckWindow(w)
+			if cluster, ok := c.(*external.Cluster); ok && slices.ContainsFunc(j.Anomalies, JustifiesKeepingTopic) {
+				if err := cluster.KeepTopic(); err != nil {
+					l.Printf("%s", judge.OneLine(err))
+				}
+			}
+			return l.Announce(j)
+		},
 		Unreadable: func(part int32, err error) {
 			l.Printf("partition %d cannot be checked at present: %s", part, judge.OneLine(err))
 		},

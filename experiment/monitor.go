@@ -41,7 +41,7 @@ type TopicFate int
 // The fates of a topic.
 const (
 	TopicDeleted  TopicFate = iota
-	TopicEvidence           // kept until `assay clean`, because it shows an anomaly
+	TopicEvidence           // kept until `assay clean NAME`, because it shows an anomaly
 	TopicInUse              // a canary continues on it after a restart
 )
 
@@ -115,7 +115,7 @@ func (r *Recording) releaseTopic(ctx context.Context, res *Result) {
 		return
 	}
 	for _, kept := range left.Kept {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("%s is kept as evidence, until assay clean removes it", kept))
+		res.Warnings = append(res.Warnings, fmt.Sprintf("%s is kept as evidence, until assay clean %s deletes it", kept.Description, kept.Name))
 	}
 	if err != nil {
 		res.Warnings = append(res.Warnings,

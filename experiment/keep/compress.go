@@ -57,7 +57,7 @@ func compressFile(path string) error {
 		return err
 	}
 	defer in.Close()
-	if err := atomicfile.Stream(path+histories.PackedSuffix, 0o644, func(w io.Writer) error {
+	if err := atomicfile.Stream(path+histories.PackedSuffix, 0o600, func(w io.Writer) error {
 		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 		_, err := io.Copy(z, in)
 		return errors.Join(err, z.Close())

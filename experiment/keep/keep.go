@@ -76,25 +76,32 @@ func listRuns(store string) ([]Run, error) {
 	}
 	var all []Run
 	for _, e := range entries {
-		if !e.IsDir() || !runNamePattern.MatchString(e.Name()) {
-			continue
+		if r, ok := Open(filepath.Join(store, e.Name())); ok {
+			all = append(all, r)
 		}
-		run, err := histories.OpenRun(filepath.Join(store, e.Name()))
-		if err != nil {
-			continue
-		}
-		manifest, err := os.Stat(run.Path(histories.ManifestFile))
-		if err != nil {
-			continue
-		}
-		r := Run{Run: run, Ended: manifest.ModTime()}
-		if verdict, err := os.Stat(run.Path(histories.VerdictFile)); err == nil {
-			r.Ended, r.Judged = verdict.ModTime(), true
-		}
-		all = append(all, r)
 	}
 	slices.SortStableFunc(all, func(a, b Run) int { return b.Ended.Compare(a.Ended) })
 	return all, nil
+}
+
+// Open returns the run in a directory, if that has a run's name and manifest.
+func Open(dir string) (_ Run, ok bool) {
+	if info, err := os.Lstat(filepath.Clean(dir)); err != nil || !info.IsDir() || !runNamePattern.MatchString(info.Name()) {
+		return Run{}, false
+	}
+	run, err := histories.OpenRun(dir)
+	if err != nil {
+		return Run{}, false
+	}
+	manifest, err := os.Stat(run.Path(histories.ManifestFile))
+	if err != nil {
+		return Run{}, false
+	}
+	r := Run{Run: run, Ended: manifest.ModTime()}
+	if verdict, err := os.Stat(run.Path(histories.VerdictFile)); err == nil {
+		r.Ended, r.Judged = verdict.ModTime(), true
+	}
+	return r, true
 }
 
 // MayGoOn reports whether the run may still be in progress.
@@ -113,16 +120,22 @@ func (r *Run) Size() (n int64) {
 	return n
 }
 
-// isPinned reports whether the user asked to keep the run. A run with an unreadable manifest counts
-// as pinned.
-func (r *Run) isPinned() bool {
+// keepSetting returns the run's value of --keep, or "" if its manifest is unreadable.
+func (r *Run) keepSetting() string {
 	var m struct {
 		Recording struct {
 			Spec struct{ Keep string }
 		}
 	}
-	return r.ReadJSON(histories.ManifestFile, &m) != nil || m.Recording.Spec.Keep != experiment.KeepOnFailure
+	_ = r.ReadJSON(histories.ManifestFile, &m)
+	return m.Recording.Spec.Keep
 }
+
+// IsKeptAlways reports whether the run was saved with --keep always. It is deleted only by name.
+func (r *Run) IsKeptAlways() bool { return r.keepSetting() == experiment.KeepAlways }
+
+// isPinned reports whether the user may have asked to keep the run.
+func (r *Run) isPinned() bool { return r.keepSetting() != experiment.KeepOnFailure }
 
 // isInconclusive reports whether the run has a readable verdict that is unknown or an error, with
 // no anomaly. It decodes only the summary at the start of the file, because the anomaly list after

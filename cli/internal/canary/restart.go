@@ -166,7 +166,7 @@ func (c *Canary) reportState(res *experiment.Result) {
 		res.Warnings = append(res.Warnings, "the state could not be saved, so a restart will not check the latest messages")
 	}
 	if c.retainsTopic() {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("topic %s is kept for the canary's next start, until assay clean removes it",
+		res.Warnings = append(res.Warnings, fmt.Sprintf("topic %s is kept for the canary's next start, until assay clean %[1]s deletes it",
 			c.state.TopicInfo().Topic.Name))
 	}
 }

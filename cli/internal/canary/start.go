@@ -127,7 +127,7 @@ func (c *Canary) chooseTopic(ctx context.Context) (external.Config, error) {
 	if err := c.retryWhileUnavailable(ctx, false, func() error { return c.checkPending(ctx) }); err != nil {
 		return fresh, err
 	}
-	c.warn(fmt.Sprintf("the canary continues on a new topic, and leaves the earlier one for assay clean (%s)",
+	c.warn(fmt.Sprintf("the canary continues on a new topic, and keeps the earlier one, which assay clean lists (%s)",
 		judge.OneLine(reuseErr)))
 	c.abandonTopic(ctx, true)
 	return fresh, nil

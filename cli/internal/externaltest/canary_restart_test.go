@@ -309,20 +309,25 @@ func TestCanaryWithUnusableState(t *testing.T) {
 	})
 }
 
-func TestCleanRemovesOnlyAStoppedCanary(t *testing.T) {
+func TestCleanRemovesOnlyANamedStoppedCanary(t *testing.T) {
 	forEachTopicKind(t, "", func(t *testing.T, r *restartFixture) {
-		clean := func(pid int) []string {
-			report, err := external.Clean(t.Context(), r.catalog().Targets, pid, false)
+		clean := func(s external.Selection) external.Report {
+			report, err := external.Clean(t.Context(), r.catalog().Targets, s)
 			assert.NoError(t, err)
-			return report.Removed
+			return report
 		}
 		r.run(judge.ExitValid, 0)
-		require.Empty(t, clean(os.Getpid()), "the supervisor cleans up after a crash")
+		var named external.Selection
+		for _, kept := range clean(external.Selection{Force: true}).Kept {
+			named.Names = append(named.Names, kept.Name)
+		}
+		require.Equal(t, r.usesUserTopic(), len(named.Names) == 0)
+		require.FileExists(t, r.stateFile())
 		r.inspectErr = target.ErrUnavailable
-		time.AfterFunc(time.Second, func() { assert.Empty(t, clean(0), "it waits for the cluster") })
+		time.AfterFunc(time.Second, func() { assert.Empty(t, clean(named).Removed, "it waits for the cluster") })
 		r.run(judge.ExitUnknown, 0)
 		r.inspectErr = nil
-		require.Equal(t, r.usesUserTopic(), len(clean(0)) == 0)
+		require.Equal(t, r.usesUserTopic(), len(clean(named).Removed) == 0)
 		require.Empty(t, r.topics)
 		r.topicMissing = !r.usesUserTopic()
 		r.run(judge.ExitValid, 0)

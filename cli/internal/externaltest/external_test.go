@@ -84,12 +84,33 @@ func TestLossVerdictDependsOnObservedOutages(t *testing.T) {
 			require.Len(t, res.Summary.Faults, downCount)
 			require.Len(t, f.topics, 1)
 			require.Contains(t, strings.Join(res.Warnings, "\n"), f.topics[0]+" at 127.0.0.1:1 is kept as evidence")
-			removed, err := f.clean()
+			kept, err := f.clean()
+			require.NoError(t, err)
+			require.Len(t, f.topics, 1)
+			require.Equal(t, f.topics[0], kept[0].DeletedAs)
+			_, err = f.clean(f.topics[0], "another")
+			require.ErrorContains(t, err, `"another" is no saved run`)
+			removed, err := f.clean(f.topics[0])
 			require.NoError(t, err)
 			require.Len(t, removed, 1)
 			require.Empty(t, f.topics)
 			require.Empty(t, readCleanupRecords(t))
 		}
+	})
+}
+
+// The run could be killed at any time after it has announced a loss.
+func TestAnnouncedLossProtectsTheTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeCluster(t, 3)
+		s := f.spec()
+		s.Time = time.Minute
+		f.runWithAction(s, func() {
+			assert.Contains(t, readCleanupRecords(t), `"disposable":true`)
+			f.truncateLogs()
+			time.Sleep(40 * time.Second)
+			assert.NotContains(t, readCleanupRecords(t), "disposable")
+		})
 	})
 }
 
@@ -338,6 +359,9 @@ func TestCleanRemovesOnlyTopicCreatedByRun(t *testing.T) {
 		require.NoError(t, os.MkdirAll(dir, 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "42.json"), fmt.Appendf(nil, `{"id":"42","over":true,"target":"fake","topic":%q}`, topic), 0o600))
 		_, err := f.clean()
+		require.NoError(t, err)
+		require.Len(t, f.topics, 1, "a released version's record does not say whether its topic is evidence")
+		_, err = f.clean(topic)
 		require.Equal(t, own, err == nil, "%s: %v", topic, err)
 		require.Equal(t, own, len(f.topics) == 0, topic)
 	}

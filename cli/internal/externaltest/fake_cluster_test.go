@@ -301,10 +301,10 @@ func (f *fakeCluster) hookCalls() string {
 	return string(b)
 }
 
-func (f *fakeCluster) clean() ([]experiment.Leftover, error) {
+func (f *fakeCluster) clean(names ...string) ([]experiment.Leftover, error) {
 	c := f.catalog()
 	i := slices.Index(c.EnvironmentNames(), experiment.EnvExternal)
-	return c.Environments[i].Clean(context.Background(), experiment.CleanOptions{Targets: c.Targets})
+	return c.Environments[i].Clean(context.Background(), experiment.CleanOptions{Names: names, Targets: c.Targets})
 }
 
 // readCleanupRecords returns the concatenated cleanup records of all runs.

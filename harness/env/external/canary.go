@@ -48,7 +48,7 @@ func (c *Cluster) Retain(statePath string) (Topic, error) {
 	}
 	c.injector.mu.Lock()
 	defer c.injector.mu.Unlock()
-	c.injector.record.Canary = statePath
+	c.injector.record.Canary, c.injector.record.Disposable = statePath, false
 	return topic, c.injector.record.save()
 }
 
@@ -80,7 +80,7 @@ func (r *cleanupRecord) ifCanaryStopped(force bool, report *Report, fn func(*cle
 	case force, errors.Is(err, fs.ErrNotExist):
 		return fn(r, report)
 	case errors.Is(err, filelock.ErrLocked):
-		report.Kept = append(report.Kept, r.String())
+		report.Active = append(report.Active, r.String())
 		return nil
 	default:
 		return err

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/assay-project/assay/harness/target"
@@ -17,8 +18,34 @@ import (
 type Report struct {
 	Healed  []string // commands of the user's --operator script that healed a fault
 	Removed []string // deleted topics
-	Kept    []string // kept topics, or runs that have no topic
+	Kept    []Kept
+	Active  []string // topics of runs that may be in progress, or such runs if they have no topic
 	Groups  []string // consumer groups that were removed
+}
+
+// Kept is a topic or consumer group that is deleted only by name, because it is evidence or a canary's.
+type Kept struct{ Name, Description string }
+
+// Selection says which runs a cleanup covers. The zero value covers all that have ended.
+type Selection struct {
+	PID   int  // only the runs of this process; 0: of any
+	Force bool // also the runs that may still be active
+	// Names, if there are any, selects only the runs with these topics or consumer groups, and deletes
+	// those even if they were kept on purpose.
+	Names []string
+}
+
+func (s *Selection) keeps(r *cleanupRecord) bool { return !r.Disposable && len(s.Names) == 0 }
+
+func (r *Report) addKept(rec *cleanupRecord) {
+	if !rec.hasResources() {
+		return
+	}
+	description := rec.String()
+	if rec.Canary != "" {
+		description += ", and the state of its canary"
+	}
+	r.Kept = append(r.Kept, Kept{rec.name(), description})
 }
 
 func (r *Report) addRemoved(rec *cleanupRecord) {
@@ -40,8 +67,8 @@ func (r *Report) addRemoved(rec *cleanupRecord) {
 func (r *cleanupRecord) cleanUp(ctx context.Context, targets []*target.Target, keep bool, report *Report) error {
 	healed, err := r.runPendingHeals(ctx)
 	report.Healed = append(report.Healed, healed...)
-	if r.hasResources() && keep {
-		report.Kept = append(report.Kept, r.String())
+	if keep {
+		report.addKept(r)
 	} else if r.hasResources() {
 		if deleteErr := r.deleteResources(ctx, targets); deleteErr != nil {
 			err = errors.Join(err, fmt.Errorf("%s was not removed: %w", r, deleteErr))
@@ -59,7 +86,19 @@ func (r *cleanupRecord) cleanUp(ctx context.Context, targets []*target.Target, k
 	return errors.Join(err, os.Remove(path))
 }
 
-// Release cleans up a run after Stop. With keep, the topic remains until Clean removes it.
+// KeepTopic marks the topic of a started cluster as evidence, in case the run is killed before Release.
+func (c *Cluster) KeepTopic() error {
+	c.injector.mu.Lock()
+	defer c.injector.mu.Unlock()
+	r := c.injector.record
+	if r == nil || !r.Disposable {
+		return nil
+	}
+	r.Disposable = false
+	return r.save()
+}
+
+// Release cleans up a run after Stop. With keep, the topic remains until Clean is given its name.
 func Release(ctx context.Context, t *target.Target, runID string, keep bool) (report Report, err error) {
 	path, err := recordPath(runID)
 	if _, statErr := os.Stat(path); err != nil || statErr != nil {
@@ -69,66 +108,84 @@ func Release(ctx context.Context, t *target.Target, runID string, keep bool) (re
 	if err != nil {
 		return report, err
 	}
-	r.Canary = ""
+	r.Canary, r.Disposable = "", !keep
 	err = r.cleanUp(ctx, []*target.Target{t}, keep, &report)
 	return report, err
 }
 
-// Clean heals the faults and removes the topics of finished runs. A nonzero pid restricts it to the
-// runs of that process. With force, it includes runs that may still be active.
-func Clean(ctx context.Context, targets []*target.Target, pid int, force bool) (Report, error) {
-	return forEachFinishedRun(pid, force, func(r *cleanupRecord, report *Report) error {
-		return r.cleanUp(ctx, targets, false, report)
+// Clean heals the faults of the selected runs, and removes their topics, except those that were kept
+// on purpose.
+func Clean(ctx context.Context, targets []*target.Target, s Selection) (Report, error) {
+	return s.forEach(func(r *cleanupRecord, report *Report) error {
+		return r.cleanUp(ctx, targets, s.keeps(r), report)
 	})
 }
 
 // Left is a dry run of Clean: it lists the leftovers and changes nothing. Healed lists the runs
 // with outstanding faults.
-func Left(force bool) (Report, error) {
-	return forEachFinishedRun(0, force, func(r *cleanupRecord, report *Report) error {
+func Left(s Selection) (Report, error) {
+	return s.forEach(func(r *cleanupRecord, report *Report) error {
 		if len(r.PendingHeals) > 0 {
 			report.Healed = append(report.Healed, "run "+r.ID)
 		}
-		report.addRemoved(r)
+		if s.keeps(r) {
+			report.addKept(r)
+		} else {
+			report.addRemoved(r)
+		}
 		return nil
 	})
 }
 
-// forEachFinishedRun calls fn with the record of each run that has finished or died, and reports
-// the other runs as kept.
-func forEachFinishedRun(pid int, force bool, fn func(*cleanupRecord, *Report) error) (report Report, err error) {
-	dir, err := recordsDir()
-	if err != nil {
-		return report, nil // without a state directory, no run has written a record
-	}
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return report, nil
-	}
-	for _, e := range entries {
-		path := filepath.Join(dir, e.Name())
-		if filepath.Ext(path) != ".json" {
-			continue
+// forEach calls fn with the record of each selected run that has finished or died, and reports the
+// other selected runs as active. It calls nothing if a name matches no record.
+func (s *Selection) forEach(fn func(*cleanupRecord, *Report) error) (report Report, err error) {
+	records, err := readRecords()
+	for _, name := range s.Names {
+		if !slices.ContainsFunc(records, func(r *cleanupRecord) bool { return r.name() == name }) {
+			return report, errors.Join(err, fmt.Errorf("%q is no saved run, and no topic or consumer group that a run has left", name))
 		}
-		r, recordErr := readRecord(path)
-		if recordErr != nil {
-			err = errors.Join(err, recordErr)
-			continue
-		}
+	}
+	for _, r := range records {
+		var recordErr error
 		switch o, _ := owner.Parse(r.Owner); { // an unparsable owner is never considered dead
-		case !o.InScopeOf(owner.Self()):
-		case pid != 0 && o.PID != pid:
-		case pid != 0 && r.Canary != "": // a crashed canary (continuous check) reuses its topic on restart
+		case len(s.Names) > 0 && !slices.Contains(s.Names, r.name()):
+		case len(s.Names) == 0 && !o.InScopeOf(owner.Self()):
+		case s.PID != 0 && o.PID != s.PID:
 		case r.Canary != "":
-			recordErr = r.ifCanaryStopped(force, &report, fn)
-		case !force && !r.Finished && o.Liveness(owner.Self()) != owner.Dead:
-			report.Kept = append(report.Kept, r.String())
+			recordErr = r.ifCanaryStopped(s.Force, &report, fn)
+		case !s.Force && !r.Finished && o.Liveness(owner.Self()) != owner.Dead:
+			report.Active = append(report.Active, r.String())
 		default:
 			recordErr = fn(r, &report)
 		}
 		if recordErr != nil {
+			path, _ := recordPath(r.ID) // cannot fail: the record was read from this path
 			err = errors.Join(err, fmt.Errorf("%w (if that cluster is gone, remove %s)", recordErr, path))
 		}
 	}
 	return report, err
+}
+
+// readRecords returns the readable records, and an error if there are others.
+func readRecords() (records []*cleanupRecord, err error) {
+	dir, err := recordsDir()
+	if err != nil {
+		return nil, nil // without a state directory, no run has written a record
+	}
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != ".json" {
+			continue
+		}
+		if r, recordErr := readRecord(filepath.Join(dir, e.Name())); recordErr != nil {
+			err = errors.Join(err, recordErr)
+		} else {
+			records = append(records, r)
+		}
+	}
+	return records, err
 }

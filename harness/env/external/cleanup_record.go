@@ -1,6 +1,7 @@
 package external
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,10 @@ type cleanupRecord struct {
 	Group        string   `json:"group,omitempty"`  // the consumer group to remove
 	Prefix       string   `json:"prefix,omitempty"` // the name prefix of Topic and Group
 	Canary       string   `json:"canary,omitempty"` // state file of a continuous check that reuses Topic
-	Hook         *Hook    `json:"hook,omitempty"`
+	// Disposable means that Topic and Group are neither evidence nor a canary's, so that any cleanup
+	// may delete them. Records of earlier versions lack it.
+	Disposable bool  `json:"disposable,omitempty"`
+	Hook       *Hook `json:"hook,omitempty"`
 	// PendingHeals holds the arguments with which to call Hook, the user's fault injection script,
 	// to heal each outstanding fault. They are in injection order.
 	PendingHeals [][]string `json:"heals,omitempty"`
@@ -142,6 +146,9 @@ func (r *cleanupRecord) String() string {
 	}
 	return subject + " at " + strings.Join(r.Bootstrap, ",")
 }
+
+// name returns the name by which the user deletes the run's topic and consumer group.
+func (r *cleanupRecord) name() string { return cmp.Or(r.Topic, r.Group) }
 
 // hasResources reports whether the cluster has a topic or a consumer group of the run.
 func (r *cleanupRecord) hasResources() bool { return r.Topic != "" || r.Group != "" }

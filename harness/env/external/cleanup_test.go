@@ -16,7 +16,7 @@ func TestScopedCleanKeepsOtherRunsTopics(t *testing.T) {
 		require.NoError(t, r.save())
 	}
 	var cleaned []string
-	_, err := forEachFinishedRun(0, true, func(r *cleanupRecord, _ *Report) error {
+	_, err := (&Selection{Force: true}).forEach(func(r *cleanupRecord, _ *Report) error {
 		cleaned = append(cleaned, r.ID)
 		return nil
 	})

@@ -231,7 +231,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	rec := &cleanupRecord{
 		ID: c.cfg.RunID, Owner: owner.Self().String(), Target: c.cfg.Target.Name, Mode: c.cfg.Config.Mode,
 		Bootstrap: r.Bootstrap, Addrs: found.Addrs, ClientConfig: r.ClientConfig, Dir: r.Dir,
-		Prefix: c.cfg.Prefix, Group: r.Group,
+		Prefix: c.cfg.Prefix, Group: r.Group, Disposable: c.cfg.Resumes == "",
 	}
 	if !c.cfg.usesUserTopic() {
 		rec.Topic, rec.Canary = r.Topic, c.cfg.Resumes

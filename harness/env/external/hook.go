@@ -83,7 +83,6 @@ func (h *Hook) call(ctx context.Context, args ...string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, h.Path, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = h.Dir, out, out
-	cmd.Env = append(cmd.Environ(), "ASSAY_SUPERVISED=") // an assay process started by the hook is not supervised
 	detach(cmd)
 	err = cmd.Run()
 	size, _ := out.Seek(0, io.SeekCurrent)
