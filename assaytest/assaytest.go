@@ -19,9 +19,8 @@
 //
 // A run stops up to 15 s before the test's -timeout expires, even during that build, and fails with
 // its seed. It removes its cluster then, and on Ctrl-C or SIGTERM.
-// If the test binary dies, as after a panic, a helper process removes the containers with the docker
-// command. Without that command, use `assay clean --env docker`. Without --env, it also deletes
-// the topics that canaries and failed runs keep in existing clusters.
+// If the test binary dies, as after a panic or SIGKILL, a helper process removes the containers with
+// the docker or podman command. Without either, use `assay clean`.
 //
 // Do not call [Run] inside a synctest bubble.
 package assaytest
@@ -111,11 +110,8 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 	spec.Seed = resolveSeed(t, spec.Seed)
 	t.Attr("seed", strconv.FormatUint(spec.Seed, 10))
 	keep := spec.Keep == experiment.KeepAlways
-	if spec.Keep == "" || spec.Keep == experiment.KeepOnFailure {
-		spec.Keep = experiment.KeepAlways // a passing run is removed below
-	}
 
-	out := supervise(t, spec.Seed, func(ctx context.Context) outcome { return execute(ctx, t, o, spec) })
+	out := supervise(t, o, spec.Seed, func(ctx context.Context) outcome { return execute(ctx, t, o, spec) })
 	if out.res == nil {
 		t.Fatal(errorMessage(t, o.catalog, &spec, out))
 	}
@@ -178,10 +174,9 @@ func replayRun(t *testing.T, o *options, path string, gate experiment.Gate) *exp
 		t.Fatalf("assay: %s=%s: a replay would not run this test's script, so unset %[1]s", ReplayEnv, path)
 	}
 	var r *replay.Result
-	out := supervise(t, recorded.Seed, func(ctx context.Context) (out outcome) {
+	out := supervise(t, o, recorded.Seed, func(ctx context.Context) (out outcome) {
 		ctx, cancel := stopBeforeDeadline(ctx, t, o.catalog.IsVirtual(recorded.Env))
 		defer cancel()
-		defer reapContainersOnCrash(&recorded)()
 		r, out.err = replay.Run(ctx, o.catalog, path, replay.Options{
 			Tries: maxAttempts, Store: os.Getenv(StoreEnv), Hooks: experiment.Hooks{Child: childArgs},
 		})

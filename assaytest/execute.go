@@ -41,11 +41,11 @@ func execute(ctx context.Context, t *testing.T, o *options, spec experiment.Spec
 	defer cancel()
 	script := newScriptRun(t, o.script, &r.Spec)
 	hooks := script.hooks(r.Seed)
+	hooks.KeepValid = true // the test may fail anyway; Run removes what it does not need
 	hooks.Bubble = func(record func(context.Context)) {
 		defer script.recoverDeadlock()
 		synctest.Test(t, func(t *testing.T) { record(followInBubble(t.Context(), ctx)) })
 	}
-	defer reapContainersOnCrash(&r.Spec)()
 	out.res, out.err = r.Run(ctx, hooks)
 	out.script = script.result
 	if out.res == nil || out.res.Summary.Interrupted {

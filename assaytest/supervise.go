@@ -57,9 +57,9 @@ func stopBeforeDeadline(ctx context.Context, t *testing.T, virtual bool) (contex
 }
 
 // supervise calls run in another goroutine, and prints what it announces. It abandons a run that has
-// not returned just before the test's deadline. On Ctrl-C or SIGTERM, it stops the run and then
-// raises the signal again. If the process is about to die, it prints the seed on standard error.
-func supervise(t *testing.T, seed uint64, run func(context.Context) outcome) outcome {
+// not returned just before the test's deadline. On Ctrl-C or SIGTERM, it stops the run, prints its
+// result, and raises the signal again. If the process is about to die, it prints the seed on standard error.
+func supervise(t *testing.T, o *options, seed uint64, run func(context.Context) outcome) outcome {
 	t.Helper()
 	printSeed := func(event string) {
 		fmt.Fprintf(os.Stderr, "assay: %s %s\n  rerun: %s\n", t.Name(), event, reprocmd.Command(t, seed))
@@ -98,6 +98,9 @@ func supervise(t *testing.T, seed uint64, run func(context.Context) outcome) out
 		out := outcome{stopped: errSignaled}
 		select {
 		case out = <-done:
+			if out.res != nil {
+				fmt.Fprintf(os.Stderr, "assay: %s\n%s\n", t.Name(), failureMessage(t, o, out))
+			}
 		case <-time.After(teardownTime):
 		}
 		signal.Stop(signals)

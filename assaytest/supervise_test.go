@@ -66,6 +66,24 @@ func TestTimeoutEndsTheRunWithItsSeed(t *testing.T) {
 	}
 }
 
+func TestInterruptedTestPrintsItsVerdictAndRun(t *testing.T) {
+	if isChild() {
+		assaytest.Run(t, experiment.Spec{Nemesis: []string{"none"}, Time: 24 * time.Hour, Seed: 7})
+		return
+	}
+	t.Parallel()
+	store := t.TempDir()
+	var out bytes.Buffer
+	cmd := childCommand(t, store)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	require.NoError(t, cmd.Start())
+	require.Eventually(t, func() bool { return len(runIDs(store)) > 0 }, time.Minute, 10*time.Millisecond)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.Error(t, cmd.Wait())
+	require.Contains(t, out.String(), "assay: unknown (exit 2)")
+	require.Contains(t, out.String(), "report: "+store)
+}
+
 // A test binary that ends early leaves no containers behind.
 func TestContainersAreRemoved(t *testing.T) {
 	const runs = 2
@@ -79,6 +97,7 @@ func TestContainersAreRemoved(t *testing.T) {
 	}{
 		"timeout":   {"40s", "-timeout of go test", 0},
 		"interrupt": {"10m", "was interrupted\n  rerun: ASSAY_SEED=", interrupt},
+		"kill":      {"10m", "", syscall.SIGKILL},
 		"panic":     {"10m", "panic: a bug in another test", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,13 +110,14 @@ func TestContainersAreRemoved(t *testing.T) {
 			cmd := childCommand(t, store, "-test.v", "-test.parallel=3", "-test.timeout="+c.timeout)
 			var out bytes.Buffer
 			cmd.Stdout, cmd.Stderr = &out, &out
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			stdin, err := cmd.StdinPipe()
 			require.NoError(t, err)
 			require.NoError(t, cmd.Start())
 			switch name {
-			case "interrupt":
+			case "interrupt", "kill":
 				awaitContainers(t, store, runs)
-				require.NoError(t, cmd.Process.Signal(c.signal))
+				require.NoError(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			case "panic":
 				awaitContainers(t, store, runs)
 				_, err = stdin.Write([]byte("!"))

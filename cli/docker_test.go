@@ -34,7 +34,10 @@ const commandTestEnv = "ASSAY_TEST_COMMAND"
 // runAsCLI is like Main, but writes to standard error panic once triggerFile exists. During a run,
 // those writes come from the progress goroutine, which does not recover from panics.
 func runAsCLI(triggerFile string) {
-	a := &app{catalog: experiment.Standard(), stdin: os.Stdin, stdout: os.Stdout, stderr: triggeredPanicWriter{os.Stderr, triggerFile}}
+	a := &app{catalog: experiment.Standard(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
+	if os.Getenv(supervisedEnv) != "" {
+		a.stderr = triggeredPanicWriter{os.Stderr, triggerFile}
+	}
 	a.runAndExit(os.Args[1:])
 }
 
@@ -45,7 +48,7 @@ type triggeredPanicWriter struct {
 }
 
 func (w triggeredPanicWriter) Write(p []byte) (int, error) {
-	if _, err := os.Stat(w.triggerFile); err == nil && os.Getenv(supervisedEnv) != "" {
+	if _, err := os.Stat(w.triggerFile); err == nil {
 		panic("a panic in the middle of a run")
 	}
 	return w.Writer.Write(p)
@@ -200,16 +203,16 @@ func TestSignalsInDocker(t *testing.T) {
 	}
 }
 
-// After kill -9 of the command, only labeled Docker resources remain, and cleanup removes them.
+// After kill -9 of the command, the reaper saves the nodes' records and removes everything else.
 func TestKillInDocker(t *testing.T) {
 	r := startRunWithActiveFaults(t)
 	require.NoError(t, r.cmd.Process.Kill())
-	_ = r.cmd.Wait()
-	require.Len(t, r.leftovers(), 7)
-	report := r.clean()
-	require.Len(t, report.Containers, 3)
-	require.Len(t, report.Volumes, 3)
-	require.Len(t, report.Networks, 1)
+	_ = r.cmd.Wait() // also waits for the reaper, which has the same standard error
+	recording, _, err := experiment.OpenEvidence(os.DirFS(r.dir), histories.EventsFile)
+	require.NoError(t, err)
+	events, err := io.ReadAll(recording)
+	require.NoError(t, err)
+	require.Contains(t, string(events), `"did":"appended"`)
 	require.Empty(t, r.leftovers())
 	r.requireInconclusiveHistory()
 }

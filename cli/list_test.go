@@ -82,8 +82,8 @@ func TestListFiltersByTarget(t *testing.T) {
 // An environment implied by the target needs cleanup just like one given with --env.
 func TestImplicitEnvironmentIsSupervised(t *testing.T) {
 	a := newAppWithContainerTargets(&bytes.Buffer{})
-	require.Empty(t, a.environmentsToSupervise([]string{"run", "--target", "reference"}))
-	require.Equal(t, experiment.EnvDocker, a.environmentsToSupervise([]string{"run", "--target", "far"})[0].Name)
+	require.False(t, a.needsSupervisor([]string{"run", "--target", "reference"}))
+	require.True(t, a.needsSupervisor([]string{"run", "--target", "far"}))
 }
 
 func TestListHidesAdvancedEntries(t *testing.T) {

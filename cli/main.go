@@ -56,7 +56,7 @@ func (a *app) runAndExit(args []string) {
 	// A container built FROM scratch has no temporary directory. If creating it fails, the code
 	// that needs it reports the error later.
 	_ = os.MkdirAll(os.TempDir(), 0o777|os.ModeSticky)
-	if len(a.environmentsToSupervise(args)) > 0 {
+	if a.connectToSupervisor(); a.needsSupervisor(args) {
 		os.Exit(a.reexecSupervised(args))
 	}
 	ballast := newGCBallast(args)
@@ -75,7 +75,7 @@ type app struct {
 	clusters        clusterRegistry
 	defaultProgress *progress // see startDefaultProgress; nil if no line is shown
 	seed            uint64    // the run's seed, or 0 if it is not yet known
-	supervisor      *os.File  // pipe to the supervisor; nil until notifySupervisor opens it
+	supervisor      *os.File  // pipe to the supervisor; nil if there is none
 }
 
 // detectTerminal returns the width and color support of f, or the zero value if f is not a

@@ -25,16 +25,26 @@ const supervisedEnv = "ASSAY_SUPERVISED"
 // cleanExitMarker is the last message of a child that exits normally.
 const cleanExitMarker = "end"
 
-// environmentsToSupervise returns the real-time environments that a command line may use. If there
-// are any, the command must run in a supervised child process.
+// needsSupervisor reports whether a command line must run in a supervised child process. That holds
+// for every command that saves runs, unless its flags select the simulation.
 //
 // Unlike simulations, real-time runs execute in the command's own process. A panic in any goroutine
-// would exit without cleanup and with code 2, which means an unknown verdict. A false positive only
+// would exit without cleanup and with code 2, which has another meaning. A false positive only
 // costs an extra process.
-func (a *app) environmentsToSupervise(args []string) []experiment.Environment {
-	if len(args) == 0 || !slices.Contains([]string{"run", "compare", "hunt"}, args[0]) || os.Getenv(supervisedEnv) != "" {
-		return nil
+func (a *app) needsSupervisor(args []string) bool {
+	cmd, _, err := a.rootCommand().Find(args)
+	if err != nil || a.supervisor != nil {
+		return false
 	}
+	hasFlag := func(name string) bool { return cmd.Flags().Lookup(name) != nil }
+	if takesSpec := hasFlag("env") && hasFlag("set"); takesSpec {
+		return a.mayRunInRealTime(args)
+	}
+	return hasFlag("store")
+}
+
+// mayRunInRealTime reports whether the flags of a run may select another environment than the simulation.
+func (a *app) mayRunInRealTime(args []string) bool {
 	spec := a.parseRunFlagsLeniently(args)
 	if mode, _, several := strings.Cut(spec.Mode, ","); several { // a comparison uses the environment of its first mode
 		spec = a.parseRunFlagsLeniently(append(slices.Clip(args), "--mode", mode))
@@ -42,15 +52,20 @@ func (a *app) environmentsToSupervise(args []string) []experiment.Environment {
 	if args[0] == "hunt" { // its --mode and --workload are lists
 		spec = a.parseRunFlagsLeniently(args, "mode", "workload")
 	}
-	var envs []experiment.Environment
-	for _, env := range a.catalog.Environments {
+	return spec.Remote.Compose != "" || slices.ContainsFunc(a.catalog.Environments, func(env experiment.Environment) bool {
 		namesEnv := func(arg string) bool { return strings.HasSuffix(arg, env.Name) }
-		usesCompose := env.Name == experiment.EnvDocker && spec.Remote.Compose != ""
-		if !env.Virtual && (env.Name == spec.Env || usesCompose || slices.ContainsFunc(args, namesEnv)) {
-			envs = append(envs, env)
-		}
+		return !env.Virtual && (env.Name == spec.Env || slices.ContainsFunc(args, namesEnv))
+	})
+}
+
+// connectToSupervisor opens the pipe to the supervisor, if there is one. Programs that this one starts,
+// such as another assay, inherit neither the pipe nor the variable.
+func (a *app) connectToSupervisor() {
+	if os.Getenv(supervisedEnv) != "" {
+		_ = os.Unsetenv(supervisedEnv) // the name is valid
+		syscall.CloseOnExec(3)
+		a.supervisor = os.NewFile(3, "supervisor")
 	}
-	return envs
 }
 
 // supervise starts the child process, forwards termination signals to it, and returns its exit
@@ -122,8 +137,8 @@ func (a *app) reexecSupervised(args []string) int {
 		ctx, cancel := context.WithTimeout(ctx, forcedCleanupTimeout)
 		defer cancel()
 		var errs []error
-		for _, env := range a.environmentsToSupervise(args) {
-			if env.Clean == nil {
+		for _, env := range a.catalog.Environments {
+			if env.Clean == nil || env.Available != nil && env.Available(ctx) != nil {
 				continue
 			}
 			_, err := env.Clean(ctx, experiment.CleanOptions{PID: child.Process.Pid, Targets: a.catalog.Targets}) // only this child's leftovers
@@ -144,12 +159,8 @@ func (a *app) exit(code int) {
 // notifySupervisor writes a message to the supervisor's pipe. It does nothing if the process is not
 // supervised.
 func (a *app) notifySupervisor(message string) error {
-	if os.Getenv(supervisedEnv) == "" {
-		return nil
-	}
 	if a.supervisor == nil {
-		syscall.CloseOnExec(3)                     // a node started by a hook must not inherit the pipe and block the supervisor
-		a.supervisor = os.NewFile(3, "supervisor") // keep a reference, or the GC would close the descriptor
+		return nil
 	}
 	if _, err := a.supervisor.WriteString(message); err != nil && !errors.Is(err, syscall.EPIPE) {
 		return fmt.Errorf("notifying the supervisor: %w", err)

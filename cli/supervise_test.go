@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,6 +21,7 @@ const supervisedTestEnv = "ASSAY_TEST_CHILD"
 // runAsSupervisedChild is the main function of TestSupervisor's child process.
 func runAsSupervisedChild(behavior string) {
 	a := &app{catalog: experiment.Standard(), stderr: os.Stderr}
+	a.connectToSupervisor()
 	switch behavior {
 	case "panic":
 		_ = a.notifySupervisor("4711\n")
@@ -69,11 +71,13 @@ func TestSupervisor(t *testing.T) {
 
 func TestNeedsSupervisor(t *testing.T) {
 	a := &app{catalog: experiment.Standard()}
-	require.Len(t, a.environmentsToSupervise([]string{"run", "--env", "docker"}), 1)
-	require.Len(t, a.environmentsToSupervise([]string{"run", "--env=docker"}), 1)
-	require.Len(t, a.environmentsToSupervise([]string{"compare", "--env", "docker"}), 1)
-	require.Empty(t, a.environmentsToSupervise([]string{"run", "--env", "sim"}))
-	require.Empty(t, a.environmentsToSupervise([]string{"list", "faults", "--env", "docker"}))
-	t.Setenv(supervisedEnv, "1")
-	require.Empty(t, a.environmentsToSupervise([]string{"run", "--env", "docker"}))
+	for args, want := range map[string]bool{
+		"run --env docker": true, "run --env=docker": true, "compare --env docker": true, "hunt --env linux": true,
+		"replay RUN": true, "shrink RUN": true, "matrix": true, "service -- x": true, "findings run x": true, "fixed": true, "bisect": true,
+		"run --env sim": false, "run": false, "list faults --env docker": false, "node": false, "check RUN": false, "": false, "bogus": false,
+	} {
+		require.Equal(t, want, a.needsSupervisor(strings.Fields(args)), args)
+	}
+	a.supervisor = os.Stdout
+	require.False(t, a.needsSupervisor([]string{"replay", "RUN"}))
 }

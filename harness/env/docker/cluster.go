@@ -153,6 +153,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	e.startReaper(c.runID, c.recordDirs()...)
 	c.engine = e
 	c.lifecycle.Up()
 	// Create the network before the images. Its existence keeps Clean from removing images that

@@ -145,6 +145,7 @@ func (p *Project) runCompose(ctx context.Context, stdin []byte, args ...string) 
 
 // prepare creates the networks, volumes and gateway that the model refers to.
 func (p *Project) prepare(ctx context.Context) (err error) {
+	p.engine.startReaper(p.name)
 	if p.agentImage, err = buildAgentImage(ctx, p.engine); err != nil {
 		return err
 	}

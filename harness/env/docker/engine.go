@@ -22,6 +22,8 @@ type engine struct {
 	endpoint endpoint
 	api      client.APIClient
 	dryRun   bool // cleanup lists resources without removing them
+
+	stopReaper func() // nil without startReaper
 }
 
 // connect connects to the Docker engine. If that fails, the error suggests a remedy.
@@ -54,7 +56,12 @@ func Available(ctx context.Context) error {
 	return nil
 }
 
-func (e *engine) close() { _ = e.api.Close() }
+func (e *engine) close() {
+	if e.stopReaper != nil {
+		e.stopReaper()
+	}
+	_ = e.api.Close()
+}
 
 func unreachableError(host string, err error) error {
 	return fmt.Errorf("cannot reach the Docker engine at %s (start it, or choose another one with DOCKER_HOST or `docker context use`): %w", host, err)

@@ -68,6 +68,9 @@ func (c *Cluster) measureInitialClock(ctx context.Context, e *engine) {
 	}
 	if err != nil {
 		c.failRecordings(fmt.Errorf("measuring the containers' clock: %w", err))
+	} else if !c.initialClock.isOurs() {
+		c.events.AwaitOffset()
+		c.diskTraces.AwaitOffset()
 	}
 }
 
@@ -146,6 +149,19 @@ func (c *Cluster) saveEvents(ctx context.Context, e *engine, n *node) {
 			collector.Fail(fmt.Errorf("copying them from %s: %w", n.ID, err))
 		}
 	}
+}
+
+// recordDirs lists the sources and destinations of saveEvents for all nodes, as for `docker cp`.
+func (c *Cluster) recordDirs() (pairs []string) {
+	for dir, collector := range map[string]*eventlog.Collector{containerEventDir: c.events, containerTraceDir: c.diskTraces} {
+		if collector == nil {
+			continue
+		}
+		for _, n := range c.nodes {
+			pairs = append(pairs, n.name+":"+dir+"/.", collector.Dir(string(n.ID)))
+		}
+	}
+	return pairs
 }
 
 // measureClock measures the monotonic clock of a running container.
