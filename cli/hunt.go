@@ -155,10 +155,9 @@ func (a *app) hunt(ctx context.Context, f *huntFlags) error {
 	if err != nil {
 		return err
 	}
-	if err := f.run.gate.writeJUnitWith(r.JUnit); err != nil {
-		return err
-	}
-	return a.printResult(f.run.json, r, r.Exit, func() error { return a.printf("%s", wrapHuntText(r)) })
+	return a.printDespite(f.run.gate.writeJUnitWith(r.JUnit), func() error {
+		return a.printResult(f.run.json, r, r.Exit, func() error { return a.printf("%s", wrapHuntText(r)) })
+	})
 }
 
 // wrapHuntText wraps the long lines of a result, except its bisect commands.

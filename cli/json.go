@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,6 +39,19 @@ func (a *app) printResult(asJSON bool, v any, exit int, printText func() error) 
 		return cmp.Or(a.printJSON(v), exitWith(exit))
 	}
 	return cmp.Or(printText(), exitWith(exit))
+}
+
+// printDespite prints a result even if saving it has failed, as on a full disk. saveErr then comes
+// first, so that the verdict stays last, and makes the exit code 1.
+func (a *app) printDespite(saveErr error, printResult func() error) error {
+	if saveErr == nil {
+		return printResult()
+	}
+	a.printError(oneLine(saveErr))
+	if err := printResult(); err != nil && !errors.As(err, new(exitError)) {
+		a.printError(oneLine(err))
+	}
+	return exitError(judge.ExitError)
 }
 
 // printJSONError prints the JSON output of a command that failed before it had a result. It prints

@@ -143,6 +143,7 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 	}
 	ignoreSIGPIPE()
 	var summary *report.Matrix
+	var saveErr error
 	if len(f.merge) > 0 {
 		if summary, err = matrix.Merge(f.merge, f.env, rows); err == nil && !f.json {
 			for i := range summary.Rows {
@@ -150,15 +151,14 @@ func (a *app) matrix(ctx context.Context, f *matrixFlags) error {
 			}
 		}
 	} else if summary, err = a.runMatrix(ctx, f, rows); err == nil {
-		err = matrix.Save(summary, f.store, shard)
+		saveErr = matrix.Save(summary, f.store, shard)
 	}
 	if err != nil {
 		return err
 	}
-	if err := f.writeJUnit(summary); err != nil {
-		return err
-	}
-	return a.printResult(f.json, summary, summary.Exit(), func() error { return summary.Text(a.stdout) })
+	return a.printDespite(errors.Join(saveErr, f.writeJUnit(summary)), func() error {
+		return a.printResult(f.json, summary, summary.Exit(), func() error { return summary.Text(a.stdout) })
+	})
 }
 
 // writeJUnit writes the file that --junit names, if any.

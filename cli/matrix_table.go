@@ -59,10 +59,9 @@ func (a *app) matrixForTargets(ctx context.Context, f *matrixFlags, shard series
 		return err
 	}
 	summary := t.Matrix()
-	if err := f.writeJUnit(summary); err != nil {
-		return err
-	}
-	return a.printResult(f.json, t, summary.Exit(), func() error { return t.Text(a.stdout) })
+	return a.printDespite(f.writeJUnit(summary), func() error {
+		return a.printResult(f.json, t, summary.Exit(), func() error { return t.Text(a.stdout) })
+	})
 }
 
 func (a *app) runTable(ctx context.Context, f *matrixFlags, rows tableRows, printRow func(*table.Row)) *table.Table {

@@ -51,9 +51,14 @@ func (s Series) Measure(ctx context.Context, first uint64, n, maxRuns int) (side
 }
 
 // run adds runs to side in seed order, until more returns false, the seeds run out or ctx ends.
-// It keeps only the directories of counted runs that show the failure or violate a guarantee.
+// It keeps only the directories of counted runs that show the failure or violate a guarantee,
+// and after an interruption those of uncounted ones too.
 func (s Series) run(ctx context.Context, side *Side, seeds series.Inputs[uint64], more func(*seedResult) bool) (err error) {
 	remove := func(r *seedResult) {
+		isFailure := r.outcome == series.Fail || r.summary.Exit == judge.ExitInvalid
+		if isFailure && ctx.Err() != nil { // the result does not count it, but it may be the only one
+			return
+		}
 		if _, openErr := histories.OpenRun(r.summary.Run); r.summary.Run != "" && openErr == nil {
 			err = errors.Join(err, os.RemoveAll(r.summary.Run))
 		}
