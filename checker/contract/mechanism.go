@@ -2,6 +2,8 @@ package contract
 
 import (
 	"slices"
+
+	"github.com/assay-project/assay/histories"
 )
 
 // Mechanism is a way in which a system can lose messages. A permit (an exemption for one
@@ -40,6 +42,27 @@ func Through(m Mechanism, permits []Permit, settings ...string) []Permit {
 // Through.
 func (r Rule) Through(m Mechanism, settings ...string) Rule {
 	return func(f Facts) []Permit { return Through(m, r(f), settings...) }
+}
+
+// ThroughDamage is like Through, but takes each permit's mechanism from the disk fault that starts at
+// the same time: corruption, a lost disk or unflushed data. flushSettings names the settings on which
+// the loss of unflushed data depends.
+func (r Rule) ThroughDamage(flushSettings ...string) Rule {
+	return func(f Facts) []Permit {
+		return edited(r(f), func(p *Permit) {
+			hasImpact := func(impact histories.Harm) bool {
+				return slices.ContainsFunc(f.Damages, func(d Damage) bool { return d.From == p.From && d.Harm == impact })
+			}
+			switch {
+			case hasImpact(histories.HarmBits):
+				p.Mechanism = Corruption
+			case hasImpact(histories.HarmDisk):
+				p.Mechanism = LostDisk
+			default:
+				p.Mechanism, p.settings = UnflushedData, flushSettings
+			}
+		})
+	}
 }
 
 // markUnspecifiedIfAssumed sets Doubtful if the permit depends on an assumed setting, and adds a

@@ -71,7 +71,7 @@ func WipedVoters(s Storage) Rule {
 func OnFailover(upTo Ack) Rule {
 	return func(f Facts) []Permit {
 		all := append(failover.Permits(f.StrikeSpans()), failoverWithoutFault.Permits(Always())...)
-		return edited(all, func(p *Permit) { p.UpTo = upTo })
+		return edited(all, func(p *Permit) { p.UpTo, p.Mechanism = upTo, Failover })
 	}
 }
 
@@ -91,13 +91,14 @@ func lossOfAllCopies(s Storage, copies func(members int) int, exemption Definiti
 	}
 }
 
-// lossWhenDamaged allows lost-write while at least minDamaged members of a group are damaged.
+// lossWhenDamaged allows lost-write while at least minDamaged members of a group are damaged. It
+// covers only the messages that such damage can destroy.
 func lossWhenDamaged(s Storage, minDamaged func(members int) int, exemption Definition) Rule {
-	return func(f Facts) []Permit {
+	return Rule(func(f Facts) []Permit {
 		return exemption.Permits(f.DamageSpans(func(d *Damage) bool {
 			return s.Destroys(d) && len(f.Beside(d, s.Destroys)) >= minDamaged(len(f.Members[d.Group]))
 		}))
-	}
+	}).ThroughDamage()
 }
 
 // Beside returns the concurrently damaged nodes: the members of d's group with matching damage that

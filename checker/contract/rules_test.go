@@ -85,3 +85,17 @@ func TestExemptionEndsWithoutARecordedCatchUp(t *testing.T) {
 	isAllowed, _ := k.Covers(checker.LostWrite, contract.Case{Began: 20 * s, Seen: 60 * s})
 	require.True(t, isAllowed, "a node that reports its state, and was never seen to catch up")
 }
+
+func TestBuiltinRulesCoverOnlyWhatTheirFaultCanLose(t *testing.T) {
+	for impact, want := range map[histories.Harm]contract.Mechanism{
+		histories.HarmBits: contract.Corruption, histories.HarmDisk: contract.LostDisk, histories.HarmUnsynced: contract.UnflushedData,
+	} {
+		facts := contract.Facts{
+			Strikes: []contract.Strike{{From: 90e9, Until: 91e9, Nodes: []string{"n1"}}},
+			Damages: []contract.Damage{{Harm: impact, Node: "n1", From: 90e9, Over: 91e9, Until: 92e9}},
+		}
+		require.Equal(t, want, contract.OneCopy(contract.Cached)(facts)[0].Mechanism)
+		require.Equal(t, want, contract.WipedVoters(contract.Cached)(facts)[0].Mechanism)
+		require.Equal(t, contract.Failover, contract.OnFailover(contract.AckLeader)(facts)[0].Mechanism)
+	}
+}

@@ -22,7 +22,7 @@ const stepDownMargin = 10 * time.Second
 // https://etcd.io/docs/v3.6/learning/api_guarantees/: "etcd ensures durability and strict
 // serializability for all KV api calls". Serializable reads and watches may be stale.
 func guarantee(c target.Config) (contract.Promise, error) {
-	rules := []contract.Rule{exempt.WithMechanism(damagedMajorityRule(c.Nodes)), memberReplacementRule, diskPanicRule}
+	rules := []contract.Rule{damagedMajorityRule(c.Nodes), memberReplacementRule, diskPanicRule}
 	committed := contract.Flushed.On(c.Nodes/2 + 1)
 	if c.Options[optNoFsync] == "true" {
 		committed = contract.Durability{}

@@ -22,7 +22,7 @@ func guarantee(c target.Config) (contract.Promise, error) {
 	return contract.Promise{
 		Groups: 1, Copies: c.Nodes/2 + 1, Acked: new(storage.On(c.Nodes/2 + 1)), Restarts: startTimeout,
 		Permitted: contract.All(
-			exempt.WithMechanism(contract.Majority(storage).Named(majority)),
+			contract.Majority(storage).Named(majority),
 			exempt.LaggingVoterRule(storage, laggingVoter), nodeReplacementRule, powerLossRule,
 		),
 	}, nil

@@ -146,13 +146,13 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	p.Acked.Auxiliary, p.Acked.OfVoters = ackLevel == ackAuxiliary, ackLevel == ackMajority
 	p.Acked.OnLeader = d.protocol.LeaderResponds && (ackLevel == ackLeader || ackLevel == ackAsync)
-	brokerRule := exempt.WithMechanism(contract.Copies(p.Copies, storage).Named(replicasDamaged))
-	auxiliaryRule := contract.Doubtful(exempt.WithMechanism(contract.OneCopy(contract.Flushed))).Named(auxiliaryDamaged)
+	brokerRule := contract.Copies(p.Copies, storage).Named(replicasDamaged)
+	auxiliaryRule := contract.Doubtful(contract.OneCopy(contract.Flushed)).Named(auxiliaryDamaged)
 	switch {
 	case ackLevel == ackAuxiliary:
-		brokerRule, auxiliaryRule = contract.All(), exempt.WithMechanism(contract.OneCopy(storage).Named(storeDamaged))
+		brokerRule, auxiliaryRule = contract.All(), contract.OneCopy(storage).Named(storeDamaged)
 	case ackLevel == ackLeader:
-		brokerRule = contract.All(exempt.WithMechanism(damagedLeaderRule(storage)), forcedPromotionRule)
+		brokerRule = contract.All(damagedLeaderRule(storage).ThroughDamage(), forcedPromotionRule)
 	case ackLevel == ackAsync && c.Nodes-len(p.Observers) > 1:
 		brokerRule = contract.All(brokerRule,
 			contract.OnFailover(contract.AckFull).Named(asyncFailover).Named(failoverWithoutFault), forcedPromotionRule)

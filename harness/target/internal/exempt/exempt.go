@@ -10,32 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/histories"
 )
-
-// WithMechanism wraps a rule so that each exemption is labeled with the cause of the loss:
-// corruption, a lost disk or unflushed data, according to the disk fault that starts at the same
-// time. flushSettings names the settings on which the loss of unflushed data depends.
-func WithMechanism(rule contract.Rule, flushSettings ...string) contract.Rule {
-	return func(f contract.Facts) (all []contract.Permit) {
-		for _, p := range rule(f) {
-			hasImpact := func(impact histories.Harm) bool {
-				return slices.ContainsFunc(f.Damages, func(d contract.Damage) bool {
-					return d.From == p.From && d.Harm == impact
-				})
-			}
-			switch one := []contract.Permit{p}; {
-			case hasImpact(histories.HarmBits):
-				all = append(all, contract.Through(contract.Corruption, one)...)
-			case hasImpact(histories.HarmDisk):
-				all = append(all, contract.Through(contract.LostDisk, one)...)
-			default:
-				all = append(all, contract.Through(contract.UnflushedData, one, flushSettings...)...)
-			}
-		}
-		return all
-	}
-}
 
 // LaggingVoterDefinition defines the exemption that a target passes to LaggingVoterRule. setting
 // describes the configuration in which it applies.

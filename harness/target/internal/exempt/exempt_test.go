@@ -19,14 +19,6 @@ func factsWithDamage(impact histories.Harm) contract.Facts {
 	}
 }
 
-func TestWithMechanismLabelsByDamageType(t *testing.T) {
-	for impact, want := range map[histories.Harm]contract.Mechanism{
-		histories.HarmBits: contract.Corruption, histories.HarmDisk: contract.LostDisk, histories.HarmUnsynced: contract.UnflushedData,
-	} {
-		require.Equal(t, want, exempt.WithMechanism(contract.OneCopy(contract.Cached))(factsWithDamage(impact))[0].Mechanism)
-	}
-}
-
 func TestLaggingVoterCoversOnlyWritesSinceEarlierFault(t *testing.T) {
 	isUnspecified := func(healed, acked int64) bool {
 		f := factsWithDamage(histories.HarmDisk)
