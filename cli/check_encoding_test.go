@@ -16,7 +16,7 @@ func TestCheckEncodingFlags(t *testing.T) {
 		"utf16": "i\x00d\x00\n\x00\xe4\x00-\x001\x00\n\x00z\x00-\x001\x00\n\x00", "history.edn": history,
 		"both":       "event,id\nsent,\xf6-1\nsent,z-1\nread,z-1\n",
 		"utf16.edn":  asUTF16(history),
-		"utf16.json": asUTF16(`[{"process":0,"type":"invoke","f":"write","value":1},{"process":0,"type":"ok","f":"write","value":1}]`),
+		"utf16.json": asUTF16(`[{"process":0,"type":"invoke","f":"read","value":null},{"process":0,"type":"ok","f":"read","value":0}]`),
 		"native":     `{"i":0,"t":1,"type":"info","p":-1,"f":"note"}` + "\n",
 	})
 	for line, want := range map[string]struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/models"
+	"github.com/assay-project/assay/cli/internal/userlog"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
 	"github.com/assay-project/assay/internal/files/textfile"
@@ -38,6 +39,7 @@ be inferred from the operations. Only the log model has transactions.`
 type foreignFlags struct {
 	model, initial string
 	independent    bool
+	ignoreNilReads bool
 
 	gate *gateFlags // for --junit
 	logs *logFlags  // for --allow, --html and --encoding
@@ -47,13 +49,16 @@ func (f *foreignFlags) bind(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.model,
 		"as", "", "check another tool's history against this `MODEL`\n"+strings.Join(models.Names(), "\n"))
 	cmd.Flags().StringVar(&f.initial, "initial", "",
-		"with --as: initial `VALUE` of a register or counter, or a bank's total, in EDN; "+
-			"an explicit nil also checks reads of nil (default: nil or 0; for a bank, the first total read)")
+		"with --as: initial `VALUE` of a register or counter, or a bank's total, in EDN "+
+			"(default: nil or 0; for a bank, the first total read)")
+	cmd.Flags().BoolVar(&f.ignoreNilReads, "ignore-nil-reads", false, "with --as: let a register return nil at any time, as Knossos does")
 	cmd.Flags().BoolVar(&f.independent, "independent", false, "with --as: treat every value as [key value], "+
 		"even if this is not detected")
 }
 
-func (f *foreignFlags) anySet() bool { return f.model != "" || f.initial != "" || f.independent }
+func (f *foreignFlags) anySet() bool {
+	return f.model != "" || f.initial != "" || f.independent || f.ignoreNilReads
+}
 
 // isForeign reports whether the flags or the path mark the input as a foreign history.
 func (f *foreignFlags) isForeign(path string) bool { return f.anySet() || path == "-" }
@@ -89,7 +94,10 @@ func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nat
 			return fmt.Errorf("--%s applies only to assay histories: omit it", flag)
 		}
 	}
-	opts := models.Options{Model: f.model, Independent: f.independent}
+	opts := models.Options{
+		Model: f.model, Independent: f.independent, IgnoreNilReads: f.ignoreNilReads,
+		AllowUnread: slices.Contains(f.logs.Allow, string(userlog.NotReadYet)),
+	}
 	if f.initial != "" {
 		if opts.Initial, err = jepsen.ParseValue(f.initial); err != nil {
 			return fmt.Errorf("--initial %q: %w (want a value in EDN, such as 0 or nil)", f.initial, err)
@@ -120,9 +128,16 @@ func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nat
 
 // validateAllowed accepts only the anomalies after which a model still checks everything else.
 func validateAllowed(allowed []string, model string) error {
+	want := []string{string(checker.Duplicate)}
+	switch model {
+	case "set", "set-full":
+		want = append(want, string(checker.AbortedRead), string(userlog.NotReadYet))
+	case "total-queue":
+		want = append(want, string(checker.AbortedRead))
+	}
 	for _, kind := range allowed {
-		if kind != string(checker.Duplicate) {
-			return fmt.Errorf("--allow %s: only duplicate can be allowed in another tool's history", kind)
+		if !slices.Contains(want, kind) {
+			return fmt.Errorf("--allow %s: only %s can be allowed in the %s model", kind, text.Or(want), model)
 		}
 		if model == "queue" {
 			return errors.New("--allow duplicate: a queue with duplicates has no order to check (want --as unordered-queue or total-queue)")
@@ -215,17 +230,8 @@ func newForeignResult(h *jepsen.History, res *models.Result, allowed []string) f
 		Keys:      res.Keys,
 		Notes:     append(append([]string{}, h.Notes...), res.Notes...),
 	}
-	out.Unknown, out.Incomplete = []string{}, []string{}
-	isForbidden := func(a models.Anomaly) bool { return !slices.Contains(allowed, string(a.Class)) }
-	switch {
-	case slices.ContainsFunc(res.Anomalies, isForbidden):
-		out.Exit, out.Incomplete = judge.ExitInvalid, append(out.Incomplete, res.Undecided...)
-	case len(res.Undecided) > 0:
-		out.Exit, out.Unknown = judge.ExitUnknown, res.Undecided
-	case len(res.Anomalies) > 0:
-		out.Exit = judge.ExitPermitted
-	}
-	out.Verdict = judge.VerdictName(out.Exit)
+	outcome := judge.NewOutcome()
+	outcome.AddUndecided(res.Undecided...)
 	for i := range h.Ops {
 		out.Ops.Count(h.Ops[i].Type)
 	}
@@ -235,7 +241,11 @@ func newForeignResult(h *jepsen.History, res *models.Result, allowed []string) f
 			Truncated: len(found.Values) == models.MaxValues && found.Count > models.MaxValues,
 		}
 		an.Class, an.Count, an.Explanation = found.Class, int64(found.Count), found.Explanation
-		an.Permitted = !isForbidden(found)
+		if an.Permitted = slices.Contains(allowed, string(found.Class)); an.Permitted {
+			outcome.Worsen(judge.ExitPermitted)
+		} else {
+			outcome.Worsen(judge.ExitInvalid)
+		}
 		for _, op := range found.Witnesses {
 			for _, loc := range opLocations(op) {
 				an.Witnesses, an.Lines = append(an.Witnesses, loc.Index), append(an.Lines, loc.Line)
@@ -243,6 +253,7 @@ func newForeignResult(h *jepsen.History, res *models.Result, allowed []string) f
 		}
 		out.Anomalies = append(out.Anomalies, an)
 	}
+	out.Verdict, out.Exit, out.Unknown, out.Incomplete = outcome.Verdict, outcome.Exit, outcome.Unknown, outcome.Incomplete
 	return out
 }
 

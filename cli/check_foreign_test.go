@@ -58,6 +58,32 @@ func TestCheckForeignHistory(t *testing.T) {
 	require.Equal(t, "unknown", checkStdin(t, "0 :invoke :add 1\n", "--as", "set").Verdict)
 }
 
+func TestCheckForeignPassesOnlyWhatWasCheckedOrWaived(t *testing.T) {
+	const (
+		forgotten = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read nil\n"
+		failedAdd = "0 :invoke :add 1\n0 :fail :add 1\n0 :invoke :read nil\n0 :ok :read [1]\n"
+		added     = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1]\n"
+		lateAdd   = added + "0 :invoke :add 2\n0 :ok :add 2\n"
+	)
+	for _, c := range []struct {
+		text, flags string
+		exit        int
+	}{
+		{forgotten, "", 3},
+		{forgotten, "--ignore-nil-reads", 0},
+		{"0 :invoke :write 1\n0 :info :write 1\n", "", 2},
+		{failedAdd, "--as set", 3},
+		{failedAdd, "--as set --allow aborted-read", 4},
+		{lateAdd, "--as set-full", 2},
+		{lateAdd, "--as set-full --allow not_read_yet", 0},
+		{added + "0 :invoke :read nil\n0 :ok :read [", "--as set", 2},
+	} {
+		res := checkStdin(t, c.text, strings.Fields(c.flags)...)
+		require.Equal(t, c.exit, res.Exit, "%+v: %s", c, res.Error)
+		require.Equal(t, c.exit == 2, len(res.Unknown) > 0, c)
+	}
+}
+
 func TestCheckForeignRejectsBadInput(t *testing.T) {
 	native, err := os.ReadFile("../histories/corpus/good/phantom.jsonl")
 	require.NoError(t, err)

@@ -13,22 +13,22 @@ import (
 
 // assumeInitial records that an op may have observed a register's assumed initial value.
 func (cs *checkState) assumeInitial(v jepsen.Value) {
-	if cs.initial == "" && !slices.Contains(cs.assumedInitials, v) {
+	if cs.opts.Initial == "" && !slices.Contains(cs.assumedInitials, v) {
 		cs.assumedInitials = append(cs.assumedInitials, v)
 	}
 }
 
 // noteInitialValue adds a note if a valid verdict depends on an assumed initial value.
-func (cs *checkState) noteInitialValue(h *jepsen.History, m *model, opts Options) {
-	if cs.initial != "" || cs.res.Verdict() != checker.Valid {
+func (cs *checkState) noteInitialValue(h *jepsen.History, m *model) {
+	if cs.opts.Initial != "" || cs.res.Verdict() != checker.Valid {
 		return
 	}
 	if cs.initialNote != "" {
 		cs.res.Notes = append(cs.res.Notes, cs.initialNote)
 	}
 	for _, start := range cs.assumedInitials {
-		other := &checkState{ctx: cs.ctx, excludedInitial: start}
-		if other.run(h, m, opts) != nil || other.res.Verdict() == checker.Valid {
+		other := &checkState{ctx: cs.ctx, opts: cs.opts, excludedInitial: start}
+		if other.run(h, m) != nil || other.res.Verdict() == checker.Valid {
 			continue
 		}
 		otherwise := "the check did not finish"
@@ -44,7 +44,7 @@ func (cs *checkState) noteInitialValue(h *jepsen.History, m *model, opts Options
 // recheckAbridged handles an abridged history: one in Jepsen's text format, which omits some fields
 // of each op. If those fields could explain all anomalies, the result becomes inconclusive, unless
 // the user chose the strict interpretation.
-func (cs *checkState) recheckAbridged(h *jepsen.History, m *model, opts Options) {
+func (cs *checkState) recheckAbridged(h *jepsen.History, m *model) {
 	var advice string
 	switch {
 	case !h.Abridged || len(cs.res.Anomalies) == 0:
@@ -58,11 +58,11 @@ func (cs *checkState) recheckAbridged(h *jepsen.History, m *model, opts Options)
 	default:
 		return
 	}
-	other := &checkState{ctx: cs.ctx, initial: cs.initial, lenient: true}
-	if other.run(h, m, opts) != nil || len(other.res.Anomalies) > 0 {
+	other := &checkState{ctx: cs.ctx, opts: cs.opts, lenient: true}
+	if other.run(h, m) != nil || len(other.res.Anomalies) > 0 {
 		return
 	}
-	if opts.Model == "counter" {
+	if cs.opts.Model == "counter" {
 		cs.res.Notes = append(cs.res.Notes, advice)
 		return
 	}

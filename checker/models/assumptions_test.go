@@ -18,6 +18,7 @@ func TestValidVerdictNotesAssumedInitialValue(t *testing.T) {
 	}{
 		{"0 read nil -> 0 | 0 write 1", "", true},
 		{"0 read nil -> 0 | 0 write 1", "0", false},
+		{"0 read nil | 0 write 1", "", false},
 		{"0 cas [0 1]", "", true},
 		{"0 cas [nil 1]", "", true},
 		{"0 invoke cas [0 1] | 1 read nil -> 1", "", true},
@@ -28,7 +29,7 @@ func TestValidVerdictNotesAssumedInitialValue(t *testing.T) {
 		{"0 txn [[:write :x 0]] | 0 txn [[:read :x nil]] -> [[:read :x 0]]", "", false},
 		{"0 add 2 | 0 read nil -> 2", "", true},
 		{"0 read nil -> 0 | 0 add 2 | 0 read nil -> 2", "", false},
-		{"0 transfer {} | 0 read nil -> {0 1 1 2}", "", true},
+		{"0 read nil -> {0 3} | 0 transfer {} | 0 read nil -> {0 1 1 2}", "", true},
 		{"0 transfer {} | 0 read nil -> {0 1 1 2}", "3", false},
 	} {
 		res, err := models.Check(t.Context(), parseHistory(t, c.ops), models.Options{Initial: c.initial})

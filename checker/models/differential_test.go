@@ -182,7 +182,7 @@ func (o object) porcupineVerdict(ops []porcupine.Operation) porcupine.CheckResul
 func (o object) check(t testing.TB, text []byte) *Result {
 	h, err := jepsen.Read(text, nil)
 	require.NoError(t, err)
-	res, err := Check(t.Context(), h, Options{Model: o.model, Initial: jepsen.Value(o.initial)})
+	res, err := Check(t.Context(), h, Options{Model: o.model, Initial: jepsen.Value(o.initial), Partial: true})
 	require.NoError(t, err)
 	return res
 }
@@ -204,10 +204,6 @@ func TestAgreesWithPorcupine(t *testing.T) {
 					continue
 				}
 				res := o.check(t, text)
-				if want == checker.Valid && !strings.Contains(string(text), ":ok") && len(res.Notes) == 0 {
-					require.Equal(t, checker.Unknown, res.Verdict(), "seed %d exercised nothing", seed)
-					continue
-				}
 				require.Equal(t, want, res.Verdict(), "seed %d: %+v\n%s", seed, res, text)
 				if m := machineOf(t, o, text); m != nil {
 					checkPartialSearches(t, m, want)

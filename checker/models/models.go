@@ -1,7 +1,7 @@
 // Package models checks imported histories (package jepsen) against a model, such as a register, a
 // queue, a set or a log. docs/histories.md lists the models.
 //
-// Every model follows the rules of Knossos. An op that failed did not take effect. An op that ended
+// In every model, as in Knossos, an op that failed did not take effect. An op that ended
 // as info, or never completed, is indeterminate: it may take effect at any time after its
 // invocation. Only the log model supports transactions.
 package models
@@ -30,6 +30,12 @@ type Options struct {
 	// Independent treats each value as a [key value] tuple, even if that cannot be inferred from
 	// the ops.
 	Independent bool
+	// IgnoreNilReads treats a register's read of nil as no observation, as Knossos does.
+	IgnoreNilReads bool
+	// AllowUnread waives the check of a set's elements that were added after the last read.
+	AllowUnread bool
+	// Partial means that the ops are a part of a history, so they need not observe anything.
+	Partial bool
 }
 
 // Anomaly sums up the violations of one class.
@@ -47,7 +53,7 @@ type Result struct {
 	Keys      int // the number of independently checked keys; 0 without keys
 	Anomalies []Anomaly
 	Undecided []string // the reasons why parts of the check were inconclusive
-	Notes     []string // noteworthy behavior that the model allows
+	Notes     []string // noteworthy behavior that the model allows; never a skipped check
 
 	ops []*op // all checked ops, in call order
 }
@@ -73,7 +79,7 @@ type model struct {
 	funcSpec string // its functions, separated by spaces; a=b makes a an alias of b
 	check    func(cs *checkState, ops []*op) error
 	// A linearizable model rejects a history with an unknown function, because such an op could change
-	// the state. Other models ignore such ops, like their Jepsen counterparts.
+	// the state. Other models check the rest, and are inconclusive if such an op has a value.
 	linearizable bool
 }
 
@@ -125,7 +131,7 @@ func (m *model) functions() map[string]string {
 // checkState is the state of one check of a history.
 type checkState struct {
 	ctx      context.Context
-	initial  jepsen.Value
+	opts     Options
 	res      Result
 	key      jepsen.Value // the key being checked; empty if the history has no keys
 	deferred []func()     // long searches, which run last so that they cannot starve other keys
@@ -151,12 +157,12 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 	if err != nil {
 		return nil, err
 	}
-	cs := &checkState{ctx: ctx, initial: opts.Initial}
-	if err := cs.run(h, &m, opts); err != nil {
+	cs := &checkState{ctx: ctx, opts: opts}
+	if err := cs.run(h, &m); err != nil {
 		return nil, err
 	}
-	cs.noteInitialValue(h, &m, opts)
-	cs.recheckAbridged(h, &m, opts)
+	cs.noteInitialValue(h, &m)
+	cs.recheckAbridged(h, &m)
 	if m.name == "queue" && len(cs.res.Anomalies) > 0 {
 		opts.Model = "unordered-queue"
 		if res, err := Check(ctx, h, opts); err == nil && len(res.Anomalies) == 0 {
@@ -169,7 +175,7 @@ func Check(ctx context.Context, h *jepsen.History, opts Options) (*Result, error
 }
 
 // run checks each key of a history, and fills in the result.
-func (cs *checkState) run(h *jepsen.History, m *model, opts Options) error {
+func (cs *checkState) run(h *jepsen.History, m *model) error {
 	cs.res.Model = m.name
 	ops, err := cs.selectOps(h, m)
 	if err != nil {
@@ -178,7 +184,7 @@ func (cs *checkState) run(h *jepsen.History, m *model, opts Options) error {
 	cs.res.ops = ops
 	groups := [][]*op{ops}
 	if m.name != "log" {
-		if groups, err = groupByKey(ops, opts.Independent); err != nil {
+		if groups, err = groupByKey(ops, cs.opts.Independent); err != nil {
 			return err
 		}
 	}
@@ -199,23 +205,33 @@ func (cs *checkState) run(h *jepsen.History, m *model, opts Options) error {
 	for _, t := range cs.counters {
 		cs.res.Notes = append(cs.res.Notes, fmt.Sprintf(t.format, t.n))
 	}
-	cs.noteIfNothingSucceeded(ops)
+	cs.key = ""
+	cs.requireEvidence(h, ops)
 	return nil
 }
 
-// noteIfNothingSucceeded makes the result inconclusive if no op is ok. It only adds a note in the
-// cases that the tests of Knossos and Jepsen consider valid: any register, and a history in which
-// no op completed.
-func (cs *checkState) noteIfNothingSucceeded(ops []*op) {
-	if len(cs.res.Undecided) > 0 || slices.ContainsFunc(ops, isOK) {
-		return
+// requireEvidence makes the result inconclusive if the history is cut off, or cannot violate any model.
+func (cs *checkState) requireEvidence(h *jepsen.History, ops []*op) {
+	switch {
+	case cs.opts.Partial || len(cs.res.Undecided) > 0:
+	case !slices.ContainsFunc(ops, isOK):
+		cs.addInconclusive("no operation of the model succeeded")
+	case !slices.ContainsFunc(ops, observesState):
+		cs.addInconclusive("no read succeeded, so the writes were not checked")
 	}
-	const text = "no operation of the model succeeded, so the history is inconclusive"
-	if strings.HasSuffix(cs.res.Model, "register") || !slices.ContainsFunc(ops, func(o *op) bool { return o.Done.Line != 0 }) {
-		cs.res.Notes = append(cs.res.Notes, text)
-	} else {
-		cs.res.Undecided = append(cs.res.Undecided, text)
+	if h.TruncatedLine > 0 {
+		cs.addInconclusive("the file ends inside line %d, so the rest of the history is missing. "+
+			"To check only the earlier part, remove that line", h.TruncatedLine)
 	}
+}
+
+// observesState reports whether an op's success says something about the state before it.
+func observesState(o *op) bool {
+	if o.F != "txn" {
+		return isOK(o) && (!isWrite(o.F) || o.F == "cas")
+	}
+	isObservation := func(step jepsen.Value) bool { return !slices.Contains([]string{"write", "w"}, microOpFunc(step)) }
+	return isOK(o) && slices.ContainsFunc(slices.Collect(o.Out.Items()), isObservation)
 }
 
 // selectOps returns copies of the ops that a model knows.
@@ -223,6 +239,7 @@ func (cs *checkState) selectOps(h *jepsen.History, m *model) ([]*op, error) {
 	fs, copies := m.functions(), slices.Clone(h.Ops)
 	ops := make([]*op, 0, len(copies))
 	var unknown *op
+	var unchecked []*op // unknown ops that may have changed or observed the state
 	for i := range copies {
 		o := &copies[i]
 		switch f, known := fs[o.F]; {
@@ -235,12 +252,20 @@ func (cs *checkState) selectOps(h *jepsen.History, m *model) ([]*op, error) {
 			return nil, opErrorf(o, "the %s model has no function %s%s", m.name, o.F, modelHint(h))
 		default:
 			unknown = cmp.Or(unknown, o)
+			if hasValue := o.In != jepsen.Nil || isOK(o) && o.Out != jepsen.Nil; hasValue && o.Type != histories.Fail {
+				unchecked = append(unchecked, o)
+				continue
+			}
 			cs.countNote("operations ignored because the model has no function " + strings.ReplaceAll(o.F, "%", "%%") + ": %d")
 		}
 	}
 	if unknown != nil && (len(ops) == 0 ||
 		!slices.Contains(matchingModels(h), strings.TrimPrefix(m.name, "eventual-")) && len(matchingModels(h)) > 0) {
 		return nil, opErrorf(unknown, "the %s model has no function %s%s", m.name, unknown.F, modelHint(h))
+	}
+	if len(unchecked) > 0 {
+		cs.addInconclusive("the %s model has no function %s, so %s and %d more were not checked. Remove them if they do not matter",
+			m.name, unchecked[0].F, unchecked[0], len(unchecked)-1)
 	}
 	normalizeValues(ops)
 	return ops, nil

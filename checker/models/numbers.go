@@ -39,9 +39,9 @@ func (cs *checkState) checkUniqueIDs(ops []*op) error {
 
 // initialNumber returns the initial value as a number; 0 without one.
 func (cs *checkState) initialNumber() (int64, error) {
-	n, ok := cmp.Or(cs.initial, "0").Int()
+	n, ok := cmp.Or(cs.opts.Initial, "0").Int()
 	if !ok {
-		return 0, fmt.Errorf("--initial %s (want an integer)", cs.initial.Short())
+		return 0, fmt.Errorf("--initial %s (want an integer)", cs.opts.Initial.Short())
 	}
 	return n, nil
 }
@@ -77,8 +77,9 @@ func (cs *checkState) checkCounter(ops []*op) error {
 	case eventual && len(final) == 0:
 		cs.addInconclusive("the counter has no final read: no process ends with a successful read after the last add")
 		return nil
+	case first < 0 && slices.ContainsFunc(ops, isOK):
+		cs.addInconclusive("the counter was never read")
 	case first < 0:
-		cs.countNote("counters that were never read, which pass as in Jepsen: %d")
 	case ops[first].Out != "0":
 		cs.initialNote = "this verdict assumes that counters start at 0. State the initial value with --initial"
 	}
@@ -160,6 +161,7 @@ func boundsOf(ops []*op, start int64) ([]counterBounds, error) {
 func (cs *checkState) checkBank(ops []*op) error {
 	want, err := cs.initialNumber()
 	var first *op // the read that defines the expected total
+	reads := 0
 	for _, o := range ops {
 		if o.F != "read" || !isOK(o) {
 			continue
@@ -167,6 +169,7 @@ func (cs *checkState) checkBank(ops []*op) error {
 		if !o.Out.IsMap() {
 			return opErrorf(o, "a read of a bank that returned %s (want a map of balances)", o.Out.Short())
 		}
+		reads++
 		total := int64(0)
 		for account, balance := range o.Out.Entries() {
 			n, ok := balance.Int()
@@ -177,13 +180,16 @@ func (cs *checkState) checkBank(ops []*op) error {
 				cs.report(NegativeBalance, "", []*op{o}, "%s read %d as the balance of account %s", o, n, account)
 			}
 		}
-		if cs.initial == "" && first == nil {
+		if cs.opts.Initial == "" && first == nil {
 			first, want = o, total
 			cs.initialNote = "this verdict assumes that the first read has the correct total. State the total with --initial"
 		}
 		if total != want {
 			cs.report(WrongTotal, "", []*op{first, o}, "%s read a total of %d instead of %d", o, total, want)
 		}
+	}
+	if first != nil && reads == 1 {
+		cs.addInconclusive("only %s read the total, so there is nothing to compare it with. State the total with --initial", first)
 	}
 	return err
 }

@@ -282,15 +282,17 @@ func (cs *checkState) checkUnorderedQueue(ops []*op) error {
 }
 
 // checkTotalQueue implements Jepsen's total-queue checker: every enqueued value is dequeued at
-// least once, in any order.
+// least once, in any order. Unlike Jepsen, it reports a value whose enqueue failed.
 func (cs *checkState) checkTotalQueue(ops []*op) error {
 	all, err := dequeuedValues(ops)
 	attempts, failed, taken := make(map[jepsen.Value]int), make(map[jepsen.Value]int), make(map[jepsen.Value]int)
+	enqueues := make(map[jepsen.Value]*op)
 	var crashed, last *op // an indeterminate drain, and the last successful drain or dequeue
 	for _, o := range ops {
 		switch {
 		case o.F == "enqueue":
 			attempts[o.In]++
+			enqueues[o.In] = o
 			if o.Type == histories.Fail {
 				failed[o.In]++
 			}
@@ -308,10 +310,8 @@ func (cs *checkState) checkTotalQueue(ops []*op) error {
 	for _, t := range all {
 		switch taken[t.value]++; {
 		case t.value == jepsen.Nil:
-		case attempts[t.value] == 0:
-			cs.reportIfUnwritten(t.value, t.op, nil)
-		case failed[t.value] == attempts[t.value]:
-			cs.countNote("deliveries of values whose enqueue failed, which total-queue allows and unordered-queue does not: %d")
+		case failed[t.value] == attempts[t.value]: // both are 0 if it was never enqueued
+			cs.reportIfUnwritten(t.value, t.op, enqueues[t.value])
 		case taken[t.value] > attempts[t.value]:
 			cs.countNote("duplicate deliveries, which total-queue allows and unordered-queue does not: %d")
 		}

@@ -25,12 +25,11 @@ func formatValue(state string) string {
 	return state
 }
 
-// checkRegister checks reads, writes and compare-and-sets. As in Knossos, a read of nil is always
-// legal, unless nil is given as the initial value.
+// checkRegister checks reads, writes and compare-and-sets. nil is a value like any other.
 func (cs *checkState) checkRegister(all []*op) error {
 	initials := slices.DeleteFunc([]jepsen.Value{"0", jepsen.Nil}, func(v jepsen.Value) bool { return v == cs.excludedInitial })
-	if cs.initial != "" {
-		initials = []jepsen.Value{cs.initial}
+	if cs.opts.Initial != "" {
+		initials = []jepsen.Value{cs.opts.Initial}
 	}
 	var ops []*op
 	sources := make(map[jepsen.Value]*op)
@@ -54,24 +53,22 @@ func (cs *checkState) checkRegister(all []*op) error {
 			continue
 		case o.F != "read":
 			firstWriteReturn = min(firstWriteReturn, o.Return)
-		case o.Out == jepsen.Nil && cs.initial != jepsen.Nil:
-			if firstWriteReturn < o.Call {
-				cs.countNote("reads of nil after a write, which pass as in Knossos unless you give --initial nil: %d")
-			}
+		case o.Out == jepsen.Nil && cs.opts.IgnoreNilReads:
 			continue
 		}
 		ops = append(ops, o)
 	}
 	valid := true
 	for _, o := range ops {
-		if v := expectedValue(o); o.Call < firstWriteReturn && slices.Contains(initials, v) {
+		v := expectedValue(o)
+		maySeeInitial := o.Call < firstWriteReturn && slices.Contains(initials, v)
+		if isEmptyRead := o.F == "read" && v == jepsen.Nil; maySeeInitial && !isEmptyRead {
 			cs.assumeInitial(v)
 		}
 		if o.F == "read" && !slices.Contains(initials, o.Out) && cs.reportIfUnwritten(o.Out, o, sources[o.Out]) {
 			valid = false
 		}
-		if w := sources[initials[0]]; o.F == "read" && o.Out == initials[0] && o.Call < firstWriteReturn && w != nil &&
-			w.Type != histories.Fail {
+		if w := sources[v]; o.F == "read" && maySeeInitial && w != nil && w.Type != histories.Fail {
 			unique = false // it may have read either the write or the initial value
 		}
 	}
@@ -213,6 +210,11 @@ func (cs *checkState) checkZones(ops []*op) {
 // reportZoneConflict reports that the register held b's value while it had to hold a's.
 func (cs *checkState) reportZoneConflict(a, b *zone) {
 	witnesses := []*op{a.first, a.last, b.first, b.last}
+	if b.first == nil {
+		cs.report(checker.Nonlinearizable, b.value, witnesses, "%s read %s and %s read %s, but neither value was written",
+			a.last, a.value, b.last, b.value)
+		return
+	}
 	if a.first == nil {
 		cs.report(checker.Nonlinearizable, a.value, witnesses, "%s read the initial %s, but the register held %s before it began (%s)",
 			a.last, a.value, b.value, b.first)
@@ -292,6 +294,9 @@ func (cs *checkState) checkKV(ops []*op) error {
 	return nil
 }
 
+// unwritten is the initial state of a register in a multi-register, unless the options give one.
+const unwritten = "nil or 0"
+
 // access is a micro-op of a multi-register.
 type access struct {
 	isWrite  bool
@@ -320,22 +325,25 @@ func (cs *checkState) checkMultiRegister(ops []*op) error {
 		m.steps = append(m.steps, step{op: o, effect: o.Type.String() + string(steps), readOnly: reads, apply: func(state string) (string, bool) {
 			values := strings.Split(state, "\n")
 			for _, a := range accesses {
-				if !a.isWrite && values[a.register] != a.value {
+				held := values[a.register]
+				readsInitial := held == unwritten && (a.value == "0" || a.value == string(jepsen.Nil))
+				if a.isWrite {
+					values[a.register] = a.value
+				} else if held != a.value && !readsInitial {
 					return "", false
 				}
-				values[a.register] = a.value
 			}
 			return strings.Join(values, "\n"), true
 		}})
 	}
-	start, assumed := make([]string, len(names)), jepsen.Value("0")
-	if assumed == cs.excludedInitial {
+	start, assumed := make([]string, len(names)), jepsen.Value(unwritten)
+	if cs.excludedInitial == "0" {
 		assumed = jepsen.Nil
 	}
 	for i, name := range names {
-		start[i] = string(cmp.Or(cs.initial, assumed))
-		if cs.initial.IsMap() {
-			start[i] = string(cmp.Or(cs.initial.Get(name), jepsen.Nil))
+		start[i] = string(cmp.Or(cs.opts.Initial, assumed))
+		if cs.opts.Initial.IsMap() {
+			start[i] = string(cmp.Or(cs.opts.Initial.Get(name), jepsen.Nil))
 		}
 	}
 	m.initialStates = []string{strings.Join(start, "\n")}
@@ -369,7 +377,7 @@ func (cs *checkState) parseAccesses(steps jepsen.Value, succeeded bool, names *[
 		if !a.isWrite && parts[2] == "0" {
 			cs.assumeInitial(parts[2])
 		}
-		if a.isWrite || succeeded && (parts[2] != jepsen.Nil || cs.initial == jepsen.Nil) {
+		if a.isWrite || succeeded && (parts[2] != jepsen.Nil || !cs.opts.IgnoreNilReads) {
 			all = append(all, a)
 		}
 	}

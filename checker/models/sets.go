@@ -5,11 +5,8 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/jepsen"
 )
-
-const failedAddsNote = "elements that were read although their add failed, which only linearizable-set forbids: %d"
 
 // element is a value that some op tried to add to the set.
 type element struct {
@@ -19,6 +16,7 @@ type element struct {
 	// known is the earliest-returning op that proves that the element was added. present and absent
 	// are the last-called reads that did and did not contain it.
 	known, present, absent *op
+	firstRead              *op // the earliest-returning read in which markElements found it
 	markedBy               *op // the last read in which markElements found it
 	rank                   int
 }
@@ -76,6 +74,9 @@ func (sc *setCheck) markElements(read *op, strict bool) (members []*element) {
 			continue
 		}
 		e.markedBy = read
+		if e.firstRead == nil || read.Return < e.firstRead.Return {
+			e.firstRead = read
+		}
 		if e.add != nil {
 			members = append(members, e)
 		}
@@ -86,20 +87,34 @@ func (sc *setCheck) markElements(read *op, strict bool) (members []*element) {
 	return members
 }
 
-// checkSet implements Jepsen's set checker: the last read has every acknowledged element, and no
-// element whose add was never attempted.
+// reportEarlyReads reports the marked elements that were read although their add failed, or before it
+// began.
+func (sc *setCheck) reportEarlyReads() {
+	for _, e := range sc.elements {
+		if e.firstRead != nil {
+			sc.reportIfUnwritten(e.value, e.firstRead, e.add)
+		}
+	}
+}
+
+// checkSet implements Jepsen's set checker: the last read has every acknowledged element. Unlike
+// Jepsen, it requires that no read has an element whose add failed or was never attempted.
 func (sc *setCheck) checkSet() {
 	if len(sc.reads) == 0 {
 		sc.addInconclusive("the set was never read")
 		return
 	}
 	final := slices.MaxFunc(sc.reads, func(a, b *op) int { return cmp.Compare(a.Return, b.Return) })
+	for _, read := range sc.reads {
+		if read != final {
+			sc.markElements(read, false)
+		}
+	}
 	sc.markElements(final, false)
+	sc.reportEarlyReads()
 	late := 0
 	for _, e := range sc.elements {
 		switch {
-		case e.markedBy == final && e.add.Type == histories.Fail:
-			sc.countNote(failedAddsNote)
 		case e.markedBy == final || e.acked == nil:
 		case e.acked.Return < final.Call:
 			sc.report(checker.LostWrite, e.value, []*op{e.acked, final},
@@ -108,13 +123,14 @@ func (sc *setCheck) checkSet() {
 			late++
 		}
 	}
-	if late > 0 {
-		sc.addInconclusive("the last read (%s) began before %d of the adds were acknowledged; set-full needs no final read", final, late)
+	if late > 0 && !sc.opts.AllowUnread {
+		sc.addInconclusive("the last read (%s) began before %d of the adds were acknowledged", final, late)
 	}
 }
 
 // checkSetFull implements Jepsen's set-full checker: the last-called read has every element that is
-// known to have been added. Unlike Jepsen, it also reports phantoms, and duplicates within a read.
+// known to have been added. Unlike Jepsen, it also reports phantoms, aborted reads, and duplicates
+// within a read.
 func (sc *setCheck) checkSetFull() {
 	neverMissed := slices.Clone(sc.elements) // the elements that every later read has
 	for _, read := range slices.Backward(sc.reads) {
@@ -132,11 +148,9 @@ func (sc *setCheck) checkSetFull() {
 			return e.markedBy != read
 		})
 	}
-	stable := 0
+	sc.reportEarlyReads()
+	stable, unread := 0, 0
 	for _, e := range sc.elements {
-		if e.present != nil && e.add.Type == histories.Fail {
-			sc.countNote(failedAddsNote)
-		}
 		missed := e.known != nil && e.absent != nil && e.known.Return < e.absent.Call
 		switch {
 		case e.present != nil && (e.absent == nil || e.absent.Call < e.present.Call):
@@ -148,11 +162,13 @@ func (sc *setCheck) checkSetFull() {
 			sc.report(checker.LostWrite, e.value, []*op{e.add, e.known, e.present, e.absent},
 				"%s was in the set by the end of %s, but is missing from the last read (%s)", e.value, e.known, e.absent)
 		case e.acked != nil:
-			sc.countNote("acknowledged elements after which no read began: %d")
+			unread++
 		}
 	}
 	if stable == 0 && len(sc.res.Anomalies) == 0 {
 		sc.addInconclusive("no element was read and remained in the set")
+	} else if unread > 0 && !sc.opts.AllowUnread {
+		sc.addInconclusive("no read began after %d of the adds were acknowledged. To check only the others, use --allow not_read_yet", unread)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestAllFormatsYieldSameHistory(t *testing.T) {
 			}
 			require.Equal(t, []string{"process 0 cas [1 2]: info 0 3 true", "process 1 read: ok #{2} 2 4 false"}, ops)
 			require.Equal(t, 1, h.Nemesis)
-			require.Equal(t, strings.Contains(name, "torn"), len(h.Notes) > 0)
+			require.Equal(t, strings.Contains(name, "torn"), h.TruncatedLine > 0)
 		})
 	}
 }

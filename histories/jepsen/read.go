@@ -83,6 +83,8 @@ type History struct {
 	Ops     []Op     // in invocation order
 	Nemesis int      // the number of nemesis ops, which are omitted from Ops
 	Notes   []string // warnings about the file
+	// TruncatedLine is the number of the last line if the file ends inside its op, and 0 otherwise.
+	TruncatedLine int
 	// Abridged is set for the text formats, which omit the fields of Op.More.
 	Abridged bool
 }
@@ -110,7 +112,7 @@ type reader struct {
 
 // Read parses a history, which may be gzip-compressed. enc is its encoding if it has no byte order
 // mark; nil means UTF-8. The error is a *histories.LineError if one line caused it. A truncated last
-// op causes only a note, unless the ops are in a vector.
+// op only sets TruncatedLine, unless the ops are in a vector.
 func Read(file []byte, enc encoding.Encoding) (*History, error) {
 	data, err := normalizeText(file, enc)
 	if err != nil {
@@ -212,7 +214,7 @@ func (r *reader) readOp(inList bool) error {
 	switch {
 	case errors.Is(err, errTruncated) && !inList && r.eventCount > 0 &&
 		!bytes.Contains(bytes.TrimSpace(r.data[start:]), []byte("\n")):
-		r.addNote("line %d is truncated and was ignored", r.lineAt(start))
+		r.h.TruncatedLine = r.lineAt(start)
 		return nil
 	case err == nil && r.eventCount == 0 && (e.typ == "" && e.f == "" || e.hasAssayField && e.process == ""):
 		return ErrNoHistory
@@ -346,7 +348,7 @@ func (r *reader) readLogLines() error {
 			}
 		}
 		if err != nil && !bytes.HasSuffix(line, []byte("\n")) && r.eventCount > 0 {
-			r.addNote("line %d is truncated and was ignored", r.lineAt(start))
+			r.h.TruncatedLine = r.lineAt(start)
 			break
 		} else if err != nil && !isNemesis(parts[0]) {
 			return fmt.Errorf("the op cannot be read: %w", err)

@@ -453,7 +453,7 @@ func (r *register) search(ctx context.Context, ops []*access) []models.Anomaly {
 		h.Ops = append(h.Ops, a.toModelOp())
 	}
 	slices.SortFunc(h.Ops, func(a, b jepsen.Op) int { return a.Call - b.Call })
-	res, err := models.Check(ctx, &h, models.Options{Model: "cas-register", Initial: jepsen.Nil})
+	res, err := models.Check(ctx, &h, models.Options{Model: "cas-register", Initial: jepsen.Nil, Partial: true})
 	if err != nil {
 		res = &models.Result{Undecided: []string{err.Error()}}
 	}
