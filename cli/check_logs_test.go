@@ -3,9 +3,11 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,6 +22,33 @@ func writeFiles(t *testing.T, files map[string]string) {
 	t.Chdir(t.TempDir())
 	for name, text := range files {
 		require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+}
+
+func TestCheckLogsDoesNotPassUncheckedOrder(t *testing.T) {
+	var ids, withOffsets []string
+	for i := range 100 {
+		ids, withOffsets = append(ids, fmt.Sprint("order-", i)), append(withOffsets, fmt.Sprintf("order-%d,0,%[1]d", i))
+	}
+	table := func(header string, rows []string) string { return header + "\n" + strings.Join(rows, "\n") + "\n" }
+	files := map[string]string{"sent": table("id", ids)}
+	slices.Reverse(ids)
+	slices.Reverse(withOffsets)
+	files["reversed"], files["offsets"] = table("id", ids), table("id,partition,offset", withOffsets)
+	writeFiles(t, files)
+	for _, read := range []string{"reversed", "offsets"} {
+		for flags, exit := range map[string]int{
+			"": 2, "--fail-on reordered": 2, "--allow reordered": 0, "--allow reordered --fail-on reordered": 2,
+		} {
+			got := runCLI(t, strings.Fields("check --json --junit out.xml --sent sent --read "+read+" "+flags)...)
+			var r userlog.Result
+			require.NoError(t, json.Unmarshal([]byte(got.stdout), &r), got.stderr)
+			require.Equal(t, []any{exit, exit, exit == 2}, []any{got.code, r.Exit, len(r.Unknown) == 1}, read+" "+flags)
+			junit, err := os.ReadFile("out.xml")
+			require.NoError(t, err)
+			require.Contains(t, string(junit), `classname="assay check sent=sent read=`+read+`"`)
+			require.Equal(t, exit == 2, strings.Contains(string(junit), `errors="1"`))
+		}
 	}
 }
 

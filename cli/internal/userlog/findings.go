@@ -7,7 +7,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cli/internal/userlog/internal/extsort"
 )
 
@@ -178,7 +177,7 @@ func (col *collector) beginRange(f finding, r *record) {
 	if r.offset != noOffset {
 		col.openRange.Offsets = []int64{r.offset, r.offset}
 	}
-	col.result.Exit = judge.WorseExit(col.result.Exit, col.exitCode(f.kind, f.cause))
+	col.result.Worsen(col.exitCode(f.kind, f.cause))
 }
 
 // extendRange adds a row to the open range.
@@ -215,13 +214,10 @@ func (col *collector) endRange() {
 	col.openRange.Count = 0
 }
 
-// addAdviceNotes adds notes about findings that may be caused by information that the logs lack.
+// addAdviceNotes explains the findings that may be caused by information that the logs lack.
 func (c *checkPass) addAdviceNotes() {
 	r := c.result
 	switch {
-	case c.hasHiddenPartitions():
-		c.addNote("Ordering was not checked: %d messages are out of order, which suggests several partitions, "+
-			"but the files have no partition or key column.", c.unpartitionedReorders)
 	case r.Reordered.Count > 0 && c.unpartitionedReorders > 0 && c.unpartitionedReads > 0:
 		c.addNote("The files have no partition or key column, so all messages are treated as one sequence. " +
 			"If ordering is not guaranteed, use --allow reordered.")
@@ -244,11 +240,10 @@ func (c *checkPass) addAdviceNotes() {
 			"If the consumer was lagging on one of several partitions, its unread messages appear to be lost.")
 	}
 	if r.Acknowledged == 0 || r.InDoubt.Count > 0 && r.Recovered.Count >= 20 && 5*r.Recovered.Count > r.Sent {
-		c.addNote("Many sends are treated as unacknowledged. " +
+		c.addUndecided("Many sends are treated as unacknowledged. " +
 			"If the status values shown above were misread, use --acked VALUE or --columns status=.")
-		r.Exit = judge.WorseExit(r.Exit, judge.ExitUnknown)
 	}
-	if r.NotReadYet.Count > 0 {
-		c.addNote("If the consumers had caught up, use --read-to-end to count unread messages as lost.")
+	if r.NotReadYet.Count > 0 && !c.allows(NotReadYet) {
+		c.addUndecided("Unread messages may be lost. If the consumers had caught up, use --read-to-end to count them as lost.")
 	}
 }

@@ -13,9 +13,9 @@ import (
 // consumer's reads of one partition, or of one key if the logs have no partitions. Within a lane,
 // each producer's messages must be in send order, and offsets must increase.
 
-// If the logs have neither partitions nor keys, heavy reordering is taken as evidence of several
-// partitions. That requires at least minMixedReorders reordered messages, and more than one in
-// every mixedReorderRatio.
+// If the logs have neither partitions nor keys, heavy reordering may come from several
+// partitions, so the order is undecided. That requires at least minMixedReorders reordered
+// messages, and more than one in every mixedReorderRatio.
 const (
 	minMixedReorders  = 20
 	mixedReorderRatio = 10
@@ -25,6 +25,7 @@ const (
 func (c *checkPass) queueOrderCheck(msg *message, r *record) {
 	pos := r.position()
 	if pos == noPosition {
+		r.origin.file.unordered.add(r.line)
 		return
 	}
 	lane, key := uint64(r.origin.index), r.key

@@ -34,6 +34,7 @@ type fileState struct {
 	hasKeys           bool  // some row has a key
 	explicitAcks      bool  // files of this format mark each acknowledgement explicitly
 	noID, noTime      lineCounter
+	unordered         lineCounter   // first reads whose position in the order of delivery is unknown
 	unchecked         lineCounter   // messages without an id
 	failures          int64         // failed sends, with or without an id
 	assumedAcks       int64         // rows with the status assumedAcked

@@ -59,10 +59,9 @@ const (
 
 // Result is the result of Check, and the output of `assay check --sent --read --json`.
 type Result struct {
-	Verdict    string   `json:"verdict"`
-	Exit       int      `json:"exit"`
+	judge.Outcome
 	Understood string   `json:"understood"` // a one-line summary of how the files were interpreted
-	Notes      []string `json:"notes"`
+	Notes      []string `json:"notes"`      // advice, and assumptions; never a skipped check
 
 	Sent         int64 `json:"sent"`         // messages; all attempts count as one
 	Acknowledged int64 `json:"acknowledged"` // sent messages that were acknowledged
@@ -141,7 +140,7 @@ type Timeline struct {
 }
 
 func newResult() *Result {
-	r := &Result{Notes: []string{}, Groups: []Group{}, Ranges: []Range{}, Events: []Event{}}
+	r := &Result{Outcome: judge.NewOutcome(), Notes: []string{}, Groups: []Group{}, Ranges: []Range{}, Events: []Event{}}
 	r.Redelivered.IDs, r.StoredTwice.IDs = []string{}, []string{}
 	r.Timeline = Timeline{Sent: make([]int64, timelineBins), Found: make(map[Kind][]int64)}
 	for _, k := range kinds {
@@ -155,27 +154,21 @@ func (r *Result) List(k Kind) *List {
 	return [...]*List{&r.Lost, &r.Unexpected, &r.Duplicate, &r.Reordered, &r.NotReadYet, &r.InDoubt, &r.Recovered}[slices.Index(kinds[:], k)]
 }
 
-// exitCode returns the exit code that a single finding would cause.
+// exitCode returns the exit code that a single anomaly would cause, and 0 for any other finding.
 func (c *checkPass) exitCode(k Kind, cause Cause) int {
-	allowed := slices.Contains(c.Allow, string(k)) || slices.Contains(c.Allow, string(cause))
+	allowed := c.allows(k) || slices.Contains(c.Allow, string(cause))
 	switch {
 	case k.Anomaly() && allowed:
 		return judge.ExitPermitted
 	case k.Anomaly():
 		return judge.ExitInvalid
-	case k == NotReadYet && !allowed:
-		return judge.ExitUnknown // they may be lost
 	}
 	return judge.ExitValid
 }
 
-// setVerdict completes the result with its verdict and its per-group counts.
-func (c *checkPass) setVerdict() {
+// addGroupCounts completes the result with its per-group counts.
+func (c *checkPass) addGroupCounts() {
 	r := c.result
-	if r.Read == 0 {
-		r.Exit = judge.WorseExit(r.Exit, judge.ExitUnknown)
-	}
-	r.Verdict = judge.VerdictName(r.Exit)
 	for _, g := range c.groups {
 		if g.Name != "" || len(c.groups) > 1 {
 			r.Groups = append(r.Groups, g.Group)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,7 +80,7 @@ func runScenario(t *testing.T, scenario string, memory int) {
 		return
 	}
 	require.NoError(t, err)
-	text := r.Understood + "\n" + strings.Join(r.Notes, "\n")
+	text := r.Understood + "\n" + strings.Join(slices.Concat(r.Notes, r.Unknown, r.Incomplete), "\n")
 	for _, x := range r.Ranges {
 		text += fmt.Sprintf("\n%s %s/%s %d %s..%s %s:%d %s", x.Kind, x.Group, x.Cause, x.Count, x.First, x.Last, x.File, x.Line, x.From.Format("01-02 15:04:05"))
 		if x.Near != nil {

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -254,7 +253,8 @@ func TestHiddenPartitions(t *testing.T) {
 	r, err := checkTexts(t, Options{}, strings.Join(sent, "\n"), strings.Join(read, "\n"))
 	require.NoError(t, err)
 	require.Empty(t, listFindings(r))
-	require.True(t, slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "Ordering was not checked") }))
+	require.Equal(t, "unknown", r.Verdict)
+	require.Contains(t, r.Unknown[0], "Ordering was not checked")
 
 	// The consumer has not reached the last batch of one partition, and an early message is lost.
 	r, err = checkTexts(t, Options{}, strings.Join(sent, "\n"), strings.Join(read[1:len(read)-10], "\n"))

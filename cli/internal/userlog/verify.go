@@ -135,8 +135,9 @@ func verify(ctx context.Context, opts Options, in *inputs) (*Result, error) {
 	}
 	c.offerStepColumn()
 	c.noteFallback()
-	c.noteUnchecked()
-	c.setVerdict()
+	c.noteAssumptions()
+	c.reportUndecided()
+	c.addGroupCounts()
 	if c.rivals != nil {
 		return c.result, newQuestion(c.rivals)
 	}
@@ -187,55 +188,4 @@ func (r *Result) summary() string {
 		}
 	}
 	return text
-}
-
-// noteUnchecked reports the limits of the final interpretation. Unchecked sends prevent a VALID
-// verdict.
-func (c *checkPass) noteUnchecked() {
-	c.result.Notes = append(c.result.Notes, c.caveats...)
-	markInconclusive := func(format string, args ...any) {
-		c.addNote(format, args...)
-		c.result.Exit = judge.WorseExit(c.result.Exit, judge.ExitUnknown)
-	}
-	for _, f := range c.sent.files {
-		if f.table.Unparsed > 0 {
-			markInconclusive("%s: lines that cannot be parsed may be sends (%d, the first at line %d). Repair or remove them.",
-				f.name(), f.table.Unparsed, f.table.FirstUnparsed)
-		}
-		if f.unchecked.count > 0 {
-			markInconclusive("%s: records without %s are unchecked (%d, the first at line %d). Select a column present in every record with --columns id=NAME.",
-				f.name(), f.id[0].Name, f.unchecked.count, f.unchecked.firstLine)
-		}
-	}
-	for _, f := range c.read.files {
-		if f.missingReports.count > 0 {
-			markInconclusive("%s: some lines may list messages that were not received (%d, the first at line %d). "+
-				"Remove them, or count them as reads with --read-columns event=.",
-				f.name(), f.missingReports.count, f.missingReports.firstLine)
-		}
-	}
-	if conflict := c.findRowNumberConflict(); conflict != nil {
-		markInconclusive("%q may only number the rows: records with the same number differ in %q. Name the id with --columns id=NAME.",
-			c.read.profiles[0].Name, conflict.Name)
-	} else if reason := c.coincidenceReason(); reason != "" {
-		if c.unmatchedColumn != nil {
-			reason += fmt.Sprintf(", and most values of %q were not read", c.unmatchedColumn.Name)
-		}
-		markInconclusive("The matches may hide a loss: column %q %s. Confirm it with %s, or name another column.",
-			c.read.first.idNames(), reason, addedFlags(c.Options, c.currentIDReading().options))
-	}
-	if c.reusedOffsets > 0 {
-		markInconclusive("Offsets that were acknowledged for several sends (%d) may hide a loss. Log an id on both sides.", c.reusedOffsets)
-	}
-	if c.matchByOffset {
-		c.addNote("Messages are matched by partition and offset. This cannot detect a message that was replaced at its offset.")
-	}
-	if c.useSubstituteIDs {
-		c.addNote("Records without the id are matched by another id, their value or their key.")
-	}
-	if c.steps != nil {
-		c.addNote("The consumer logs several lines for each delivery. To count each line as a read, use --read-columns event=.")
-	} else if c.multiline > 0 {
-		c.addNote("Some duplicates (%d) are differently worded lines. If those describe one delivery, filter the consumer's log.", c.multiline)
-	}
 }

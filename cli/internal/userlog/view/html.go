@@ -29,6 +29,7 @@ func HTML(w io.Writer, r *userlog.Result) error {
 			report.Section("Timeline", timeline(r)),
 			g.Map(userlog.Kinds(), func(k userlog.Kind) g.Node { return kindSection(r, k) }),
 			g.If(len(r.Groups) > 1, report.Section("Consumer groups", report.TableLayout("hr").SimpleTable(groupRows(r)))),
+			g.If(len(undecided(r)) > 0, report.Section("Inconclusive checks", report.NoteList(undecided(r)))),
 			g.If(len(r.Notes) > 0, report.Section("Notes", report.NoteList(r.Notes))))))
 }
 

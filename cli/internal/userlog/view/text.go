@@ -1,5 +1,5 @@
-// Package view presents the result of checking a user's producer and consumer logs, as text and as
-// HTML.
+// Package view presents the result of checking a user's producer and consumer logs, as text, HTML
+// and JUnit XML.
 package view
 
 import (
@@ -46,6 +46,9 @@ func headline(r *userlog.Result) string {
 	case r.Lost.Count == 0 && r.NotReadYet.Count == 0:
 		parts = append([]string{"nothing lost"}, parts...)
 	}
+	if n := len(r.Unknown); n > 0 && r.NotReadYet.Count == 0 && r.Read > 0 {
+		parts = append([]string{text.Count(n, "inconclusive check")}, parts...)
+	}
 	return fmt.Sprintf("%s; %s sent, %s acknowledged, %s read",
 		strings.Join(parts, ", "), text.Count(r.Sent, "message"), text.Thousands(r.Acknowledged), text.Thousands(r.Read))
 }
@@ -77,6 +80,7 @@ func Text(w io.Writer, r *userlog.Result, term report.Terminal) error {
 	if len(r.Groups) > 1 {
 		p.IndentedTable(groupRows(r), 1)
 	}
+	p.List("Inconclusive checks", undecided(r))
 	if len(r.Notes) > 0 {
 		p.Line("")
 	}
@@ -84,6 +88,21 @@ func Text(w io.Writer, r *userlog.Result, term report.Terminal) error {
 	p.BlankLine()
 	p.PrintVerdictLine(r.Verdict, r.Exit, headline(r))
 	return p.Flush(w)
+}
+
+func undecided(r *userlog.Result) []string { return slices.Concat(r.Unknown, r.Incomplete) }
+
+// JUnit writes the result as one test case. subject names the logs.
+func JUnit(w io.Writer, r *userlog.Result, subject string) error {
+	suite := report.JUnitSuite{Name: "assay " + subject}
+	details, layout := undecided(r), timeLayout(r)
+	for _, k := range userlog.Kinds() {
+		for _, x := range largestRanges(rangesOfKind(r, k), report.MaxRangeLines) {
+			details = append(details, describeKind(k).name+": "+describeRange(&x, layout))
+		}
+	}
+	suite.Add("verdict", "", report.StatusOfVerdict(r.Verdict), report.JUnitReason{Message: headline(r), Details: strings.Join(details, "\n")})
+	return report.WriteJUnit(w, suite)
 }
 
 func rangesOfKind(r *userlog.Result, k userlog.Kind) []userlog.Range {
