@@ -173,8 +173,8 @@ func (k *readOnlyKafka) run(args ...string) cliResult {
 
 func (k *readOnlyKafka) audit(args ...string) (audit target.Audit) {
 	r := k.run(append(args, "--json")...)
-	require.Zero(k.t, r.code, r.stderr)
-	require.NoError(k.t, json.Unmarshal([]byte(r.stdout), &audit))
+	require.NoError(k.t, json.Unmarshal([]byte(r.stdout), &audit), r.stderr)
+	require.Equal(k.t, map[bool]int{false: 0, true: 2}[len(audit.Unchecked) > 0], r.code, r.stderr)
 	return audit
 }
 
@@ -219,6 +219,14 @@ func TestAuditGroupsTopicsWeakestFirst(t *testing.T) {
 	} {
 		require.Contains(t, output, want)
 	}
+}
+
+func TestAuditOfNoTopicIsUnknown(t *testing.T) {
+	k := startReadOnlyKafka(t, nil)
+	r := k.run()
+	require.Equal(t, 2, r.code, r.stderr)
+	require.Contains(t, r.stdout, "UNKNOWN (exit 2): no topic was checked")
+	require.Contains(t, k.run("--json").stdout, `"verdict":"unknown","exit":2,"unknown":["no topic was checked`)
 }
 
 func TestAuditCreatesNoTopic(t *testing.T) {
