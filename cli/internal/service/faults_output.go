@@ -69,19 +69,25 @@ func (d *driver) rejectOutputRepeatedly(p *process) (view.RoundStatus, string) {
 
 // rejectDeadLetter rejects output until the service turns to a dead-letter topic, and rejects that too.
 func (d *driver) rejectDeadLetter(p *process) (view.RoundStatus, string) {
-	var rejected atomic.Bool
+	var rejected, rejectedMain atomic.Bool
 	d.fault.rejectedProcess = p
 	d.recordEvent(faultEvent, "the brokers began to reject all output with INVALID_RECORD")
 	defer d.installHook(func(r *request) testcluster.Decision {
 		if r.output == nil || r.output.acks == 0 || rejected.Load() {
 			return testcluster.Decision{}
 		}
-		if !d.isMainOutput(r) {
+		if d.isMainOutput(r) {
+			rejectedMain.Store(true)
+		} else {
 			rejected.Store(true)
 		}
 		return testcluster.Decision{Reject: kerr.InvalidRecord.Code, RejectTopic: r.output.topic}
 	})()
 	d.await(d.triggerTimeout(), func() bool { return rejected.Load() || p.reaped.Load() })
+	hasStopped := p.reaped.Load() || d.cluster.Connections() == 0
+	if rejectedMain.Load() && !rejected.Load() && hasStopped {
+		return view.RoundAvoided, "the service stopped instead of sending a dead letter"
+	}
 	return firedIf(rejected.Load(), "the service sent no dead letter that awaits a response")
 }
 

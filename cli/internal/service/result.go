@@ -17,13 +17,14 @@ import (
 // FailedResult returns the result of a test that could not run.
 func FailedResult(message string) *view.Result {
 	r := newResult()
-	r.Verdict, r.Exit, r.Error = judge.VerdictName(judge.ExitError), judge.ExitError, message
+	r.Error = message
+	r.Worsen(judge.ExitError)
 	return r
 }
 
 // newResult returns a result whose lists are not null in JSON.
 func newResult() *view.Result {
-	return &view.Result{Unknown: []string{}, Anomalies: []view.Anomaly{}, Rounds: []view.Round{}}
+	return &view.Result{Outcome: judge.NewOutcome(), Anomalies: []view.Anomaly{}, Rounds: []view.Round{}}
 }
 
 // buildResult builds the report. abortErr is the reason why the run ended early, and cleanupErr is
@@ -41,36 +42,34 @@ func (d *driver) buildResult(abortErr, cleanupErr error) *view.Result {
 		r.Events = append(r.Events, view.Event{AtMS: e.at.Milliseconds(), Text: e.text})
 	}
 	r.Anomalies, r.Untested, r.LastLines = append(r.Anomalies, d.anomalies()...), d.gaps(), d.stallLog
-	tested := func(r view.Round) bool {
-		return r.Status == view.RoundFired || r.Status == view.RoundAvoided
-	}
 	failure := slices.IndexFunc(r.Anomalies, func(a view.Anomaly) bool { return !a.Permitted })
 	switch {
 	case errors.As(abortErr, new(inconclusiveError)):
-		r.Unknown, r.LastLines = []string{abortErr.Error()}, d.procs.logTail(0)
+		r.AddUndecided(abortErr.Error())
+		r.LastLines = d.procs.logTail(0)
 	case errors.Is(abortErr, context.Canceled):
-		r.Unknown, r.Interrupted = []string{"the run was interrupted"}, true
+		r.AddUndecided("the run was interrupted")
+		r.Interrupted = true
 	case abortErr != nil && failure >= 0: // a later round's error does not hide a violation
 		r.Error = abortErr.Error()
 	case abortErr != nil:
 		cleanupErr = errors.Join(abortErr, cleanupErr)
-	case failure < 0 && !slices.ContainsFunc(r.Rounds, tested):
-		r.Unknown = []string{"no fault fired"}
+	case failure < 0:
+		r.RequireRounds()
 	}
 	switch {
 	case d.healErr != nil:
-		r.Exit, r.Error, r.HealError = judge.ExitError, cmp.Or(cleanupErr, d.healErr).Error(), d.healErr.Error()
+		r.Worsen(judge.ExitError)
+		r.Error, r.HealError = cmp.Or(cleanupErr, d.healErr).Error(), d.healErr.Error()
 	case cleanupErr != nil:
-		r.Exit, r.Error = judge.ExitError, cleanupErr.Error()
+		r.Worsen(judge.ExitError)
+		r.Error = cleanupErr.Error()
 	case failure >= 0:
-		r.Exit = judge.ExitInvalid
-	case len(r.Unknown) > 0:
-		r.Exit = judge.ExitUnknown
+		r.Worsen(judge.ExitInvalid)
 	}
 	if failure >= 0 && r.Anomalies[failure].Round != baselineName {
 		r.Reproduce = d.Reproduce(r.Anomalies[failure].Round)
 	}
-	r.Verdict = judge.VerdictName(r.Exit)
 	return r
 }
 

@@ -157,7 +157,7 @@ func (d *driver) runRound(name string, run func() (view.RoundStatus, string)) {
 
 func (d *driver) injectAndSettle(r round) (status view.RoundStatus, detail string) {
 	if flags := d.missingFlags(r.name); flags != "" {
-		return view.RoundNotApplicable, "it needs " + flags
+		return view.RoundNotFired, "it needs " + flags
 	}
 	if why := d.unmetRequirement(r.needs); why != "" {
 		return view.RoundNotApplicable, why

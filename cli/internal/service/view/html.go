@@ -44,7 +44,7 @@ func (r *Recording) HTML(ctx context.Context, w io.Writer) error {
 		})),
 		h.Main(
 			list("The harness failed", s.errorLines()),
-			list("Inconclusive", s.Unknown),
+			list("Inconclusive", s.undecided()),
 			findings,
 			list("Not tested", s.untestedLines()),
 			verbatim("The service's last lines", strings.Join(s.LastLines, "\n")),

@@ -17,10 +17,8 @@ import (
 // The service must produce an output for each input message. The test runs in rounds, each of which
 // sends inputs and injects at most one fault. Times are relative to the start of the cluster.
 type Result struct {
-	Verdict     string    `json:"verdict"`
-	Exit        int       `json:"exit"`
+	judge.Outcome
 	Error       string    `json:"error,omitempty"`
-	Unknown     []string  `json:"unknown"`
 	Interrupted bool      `json:"interrupted,omitempty"`
 	Seed        uint64    `json:"seed"`
 	Command     []string  `json:"command,omitempty"`
@@ -134,6 +132,35 @@ func (s *Result) failures() []Anomaly {
 
 func (s *Result) countRounds(status RoundStatus) int {
 	return report.CountFunc(s.Rounds, func(r Round) bool { return r.Status == status })
+}
+
+func (s *Result) undecided() []string { return slices.Concat(s.Unknown, s.Incomplete) }
+
+// hasTested reports whether a round of that name is evidence about the service.
+func (s *Result) hasTested(name string) bool {
+	return slices.ContainsFunc(s.Rounds, func(r Round) bool {
+		return r.Name == name && (r.Status == RoundFired || r.Status == RoundAvoided)
+	})
+}
+
+// RequireRounds makes the verdict unknown if a round that applies never fired, or if none applies.
+func (s *Result) RequireRounds() {
+	var reasons []string
+	hasFault := false
+	for _, r := range s.Rounds {
+		switch {
+		case r.Status == RoundBaseline || r.Status == RoundNotApplicable:
+		case s.hasTested(r.Name):
+			hasFault = true
+		default:
+			why := cmp.Or(r.Detail, hyphensToSpaces(r.Status))
+			reasons = append(reasons, fmt.Sprintf("round %s never fired: %s. To leave it out, use --skip %[1]s", r.Name, why))
+		}
+	}
+	if !hasFault && len(reasons) == 0 {
+		reasons = []string{"no fault fired"}
+	}
+	s.AddUndecided(slices.Compact(reasons)...)
 }
 
 // headline is the verdict in one line. A failed heal comes first, because the user must act on it.
@@ -267,25 +294,29 @@ func (s *Result) Line(name string) report.RunLine {
 
 // JUnit writes a test case for the verdict, and one for each round. A failed heal is a case too.
 func (s *Result) JUnit(w io.Writer) error {
-	suite := report.JUnitSuite{Name: "assay service"}
+	suite := report.JUnitSuite{Name: strings.Join(append([]string{"assay service"}, s.Command...), " ")}
 	if s.HealError != "" {
 		suite.Add("heal", "", report.RowFail, report.JUnitReason{Message: s.HealError})
 	}
 	if lines := s.untestedLines(); len(lines) > 0 {
 		suite.Output = "Not tested:\n" + strings.Join(lines, "\n")
 	}
-	verdict := map[int]report.RowStatus{judge.ExitValid: report.RowPass, judge.ExitInvalid: report.RowFail}[s.Exit]
-	details := strings.Join(slices.Concat(s.errorLines(), s.Unknown, s.LastLines, []string{s.Run, s.Reproduce}), "\n")
+	details := strings.Join(slices.Concat(s.errorLines(), s.undecided(), s.LastLines, []string{s.Run, s.Reproduce}), "\n")
 	suite.Add("verdict", fmt.Sprintf("%.3f", report.Ms(s.WallMS).Seconds()),
-		verdict, report.JUnitReason{Message: s.headline(), Details: details})
+		report.StatusOfVerdict(s.Verdict), report.JUnitReason{Message: s.headline(), Details: details})
+	repeats := make(map[string]int)
 	for _, r := range s.Rounds {
 		status, reason := report.RowUnsupported, report.JUnitReason{Message: cmp.Or(r.Detail, hyphensToSpaces(r.Status))}
 		if failures := s.failuresIn(r.Name, r.StartMS); len(failures) > 0 {
 			status, reason = report.RowFail, s.junitReason(failures)
 		} else if slices.Contains([]RoundStatus{RoundBaseline, RoundFired, RoundAvoided}, r.Status) {
 			status = report.RowPass
+		} else if r.Status == RoundNotFired && s.Exit == judge.ExitUnknown && !s.hasTested(r.Name) {
+			status = report.StatusOfVerdict(s.Verdict)
 		}
-		suite.Add(r.Name, fmt.Sprintf("%.3f", report.Ms(r.DurationMS).Seconds()), status, reason)
+		repeats[r.Name]++
+		name := r.Name + report.Clause(repeats[r.Name] > 1, fmt.Sprintf(" (%d)", repeats[r.Name]))
+		suite.Add(name, fmt.Sprintf("%.3f", report.Ms(r.DurationMS).Seconds()), status, reason)
 	}
 	return report.WriteJUnit(w, suite)
 }

@@ -22,7 +22,7 @@ func (s *Result) Text(w io.Writer, term report.Terminal) error {
 	for _, line := range s.LastLines {
 		p.Line("  %s", text.Printable(line))
 	}
-	p.List("Inconclusive", s.Unknown)
+	p.List("Inconclusive", s.undecided())
 	for _, f := range s.findings() {
 		printAnomaly(p, f.Anomaly)
 		p.Paragraph(2, f.repeatsText())

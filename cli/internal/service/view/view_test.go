@@ -26,7 +26,7 @@ func lossRecording(t *testing.T, chunks ...string) *Recording {
 	require.NoError(t, err)
 	return &Recording{
 		Result: &Result{
-			Verdict: "invalid", Exit: judge.ExitInvalid, Inputs: 20, WallMS: 9000, Events: []Event{{30, "killed"}},
+			Outcome: judge.Outcome{Verdict: "invalid", Exit: judge.ExitInvalid}, Inputs: 20, WallMS: 9000, Events: []Event{{30, "killed"}},
 			Rounds: []Round{{Name: "crash", Inputs: 10, DurationMS: 8000}, {Name: "outage", Inputs: 10, StartMS: 8500}},
 			Anomalies: []Anomaly{
 				{Class: Lost, Count: 2, Round: "crash", Cause: "early", Example: "m-7", Story: "first story"},
@@ -46,6 +46,33 @@ func renderService(t *testing.T, r *Recording) (plain, page, junit string) {
 	require.NoError(t, r.HTML(t.Context(), &out[1]))
 	require.NoError(t, r.Result.JUnit(&out[2]))
 	return out[0].String(), out[1].String(), out[2].String()
+}
+
+func TestRoundThatAppliesMustFire(t *testing.T) {
+	fired := Round{Name: "sigterm", Status: RoundFired}
+	for _, c := range []struct {
+		rounds []Round
+		want   string // the start of the verdict line, and empty for a pass
+	}{
+		{[]Round{fired, {Name: "pause", Status: RoundNotApplicable}, {Name: "early", Status: RoundAvoided}}, ""},
+		{[]Round{{Name: "sigterm", Status: RoundNotFired}, fired}, ""},
+		{[]Round{fired, {Name: "rebalance", Status: RoundNotFired, Detail: "no member"}}, "round rebalance never fired: no member"},
+		{[]Round{fired, {Name: "pause", Status: RoundNotRun}}, "round pause never fired: not run"},
+		{[]Round{{Name: "pause", Status: RoundNotApplicable}}, "no fault fired"},
+	} {
+		r := Result{Outcome: judge.NewOutcome(), Rounds: append([]Round{{Name: "baseline", Status: RoundBaseline}}, c.rounds...)}
+		r.RequireRounds()
+		var junit strings.Builder
+		require.NoError(t, r.JUnit(&junit))
+		require.LessOrEqual(t, strings.Count(junit.String(), `name="sigterm"`), 1)
+		require.Equal(t, c.want == "", strings.Contains(junit.String(), `errors="0"`), junit.String())
+		if c.want == "" {
+			require.Equal(t, judge.ExitValid, r.Exit)
+			continue
+		}
+		require.Equal(t, judge.ExitUnknown, r.Exit)
+		require.Equal(t, c.want, r.headline())
+	}
 }
 
 func TestServiceWindowIsInTimeOrder(t *testing.T) {
