@@ -61,7 +61,7 @@ func RequireLinearizable() Option { return func(o *options) { o.requireLineariza
 
 // RequireTested fails a test with stated faults if they left a promise of the guarantee untested, as the standard
 // test does without it. It does not require those that need a slow or failing disk, nor those that Spec.Waive
-// names. It does not change the verdict.
+// names. It does not change the verdict. A plan gets a closing crash, which tests fsync.
 func RequireTested() Option { return func(o *options) { o.requireTested = true } }
 
 // addConditions returns the gate with the conditions of the options.

@@ -24,7 +24,7 @@ func TestStandardTestLeavesNoPromiseUntested(t *testing.T) {
 		promises int
 	}{
 		"dledger":      {nil, 6},
-		"isr":          {map[string]string{"min.insync.replicas": "2"}, 3},
+		"isr":          {map[string]string{"preset": "vendor", "min.insync.replicas": "2"}, 3},
 		"master-slave": {map[string]string{"replication": "sync", "flush": "leader"}, 6},
 	} {
 		t.Run(mode, func(t *testing.T) {
@@ -79,7 +79,7 @@ func TestClosingCrashFollowsOnlyNamedFaults(t *testing.T) {
 
 func TestClosingCrashStaysWithinTheGuarantee(t *testing.T) {
 	spec := experiment.Spec{Mode: "isr", Nemesis: []string{"slow:follower"}, Time: 10 * time.Second, Rate: 100, Seed: 1}
-	spec.Options = map[string]string{"topics": "1", "partitions": "1"}
+	spec.Options = map[string]string{"preset": "vendor", "topics": "1", "partitions": "1"}
 	spec.Gate.MaxUnavailable = 5 * time.Second // the crash is not a part of the load
 	faults := assaytest.Run(t, spec).Recorded().Strikes
 	require.Equal(t, "kill", faults[len(faults)-1].Name, "without a sync, a power loss may lose messages")

@@ -46,7 +46,7 @@ func TestFaultsTestOnlyWhatTheyPutAtRisk(t *testing.T) {
 func TestMeasuredCopiesDoNotShowThatMessagesSurvive(t *testing.T) {
 	for promise, spec := range map[judge.Promise]experiment.Spec{
 		judge.PromiseFsync: {Mode: "dledger"},
-		judge.PromiseWrite: {Mode: "isr", Options: map[string]string{"min.insync.replicas": "2"}},
+		judge.PromiseWrite: {Mode: "isr", Options: map[string]string{"preset": "vendor", "min.insync.replicas": "2"}},
 	} {
 		spec.Nemesis, spec.Time, spec.Rate, spec.Seed = []string{"none"}, 2*time.Second, 20, 1
 		s := assaytest.Run(t, spec).Summary

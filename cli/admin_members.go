@@ -41,7 +41,7 @@ func memberOperations() []memberOperation {
 			"Transfer leadership to a node. In dledger mode, the old leader first waits until the node has caught up. " +
 				"In the other modes, the node becomes leader of every partition whose ISR includes it. " +
 				"Only writes that did not wait for the full ISR can be lost: those with acks=1, " +
-				"and those with failover=controller unless all-ack=true.",
+				"and those with failover=controller and all-ack=false.",
 			"  assay admin transfer --config n1.yaml --node 2",
 			func(ctx context.Context, o *node.Operator, f *memberFlags) (string, error) {
 				return "leads its group", o.Transfer(ctx, f.node)

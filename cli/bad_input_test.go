@@ -31,7 +31,7 @@ var badInputs = []struct{ args, want string }{
 	{"run --workload txn --nemesis hold:EndTxn", "write hold/EndTxn"},
 	{"run --set frob=1", `has no option "frob"`},
 	{"run --set flush=sync --set flush=async", "given twice"},
-	{"run --set copies=2", "needs replication=sync"},
+	{"run --set replication=async --set copies=2", "needs replication=sync"},
 	{"run --nodes 1 --set replication=sync", "copies=2"},
 	{"run --nodes 3 --set groups=2", "divides 3 nodes evenly"},
 	{"run --set read-from=follower", "follower-read=true"},

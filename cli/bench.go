@@ -88,8 +88,8 @@ func (a *app) benchBrokerCommand() *cobra.Command {
 		Short: "Measure throughput and latency",
 		Long: `Measure the throughput and latency of three nodes on loopback. Each node is a process with real files.
 The client opens one connection per in-flight request. The master-slave mode runs with
-replication=sync copies=2. The isr mode runs with min.insync.replicas=2 and, for flush=sync,
-flush.messages=1.
+replication=sync copies=2. The isr mode runs with min.insync.replicas=2 and, for flush=async,
+preset=vendor.
 
 Each row also shows a baseline: the throughput of a minimal replicated log on this machine. The broker
 and the baseline run in alternating rounds and wait for the same number of replicas: two, or three in

@@ -27,7 +27,7 @@ func TestCleanOneEnvironment(t *testing.T) {
 // requests that.
 func TestSavedRunRetention(t *testing.T) {
 	t.Chdir(t.TempDir())
-	r := runCLI(t, "run", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1")
+	r := runCLI(t, "run", "--set", "preset=vendor", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1")
 	require.Equal(t, 4, r.code, r.stdout+r.stderr)
 	requireFits80Columns(t, r.stdout)
 	run := regexp.MustCompile(`saved to (\S+)`).FindStringSubmatch(r.stdout)[1]

@@ -33,8 +33,8 @@ Specify several modes (--mode A,B), or one mode with different options: --set-a 
 configuration, --set-b for the second, and so on. --set applies to all configurations.`,
 		Example: `  assay compare --mode master-slave,dledger --nemesis kill,power
   assay compare --set-a replication=async --set-b replication=sync --nemesis power:leader,wipe:leader
-  assay compare --set-a flush=async --set-b flush=sync --set replication=sync --nemesis power --seeds 5
-  assay compare --mode master-slave,dledger --set-a replication=sync --nemesis all --json`,
+  assay compare --set-a preset=vendor --set-b preset=durable --nemesis power --seeds 5
+  assay compare --mode master-slave,dledger --set-a replication=async --nemesis all --json`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.resolveRunFlags(cmd, &f.runFlags); err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestContractListsEachTargetSettingOnce(t *testing.T) {
-	text := strings.Join(strings.Fields(runCLI(t, "contract", "--mode", "isr", "--set", "acks=1").stdout), " ")
+	text := strings.Join(strings.Fields(runCLI(t, "contract", "--mode", "isr", "--set", "preset=vendor", "--set", "acks=1").stdout), " ")
 	require.Regexp(t, `crashes: .* remedy target settings \(a\) .* settings \(a\), \(b\) .* settings \(a\), \(c\) `, text)
 	require.Regexp(t, `not steps\. .*\(a\) --set acks=all Hazard: .* Guide: .*\(b\) --set min.insync.replicas=2 .*\(c\) --set flush`, text)
 	require.Equal(t, 1, strings.Count(text, "--set acks=all Hazard"))

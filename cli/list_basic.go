@@ -19,7 +19,7 @@ func basicNames(category string) []string {
 		"faults": "kill restart pause partition slow loss power wipe full promote",
 		"roles":  "one leader follower minority majority all",
 		"plans":  "figure-8 last-in-sync last-replica-standing leader-down one-power-loss power-and-disk unclean-election wrong-follower zombie-leader",
-		"options": "acks copies failover flush flush.messages groups idempotence min.insync.replicas partitions replication retries " +
+		"options": "acks copies failover flush flush.messages groups idempotence min.insync.replicas partitions preset replication retries " +
 			"unclean.leader.election.enable batch size order disk",
 	}[category])
 }

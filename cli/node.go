@@ -53,7 +53,7 @@ standard error.`,
   nodes:
     - {id: 1, group: 0, kafka: "127.0.0.1:9092", peer: "127.0.0.1:9192"}
     - {id: 2, group: 0, kafka: "127.0.0.1:9093", peer: "127.0.0.1:9193"}
-  options: {replication: sync, copies: "2", flush: sync}`,
+  options: {retention.ms: "604800000"}`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if config == "" {

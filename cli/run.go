@@ -57,8 +57,8 @@ are derived from --seed.`,
 		Example: `  assay run --mode dledger
   assay run --nemesis kill,partition,pause
   assay run --nodes 2 --set replication=async --nemesis slow:follower,wipe:leader,promote
-  assay run --nodes 2 --set replication=sync --set copies=2 --nemesis slow:follower,wipe:leader,promote
-  assay run --set flush=sync --nemesis power:leader --seeds 200
+  assay run --nodes 2 --set replication=sync --nemesis slow:follower,wipe:leader,promote
+  assay run --set preset=vendor --nemesis power:leader --seeds 200
   assay run --env docker --nemesis kill,partition:leader/alone --json`,
 		Args: exactArgs(0, "flags only"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

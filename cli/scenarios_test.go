@@ -17,7 +17,7 @@ func TestListScenarios(t *testing.T) {
 func TestReportsNameTheScenario(t *testing.T) {
 	const name = "cluster-power-loss"
 	store := t.TempDir()
-	args := []string{"run", "--plan", name, "--time", "6s", "--rate", "50", "--seed", "1", "--store", store, "--keep", "always"}
+	args := []string{"run", "--set", "preset=vendor", "--plan", name, "--time", "6s", "--rate", "50", "--seed", "1", "--store", store, "--keep", "always"}
 	require.Contains(t, runCLI(t, args...).stdout, "(scenario "+name+")")
 	manifests, err := filepath.Glob(filepath.Join(store, "*", "manifest.json"))
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ func requireTotalsAgree(t *testing.T, output string) {
 	m := regexp.MustCompile(` sent = ([\d,]+) acknowledged`).FindStringSubmatch(output)
 	require.NotNil(t, m, output)
 	require.Contains(t, output, " of "+m[1]+" messages were protected")
-	require.Regexp(t, `VALID \(exit 0\): no anomalies( in `+m[1]+` |, but|; not tested)`, output)
+	require.Regexp(t, `VALID \(exit 0\): no anomalies( in `+m[1]+` |, but|( under \d+ faults)?; not tested)`, output)
 }
 
 func TestShowAddsWhatTheSummaryOmits(t *testing.T) {
@@ -28,7 +28,7 @@ func TestShowAddsWhatTheSummaryOmits(t *testing.T) {
 	require.Zero(t, show.code, show.stderr)
 	requireTotalsAgree(t, run.stdout)
 	requireTotalsAgree(t, show.stdout)
-	for _, detail := range []string{"\n  poll ", "\n  final ", "flush=async", "checked in"} {
+	for _, detail := range []string{"\n  poll ", "\n  final ", "flush=sync", "checked in"} {
 		require.NotContains(t, run.stdout, detail)
 		require.Contains(t, show.stdout, detail)
 	}

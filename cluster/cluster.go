@@ -185,8 +185,8 @@ func (c *Cluster) Kill(nodes ...string) {
 }
 
 // PowerLoss stops nodes without closing their connections. They stay down until Restart or Heal.
-// Any unflushed data may be lost. Like Kafka, the brokers flush each message only with
-// flush.messages=1.
+// Any unflushed data may be lost. The brokers flush each acks=all message before they acknowledge
+// it. With the option preset=vendor they do not, like Kafka.
 func (c *Cluster) PowerLoss(nodes ...string) {
 	c.t.Helper()
 	c.injectFault(c.inner.PowerLoss, nodes)

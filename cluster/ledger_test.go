@@ -146,9 +146,10 @@ func TestClusterPowerLossLosesUnflushedMessages(t *testing.T) {
 		c.Heal()
 		c.Ledger().MustBeStored(t)
 	}
-	runInBubble(t, "flushed", func(t *testing.T) { program(t, cluster.Set("flush.messages", "1")) })
-	runInBubble(t, "default", func(t *testing.T) {
-		require.Contains(t, requireFailure(t, func(t testing.TB) { program(t) }), "the brokers have lost it; followed by power loss n1, n2, n3")
+	runInBubble(t, "default", func(t *testing.T) { program(t) })
+	runInBubble(t, "vendor", func(t *testing.T) {
+		failure := requireFailure(t, func(t testing.TB) { program(t, cluster.Set("preset", "vendor")) })
+		require.Contains(t, failure, "the brokers have lost it; followed by power loss n1, n2, n3")
 	})
 }
 

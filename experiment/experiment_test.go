@@ -135,7 +135,7 @@ func TestManifestIsWrittenBeforeRun(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	require.Equal(t, "v1", before.Versions.Assay)
-	require.Equal(t, "async", before.Options["replication"], "effective options, defaults included")
+	require.Equal(t, "sync", before.Options["replication"], "effective options, defaults included")
 	require.NotEmpty(t, before.Plan.Strikes)
 	require.Equal(t, res.Summary.Reproduce, before.Reproduce)
 	require.EqualValues(t, 3, before.Seed)

@@ -17,8 +17,8 @@ import (
 // The mutants' recorded seeds depend on these schedules.
 func TestReferenceSeedsKeepTheirSchedules(t *testing.T) {
 	for mode, want := range map[string]string{
-		"master-slave": "5a0bca0daebac061",
-		"dledger":      "fa1f05afe5c47245",
+		"master-slave": "fcba890ce44317d8",
+		"dledger":      "305367dd3f8feb1e",
 		"isr":          "9d4f866b442b3efe",
 	} {
 		hash := sha256.New()

@@ -129,6 +129,9 @@ func readManifest(run *histories.Run) (*harness.Manifest, error) {
 		return nil, fmt.Errorf("%s has format %d; this version reads formats 1 to %d", path, m.Format, harness.ManifestFormat)
 	}
 	m.Nodes -= legacyControllerCount(&m, m.Options)
+	if err := stateVendorPreset(&m); err != nil {
+		return nil, fmt.Errorf("reading %s: %w", path, err)
+	}
 	return &m, nil
 }
 

@@ -73,6 +73,7 @@ func TestEveryFieldIsUsedOrRejected(t *testing.T) {
 		"Nodes":               {with: Spec{Nodes: 2}},
 		"Workload":            {with: Spec{Workload: "txn"}},
 		"Nemesis":             {with: Spec{Nemesis: []string{"kill"}}},
+		"ClosingCrash":        {Spec{Plan: PlanFile{Plan: kill}, ClosingCrash: true}, Spec{Plan: PlanFile{Plan: kill}}},
 		"Waive":               {with: Spec{Waive: []string{"crash"}}},
 		"Plan.File":           {with: Spec{Plan: PlanFile{File: file}}},
 		"Plan.Plan":           {with: Spec{Plan: PlanFile{Plan: kill}}},

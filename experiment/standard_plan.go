@@ -144,7 +144,8 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 func (p *Prepared) planClosingCrash() error {
 	namesFaults := p.Plan.Plan == nil && len(p.randomFaults()) > 0 && !p.isSwarm() && !p.requested.isStandard() && !p.isCompared
 	given := p.plan.Closing
-	if p.plan.Closing = nil; !namesFaults && (given == nil || p.isCompared) {
+	isRequested := p.ClosingCrash && p.Plan.Plan != nil && given == nil
+	if p.plan.Closing = nil; !namesFaults && !isRequested && (given == nil || p.isCompared) {
 		return nil
 	}
 	const omitted = "the plan's closing crash was omitted, because "
@@ -160,6 +161,10 @@ func (p *Prepared) planClosingCrash() error {
 	}
 	cfg.Covers = func(steps []harness.Strike, _ bool) bool {
 		return f.coversDecisive(steps, false) && !f.widensExemptions(steps)
+	}
+	if isRequested {
+		p.plan.Closing = p.faults.ClosingSteps(cfg)
+		return nil
 	}
 	if namesFaults {
 		p.plan.Closing = p.faults.ClosingSteps(cfg)

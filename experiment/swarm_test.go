@@ -3,6 +3,7 @@ package experiment
 import (
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -50,6 +51,42 @@ func TestSwarmSupportsEveryWorkload(t *testing.T) {
 				s.Workload, s.Mode = workload.Name, mode.Name
 				_, err := Standard().prepare(s)
 				require.NoError(t, err, "%s in %s, seed %d", s.Workload, s.Mode, seed)
+			}
+		}
+	}
+}
+
+func TestSwarmDrawsBothPresets(t *testing.T) {
+	for mode, flush := range map[string]string{"master-slave": "flush", "dledger": "flush", "isr": "flush.messages"} {
+		flushes := make(map[string]string) // by the preset that was drawn
+		for seed := range uint64(40) {
+			s := swarmSpec(seed)
+			s.Mode = mode
+			p, err := Standard().prepare(s)
+			require.NoError(t, err)
+			if slices.Contains(p.randomized, "preset") {
+				flushes[p.options["preset"]] = p.options[flush]
+			}
+		}
+		require.Len(t, flushes, 2, mode)
+		require.NotEqual(t, flushes["durable"], flushes["vendor"], mode)
+	}
+}
+
+func TestSwarmAndHuntsKeepAStatedPreset(t *testing.T) {
+	s := Default()
+	s.Mode, s.Options = "isr", map[string]string{"preset": "vendor"}
+	r, err := Standard().ResolveOffline(s)
+	require.NoError(t, err)
+	safest, _, err := r.Safest()
+	require.NoError(t, err)
+	for _, r := range []Resolved{r, safest} {
+		for _, faults := range []string{"swarm", "swarm/decisive"} {
+			for seed := range uint64(10) {
+				r.Nemesis, r.Seed = []string{faults}, seed
+				p, err := r.Prepare()
+				require.NoError(t, err)
+				require.Subset(t, p.options, map[string]string{"min.insync.replicas": "1", "flush.messages": "9223372036854775807"})
 			}
 		}
 	}

@@ -372,7 +372,7 @@ var malformedCases = []struct {
 func TestTamperedHistoriesAreDetected(t *testing.T) {
 	s := Default()
 	s.Store, s.Time, s.Seed, s.Keep = t.TempDir(), 6*time.Second, 5, KeepAlways
-	s.Options = map[string]string{"replication": "sync", "copies": "2", "batch": "1"}
+	s.Options = map[string]string{"replication": "sync", "copies": "2", "flush": "async", "batch": "1"}
 	s.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "kill:follower", At: 1500 * time.Millisecond, For: time.Second}}}
 	s.Clients = 3
 	res, err := Standard().Run(t.Context(), s, Hooks{})

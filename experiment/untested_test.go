@@ -63,13 +63,23 @@ func TestErrorOfOneWorkloadHidesNoViolationOfAnother(t *testing.T) {
 	require.Error(t, err, "a workload without a result is no pass")
 }
 
+func TestPlanGetsAClosingCrashOnRequest(t *testing.T) {
+	for _, requested := range []bool{false, true} {
+		spec := Spec{ClosingCrash: requested}
+		spec.Plan.Plan = &harness.Plan{Strikes: []harness.Strike{{ID: 1, Fault: "pause:follower", At: time.Second, For: time.Second}}}
+		p, err := Standard().prepare(spec)
+		require.NoError(t, err)
+		require.Equal(t, requested, len(p.plan.Closing) > 0)
+	}
+}
+
 func TestGivenPlanKeepsItsClosingCrashOnlyWhereItIsSafe(t *testing.T) {
 	named, err := Standard().prepare(Spec{Mode: "dledger", Nemesis: []string{"pause:follower"}})
 	require.NoError(t, err)
 	require.NotEmpty(t, named.plan.Closing)
 	for reason, spec := range map[string]Spec{
 		"":                             {Mode: "dledger"},
-		"this guarantee allows a loss": {Mode: "isr"},
+		"this guarantee allows a loss": {Mode: "isr", Options: map[string]string{"preset": "vendor"}},
 		"does not support it":          {Mode: "dledger", Env: EnvLocal},
 	} {
 		spec.Plan.Plan = &named.plan

@@ -145,6 +145,9 @@ func sampleConfigurations(t *testing.T, system *target.Target) (all []configurat
 		var rejections []error
 		for _, mode := range system.Modes {
 			c := target.Config{Mode: mode.Name, Nodes: 3, Options: make(map[string]string)}
+			if system.Name == "reference" && mode.Name != "dledger" { // the safest settings below are the durable ones
+				c.Options["preset"] = "vendor"
+			}
 			for option := range strings.FieldsSeq(set) {
 				if option == "single-node" {
 					c.Nodes = 1

@@ -62,7 +62,7 @@ func Recovery(ctx context.Context, program, dir string, l Log) (starts []Start, 
 
 // startSingleNode starts a single-node cluster and fills its log as l describes.
 func startSingleNode(ctx context.Context, program, dir string, l Log) (*launch.Node, error) {
-	nodes, err := newNodes(dir, 1, node.ModeMasterSlave, nil)
+	nodes, err := newNodes(dir, 1, node.ModeMasterSlave, map[string]string{"flush": "async"})
 	if err != nil {
 		return nil, err
 	}

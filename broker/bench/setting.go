@@ -25,7 +25,9 @@ var modeSettings = map[string]struct {
 		"sync": {"flush": "sync"}, "async": {"flush": "async"}, "leader": {"flush": "leader"},
 	}},
 	node.ModeDLedger: {2, nil, map[string]map[string]string{"sync": {"flush": "sync"}, "async": {"flush": "async"}}},
-	node.ModeISR:     {3, map[string]string{"min.insync.replicas": "2"}, map[string]map[string]string{"sync": {"flush.messages": "1"}, "async": nil}},
+	node.ModeISR:     {3, map[string]string{"min.insync.replicas": "2"}, map[string]map[string]string{
+		"sync": {"flush.messages": "1"}, "async": {"preset": "vendor"},
+	}},
 }
 
 // Modes returns the modes that can be measured.

@@ -48,8 +48,23 @@ func (c Config) parseMode() (modeConfig, error) {
 	return modeConfig{}, fmt.Errorf("unknown mode %q (want %s, %s or %s)", c.Mode, ModeMasterSlave, ModeDLedger, ModeISR)
 }
 
+// groupSize returns the number of brokers in this node's replication group.
+func (c Config) groupSize() int {
+	var group int32
+	sizes := make(map[int32]int)
+	for _, m := range c.Nodes {
+		if m.ID == c.ID {
+			group = m.Group
+		}
+		if !m.Controller {
+			sizes[m.Group]++
+		}
+	}
+	return sizes[group]
+}
+
 func (c Config) parseISR() (modeConfig, error) {
-	opts, err := isr.ParseOptions(c.Options)
+	opts, err := isr.ParseOptions(options.ForReplicas(isr.OptionTable(), c.Options, c.groupSize()))
 	if err != nil {
 		return modeConfig{}, err
 	}
@@ -60,7 +75,7 @@ func (c Config) parseISR() (modeConfig, error) {
 // parseControllerFailover parses master-slave mode with failover=controller, which package isr
 // implements.
 func (c Config) parseControllerFailover() (modeConfig, error) {
-	f, err := isr.ParseFailover(c.Options)
+	f, err := isr.ParseFailover(options.ForReplicas(isr.ControlledTable(), c.Options, c.groupSize()))
 	if err != nil {
 		return modeConfig{}, err
 	}
@@ -87,7 +102,7 @@ func (c Config) parseMasterSlave() (modeConfig, error) {
 	if controllerFailover {
 		return c.parseControllerFailover()
 	}
-	opts, err := masterslave.ParseOptions(otherOptions)
+	opts, err := masterslave.ParseOptions(options.ForReplicas(masterslave.OptionTable(), otherOptions, c.groupSize()))
 	if err != nil {
 		return modeConfig{}, err
 	}
@@ -98,7 +113,7 @@ func (c Config) parseMasterSlave() (modeConfig, error) {
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return masterslave.Open(masterslave.Config{Config: cfg, Options: opts})
 		},
-	}, opts.Suit(c.Nodes)
+	}, opts.Suit(c.Nodes, c.ID)
 }
 
 func (c Config) parseDLedger() (modeConfig, error) {
@@ -106,15 +121,9 @@ func (c Config) parseDLedger() (modeConfig, error) {
 	if err != nil {
 		return modeConfig{}, err
 	}
-	groupSize := 0
-	for _, m := range c.Nodes {
-		if m.Group == 0 {
-			groupSize++
-		}
-	}
 	return modeConfig{
 		optionValues: opts.Values, serverOptions: opts.Log.Server,
-		topicConfigs: map[string]string{"min.insync.replicas": strconv.Itoa(groupSize/2 + 1)}, autoCreate: opts.Log.AutoCreate,
+		topicConfigs: map[string]string{"min.insync.replicas": strconv.Itoa(c.groupSize()/2 + 1)}, autoCreate: opts.Log.AutoCreate,
 		open: func(cfg replication.Config) (replication.Broker, error) {
 			return dledger.Open(dledger.Config{Config: cfg, Options: opts})
 		},

@@ -124,7 +124,7 @@ func TestConfigsAreDescribed(t *testing.T) {
 			map[string]string{"min.insync.replicas": "3", "cleanup.policy": "delete", "max.message.bytes": "1048588"}, "-",
 		},
 		{
-			map[string]string{"auto.create.topics.enable": "false"},
+			map[string]string{"preset": "vendor", "auto.create.topics.enable": "false"},
 			map[string]string{"replication": "async", "flush": "async", "auto.create.topics.enable": "false"},
 			map[string]string{"min.insync.replicas": "1", "retention.ms": "-1"}, "copies",
 		},

@@ -30,10 +30,10 @@ import (
 // them to disk.
 const syncWait = 6 * time.Second
 
-// sideCluster is a simulated cluster for testing the side store, which keeps consumer offsets
+// simCluster is a simulated cluster for testing the side store, which keeps consumer offsets
 // outside the log (offsets=side). It has a topic t with 100 messages, which group g consumes. Node
 // ids start at 1.
-type sideCluster struct {
+type simCluster struct {
 	*testing.T
 	nw    *netsim.Network
 	cfg   Config
@@ -43,16 +43,26 @@ type sideCluster struct {
 	opens uint64 // gives each start of a node its own seed
 }
 
-// withSideCluster runs f as a subtest with a new cluster. spec is a mode followed by name=value
-// options; offsets=side is the default.
-func withSideCluster(t *testing.T, size int32, spec string, f func(c *sideCluster)) {
+// withSideCluster is withCluster with offsets=side. In master-slave mode, it has RocketMQ's defaults.
+func withSideCluster(t *testing.T, size int32, spec string, f func(c *simCluster)) {
+	t.Helper()
+	mode, options, _ := strings.Cut(spec, " ")
+	if mode == ModeMasterSlave {
+		mode += " preset=vendor"
+	}
+	withCluster(t, size, mode+" offsets=side "+options, f)
+}
+
+// withCluster runs f as a subtest with a new cluster, whose topic t has 100 messages. spec is a mode
+// followed by name=value options.
+func withCluster(t *testing.T, size int32, spec string, f func(c *simCluster)) {
 	t.Helper()
 	t.Run(spec, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			c := &sideCluster{T: t, nw: netsim.New(1, netsim.Config{}), nodes: make(map[int32]*Node), disks: make(map[int32]*vfs.Disk)}
+			c := &simCluster{T: t, nw: netsim.New(1, netsim.Config{}), nodes: make(map[int32]*Node), disks: make(map[int32]*vfs.Disk)}
 			defer c.nw.Close()
 			words := strings.Fields(spec)
-			c.cfg = Config{Cluster: "test", Mode: words[0], Options: map[string]string{"offsets": "side", "group.initial.rebalance.delay.ms": "0"}}
+			c.cfg = Config{Cluster: "test", Mode: words[0], Options: map[string]string{"group.initial.rebalance.delay.ms": "0"}}
 			for _, word := range words[1:] {
 				name, value, _ := strings.Cut(word, "=")
 				c.cfg.Options[name] = value
@@ -71,7 +81,7 @@ func withSideCluster(t *testing.T, size int32, spec string, f func(c *sideCluste
 	})
 }
 
-func (c *sideCluster) open(id int32) (*Node, error) {
+func (c *simCluster) open(id int32) (*Node, error) {
 	cfg, host := c.cfg, c.nw.Host(fmt.Sprint("n", id))
 	cfg.ID, cfg.Listen, cfg.Peer = id, cfg.Nodes[id-1].Kafka, cfg.Nodes[id-1].Peer
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -83,7 +93,7 @@ func (c *sideCluster) open(id int32) (*Node, error) {
 	return New(cfg, Env{FS: c.disks[id], Listen: host.Listen, Dial: dial, Rand: random, Logger: slog.New(slog.DiscardHandler)})
 }
 
-func (c *sideCluster) start(ids ...int32) {
+func (c *simCluster) start(ids ...int32) {
 	for _, id := range ids {
 		n, err := c.open(id)
 		require.NoError(c, err)
@@ -93,7 +103,7 @@ func (c *sideCluster) start(ids ...int32) {
 	time.Sleep(5 * time.Second)
 }
 
-func (c *sideCluster) stop(ids ...int32) {
+func (c *simCluster) stop(ids ...int32) {
 	for _, id := range ids {
 		require.NoError(c, c.nodes[id].Stop(context.Background()))
 		delete(c.nodes, id)
@@ -101,20 +111,20 @@ func (c *sideCluster) stop(ids ...int32) {
 }
 
 // isolate partitions a node from all other hosts.
-func (c *sideCluster) isolate(id int32) (heal func() netsim.Counts) {
+func (c *simCluster) isolate(id int32) (heal func() netsim.Counts) {
 	name := fmt.Sprint("n", id)
 	return c.nw.Shape([]netsim.Rule{{From: name, Loss: 1}, {To: name, Loss: 1}})
 }
 
 // kill simulates a process crash: the node's shutdown reaches neither its disk nor other nodes.
-func (c *sideCluster) kill(id int32) {
+func (c *simCluster) kill(id int32) {
 	defer c.isolate(id)()
 	c.disks[id], _ = c.disks[id].Image(vfs.KeepCache)
 	_ = c.nodes[id].Stop(context.Background()) // may fail, because the disk was detached
 	delete(c.nodes, id)
 }
 
-func (c *sideCluster) produce(count int) {
+func (c *simCluster) produce(count int) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers("n1:9092"), kgo.Dialer(c.nw.Host("client").Dial), kgo.DisableIdempotentWrite())
 	require.NoError(c, err)
 	defer cl.Close()
@@ -128,7 +138,7 @@ func (c *sideCluster) produce(count int) {
 
 // awaitCoordinator waits until the group has a working coordinator, and returns its id. It queries
 // the running node with the highest id.
-func (c *sideCluster) awaitCoordinator() int32 {
+func (c *simCluster) awaitCoordinator() int32 {
 	for range 100 {
 		id, err := c.nodes[slices.Max(slices.Collect(maps.Keys(c.nodes)))].groups.Find(c.Context(), "g")
 		if err == nil && c.nodes[id] != nil && c.fetchOffsetFrom(id).ErrorCode == 0 {
@@ -140,28 +150,28 @@ func (c *sideCluster) awaitCoordinator() int32 {
 	return 0
 }
 
-func (c *sideCluster) serve(id int32, req kmsg.Request) kmsg.Response {
+func (c *simCluster) serve(id int32, req kmsg.Request) kmsg.Response {
 	return c.nodes[id].groups.Serve(c.Context(), coordinator.Client{ID: "test"}, req)
 }
 
-func (c *sideCluster) fetchOffsetFrom(id int32) *kmsg.OffsetFetchResponse {
+func (c *simCluster) fetchOffsetFrom(id int32) *kmsg.OffsetFetchResponse {
 	req := &kmsg.OffsetFetchRequest{Version: 7, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
 	return c.serve(id, req).(*kmsg.OffsetFetchResponse)
 }
 
-func (c *sideCluster) committedOffset() int {
+func (c *simCluster) committedOffset() int {
 	return int(c.fetchOffsetFrom(c.awaitCoordinator()).Topics[0].Partitions[0].Offset)
 }
 
-func (c *sideCluster) commitAs(member string, generation int32, offset int64) error {
+func (c *simCluster) commitAs(member string, generation int32, offset int64) error {
 	topics := []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
 	resp := c.serve(c.awaitCoordinator(), &kmsg.OffsetCommitRequest{Version: 9, Group: "g", MemberID: member, Generation: generation, Topics: topics})
 	return kerr.ErrorForCode(resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (c *sideCluster) commit(offset int64) { require.NoError(c, c.commitAs("", -1, offset)) }
+func (c *simCluster) commit(offset int64) { require.NoError(c, c.commitAs("", -1, offset)) }
 
-func (c *sideCluster) hasOffsetsFile(id int32) bool {
+func (c *simCluster) hasOffsetsFile(id int32) bool {
 	names, err := c.disks[id].List()
 	require.NoError(c, err)
 	return slices.Contains(names, coordinator.SideFile)
@@ -172,7 +182,7 @@ func TestSideOffsetsAfterAFailover(t *testing.T) {
 		"dledger": 10, "dledger reverse-sync=true": 10, "dledger offsets=log": 20,
 		"master-slave failover=controller all-ack=true": 10, "master-slave follower-read=true": 10,
 	} {
-		withSideCluster(t, 3, spec, func(c *sideCluster) {
+		withSideCluster(t, 3, spec, func(c *simCluster) {
 			c.commit(10)
 			time.Sleep(syncWait + time.Second)
 			c.commit(20)
@@ -190,7 +200,7 @@ func TestSideOffsetsAfterAFailover(t *testing.T) {
 
 func TestRestartedLeaderRewindsOffsetsWithoutReverseSync(t *testing.T) {
 	for spec, want := range map[string]int{"master-slave follower-read=true": 10, "master-slave follower-read=true reverse-sync=true": 20} {
-		withSideCluster(t, 3, spec, func(c *sideCluster) {
+		withSideCluster(t, 3, spec, func(c *simCluster) {
 			c.commit(10)
 			c.stop(1)
 			require.EqualValues(c, 2, c.awaitCoordinator())
@@ -209,7 +219,7 @@ func TestRestartedLeaderRewindsOffsetsWithoutReverseSync(t *testing.T) {
 }
 
 func TestFollowerCoordinatesOnlyWithFollowerReads(t *testing.T) {
-	withSideCluster(t, 2, "master-slave replication=sync", func(c *sideCluster) {
+	withSideCluster(t, 2, "master-slave replication=sync", func(c *simCluster) {
 		c.commit(10)
 		c.stop(1)
 		require.Equal(c, kerr.NotCoordinator.Code, c.fetchOffsetFrom(2).ErrorCode)
@@ -220,7 +230,7 @@ func TestFollowerCoordinatesOnlyWithFollowerReads(t *testing.T) {
 }
 
 func TestReverseSyncWithUnavailableFollower(t *testing.T) {
-	withSideCluster(t, 2, "master-slave follower-read=true reverse-sync=true", func(c *sideCluster) {
+	withSideCluster(t, 2, "master-slave follower-read=true reverse-sync=true", func(c *simCluster) {
 		c.commit(10)
 		c.stop(1)
 		c.commit(20)
@@ -241,7 +251,7 @@ func TestReverseSyncWithUnavailableFollower(t *testing.T) {
 }
 
 func TestSideFileIsWrittenEveryFewSeconds(t *testing.T) {
-	withSideCluster(t, 1, "master-slave", func(c *sideCluster) {
+	withSideCluster(t, 1, "master-slave", func(c *simCluster) {
 		c.commit(10)
 		time.Sleep(syncWait)
 		c.commit(20)
@@ -270,7 +280,7 @@ func TestSideFileIsWrittenEveryFewSeconds(t *testing.T) {
 func TestCorruptOrMissingSideFile(t *testing.T) {
 	flipBit := func(d *vfs.Disk) error { return d.FlipBit(coordinator.SideFile, 30, 1) }
 	for _, damage := range []func(*vfs.Disk) error{flipBit, func(d *vfs.Disk) error { return d.Remove(coordinator.SideFile) }} {
-		withSideCluster(t, 2, "master-slave", func(c *sideCluster) {
+		withSideCluster(t, 2, "master-slave", func(c *simCluster) {
 			c.commit(10)
 			c.stop(1)
 			require.NoError(c, damage(c.disks[1]))
@@ -285,7 +295,7 @@ func TestCorruptOrMissingSideFile(t *testing.T) {
 			require.Equal(c, 10, c.committedOffset(), "an empty store does not overwrite the offsets of a follower that was down")
 		})
 	}
-	withSideCluster(t, 1, "master-slave", func(c *sideCluster) {
+	withSideCluster(t, 1, "master-slave", func(c *simCluster) {
 		c.commit(10)
 		c.stop(1)
 		require.NoError(c, flipBit(c.disks[1]))
@@ -297,7 +307,7 @@ func TestCorruptOrMissingSideFile(t *testing.T) {
 // After a truncation, new messages reuse the offsets of the lost ones. A group would skip them
 // unless its committed offset is rewound.
 func TestSideOffsetsRewindAfterLogTruncation(t *testing.T) {
-	withSideCluster(t, 2, "master-slave reverse-sync=true", func(c *sideCluster) {
+	withSideCluster(t, 2, "master-slave reverse-sync=true", func(c *simCluster) {
 		c.commit(10)
 		c.stop(2)
 		c.produce(20)
@@ -313,7 +323,7 @@ func TestSideOffsetsRewindAfterLogTruncation(t *testing.T) {
 		require.NoError(c, err)
 		require.Equal(c, 100, c.committedOffset())
 	})
-	withSideCluster(t, 1, "master-slave", func(c *sideCluster) {
+	withSideCluster(t, 1, "master-slave", func(c *simCluster) {
 		c.commit(120) // as if a power failure had lost the last 20 messages
 		c.stop(1)
 		c.start(1)
@@ -325,22 +335,22 @@ func TestSideOffsetsRewindAfterLogTruncation(t *testing.T) {
 // The reloaded store may describe an old instance of a static member. The new instance must not be
 // fenced permanently, and the old one must not be able to commit.
 func TestMembersRejoinAfterSideStoreReload(t *testing.T) {
-	joinClassicGroup := func(c *sideCluster, _ string) (string, int32) {
+	joinClassicGroup := func(c *simCluster, _ string) (string, int32) {
 		coordinatorID, protocols := c.awaitCoordinator(), []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 		j := c.serve(coordinatorID, &kmsg.JoinGroupRequest{Version: 9, Group: "g", InstanceID: new("i"), SessionTimeoutMillis: 600000, ProtocolType: "consumer", Protocols: protocols}).(*kmsg.JoinGroupResponse)
 		require.Zero(c, j.ErrorCode)
 		require.Zero(c, c.serve(coordinatorID, &kmsg.SyncGroupRequest{Version: 3, Group: "g", MemberID: j.MemberID, Generation: j.Generation}).(*kmsg.SyncGroupResponse).ErrorCode)
 		return j.MemberID, j.Generation
 	}
-	joinConsumerGroup := func(c *sideCluster, id string) (string, int32) {
+	joinConsumerGroup := func(c *simCluster, id string) (string, int32) {
 		resp := c.serve(c.awaitCoordinator(), &kmsg.ConsumerGroupHeartbeatRequest{
 			Version: 1, Group: "g", MemberID: id, InstanceID: new("i"), SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 		}).(*kmsg.ConsumerGroupHeartbeatResponse)
 		require.Zero(c, resp.ErrorCode)
 		return id, resp.MemberEpoch
 	}
-	for _, join := range []func(*sideCluster, string) (string, int32){joinClassicGroup, joinConsumerGroup} {
-		withSideCluster(t, 1, "master-slave", func(c *sideCluster) {
+	for _, join := range []func(*simCluster, string) (string, int32){joinClassicGroup, joinConsumerGroup} {
+		withSideCluster(t, 1, "master-slave", func(c *simCluster) {
 			oldMember, oldGeneration := join(c, "a")
 			require.NoError(c, c.commitAs(oldMember, oldGeneration, 10))
 			c.stop(1)
@@ -355,7 +365,7 @@ func TestMembersRejoinAfterSideStoreReload(t *testing.T) {
 }
 
 func TestSideStoreIsIdleWithoutGroups(t *testing.T) {
-	withSideCluster(t, 2, "master-slave follower-read=true", func(c *sideCluster) {
+	withSideCluster(t, 2, "master-slave follower-read=true", func(c *simCluster) {
 		before := c.dials.Load()
 		c.serve(2, &kmsg.ListGroupsRequest{})
 		time.Sleep(syncWait)
@@ -373,13 +383,13 @@ func TestSideStoreIsIdleWithoutGroups(t *testing.T) {
 }
 
 func TestSwitchingOffsetStorage(t *testing.T) {
-	restart := func(c *sideCluster, offsets string) {
+	restart := func(c *simCluster, offsets string) {
 		c.stop(1)
 		c.cfg.Options["offsets"] = offsets
 		c.start(1)
 	}
 	for _, spec := range []string{"master-slave offsets=log", "master-slave offsets=log offsets.topic.num.partitions=1"} {
-		withSideCluster(t, 1, spec, func(c *sideCluster) {
+		withSideCluster(t, 1, spec, func(c *simCluster) {
 			c.commit(10)
 			restart(c, "side")
 			_, err := c.nodes[1].groups.Find(c.Context(), "g")
@@ -389,7 +399,7 @@ func TestSwitchingOffsetStorage(t *testing.T) {
 			require.Equal(c, 10, c.committedOffset())
 		})
 	}
-	withSideCluster(t, 1, "master-slave offsets=log", func(c *sideCluster) {
+	withSideCluster(t, 1, "master-slave offsets=log", func(c *simCluster) {
 		restart(c, "side") // allowed, because no group exists yet
 		c.commit(10)
 		c.stop(1)

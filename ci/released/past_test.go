@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/internal/process/program/programtest"
 	"github.com/assay-project/assay/internal/testing/trials"
 	"github.com/assay-project/assay/internal/trends/memory"
@@ -25,6 +26,46 @@ func TestFailureHistoriesOpenWhole(t *testing.T) {
 		rewritten, err := json.Marshal(history)
 		require.NoError(t, err)
 		require.Empty(t, compareValues("", parseJSON(t, stored), parseJSON(t, rewritten)), file)
+	}
+}
+
+// Plans that were saved with the weak defaults keep them, however often the file is rewritten.
+func TestReleasedPlansKeepTheirDefaults(t *testing.T) {
+	presets := make(map[string]string) // by mode
+	for _, file := range []string{"testdata/nights/4f99b478.json", "testdata/pasts/3f75ddff.json"} {
+		history, _ := memory.Load(file)
+		rewritten := filepath.Join(t.TempDir(), "past.json")
+		require.NoError(t, history.Save(rewritten))
+		reloaded, _ := memory.Load(rewritten)
+		require.Equal(t, history, reloaded)
+		for _, p := range reloaded.Problems {
+			if p.Plan != nil && p.Symptom.Target == "reference" {
+				presets[p.Plan.Mode] = p.Plan.Options["preset"]
+			}
+		}
+	}
+	require.Subset(t, presets, map[string]string{"master-slave": "vendor", "dledger": ""})
+}
+
+// A run that was recorded with the weak defaults is repeated with them.
+func TestReleasedRunsKeepTheirDefaults(t *testing.T) {
+	for _, name := range []string{"5d45ace9-keyed", "5d45ace9-txn-permitted", "5185948e-txn", "164e3d2d-dledger", "3f75ddff-sim-rename"} {
+		dir := t.TempDir()
+		unpack(t, filepath.Join("testdata", "runs", name+".tar.gz"), dir)
+		if nested, _ := filepath.Glob(filepath.Join(dir, "*", "manifest.json")); len(nested) > 0 {
+			dir = filepath.Dir(nested[0])
+		}
+		var recorded struct{ Options map[string]string }
+		readJSON(t, filepath.Join(dir, "manifest.json"), &recorded)
+		spec, err := experiment.RerunSpec(dir)
+		require.NoError(t, err)
+		resolved, err := experiment.Standard().ResolveOffline(spec)
+		require.NoError(t, err)
+		rerun, err := resolved.Configure()
+		require.NoError(t, err)
+		for _, option := range []string{"replication", "copies", "flush", "flush.messages", "min.insync.replicas"} {
+			require.Equal(t, recorded.Options[option], rerun.EffectiveOptions()[option], "%s of %s", option, name)
+		}
 	}
 }
 

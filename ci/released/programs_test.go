@@ -33,8 +33,12 @@ const (
 )
 
 // changedTests fail on purpose, and CHANGELOG.md has their upgrade step. The first two expect no closing
-// crash. The third states no faults, and its client's weak acknowledgements cannot test fresh reads.
-var changedTests = [...]string{"TestKillsTwice", "TestImpactAndCatchUpAreRecorded", "TestWeakAcksAreRecorded"}
+// crash. The third states no faults, and its client's weak acknowledgements cannot test fresh reads. The last two
+// check a fake cluster that never syncs against the reference broker's default guarantee.
+var changedTests = [...]string{
+	"TestKillsTwice", "TestImpactAndCatchUpAreRecorded", "TestWeakAcksAreRecorded",
+	"TestFindsBugThatKillMisses", "TestDeclaredImpactAllowsLoss",
+}
 
 // serverExamples are the modules whose tests all need real servers. They are only compiled.
 var serverExamples = [...]string{"examples/raftkv", "examples/databases"}

@@ -57,6 +57,8 @@ func compareValues(path string, was, now any) (all []difference) {
 	nowObject, stillObject := now.(map[string]any)
 	switch {
 	case field == "check_ms": // a measured duration
+	case field == "past_format": // a file is rewritten in the current format
+	case field == "reproduce" && now == fmt.Sprint(was, " --set preset=vendor"): // the defaults that the run had
 	case field == "untested": // it grows with the promises that assay knows, and "tested" shows what was lost or gained
 	case slices.Contains(proseFields, field):
 		if !isEmpty(was) && isEmpty(now) {

@@ -202,7 +202,9 @@ func TestMarkerDoesNotHideLoss(t *testing.T) {
 
 func TestAPowerLossLosesACommittedTransaction(t *testing.T) {
 	for _, power := range []bool{false, true} {
-		runWithTxnVersion(t, fmt.Sprint("power loss ", power), "2", func(f *fixture) {
+		cfg := Default()
+		cfg.Options["preset"] = "vendor"
+		runWithConfig(t, fmt.Sprint("power loss ", power), cfg, func(f *fixture) {
 			for i := range 20 {
 				f.transact(kgo.TryCommit, fmt.Sprint(i, strings.Repeat(" ", 1000)))
 			}

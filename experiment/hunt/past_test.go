@@ -98,7 +98,7 @@ func TestShardsShareANight(t *testing.T) {
 
 func TestUnusableHistoryHidesNoFailure(t *testing.T) {
 	trials.Integration(t, "long hunts")
-	for content, cleanExit := range map[string]int{`{"past_format": 2, "pro`: judge.ExitValid, `{"past_format": 3}`: judge.ExitError} {
+	for content, cleanExit := range map[string]int{`{"past_format": 2, "pro`: judge.ExitValid, `{"past_format": 4}`: judge.ExitError} {
 		for hasBug, exit := range map[bool]int{true: judge.ExitInvalid, false: cleanExit} {
 			o := optionsWithPast(t, time.Minute)
 			require.NoError(t, os.WriteFile(o.Past.File, []byte(content), 0o644))

@@ -69,7 +69,7 @@ func TestLossWithAFormerIDStaysInTheHistory(t *testing.T) {
 	require.Empty(t, warning)
 	loaded, err := json.Marshal(history)
 	require.NoError(t, err)
-	require.JSONEq(t, stored, string(loaded))
+	require.JSONEq(t, strings.Replace(stored, `"past_format": 2`, `"past_format": 3`, 1), string(loaded))
 	i := slices.IndexFunc(history.Problems, func(p *memory.Problem) bool { return p.ID == former })
 	require.GreaterOrEqual(t, i, 0)
 	problem, problems := history.Problems[i], len(history.Problems)

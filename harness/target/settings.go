@@ -95,6 +95,7 @@ const (
 	FromFile    Origin = "file"
 	FromDefault Origin = "default" // the vendor's default
 	FromFlag    Origin = "flag"
+	FromPreset  Origin = "preset" // see Target.Implied
 	Assumed     Origin = "assumed"
 )
 

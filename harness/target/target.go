@@ -38,6 +38,9 @@ type Target struct {
 	// Configure validates a configuration, and returns the effective options: the given ones plus
 	// the defaults of all others. If Configure is nil, only Option.Values are checked.
 	Configure func(c Config) (map[string]string, error)
+	// Implied names the options whose values follow from those in c, as from a preset. Swarm runs and
+	// hunts do not vary them if the user gave that preset. Implied may be nil.
+	Implied func(c Config) []string
 	// New returns the System that describes one cluster. place provides the addresses of its nodes,
 	// which are not running yet. Environments must call Target.System instead.
 	New func(c Config, place Place) (*System, error)
@@ -137,7 +140,7 @@ type Mode struct {
 	// Sizes lists the cluster sizes that --nemesis swarm chooses from. A size that is listed twice
 	// is twice as likely. The default is 2 to 5, mostly 2 and 3.
 	Sizes []int
-	// Setups are the presets from which --nemesis swarm chooses before it makes any other choice.
+	// Setups are the configurations from which --nemesis swarm chooses before it makes any other choice.
 	// Their shares add up to at most 1.
 	Setups []Setup
 	// Recommended has the durability options that the vendor recommends for production, where they
@@ -165,11 +168,11 @@ func (t *Target) WorkloadDefault(name string) (value string, ok bool) {
 	return "", false
 }
 
-// Setup is a preset: a combination of cluster size and options that independent random choices
-// would rarely produce. The other options are chosen as usual. A preset that conflicts with the
+// Setup is a combination of cluster size and options that independent random choices
+// would rarely produce. The other options are chosen as usual. A setup that conflicts with the
 // command line is skipped.
 type Setup struct {
-	Share   float64 // fraction of seeds that use the preset, from 0 to 1
+	Share   float64 // fraction of seeds that use the setup, from 0 to 1
 	Nodes   int     // if 0, the size is chosen at random as usual
 	Options map[string]string
 	// Evenly chooses the size and the other options uniformly, so that rare values are combined.

@@ -35,14 +35,16 @@ type Options struct {
 
 // OptionTable lists the mode's broker options. It omits client options.
 func OptionTable() []options.Option {
+	flushInterval := options.FlushInterval()
+	flushInterval.Vendor = "10" // DLedgerConfig.flushFileInterval
 	return append(options.LogTable(), []options.Option{
 		{Name: "commit.ms", Default: "20", Allowed: "1 to 10000", Doc: "on an idle log, followers learn of a commit after " +
 			"one to two times this interval"},
 		{Name: "election.ms", Default: "400", Allowed: "10 to 60000", Doc: "a candidate waits for votes for one to two " +
 			"times this timeout; at least heartbeat.ms"},
-		{Name: "flush", Default: "sync", Allowed: "sync or async", Doc: "sync: replicas flush before they acknowledge; " +
+		{Name: "flush", Default: "sync", Vendor: "async", Allowed: "sync or async", Doc: "sync: replicas flush before they acknowledge; " +
 			"async: they flush every flush.interval.ms (as in DLedger); votes are always flushed"},
-		options.FlushInterval(),
+		flushInterval,
 		{Name: "heartbeat.ms", Default: "400", Allowed: "10 to 60000", Doc: "a follower starts an election after one to " +
 			"two times this timeout without contact from the leader"},
 		{Name: "lease.ms", Default: "300", Allowed: "10 to 60000", Doc: "a leader steps down after this long without " +

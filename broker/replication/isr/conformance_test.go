@@ -20,7 +20,7 @@ func isrMode() conformance.Mode {
 	safe := map[string]string{"flush.messages": "1", "min.insync.replicas": "2", "default.replication.factor": "5", "replica.lag.time.max.ms": "1000", "eligible.leader.replicas.enable": "true"}
 	return conformance.Mode{
 		Open: func(cfg replication.Config, given map[string]string) (replication.Broker, error) {
-			opts, err := ParseOptions(given)
+			opts, err := ParseOptions(conformance.OnVendorPreset(given))
 			if err != nil {
 				return nil, err
 			}

@@ -46,6 +46,8 @@
 //     caught-up replicas that may join the ISR (Partition.maybeIncrementLeaderHW).
 //   - A follower that resets its log receives the leader's producer state, so it still detects
 //     duplicates of deleted batches.
+//   - By default, min.insync.replicas is 2 and flush.messages is 1. preset=vendor has Kafka's
+//     defaults.
 //   - flush.messages is either 1 or never. If all of a broker's logs use 1, it can verify after a
 //     crash that it has every acknowledged record, and registers as after a clean shutdown; see
 //     logsIntact.

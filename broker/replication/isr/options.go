@@ -62,9 +62,9 @@ func OptionTable() []options.Option {
 		{Name: "default.replication.factor", Default: "3", Allowed: "1 to 100", Doc: "replicas of a partition; at most one per node"},
 		{Name: "eligible.leader.replicas.enable", Default: "false", Allowed: "true or false", Doc: "replicas that left the " +
 			"ISR while it was below min.insync.replicas remain eligible as leaders (KIP-966)"},
-		{Name: "flush.messages", Default: flushNever, Allowed: "1 or " + flushNever, Doc: "1: replicas flush before they " +
-			"acknowledge; otherwise they acknowledge from the page cache (as in Kafka)"},
-		{Name: "min.insync.replicas", Default: "1", Allowed: "1 to 100", Doc: "minimum ISR size; below it, " +
+		{Name: "flush.messages", Default: "1", Vendor: flushNever, Allowed: "1 or " + flushNever, Doc: "1: replicas flush " +
+			"before they acknowledge; otherwise they acknowledge from the page cache"},
+		{Name: "min.insync.replicas", Default: "2", Vendor: "1", Single: "1", Allowed: "1 to 100", Doc: "minimum ISR size; below it, " +
 			"the high watermark does not advance and writes with acks=all are rejected"},
 		{Name: "partitions", Default: "3", Allowed: fmt.Sprintf("1 to %d", partitions.MaxPartitions), Doc: "default number " +
 			"of partitions per topic"},

@@ -1,6 +1,7 @@
 package isr
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -23,11 +24,11 @@ func FailoverTable() []options.Option {
 	return []options.Option{
 		{Name: failoverOption, Default: "none", Allowed: "none or controller", Doc: "none: the operator promotes a new leader; " +
 			"controller: controllers elect one from the in-sync replicas (as in RocketMQ 5)"},
-		{Name: "all-ack", Default: "false", Allowed: "true or false", Doc: "with failover=controller: " +
+		{Name: "all-ack", Default: "true", Vendor: "false", Allowed: "true or false", Doc: "with failover=controller: " +
 			"acknowledgements wait for all in-sync replicas; if false, they wait only for the leader, " +
 			"and consumers can read unreplicated messages"},
-		{Name: "min-in-sync", Default: "1", Allowed: "1 to 100", Doc: "with all-ack=true: minimum ISR size; below it, " +
-			"writes are rejected"},
+		{Name: "min-in-sync", Default: "2", Vendor: "1", Single: "1", Allowed: "1 to 100", Doc: "with all-ack=true: " +
+			"minimum ISR size; below it, writes are rejected"},
 		{Name: "unclean", Default: "false", Allowed: "true or false", Doc: "with failover=controller: " +
 			"elect an out-of-sync replica if no in-sync replica is available"},
 	}
@@ -37,8 +38,8 @@ func FailoverTable() []options.Option {
 type Failover struct{ Options }
 
 // Fails reports whether master-slave options enable automatic failover (failover=controller). If
-// they do not, the other options of FailoverTable must have their defaults. rest holds the options
-// that are not in FailoverTable.
+// they do not, the other options of FailoverTable must be disabled, as in RocketMQ's defaults. rest
+// holds the options that are not in FailoverTable.
 func Fails(m map[string]string) (controlled bool, rest map[string]string, err error) {
 	rest = maps.Clone(m)
 	failoverOnly := maps.Clone(m)
@@ -46,8 +47,10 @@ func Fails(m map[string]string) (controlled bool, rest map[string]string, err er
 	p := options.Read(FailoverTable(), failoverOnly)
 	controlled = p.OneOf(failoverOption, "none", "controller") == 1
 	for _, o := range FailoverTable() {
-		if _, given := m[o.Name]; given && !controlled && o.Name != failoverOption && m[o.Name] != o.Default {
-			p.Refuse("option %s=%s needs failover=controller", o.Name, m[o.Name])
+		value, given := m[o.Name]
+		isEnabled := given && o.Name != failoverOption && value != cmp.Or(o.Vendor, o.Default)
+		if isEnabled && !controlled {
+			p.Refuse("option %s=%s needs failover=controller", o.Name, value)
 		}
 		delete(rest, o.Name)
 	}
@@ -57,7 +60,7 @@ func Fails(m map[string]string) (controlled bool, rest map[string]string, err er
 // ControlledTable lists every option of master-slave mode with failover=controller.
 func ControlledTable() []options.Option {
 	return append(append(options.LogTable(), FailoverTable()...),
-		options.Option{Name: "flush", Default: "async", Allowed: "async or sync", Doc: "sync: replicas flush before " +
+		options.Option{Name: "flush", Default: "sync", Vendor: "async", Allowed: "async or sync", Doc: "sync: replicas flush before " +
 			"they acknowledge"},
 		options.Option{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "a batch that is not " +
 			"sufficiently replicated within this time gets a weak acknowledgement"},
@@ -69,6 +72,9 @@ func ParseFailover(m map[string]string) (Failover, error) {
 	o, err := ParseOptions(nil)
 	if err != nil {
 		return Failover{}, err
+	}
+	if m["all-ack"] == "false" { // an acknowledgement counts on the leader alone
+		m = options.ForReplicas(ControlledTable(), m, 1)
 	}
 	p := options.Read(ControlledTable(), m)
 	log := p.Log()

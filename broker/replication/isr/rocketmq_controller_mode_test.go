@@ -17,7 +17,7 @@ import (
 func failoverMode(options map[string]string) conformance.Mode {
 	m := isrMode()
 	m.Open = func(cfg replication.Config, given map[string]string) (replication.Broker, error) {
-		f, err := ParseFailover(given)
+		f, err := ParseFailover(conformance.OnVendorPreset(given))
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +75,8 @@ func TestFailoverOptions(t *testing.T) {
 	}{
 		{map[string]string{"all-ack": "true", "min-in-sync": "3", "unclean": "true", "flush": "sync", "partitions": "5"}, ""},
 		{map[string]string{"groups": "2"}, "want 1 with failover=controller"},
-		{map[string]string{"min-in-sync": "2"}, "needs all-ack=true"},
+		{map[string]string{"all-ack": "false"}, ""},
+		{map[string]string{"all-ack": "false", "min-in-sync": "2"}, "needs all-ack=true"},
 		{map[string]string{"copies": "2"}, "unknown option \"copies\""},
 		{map[string]string{"all-ack": "yes"}, "want true or false"},
 	} {

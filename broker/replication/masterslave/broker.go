@@ -188,7 +188,7 @@ func (b *Broker) initProtocolConfig() (err error) {
 		}
 	}
 	b.fingerprint = b.protoCfg.Fingerprint()
-	return b.opts.Suit(b.cfg.Members)
+	return b.opts.Suit(b.cfg.Members, b.cfg.Node)
 }
 
 // Start implements replication.Life.

@@ -36,7 +36,7 @@ func runCluster(t *testing.T, n int, options map[string]string, f func(cl *testC
 
 func runSeededCluster(t *testing.T, n int, seed uint64, options map[string]string, f func(cl *testCluster)) {
 	t.Helper()
-	opts, err := ParseOptions(options)
+	opts, err := ParseOptions(conformance.OnVendorPreset(options))
 	require.NoError(t, err)
 	cl := &testCluster{options: options}
 	m := conformance.Mode{Open: func(cfg replication.Config, _ map[string]string) (replication.Broker, error) {
@@ -56,7 +56,7 @@ func runSeededCluster(t *testing.T, n int, seed uint64, options map[string]strin
 func (cl *testCluster) config(id int32) Config { return cl.brokerConfig(cl.Config(id)) }
 
 func (cl *testCluster) brokerConfig(cfg replication.Config) Config {
-	opts, err := ParseOptions(cl.options)
+	opts, err := ParseOptions(conformance.OnVendorPreset(cl.options))
 	require.NoError(cl.T, err)
 	opts.Log.CheckpointBytes = cl.checkpointBytes
 	if cl.logs != nil {
@@ -109,7 +109,7 @@ func (cl *testCluster) awaitLeader(id int32) {
 // node via knows each group's leader, because an earlier request would get a retriable error.
 func (cl *testCluster) createTopic(via int32, name string) {
 	cl.T.Helper()
-	opts, err := ParseOptions(cl.options)
+	opts, err := ParseOptions(conformance.OnVendorPreset(cl.options))
 	require.NoError(cl.T, err)
 	for g := range opts.Groups {
 		cl.WaitUntil(fmt.Sprintf("node %d knows the leader of group %d", via, g), func() bool {

@@ -54,7 +54,7 @@ func conformanceMode() conformance.Mode {
 			if len(cfg.Members) == 1 {
 				options = map[string]string{"flush": options["flush"]}
 			}
-			opts, err := ParseOptions(options)
+			opts, err := ParseOptions(conformance.OnVendorPreset(options))
 			if err != nil {
 				return nil, err
 			}

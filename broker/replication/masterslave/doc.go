@@ -40,6 +40,8 @@
 //
 // # Differences from RocketMQ
 //
+//   - By default, two nodes flush a message before it is acknowledged. preset=vendor has
+//     RocketMQ's defaults.
 //   - RocketMQ's master streams its log, and the slave reports offsets. Here, each response needs a
 //     request, as in Kafka.
 //   - RocketMQ's classic mode compares only log lengths. Here, nodes compare epochs and log hashes.

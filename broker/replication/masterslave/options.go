@@ -23,7 +23,7 @@ func OptionTable() []options.Option {
 	return append(options.LogTable(), []options.Option{
 		{Name: "copies", Default: "2", Allowed: "2 to the size of the group", Doc: "with replication=sync: " +
 			"replicas that an acknowledgement waits for, including the leader"},
-		{Name: "flush", Default: "async", Allowed: "async, sync or leader", Doc: "which replicas flush before they " +
+		{Name: "flush", Default: "sync", Vendor: "async", Allowed: "async, sync or leader", Doc: "which replicas flush before they " +
 			"acknowledge; sync: all; leader: only the leader; async: none, they flush every flush.interval.ms"},
 		options.FlushInterval(),
 		{Name: "follower-read", Default: "false", Allowed: "true or false", Doc: "followers serve reads up to their " +
@@ -32,8 +32,8 @@ func OptionTable() []options.Option {
 			"behaviour after replication.timeout.ms expires, until followers catch up; weak: keep waiting, " +
 			"and acknowledge weakly; refuse: reject writes that require replication; degrade: " +
 			"acknowledge without waiting for followers"},
-		{Name: "replication", Default: "async", Allowed: "async or sync", Doc: "async: acknowledgements wait only for the " +
-			"leader; sync: they wait for the number of replicas set by copies"},
+		{Name: "replication", Default: "sync", Vendor: "async", Single: "async", Allowed: "async or sync", Doc: "async: " +
+			"acknowledgements wait only for the leader; sync: they wait for the number of replicas set by copies"},
 		{Name: "replication.timeout.ms", Default: "3000", Allowed: "1 to 3600000", Doc: "a batch that is not sufficiently " +
 			"replicated within this time gets a weak acknowledgement"},
 		{Name: "visible", Default: "replicated", Allowed: "replicated or appended", Doc: "what consumers can read: " +
@@ -78,13 +78,16 @@ func ParseOptions(m map[string]string) (Options, error) {
 	return o, p.Err()
 }
 
-// Suit validates the options against the cluster's node list.
-func (o Options) Suit(nodes []replication.Member) error {
+// Suit validates the options of the node self against the cluster's node list.
+func (o Options) Suit(nodes []replication.Member, self int32) error {
 	sizes, err := o.Log.Sizes(nodes)
-	for g, n := range sizes {
-		if n < o.Copies {
-			return fmt.Errorf("option copies=%d: group %d has only %d nodes", o.Copies, g, n)
+	if err != nil {
+		return err
+	}
+	for _, m := range nodes {
+		if m.ID == self && sizes[m.Group] < o.Copies {
+			return fmt.Errorf("option copies=%d: group %d has only %d nodes", o.Copies, m.Group, sizes[m.Group])
 		}
 	}
-	return err
+	return nil
 }

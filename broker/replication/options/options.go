@@ -16,6 +16,8 @@ import (
 type Option struct {
 	Name    string
 	Default string
+	Vendor  string // the default with preset=vendor, if it differs
+	Single  string // the default without a follower, if it differs; see ForReplicas
 	Allowed string // the allowed values or range, as text
 	Doc     string
 }
@@ -28,8 +30,8 @@ type Reader struct {
 	err      error
 }
 
-// Read returns a Reader for the explicitly set values. All other options take their defaults. A
-// name that is not in the table is an error.
+// Read returns a Reader for the explicitly set values. All other options take their defaults under
+// the preset. A name that is not in the table is an error.
 func Read(table []Option, explicit map[string]string) *Reader {
 	r := &Reader{table: table, explicit: explicit, parsed: make(map[string]string)}
 	for _, name := range slices.Sorted(maps.Keys(explicit)) {
@@ -76,7 +78,7 @@ func (r *Reader) value(name string) (string, Option) {
 	if v, ok := r.explicit[name]; ok {
 		return v, o
 	}
-	return o.Default, o
+	return o.defaultUnder(r.explicit[Preset]), o
 }
 
 // Number parses an integer option between low and high, inclusive.

@@ -31,9 +31,10 @@ const (
 	maxDurationMillis    = 9223372036854
 )
 
-// ServerTable describes the options in Server, sorted by name.
+// ServerTable describes the options in Server and the preset, sorted by name.
 func ServerTable() []Option {
 	all := slices.Concat(consumersTable(), transactionsTable(), []Option{
+		presetOption(),
 		{Name: optBatchBytes, Default: strconv.Itoa(records.DefaultBatchBytes), Allowed: fmt.Sprintf("1 to %d", records.MostBatchBytes), Doc: "size of the largest record batch that a producer may send, unless its topic has max.message.bytes"},
 		{Name: optTimestampAfterMax, Default: "3600000", Allowed: fmt.Sprintf("0 to %d",
 			maxDurationMillis), Doc: "how far a record's timestamp " +
@@ -46,6 +47,7 @@ func ServerTable() []Option {
 
 // Server parses the options in ServerTable.
 func (r *Reader) Server() Server {
+	r.OneOf(Preset, PresetDurable, PresetVendor)
 	return Server{
 		RequestBytes: r.Number(optRequestBytes, minRequestBytes, maxRequestBytes),
 		BatchBytes:   r.Number(optBatchBytes, 1, records.MostBatchBytes),

@@ -107,6 +107,10 @@ func hasSetting(all []target.Setting, s target.Setting) bool {
 // optionSettings describes the target's options when there are no files. A default of assay that
 // differs from the vendor's is an assumption.
 func optionSettings(p *experiment.Configured) (all []target.Setting) {
+	var implied []string
+	if t := p.TargetDef(); t.Implied != nil {
+		implied = t.Implied(p.TargetConfig())
+	}
 	for _, o := range p.TargetDef().Options {
 		if !o.In(p.TargetConfig().Mode) {
 			continue
@@ -115,6 +119,8 @@ func optionSettings(p *experiment.Configured) (all []target.Setting) {
 		values := slices.Concat(o.Values, o.Swarm)
 		if _, stated := p.Options[o.Name]; stated {
 			s.Source = target.FromFlag
+		} else if slices.Contains(implied, o.Name) {
+			s.Source = target.FromPreset
 		} else if o.VendorDefault != "" && o.VendorDefault != s.Value {
 			s.Source, values = target.Assumed, []string{o.VendorDefault}
 			s.Hint = fmt.Sprintf("this is assay's default; for the vendor's, use --set %s=%s", o.Name, o.VendorDefault)

@@ -27,7 +27,7 @@ func catalog(k nemesis.Kind) experiment.Catalog {
 
 func spec(faults ...string) experiment.Spec {
 	s := experiment.Default()
-	s.Nemesis = faults
+	s.Nemesis, s.Options = faults, map[string]string{"preset": "vendor"} // the fake cluster below does not sync
 	s.Time, s.Interval, s.Rate, s.Seed = 20*time.Second, 5*time.Second, 50, 1
 	return s
 }
@@ -134,7 +134,7 @@ func TestImpactAndCatchUpAreRecorded(t *testing.T) {
 // consumer offsets as after kill.
 func TestIsCheckedLikeKill(t *testing.T) {
 	s := spec("recrash:leader")
-	s.Workload, s.Options = "group", map[string]string{"offsets": "side"}
+	s.Workload, s.Options = "group", map[string]string{"preset": "vendor", "offsets": "side"}
 	res := assaytest.Run(t, s, assaytest.With(catalog(recrash.Kind())), assaytest.AllowPermitted())
 	require.Equal(t, judge.ExitPermitted, res.Summary.Exit, res.Why())
 }

@@ -19,7 +19,7 @@ func changeTable(c target.Config) remedy.Table {
 	t := remedy.Table{Config: c}
 	set := func(key, value, hazard string, needs ...*remedy.Change) {
 		current, ok := c.Options[key]
-		if n, _ := strconv.Atoi(current); ok && (value != "2" || n < 2) { // never lower a replica count
+		if n, _ := strconv.Atoi(current); ok && (value != "2" || n <= 2) { // never lower a replica count
 			t.Rows = append(t.Rows, &remedy.Change{
 				Target: "--set " + key + "=" + value, Hazard: hazard, Link: guide, Set: map[string]string{key: value}, Needs: needs,
 			})

@@ -27,7 +27,7 @@ type mode struct {
 	optionTable           func() []options.Option
 	parse                 func(values map[string]string) (topology, error)
 	swarmValues           func() map[string][]string // by option, the values that --nemesis swarm chooses from
-	presets               func() []target.Setup
+	setups                func() []target.Setup
 	newOperator           func(t *topicAdmin) harness.Groups // returns the mode's admin client
 }
 
@@ -38,6 +38,8 @@ type topology struct {
 	ackReplicas  int  // replicas, including the leader, that an acknowledgement needs; 0 means a majority
 	minISR       int  // min.insync.replicas; 0 if the mode has no ISR
 	followerRead bool // followers serve consumers
+
+	values map[string]string // the broker options that are in effect, with their defaults
 }
 
 // modes returns all modes in display order.
@@ -49,7 +51,7 @@ func modes() []mode {
 			optionTable: func() []options.Option {
 				return slices.Concat(masterslave.OptionTable(), isr.FailoverTable(), []options.Option{controllersOption()})
 			},
-			swarmValues: swarmMasterSlave, presets: presetsMasterSlave,
+			swarmValues: swarmMasterSlave, setups: setupsMasterSlave,
 			parse: func(values map[string]string) (topology, error) {
 				_, values, err := isr.Fails(values)
 				if err != nil {
@@ -61,6 +63,7 @@ func modes() []mode {
 					partitions:   int(o.Log.DefaultPartitions),
 					ackReplicas:  o.Copies,
 					followerRead: o.FollowerRead,
+					values:       o.Values,
 				}, err
 			},
 			newOperator: newMasterSlaveOperator,
@@ -68,10 +71,10 @@ func modes() []mode {
 		{
 			name: DLedger, doc: "the commit log is a Raft log: the leader is elected, and acknowledgements wait for a majority",
 			sizes:       []int{3, 3, 3, 3, 3, 3, 2, 4, 5, 5}, // with two nodes, every fault stops the group
-			optionTable: dledger.OptionTable, swarmValues: swarmDLedger, presets: presetsDLedger,
+			optionTable: dledger.OptionTable, swarmValues: swarmDLedger, setups: setupsDLedger,
 			parse: func(values map[string]string) (topology, error) {
 				o, err := dledger.ParseOptions(values)
-				return topology{groups: int(o.Log.Groups), partitions: int(o.Log.DefaultPartitions)}, err
+				return topology{groups: int(o.Log.Groups), partitions: int(o.Log.DefaultPartitions), values: o.Values}, err
 			},
 			newOperator: newDLedgerOperator,
 		},
@@ -84,10 +87,12 @@ func modes() []mode {
 					return o.Name == optReplicas
 				}), controllersOption())
 			},
-			swarmValues: swarmISR, presets: presetsISR,
+			swarmValues: swarmISR, setups: setupsISR,
 			parse: func(values map[string]string) (topology, error) {
 				o, err := isr.ParseOptions(values)
-				return topology{groups: 1, partitions: int(o.Partitions), minISR: o.Defaults.MinISR, followerRead: o.Closest}, err
+				return topology{
+					groups: 1, partitions: int(o.Partitions), minISR: o.Defaults.MinISR, followerRead: o.Closest, values: o.Values,
+				}, err
 			},
 			newOperator: newISROperator,
 		},
@@ -139,7 +144,7 @@ func (m mode) withFailover(hasController bool) mode {
 	m.optionTable = func() []options.Option { return append(isr.ControlledTable(), controllersOption()) }
 	m.parse = func(values map[string]string) (topology, error) {
 		o, err := isr.ParseFailover(values)
-		return topology{groups: 1, partitions: int(o.Partitions), minISR: o.Defaults.MinISR}, err
+		return topology{groups: 1, partitions: int(o.Partitions), minISR: o.Defaults.MinISR, values: o.Values}, err
 	}
 	return m
 }
@@ -148,7 +153,7 @@ func (m mode) withFailover(hasController bool) mode {
 func describeModes() []target.Mode {
 	var out []target.Mode
 	for _, m := range modes() {
-		out = append(out, target.Mode{Name: m.name, Doc: m.doc, Sizes: m.sizes, Setups: m.presets()})
+		out = append(out, target.Mode{Name: m.name, Doc: m.doc, Sizes: m.sizes, Setups: m.setups()})
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/broker/replication/options"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
 )
 
@@ -31,6 +32,12 @@ const (
 	optFlushInterval = "flush.interval.ms"
 	optCheckpoint    = "checkpoint.bytes"
 	optEligible      = "eligible.leader.replicas.enable"
+)
+
+// OptPreset is the option that selects the durability defaults, and PresetVendor its weaker value.
+const (
+	OptPreset    = options.Preset
+	PresetVendor = options.PresetVendor
 )
 
 const (
@@ -91,11 +98,14 @@ func Options() []harness.Option {
 		swarm := m.swarmValues()
 		for _, o := range m.options() {
 			option := harness.Option{Name: o.Name, Default: o.Default, Allowed: o.Allowed, Doc: o.Doc, Swarm: swarm[o.Name]}
-			if o.Name != "failover" { // like the mode, failover is chosen by the user and never varied automatically
+			if o.Vendor != "" {
+				option.Doc += "; the default with preset=vendor is " + o.Vendor
+			}
+			if o.Name != "failover" && o.Name != options.Preset { // like the mode, these decide other options and are not varied alone
 				option.Values = parseAllowedValues(o.Allowed)
 			}
 			same := slices.IndexFunc(out, func(p harness.Option) bool {
-				return p.Name == o.Name && p.Default == o.Default && p.Allowed == o.Allowed && p.Doc == o.Doc &&
+				return p.Name == o.Name && p.Default == o.Default && p.Allowed == o.Allowed && p.Doc == option.Doc &&
 					slices.Equal(p.Swarm, option.Swarm)
 			})
 			if same >= 0 {
@@ -108,6 +118,21 @@ func Options() []harness.Option {
 	}
 	slices.SortStableFunc(out, func(a, b harness.Option) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+// impliedOptions returns the options whose values a given preset chooses, for target.Target.Implied.
+func impliedOptions(c target.Config) (names []string) {
+	if _, given := c.Options[options.Preset]; !given {
+		return nil
+	}
+	for _, m := range modes() {
+		for _, o := range m.options() {
+			if m.name == c.Mode && o.Vendor != "" {
+				names = append(names, o.Name)
+			}
+		}
+	}
+	return names
 }
 
 // parseAllowedValues returns the values of a list such as "async, sync or leader", or nil for a

@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"github.com/assay-project/assay/broker/node"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/isr"
+	"github.com/assay-project/assay/broker/replication/options"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
@@ -62,7 +64,8 @@ func (s Spec) Settings() (Settings, error) {
 				k, harness.OneOf(m.optionNames()))
 		}
 	}
-	topo, err := m.parse(brokerOptions(s.Options))
+	groups, _ := strconv.Atoi(s.Options["groups"]) // the mode rejects a bad value
+	topo, err := m.parse(options.ForReplicas(m.optionTable(), brokerOptions(s.Options), s.Nodes/max(groups, 1)))
 	if err != nil {
 		return Settings{}, err
 	}
@@ -149,7 +152,7 @@ func (s Settings) GroupOf(id int32) int32 { return (id - 1) / int32(s.Nodes/s.Gr
 func (s Settings) Effective() map[string]string {
 	out := make(map[string]string)
 	for _, o := range s.mode.options() {
-		out[o.Name] = o.Default
+		out[o.Name] = cmp.Or(s.topology.values[o.Name], o.Default)
 	}
 	maps.Copy(out, s.explicitOptions)
 	if s.topology.ackReplicas > 0 {
@@ -196,10 +199,10 @@ func (s Settings) members(addr func(n harness.NodeID, port string) string) []rep
 // addresses. The data directory is not set.
 func (s Spec) nodeConfigs(members []replication.Member) []node.Config {
 	out := make([]node.Config, len(members))
-	options := brokerOptions(s.Options)
+	values := brokerOptions(s.Options)
 	if s.Mode == ISR {
 		brokers := slices.DeleteFunc(slices.Clone(members), func(m replication.Member) bool { return m.Controller })
-		options[optReplicas] = strconv.Itoa(len(brokers))
+		values[optReplicas] = strconv.Itoa(len(brokers))
 	}
 	for i, m := range members {
 		out[i] = node.Config{
@@ -209,7 +212,7 @@ func (s Spec) nodeConfigs(members []replication.Member) []node.Config {
 			Listen:  m.Kafka,
 			Peer:    m.Peer,
 			Nodes:   members,
-			Options: options,
+			Options: values,
 			Log:     "info",
 		}
 	}

@@ -44,7 +44,7 @@ func TestInvalidSpecsAreRejected(t *testing.T) {
 		"read-from value":     {masterSlaveSpec(3, "read-from", "anyone"), []string{"leader or follower"}},
 		"ladder and blind":    {masterSlaveSpec(3, "acks", "ladder", "resend", "blind"), []string{"acks=ladder with resend=blind needs idempotence=false"}},
 		"ladder and retries":  {masterSlaveSpec(3, "acks", "ladder", "retries", "3"), []string{"acks=ladder needs retries=0"}},
-		"on-timeout alone":    {masterSlaveSpec(3, "on-timeout", "degrade"), []string{"on-timeout=degrade needs replication=sync"}},
+		"on-timeout, async":   {masterSlaveSpec(3, "replication", "async", "on-timeout", "degrade"), []string{"on-timeout=degrade needs replication=sync"}},
 		"degrade and retries": {masterSlaveSpec(3, "replication", "sync", "on-timeout", "degrade", "retries", "3"), []string{"on-timeout=degrade needs retries=0"}},
 		"idempotence":         {masterSlaveSpec(3, "acks", "1", "idempotence", "true"), []string{"idempotence=true needs acks=all, not 1"}},
 		"bad idempotence":     {masterSlaveSpec(3, "idempotence", "maybe"), []string{"true or false"}},
@@ -52,7 +52,7 @@ func TestInvalidSpecsAreRejected(t *testing.T) {
 		"too many groups":     {masterSlaveSpec(2, "groups", "4"), []string{"groups=4"}},
 		"copies":              {masterSlaveSpec(2, "replication", "sync", "copies", "3"), []string{"copies=3 (want 1 to 2"}},
 		"copies in group":     {masterSlaveSpec(4, "replication", "sync", "copies", "3", "groups", "2"), []string{"copies=3 (want 1 to 2"}},
-		"copies, async":       {masterSlaveSpec(3, "copies", "2"), []string{"replication=sync"}},
+		"copies, async":       {masterSlaveSpec(3, "replication", "async", "copies", "2"), []string{"replication=sync"}},
 		"min ISR":             {Spec{Mode: ISR, Nodes: 3, Options: map[string]string{"min.insync.replicas": "4"}}, []string{"min.insync.replicas=4 (want 1 to 3"}},
 		"min ISR, controller": {masterSlaveSpec(3, "failover", "controller", "all-ack", "true", "min-in-sync", "4", "controllers", "3"), []string{"min-in-sync=4 (want 1 to 3"}},
 		"follower reads":      {masterSlaveSpec(3, "read-from", "follower"), []string{"follower-read=true"}},
@@ -76,21 +76,54 @@ func TestInvalidSpecsAreRejected(t *testing.T) {
 func TestSettings(t *testing.T) {
 	settings, err := masterSlaveSpec(3).Settings()
 	require.NoError(t, err)
-	require.Equal(t, topology{groups: 1, partitions: 3, ackReplicas: 1}, settings.topology)
+	require.Equal(t, topology{groups: 1, partitions: 3, ackReplicas: 2, values: settings.topology.values}, settings.topology)
 	require.Equal(t, kafkaclient.Options{Acks: -1, Idempotence: true, Resend: kafkaclient.ResendSome, Partitions: 3}, settings.Client)
 	require.Equal(t, withCoordinatorDefaults(map[string]string{
-		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "copies": "1", "failover": "none", "flush": "async", "flush.interval.ms": "500", "follower-read": "false", "groups": "1",
-		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "async", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
+		"acks": "all", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "copies": "2", "failover": "none", "flush": "sync", "flush.interval.ms": "500", "follower-read": "false", "groups": "1",
+		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "on-timeout": "weak", "partitions": "3", "read-from": "leader", "replication": "sync", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "visible": "replicated",
 	}), settings.Effective())
 
 	settings, err = masterSlaveSpec(3, "replication", "sync", "acks", "1", "retries", "5", "partitions", "7", "follower-read", "true", "read-from", "follower",
 		"replication.timeout.ms", "500").Settings()
 	require.NoError(t, err)
-	require.Equal(t, topology{groups: 1, partitions: 7, ackReplicas: 2, followerRead: true}, settings.topology)
+	require.Equal(t, topology{groups: 1, partitions: 7, ackReplicas: 2, followerRead: true, values: settings.topology.values}, settings.topology)
 	require.Equal(t, kafkaclient.Options{Acks: 1, Retries: 5, ReadFollower: true, Resend: kafkaclient.ResendSome, Partitions: 7}, settings.Client, "idempotence is off without acks=all")
 	require.Equal(t, "false", settings.Effective()["idempotence"])
 	require.Equal(t, "2", settings.Effective()["copies"])
+}
+
+// A stated option overrides the preset, and no default contradicts it or needs a missing follower.
+func TestDurabilityDefaults(t *testing.T) {
+	for _, c := range []struct {
+		mode        string
+		nodes       int
+		given, want string
+	}{
+		{MasterSlave, 2, "", "replication=sync copies=2 flush=sync"},
+		{MasterSlave, 1, "", "replication=async copies=1 flush=sync"},
+		{MasterSlave, 2, "groups=2", "replication=async copies=1 flush=sync"},
+		{MasterSlave, 3, "replication=async", "replication=async copies=1 flush=sync"},
+		{MasterSlave, 3, "preset=vendor", "replication=async copies=1 flush=async"},
+		{MasterSlave, 3, "preset=vendor replication=sync", "replication=sync copies=2 flush=async"},
+		{MasterSlave, 3, "failover=controller", "all-ack=true min-in-sync=2 flush=sync"},
+		{MasterSlave, 1, "failover=controller controllers=3", "all-ack=true min-in-sync=1 flush=sync"},
+		{MasterSlave, 3, "failover=controller all-ack=false", "all-ack=false min-in-sync=1 flush=sync"},
+		{MasterSlave, 3, "failover=controller preset=vendor", "all-ack=false min-in-sync=1 flush=async"},
+		{DLedger, 3, "", "flush=sync flush.interval.ms=500"},
+		{DLedger, 3, "preset=vendor", "flush=async flush.interval.ms=10"},
+		{ISR, 2, "", "min.insync.replicas=2 flush.messages=1"},
+		{ISR, 1, "controllers=3", "min.insync.replicas=1 flush.messages=1"},
+		{ISR, 3, "min.insync.replicas=1", "min.insync.replicas=1 flush.messages=1"},
+		{ISR, 3, "preset=vendor", "min.insync.replicas=1 flush.messages=" + neverFlush},
+	} {
+		config := target.Config{Mode: c.mode, Nodes: c.nodes, Options: setup(0, 0, c.given).Options}
+		effective, err := Target().Effective(config)
+		require.NoError(t, err, "%+v", c)
+		require.Subset(t, effective, setup(0, 0, c.want).Options, "%+v", c)
+		config.Options = effective
+		require.NoError(t, validateSpec(specFromEffective(config)), "%+v", c)
+	}
 }
 
 // With failover=controller, master-slave mode has different options, supports dedicated
@@ -100,7 +133,7 @@ func TestFailover(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 3, settings.controllers)
 	require.Equal(t, withCoordinatorDefaults(map[string]string{
-		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "controllers": "3", "failover": "controller", "flush": "async", "groups": "1",
+		"acks": "all", "all-ack": "true", "auto.create.topics.enable": "true", "checkpoint.bytes": "268435456", "cleanup.policy": "delete", "controllers": "3", "failover": "controller", "flush": "sync", "groups": "1",
 		"idempotence": "true", "linger.ms": "0", "trims": "false", "message.max.bytes": "1048588", "message.timestamp.after.max.ms": "3600000", "min-in-sync": "2", "partitions": "3", "read-from": "leader", "replication.timeout.ms": "3000", "retention.bytes": "-1", "retention.ms": "-1",
 		"resend": "some", "retries": "0", "segment.bytes": "67108864", "socket.request.max.bytes": "104857600", "unclean": "false",
 	}), settings.Effective())
@@ -197,8 +230,8 @@ func TestOptionsAreComplete(t *testing.T) {
 // that it requires.
 func withDefault(o harness.Option) Spec {
 	s := masterSlaveSpec(3, o.Name, o.Default)
-	if o.Name == "copies" {
-		s.Options["replication"] = "sync"
+	if o.Name == "all-ack" || o.Name == "min-in-sync" {
+		s.Options["failover"] = "controller"
 	}
 	return s
 }
@@ -209,13 +242,13 @@ func validateSpec(s Spec) error {
 	return err
 }
 
-// withCoordinatorDefaults adds the defaults of the consumer group and transaction options.
+// withCoordinatorDefaults adds the defaults of the preset, consumer group and transaction options.
 func withCoordinatorDefaults(options map[string]string) map[string]string {
 	maps.Copy(options, map[string]string{
 		"group.consumer.heartbeat.interval.ms": "5000", "group.consumer.session.timeout.ms": "45000", "group.initial.rebalance.delay.ms": "3000",
 		"group.max.session.timeout.ms": "1800000", "group.min.session.timeout.ms": "6000", "offsets": "log", "offsets.copy.interval.ms": "3000",
 		"offsets.flush.interval.ms": "5000", "offsets.retention.check.interval.ms": "600000", "offsets.retention.minutes": "10080",
-		"offsets.topic.num.partitions": "4", "reverse-sync": "false",
+		"offsets.topic.num.partitions": "4", "preset": "durable", "reverse-sync": "false",
 		"transaction.max.timeout.ms": "900000", "transaction.partition.verification.enable": "true", "transaction.version": "2",
 		"transaction.state.log.num.partitions": "4", "transactional.id.expiration.ms": "604800000",
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // This file supports swarm testing (--nemesis swarm), in which each run's seed selects a random
-// configuration. A preset fixes a combination of options that would rarely occur by chance. The
+// configuration. A setup fixes a combination of options that would rarely occur by chance. The
 // choices favor configurations with strong guarantees, because weak ones allow almost every
 // anomaly.
 
@@ -39,9 +39,9 @@ func withCommonSwarmValues(modeValues map[string][]string) map[string][]string {
 	return values
 }
 
-// preset returns a preset that is used by the given number of seeds out of every 40. options is a
+// setup returns a setup that is used by the given number of seeds out of every 40. options is a
 // space-separated list of name=value pairs.
-func preset(seeds, nodes int, options string) target.Setup {
+func setup(seeds, nodes int, options string) target.Setup {
 	s := target.Setup{Share: float64(seeds) / 40, Nodes: nodes, Options: make(map[string]string)}
 	for option := range strings.FieldsSeq(options) {
 		name, value, _ := strings.Cut(option, "=")
@@ -50,10 +50,10 @@ func preset(seeds, nodes int, options string) target.Setup {
 	return s
 }
 
-// uniformPreset returns a preset whose other options are chosen uniformly, so that rare values are
+// uniformSetup returns a setup whose other options are chosen uniformly, so that rare values are
 // combined.
-func uniformPreset(seeds int, options string) target.Setup {
-	s := preset(seeds, 0, options)
+func uniformSetup(seeds int, options string) target.Setup {
+	s := setup(seeds, 0, options)
 	s.Evenly = true
 	return s
 }
@@ -97,36 +97,38 @@ func swarmMasterSlave() map[string][]string {
 	})
 }
 
-// presetsMasterSlave returns the presets of master-slave mode. Seeds map to presets by position.
-// Add new presets at the end, so that the seeds recorded in ci/mutants keep theirs.
-func presetsMasterSlave() []target.Setup {
+// setupsMasterSlave returns the setups of master-slave mode. Seeds map to setups by position.
+// Add new setups at the end, so that the seeds recorded in ci/mutants keep theirs.
+func setupsMasterSlave() []target.Setup {
 	const withController, twoReplicas = "failover=controller ", "replication=sync copies=2 acks=all "
 	return []target.Setup{
-		preset(2, 3, withController+"all-ack=true min-in-sync=2 unclean=false acks=all"),
-		preset(2, 3, withController+"all-ack=true min-in-sync=1 unclean=false acks=all"),
-		uniformPreset(2, withController),
+		setup(2, 3, withController+"all-ack=true min-in-sync=2 unclean=false acks=all"),
+		setup(2, 3, withController+"all-ack=true min-in-sync=1 unclean=false acks=all"),
+		uniformSetup(2, withController),
 		// With three nodes, a promotion can proceed while a node with the latest messages is
 		// unreachable.
-		preset(4, 3, twoReplicas+"flush=sync"),
-		preset(1, 3, equalSizeEntries+twoReplicas+"flush=sync"),
-		preset(2, 3, equalSizeEntries+twoReplicas+"flush=async"),
-		preset(3, 4, twoReplicas+"groups=2"),
-		preset(2, 2, twoReplicas+"on-timeout=degrade retries=0"),
-		preset(1, 2, twoReplicas+"on-timeout=refuse"),
-		preset(2, 3, twoReplicas+"flush=sync "+realisticClients),
-		preset(1, 3, withController+"all-ack=true min-in-sync=2 unclean=false acks=all "+realisticClients),
-		preset(1, 3, twoReplicas+singleLongLog),
-		preset(1, 3, twoReplicas+"flush=async"),
-		uniformPreset(1, withController+"resend=none"),
-		uniformPreset(2, ""),
-		preset(2, 3, twoReplicas+"flush=leader"),
-		preset(1, 3, withController+"retention.ms=20000"),
+		setup(4, 3, twoReplicas+"flush=sync preset=durable"),
+		setup(1, 3, equalSizeEntries+twoReplicas+"flush=sync"),
+		setup(2, 3, equalSizeEntries+twoReplicas+"flush=async"),
+		setup(3, 4, twoReplicas+"groups=2"),
+		setup(2, 2, twoReplicas+"on-timeout=degrade retries=0"),
+		setup(1, 2, twoReplicas+"on-timeout=refuse"),
+		setup(2, 3, twoReplicas+"flush=sync "+realisticClients),
+		setup(1, 3, withController+"all-ack=true min-in-sync=2 unclean=false acks=all "+realisticClients),
+		setup(1, 3, twoReplicas+singleLongLog),
+		setup(1, 3, twoReplicas+"flush=async"),
+		uniformSetup(1, withController+"resend=none"),
+		uniformSetup(2, ""),
+		setup(2, 3, twoReplicas+"flush=leader"),
+		setup(1, 3, withController+"retention.ms=20000"),
 		// With asynchronous replication, a majority is not enough for a safe promotion.
-		preset(1, 3, "replication=async"),
-		preset(1, 3, compactedTopics+twoReplicas),
-		preset(1, 3, compactedIdlePartition+twoReplicas),
+		setup(1, 3, "replication=async"),
+		setup(1, 3, compactedTopics+twoReplicas),
+		setup(1, 3, compactedIdlePartition+twoReplicas),
 		// While a follower is down, retention soon deletes the records that it needs to catch up.
-		preset(2, 3, twoReplicas+"flush=sync retention.bytes=20000 segment.bytes=10000"),
+		setup(2, 3, twoReplicas+"flush=sync retention.bytes=20000 segment.bytes=10000"),
+		setup(4, 0, ""), // ci/mutants has recorded these seeds without a setup
+		setup(1, 0, "preset=vendor"),
 	}
 }
 
@@ -139,21 +141,24 @@ func swarmDLedger() map[string][]string {
 	})
 }
 
-func presetsDLedger() []target.Setup {
+func setupsDLedger() []target.Setup {
 	return []target.Setup{
-		preset(2, 6, "groups=2"),
+		setup(2, 6, "groups=2"),
 		// A long lease outlasts more faults.
-		preset(3, 3, "read=lease heartbeat.ms=1000 election.ms=1000 lease.ms=1000"),
+		setup(3, 3, "read=lease heartbeat.ms=1000 election.ms=1000 lease.ms=1000"),
 		// A leader waits 20 heartbeats for a follower before it deletes entries that the follower
 		// still needs.
-		preset(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
-		preset(5, 3, "acks=all flush=sync topics=1 "+realisticClients),
-		preset(1, 3, singleLongLog),
-		preset(2, 3, "flush=async"),
-		preset(1, 3, compactedTopics),
-		preset(2, 3, compactedIdlePartition),
+		setup(4, 3, "retention.bytes=20000 segment.bytes=10000 heartbeat.ms=250 election.ms=250 lease.ms=250"),
+		setup(5, 3, "acks=all flush=sync topics=1 "+realisticClients),
+		setup(1, 3, singleLongLog),
+		setup(2, 3, "flush=async"),
+		setup(1, 3, compactedTopics),
+		setup(2, 3, compactedIdlePartition),
 		// The lease must be bounded by the shorter of the heartbeat and election timeouts.
-		preset(2, 3, "read=lease heartbeat.ms=250 election.ms=2000 lease.ms=250"),
+		setup(2, 3, "read=lease heartbeat.ms=250 election.ms=2000 lease.ms=250"),
+		setup(2, 0, ""), // ci/mutants has recorded these seeds without a setup
+		setup(1, 0, "preset=durable"),
+		setup(1, 0, "preset=vendor"),
 	}
 }
 
@@ -174,17 +179,19 @@ func swarmISR() map[string][]string {
 	})
 }
 
-func presetsISR() []target.Setup {
+func setupsISR() []target.Setup {
 	const twoReplicas = "min.insync.replicas=2 acks=all "
 	const eligible = twoReplicas + optEligible + "=true unclean.leader.election.enable=false "
 	return []target.Setup{
-		preset(4, 3, eligible+"controllers=0 flush.messages="+neverFlush),
-		preset(4, 3, eligible+"controllers=3 flush.messages="+neverFlush),
-		preset(2, 3, eligible+"controllers=3 flush.messages=1"),
-		preset(2, 3, equalSizeEntries+twoReplicas+"unclean.leader.election.enable=true"),
-		preset(3, 3, twoReplicas+realisticClients),
-		preset(1, 3, twoReplicas+singleLongLog),
-		preset(2, 3, compactedTopics+twoReplicas),
+		setup(4, 3, eligible+"controllers=0 flush.messages="+neverFlush),
+		setup(4, 3, eligible+"controllers=3 flush.messages="+neverFlush),
+		setup(2, 3, eligible+"controllers=3 flush.messages=1"),
+		setup(2, 3, equalSizeEntries+twoReplicas+"unclean.leader.election.enable=true"),
+		setup(3, 3, twoReplicas+realisticClients),
+		setup(1, 3, twoReplicas+singleLongLog),
+		setup(2, 3, compactedTopics+twoReplicas),
+		setup(1, 0, "preset=durable"),
+		setup(1, 0, "preset=vendor"),
 	}
 }
 

@@ -31,6 +31,7 @@ func Target() *target.Target {
 			}
 			return s.Effective(), nil
 		},
+		Implied:      impliedOptions,
 		Transactions: assessTransactions,
 		New:          newSystem,
 		Timeouts:     timeouts,

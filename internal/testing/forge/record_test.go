@@ -21,7 +21,7 @@ import (
 
 // defaultRunFlags apply to every recorded run, unless its row overrides them. They generate few
 // operations, so that the corpus stays small.
-var defaultRunFlags = []string{"--time", "16s", "--rate", "14", "--interval", "4s", "--clients", "6", "--seed", "1"}
+var defaultRunFlags = []string{"--set", "preset=vendor", "--time", "16s", "--rate", "14", "--interval", "4s", "--clients", "6", "--seed", "1"}
 
 // TestUpdate regenerates the forged runs of runs.tsv, and records any missing base runs. With
 // -record, it records all base runs again, which is needed when the harness starts to record more

@@ -46,18 +46,18 @@ func windowPlans() []windowPlan {
 - {fault: "power:all", at: 5500ms, for: 200ms}
 - {fault: "power:follower", at: 9s, for: 2s}`},
 		{name: "restarts", mode: "isr",
-			options: "unclean.leader.election.enable=true min.insync.replicas=2", faults: `
+			options: "preset=vendor unclean.leader.election.enable=true min.insync.replicas=2", faults: `
 - {fault: restart, nodes: n3, at: 1s, for: 1s}
 - {fault: restart, nodes: n3, at: 7s, for: 1s}`},
 		{name: "unclean-election", mode: "isr", losesMessages: true,
-			options: "unclean.leader.election.enable=true controllers=1 replica.lag.time.max.ms=1000", faults: `
+			options: "preset=vendor unclean.leader.election.enable=true controllers=1 replica.lag.time.max.ms=1000", faults: `
 - {fault: hold/appended, nodes: [n2, n3], to: n1, at: 3s, for: 4s}
 - {fault: restart, nodes: n1, at: 6500ms, for: 4s}`},
 		{name: "complete-successor", mode: "master-slave", options: "replication=sync copies=2 flush=sync", faults: `
 - {fault: kill, nodes: n3, at: 2s, for: 4s}
 - {fault: kill, nodes: n1, at: 3s, for: 7s}
 - {fault: "promote:follower", at: 3500ms, for: 500ms}`},
-		{name: "lagging-successor", mode: "master-slave", options: "replication=async", losesMessages: true, faults: `
+		{name: "lagging-successor", mode: "master-slave", options: "preset=vendor", losesMessages: true, faults: `
 - {fault: partition/alone, nodes: n1, at: 3s, for: 2500ms}
 - {fault: wipe, nodes: n1, at: 5s, for: 5s}`},
 	}

@@ -49,7 +49,7 @@ func TestUnreadableFileIsReportedAndKept(t *testing.T) {
 	for content, isReplaced := range map[string]bool{
 		"": true, "\x00\x00": true, "{\n \"past_fo": true, `{"failed": [{"ar`: true,
 		`{"past_format": 2, "nights": [], "problems": [null]}`: true,
-		`{"past_format": 3, "nights": 5}`:                      false,
+		`{"past_format": 4, "nights": 5}`:                      false,
 		`{"hotel": "x", "nights": [{"price": 90}]}`:            false,
 		`{"out": "hunt"}`: false, "name: broker": false, "null": false,
 	} {

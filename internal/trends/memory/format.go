@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,7 +14,8 @@ import (
 )
 
 // currentFormat is the only format that is written. Format 1 has no number, and lists commands.
-const currentFormat = 2
+// Up to format 2, the reference broker had weak defaults.
+const currentFormat = 3
 
 // format is always encoded as currentFormat, so that the zero History is valid.
 type format struct{}
@@ -34,7 +36,7 @@ func (h *History) UnmarshalJSON(b []byte) error {
 		return err
 	case header.Format > currentFormat:
 		return fmt.Errorf("%w (format %d, want up to %d)", errNewer, header.Format, currentFormat)
-	case header.Format < currentFormat && header.Failed == nil:
+	case header.Format < 2 && header.Failed == nil:
 		return errors.New(`"past_format" is missing or invalid`)
 	case header.Nights == nil:
 		return errors.New(`"nights" is missing`)
@@ -60,11 +62,29 @@ func (h *History) UnmarshalJSON(b []byte) error {
 		}
 	}
 	for _, p := range h.Problems {
+		if header.Format < 3 {
+			p.stateVendorPreset()
+		}
 		if p.Command != nil && !isSafeCommand(p.Command) {
 			p.Command, p.Skipped = nil, "its stored command is not a plain test of the reference broker"
 		}
 	}
 	return nil
+}
+
+// stateVendorPreset gives an older plan or command the defaults with which it failed. Those of
+// dledger mode have not changed, and swarm runs choose their own durability options.
+func (p *Problem) stateVendorPreset() {
+	if p.Plan != nil && p.Symptom.Target == referenceTarget && p.Plan.Mode != "dledger" {
+		options := map[string]string{"preset": "vendor"}
+		maps.Copy(options, p.Plan.Options)
+		p.Plan.Options = options
+	}
+	isRun := len(p.Command) > 0 && p.Command[0] == "run"
+	isUnaffected := slices.ContainsFunc(p.Command, func(arg string) bool { return arg == "dledger" || strings.HasPrefix(arg, "swarm") })
+	if isRun && !isUnaffected {
+		p.Command = append(p.Command, "--set", "preset=vendor")
+	}
 }
 
 // failedCommand is an entry of format 1.

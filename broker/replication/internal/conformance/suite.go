@@ -69,6 +69,14 @@ func kafkaError(err error) *kerr.Error {
 	return ke
 }
 
+// OnVendorPreset returns a copy of options whose preset is vendor, unless it has another. A test then
+// states each durability option that it relies on.
+func OnVendorPreset(options map[string]string) map[string]string {
+	merged := map[string]string{"preset": "vendor"}
+	maps.Copy(merged, options)
+	return merged
+}
+
 // WithOptions returns a copy of options with overrides, which are given as alternating names and
 // values.
 func WithOptions(options map[string]string, pairs ...string) map[string]string {

@@ -86,7 +86,8 @@ type Config struct {
 	Side Side
 }
 
-// Default returns the default configuration of a mode.
+// Default returns the configuration that Parse starts from. A run records every option, so these
+// values apply only to options that an older manifest lacks. They are not the broker's defaults.
 func Default(mode string, nodes int) Config {
 	c := Config{
 		Mode: mode, Nodes: nodes, Groups: 1, Replication: Async, Copies: 2,

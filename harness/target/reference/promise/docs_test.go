@@ -130,7 +130,7 @@ func dledgerTable() string {
 // omits stale reads, which the text above the table covers.
 func isrTable() string {
 	var b strings.Builder
-	b.WriteString("| Fault | min.insync.replicas=2, flush.messages=1 | min.insync.replicas=2 | Defaults | acks=1 | Unclean elections |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| Fault | Defaults | Vendor, min.insync.replicas=2 | Vendor | Vendor, acks=1 | Vendor, unclean elections |\n|---|---|---|---|---|---|\n")
 	isrConfig := func(change func(*promise.Config)) promise.Config {
 		c := promise.Default(promise.ISR, 3)
 		change(&c)
