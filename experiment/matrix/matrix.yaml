@@ -28,7 +28,7 @@ rows:
   # 14 (code).
   what: kill -9 of a leader loses nothing, because the page cache survives
   clients: 40
-  set: {replication: async}
+  set: {preset: vendor, replication: async}
   time: 20s
   must-not: [lost-write]
   cases:
@@ -64,7 +64,7 @@ rows:
   what: with asynchronous replication, losing the leader's disk loses unreplicated records
   nodes: 2
   clients: 40
-  set: {replication: async}
+  set: {preset: vendor, replication: async}
   nemesis: slow:follower,wipe:leader,promote
   time: 30s
   must: [lost-write, rolled-back-read]
@@ -83,7 +83,7 @@ rows:
   # acknowledged ones can be lost. Source: MS fact 5, 6 (code).
   what: a synchronous follower has every acknowledged record when the leader's disk is lost
   nodes: 2
-  set: {replication: sync}
+  set: {preset: vendor, replication: sync}
   must-not: [lost-write]
   cases:
   - {case: full acknowledgements, clients: 40, nemesis: "slow:follower,wipe:leader,promote", time: 30s}
@@ -95,7 +95,7 @@ rows:
   # Acknowledged messages are lost. An acknowledgement does not identify the slave that has the
   # message. Source: MS fact 6 (code).
   what: if only one of two followers must confirm a write, promoting the other one loses it
-  set: {replication: sync, copies: "2"}
+  set: {preset: vendor, replication: sync, copies: "2"}
   plan: wrong-follower
   time: 20s
   must: [lost-write]
@@ -150,7 +150,7 @@ rows:
   # Source: MS fact 7 (code).
   what: while its followers are isolated, a leader stores messages and reports that they are not replicated
   nodes: 2
-  set: {replication: sync, replication.timeout.ms: "500"}
+  set: {preset: vendor, replication: sync, replication.timeout.ms: "500"}
   plan: followers-cut-off
   time: 20s
   must-not: [lost-write, weak-ack-lie]
@@ -166,7 +166,7 @@ rows:
   what: synchronous replication that requires only the leader's replica is effectively asynchronous
   nodes: 2
   clients: 40
-  set: {replication: sync, acks: "1"}
+  set: {preset: vendor, replication: sync, acks: "1"}
   nemesis: slow:follower,wipe:leader,promote
   time: 30s
   must: [lost-write]
@@ -178,7 +178,7 @@ rows:
   # visible=appended. Source: MS fact 8, 13 (code).
   what: while a required follower is down, acknowledgements are weak
   nodes: 2
-  set: {replication: sync, replication.timeout.ms: "500"}
+  set: {preset: vendor, replication: sync, replication.timeout.ms: "500"}
   time: 20s
   cases:
   - {case: only replicated messages visible, plan: follower-down, must-not: [rolled-back-read], availability: [acknowledged = 0 during kill after 2s, weak > 0 during kill after 2s]}
@@ -192,7 +192,7 @@ rows:
   what: a send whose response is lost is retried on another replication group, and can be duplicated
   workload: keyed
   nodes: 4
-  set: {groups: "2"}
+  set: {preset: vendor, groups: "2"}
   nemesis: drop:leader/produced
   time: 20s
   interval: 5s
@@ -204,7 +204,7 @@ rows:
   # Consumers continue and see a prefix of the log, which can be arbitrarily stale. No offset is
   # reset and no message is skipped. Source: MS fact 15, 16, 17 (code).
   what: a lagging follower serves a prefix of the leader's log
-  set: {replication: sync, follower-read: "true", read-from: follower}
+  set: {preset: vendor, replication: sync, follower-read: "true", read-from: follower}
   nemesis: slow:follower,kill:leader
   time: 20s
   must-not: [poll-skip, nonmonotonic-poll, rolled-back-read]
@@ -218,7 +218,7 @@ rows:
   # offsets would move backwards as soon as the follower takes over.
   what: without reverse sync, committed offsets move backwards when the leader returns
   workload: group
-  set: {offsets: side, follower-read: "true", read-from: follower}
+  set: {preset: vendor, offsets: side, follower-read: "true", read-from: follower}
   plan: leader-stops-and-returns
   time: 15s
   rate: 60
@@ -231,7 +231,7 @@ rows:
   # move backwards. Source: MS fact 18 (docs).
   what: with reverse sync, committed offsets are preserved when the leader returns
   workload: group
-  set: {offsets: side, reverse-sync: "true", follower-read: "true", read-from: follower}
+  set: {preset: vendor, offsets: side, reverse-sync: "true", follower-read: "true", read-from: follower}
   plan: leader-stops-and-returns
   time: 15s
   rate: 60
@@ -244,7 +244,7 @@ rows:
   # that resets to the slave's log start offset skips messages and must report it (poll-skip).
   # Source: MS fact 4 (code).
   what: a wiped follower replicates the whole log before it serves reads
-  set: {follower-read: "true", read-from: follower, segment.bytes: "4096", retention.bytes: "20000"}
+  set: {preset: vendor, follower-read: "true", read-from: follower, segment.bytes: "4096", retention.bytes: "20000"}
   nemesis: wipe:follower,kill:leader
   time: 20s
   cases:
@@ -258,7 +258,7 @@ rows:
   what: failing over to another replication group breaks per-key order, but not per-partition order
   workload: keyed
   nodes: 4
-  set: {groups: "2"}
+  set: {preset: vendor, groups: "2"}
   plan: leader-down
   time: 20s
   must: [nonmonotonic-key]
@@ -272,7 +272,7 @@ rows:
   what: per-key order is preserved if producers wait for the leader of the key's replication group
   workload: keyed
   nodes: 4
-  set: {groups: "2", order: strict}
+  set: {preset: vendor, groups: "2", order: strict}
   plan: leader-down
   time: 20s
   must-not: [nonmonotonic-key, duplicate]
@@ -285,6 +285,7 @@ rows:
   # replication group is unavailable. Unlike in the other modes, there can be no second writer.
   # Source: MS fact 14 (code).
   what: a leader that is paused beyond all timeouts makes its replication group unavailable, and no other node accepts writes
+  set: {preset: vendor}
   nemesis: pause:leader
   time: 20s
   must-not: [lost-write, inconsistent-offsets]
@@ -294,7 +295,7 @@ rows:
   # Sync flush. Fault: fsync:leader. The replication group should reject further writes. RocketMQ up
   # to 5.3.1 still acknowledges them. Source: MS fact 12 (code).
   what: a leader stops acknowledging writes after an fsync failure
-  set: {flush: sync}
+  set: {preset: vendor, flush: sync}
   time: 20s
   cases:
   - {case: unmodified broker, nemesis: "fsync:leader,power:leader", must-not: [lost-write, weak-ack-lie], may: [stall], availability: ["acknowledged = 0 during fsync:leader after 1s"]}
@@ -318,7 +319,7 @@ rows:
   # Clients have cached the routes. Fault: the name server is down. Acknowledged messages survive.
   # Service is unaffected until a route changes. Source: MS fact 14 (code, unchecked).
   what: while the controllers are down, existing leaders continue to accept writes
-  set: {failover: controller, controllers: "3"}
+  set: {preset: vendor, failover: controller, controllers: "3"}
   plan: controllers-down
   time: 20s
   must-not: [lost-write]
@@ -332,7 +333,7 @@ rows:
   what: with asynchronous replication, losing a leader's disk tears committed transactions
   workload: txn
   nodes: 4
-  set: {groups: "2", producers: "6"}
+  set: {preset: vendor, groups: "2", producers: "6"}
   plan: leader-loses-disk
   seeds: 20
   time: 20s
@@ -354,7 +355,7 @@ rows:
   # master is elected after 10 to 15 s, and the old one truncates its log. Source: MS fact 24, 25,
   # 27 (code, docs).
   what: with a minimum ISR of two, killing or isolating the master loses nothing
-  set: {failover: controller, all-ack: "true", min-in-sync: "2"}
+  set: {preset: vendor, failover: controller, all-ack: "true", min-in-sync: "2"}
   must-not: [lost-write]
   cases:
   - {case: short faults, nemesis: "kill:leader,partition:leader/alone", time: 30s}
@@ -366,7 +367,7 @@ rows:
   # down, writes are rejected and no other node is elected until it returns. Source: MS fact 24, 25
   # (code).
   what: losing the disk of the last in-sync replica loses data; if that replica is only down, no other node is elected
-  set: {failover: controller, all-ack: "true"}
+  set: {preset: vendor, failover: controller, all-ack: "true"}
   time: 20s
   cases:
   - {case: disk lost, plan: last-in-sync, must: [lost-write], in: {linux: {plan: left-alone-and-wiped, set: {controllers: "3"}}}}
@@ -377,7 +378,7 @@ rows:
   # after an election. Acknowledged messages are lost. At that point the set contains only the new
   # master. Source: MS fact 24, 25 (code, derived).
   what: a new master starts as the only in-sync replica, so losing its disk loses acknowledged writes
-  set: {failover: controller, all-ack: "true"}
+  set: {preset: vendor, failover: controller, all-ack: "true"}
   plan: new-master-alone
   time: 15s
   must: [lost-write]
@@ -388,7 +389,7 @@ rows:
   # after an election. Acknowledged messages survive. Writes are rejected until a slave rejoins the
   # set. Source: MS fact 24, 25 (code).
   what: with a minimum ISR of two, a new master rejects writes until a follower has caught up
-  set: {failover: controller, all-ack: "true", min-in-sync: "2"}
+  set: {preset: vendor, failover: controller, all-ack: "true", min-in-sync: "2"}
   plan: new-master-alone
   time: 15s
   must-not: [lost-write]
@@ -399,7 +400,7 @@ rows:
   # clients. Acknowledged messages are lost. There are temporarily two masters. Their logs diverge
   # until the fault is healed, and then one is truncated. Source: MS fact 28 (issue).
   what: a master that is isolated from the controllers acknowledges writes that are later truncated
-  set: {failover: controller}
+  set: {preset: vendor, failover: controller}
   nemesis: partition:leader/alone/with-clients
   time: 20s
   must: [lost-write, rolled-back-read]
@@ -409,7 +410,7 @@ rows:
   # Service continues. Consumer offsets can be beyond the log end offset, so consumers can skip
   # messages (poll-skip). Source: MS fact 24, 27 (code, issue).
   what: electing a master from outside the ISR loses the records that it has not replicated
-  set: {failover: controller, all-ack: "true", unclean: "true"}
+  set: {preset: vendor, failover: controller, all-ack: "true", unclean: "true"}
   plan: unclean-election
   in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
   time: 20s
@@ -690,7 +691,7 @@ rows:
   # to 5 requests in flight. Source: IS fact 5, 9, 11 (code).
   what: with min.insync.replicas=2, killing any one node causes no loss and no duplicates
   mode: isr
-  set: {min.insync.replicas: "2"}
+  set: {preset: vendor, min.insync.replicas: "2"}
   time: 20s
   must-not: [lost-write, duplicate, nonmonotonic-send]
   cases:
@@ -705,7 +706,7 @@ rows:
   what: acks=1 loses unreplicated records, but consumers never see those records
   mode: isr
   clients: 40
-  set: {acks: "1"}
+  set: {preset: vendor, acks: "1"}
   nemesis: slow:follower,wipe:leader
   time: 20s
   must: [lost-write]
@@ -716,7 +717,7 @@ rows:
   # indeterminate (info). Source: IS fact 5 (code, unchecked).
   what: with acks=0, a broken connection loses messages silently
   mode: isr
-  set: {acks: "0"}
+  set: {preset: vendor, acks: "0"}
   nemesis: loss:leader/connections
   in: {linux: {nemesis: partition:leader/alone/with-clients}} # a real connection survives lost packets
   time: 20s
@@ -729,6 +730,7 @@ rows:
   # IS fact 1, 5 (code, page).
   what: once the ISR shrinks to the leader, acks=all depends on one disk, unless min.insync.replicas=2
   mode: isr
+  set: {preset: vendor}
   plan: last-in-sync
   in: {linux: {plan: left-alone-and-wiped, set: {controllers: "3"}}}
   time: 20s
@@ -742,6 +744,7 @@ rows:
   # rejected and no other replica is elected. Source: IS fact 10 (code).
   what: while the last in-sync replica is down, no other replica is elected and nothing is lost
   mode: isr
+  set: {preset: vendor}
   plan: unclean-election
   in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
   time: 20s
@@ -754,7 +757,7 @@ rows:
   # intact logs (IS-14). Source: IS fact 5, 10 (page).
   what: the last in-sync replica loses power and becomes leader again, so its followers truncate acknowledged records
   mode: isr
-  set: {min.insync.replicas: "2"}
+  set: {preset: vendor, min.insync.replicas: "2"}
   plan: last-replica-standing
   in: {linux: {plan: left-alone-without-power, set: {controllers: "3"}}}
   time: 20s
@@ -767,7 +770,7 @@ rows:
   # have no leader. Source: IS fact 4, 10 (code, page).
   what: with eligible leader replicas, an intact replica is elected after the last in-sync replica loses power
   mode: isr
-  set: {min.insync.replicas: "2", eligible.leader.replicas.enable: "true"}
+  set: {preset: vendor, min.insync.replicas: "2", eligible.leader.replicas.enable: "true"}
   time: 20s
   must-not: [lost-write]
   cases:
@@ -779,6 +782,7 @@ rows:
   # IS fact 5 (code, page).
   what: by default records are not flushed, so they are lost when all nodes lose power
   mode: isr
+  set: {preset: vendor}
   nemesis: power:all
   time: 20s
   must: [lost-write]
@@ -788,7 +792,7 @@ rows:
   # Source: IS fact 5 (code).
   what: flushed records survive a power loss on all nodes
   mode: isr
-  set: {flush.messages: "1", segment.bytes: "10000"}
+  set: {preset: vendor, flush.messages: "1", segment.bytes: "10000"}
   nemesis: power:all
   time: 20s
   must-not: [lost-write]
@@ -800,7 +804,7 @@ rows:
   # IS fact 6, 10 (code).
   what: an unclean election loses the records that the new leader lacks, and reuses their offsets
   mode: isr
-  set: {unclean.leader.election.enable: "true"}
+  set: {preset: vendor, unclean.leader.election.enable: "true"}
   plan: unclean-election
   in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
   time: 20s
@@ -813,6 +817,7 @@ rows:
   # acks=1, messages are lost. Source: IS fact 4, 5, 7 (code).
   what: a leader that is isolated with its clients acknowledges no acks=all writes
   mode: isr
+  set: {preset: vendor}
   clients: 40
   nemesis: partition:leader/alone/with-clients
   time: 20s
@@ -825,7 +830,7 @@ rows:
   # Retries create duplicates, which idempotent producers avoid. Source: IS fact 11 (code).
   what: without idempotence, a lost response causes a duplicate
   mode: isr
-  set: {resend: blind}
+  set: {preset: vendor, resend: blind}
   nemesis: drop/produced
   time: 20s
   cases:
@@ -838,7 +843,7 @@ rows:
   # Source: IS fact 11 (code, unchecked).
   what: without idempotence, a retried batch is stored after later messages
   mode: isr
-  set: {resend: blind}
+  set: {preset: vendor, resend: blind}
   nemesis: drop/produced,transfer
   time: 30s
   cases:
@@ -852,7 +857,7 @@ rows:
   # (code).
   what: below min.insync.replicas, acks=all writes are rejected, and acks=1 writes are accepted but become visible later
   mode: isr
-  set: {min.insync.replicas: "2", controllers: "3"}
+  set: {preset: vendor, min.insync.replicas: "2", controllers: "3"}
   plan: two-followers-down
   time: 20s
   cases:
@@ -865,7 +870,7 @@ rows:
   # idempotence, the retry is a duplicate. Source: IS fact 5 (code).
   what: if the ISR shrinks below the minimum after an append, a non-idempotent retry creates a duplicate
   mode: isr
-  set: {min.insync.replicas: "3", replica.lag.time.max.ms: "1500", resend: blind}
+  set: {preset: vendor, min.insync.replicas: "3", replica.lag.time.max.ms: "1500", resend: blind}
   clients: 40
   plan: follower-leaves-during-a-write
   time: 10s
@@ -880,7 +885,7 @@ rows:
   # IS fact 12 (code, commit).
   what: follower reads can be stale, but never return uncommitted records
   mode: isr
-  set: {replica.selector.class: RackAwareReplicaSelector, read-from: follower}
+  set: {preset: vendor, replica.selector.class: RackAwareReplicaSelector, read-from: follower}
   nemesis: slow:follower,pause:follower
   time: 20s
   must-not: [uncommitted-read, rolled-back-read, poll-skip]
@@ -893,7 +898,7 @@ rows:
   mode: isr
   clients: 40
   rate: 400
-  set: {min.insync.replicas: "2", partitions: "1"}
+  set: {preset: vendor, min.insync.replicas: "2", partitions: "1"}
   plan: two-fast-failovers
   time: 20s
   cases:
@@ -906,6 +911,7 @@ rows:
   # (commit).
   what: a broker that restarts quickly with an empty disk stays out of the ISR until it has caught up
   mode: isr
+  set: {preset: vendor}
   plan: same-node-empty-disk
   time: 20s
   cases:
@@ -919,6 +925,7 @@ rows:
   # (commit).
   what: a deposed controller cannot commit decisions when it resumes
   mode: isr
+  set: {preset: vendor}
   must-not: [lost-write]
   time: 20s
   clients: 40
@@ -932,6 +939,7 @@ rows:
   # Source: IS fact 1 (code).
   what: a lagging follower delays acks=all writes until it is removed from the ISR
   mode: isr
+  set: {preset: vendor}
   nemesis: pause:follower
   time: 20s
   must-not: [lost-write]
@@ -945,6 +953,7 @@ rows:
   # min.insync.replicas=1. Source: IS fact 13 (code, issue).
   what: committed offsets are as durable as messages
   mode: isr
+  set: {preset: vendor}
   workload: group
   time: 15s
   rate: 60
@@ -964,7 +973,7 @@ rows:
   mode: isr
   clients: 40
   rate: 400
-  set: {unclean.leader.election.enable: "true"}
+  set: {preset: vendor, unclean.leader.election.enable: "true"}
   plan: unclean-election
   in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
   time: 20s
@@ -979,7 +988,7 @@ rows:
   # IS fact 1 (derived).
   what: a clock jump can shrink the ISR, but loses nothing
   mode: isr
-  set: {min.insync.replicas: "2"}
+  set: {preset: vendor, min.insync.replicas: "2"}
   time: 15s
   rate: 50
   must-not: [lost-write, stall]
@@ -995,7 +1004,7 @@ rows:
   what: a flipped bit is detected on read, and the replica is rebuilt
   mode: isr
   clients: 40
-  set: {min.insync.replicas: "2", segment.bytes: "10000", replica.selector.class: RackAwareReplicaSelector, read-from: follower}
+  set: {preset: vendor, min.insync.replicas: "2", segment.bytes: "10000", replica.selector.class: RackAwareReplicaSelector, read-from: follower}
   nemesis: corrupt
   time: 20s
   must-not: [lost-write, phantom, poll-skip]
@@ -1007,7 +1016,7 @@ rows:
   what: an unclean leader election tears committed transactions
   mode: isr
   workload: txn
-  set: {producers: "6"}
+  set: {preset: vendor, producers: "6"}
   seeds: 20
   plan: unclean-election
   in: {linux: {plan: left-alone-and-killed, set: {controllers: "3"}}}
@@ -1023,7 +1032,7 @@ rows:
   what: a power loss on all nodes tears transactions and leaves some hanging, unless every write is flushed
   mode: isr
   workload: txn
-  set: {min.insync.replicas: "2"}
+  set: {preset: vendor, min.insync.replicas: "2"}
   nemesis: power:all
   time: 15s
   cases:

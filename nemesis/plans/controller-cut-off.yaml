@@ -3,7 +3,7 @@
 # commit the change, so the leader must not acknowledge writes without its followers.
 # Matrix rows: VKF-19
 #
-# assay run --mode isr --time 20s --clients 40 --seed 1 --set controllers=3 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/controller-cut-off.yaml
+# assay run --mode isr --time 20s --clients 40 --seed 1 --set preset=vendor --set controllers=3 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/controller-cut-off.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/appended, nodes: [n2, n3], to: n1, after: 1, at: 500ms, for: 9s}

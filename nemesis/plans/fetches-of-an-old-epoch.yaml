@@ -2,7 +2,7 @@
 # and becomes leader again. If n1 relies on n3's fetch offset from the earlier epoch, it commits
 # those messages as soon as n2 has them. They are then lost when n3 becomes leader (KIP-320).
 #
-# assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/fetches-of-an-old-epoch.yaml
+# assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/fetches-of-an-old-epoch.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/append, nodes: n1, to: n2, after: 1, at: 1s, for: 3s, until: led n2}

@@ -4,7 +4,7 @@
 # their messages.
 # Matrix rows: VKF-15
 #
-# assay run --mode isr --time 10s --clients 40 --seed 1 --set min.insync.replicas=3 --set replica.lag.time.max.ms=1500 --set idempotence=false --set resend=blind --plan nemesis/plans/follower-leaves-during-a-write.yaml (exit 4)
-# assay run --mode isr --time 10s --clients 40 --seed 1 --set min.insync.replicas=3 --set replica.lag.time.max.ms=1500 --set resend=blind --plan nemesis/plans/follower-leaves-during-a-write.yaml
+# assay run --mode isr --time 10s --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=3 --set replica.lag.time.max.ms=1500 --set idempotence=false --set resend=blind --plan nemesis/plans/follower-leaves-during-a-write.yaml (exit 4)
+# assay run --mode isr --time 10s --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=3 --set replica.lag.time.max.ms=1500 --set resend=blind --plan nemesis/plans/follower-leaves-during-a-write.yaml
 strikes:
   - {fault: hold/appended, nodes: n3, at: 3s, for: 4s}

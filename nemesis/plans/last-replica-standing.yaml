@@ -3,8 +3,8 @@
 # (KIP-966). With eligible leader replicas, a follower can be elected instead, because nothing was
 # committed after it left the ISR.
 #
-# assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/last-replica-standing.yaml (exit 4)
-# assay run --mode isr --time 20s --seed 1 --set min.insync.replicas=2 --set eligible.leader.replicas.enable=true --plan nemesis/plans/last-replica-standing.yaml
+# assay run --mode isr --time 20s --seed 1 --set preset=vendor --set min.insync.replicas=2 --plan nemesis/plans/last-replica-standing.yaml (exit 4)
+# assay run --mode isr --time 20s --seed 1 --set preset=vendor --set min.insync.replicas=2 --set eligible.leader.replicas.enable=true --plan nemesis/plans/last-replica-standing.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/appended, nodes: [n2, n3], to: n1, after: 1, at: 500ms, for: 8s}

@@ -2,7 +2,7 @@
 # lost on a slow network. n3 can now be elected, so n2 must wait for it although the change is
 # unconfirmed. n3 receives no more records and becomes the next leader (KIP-497).
 #
-# assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/lost-alter-partition.yaml
+# assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --set partitions=1 --set replica.lag.time.max.ms=1000 --plan nemesis/plans/lost-alter-partition.yaml
 strikes:
   - {fault: transfer, nodes: n2, at: 1s, for: 1s}
   - {fault: pause, nodes: n3, after: 1, at: 500ms, for: 4s}

@@ -4,9 +4,9 @@
 # the same faults lose nothing.
 # Matrix rows: VCT-03, VCT-04
 #
-# assay run --mode master-slave --time 15s --seed 1 --set failover=controller --set all-ack=true --plan nemesis/plans/new-master-alone.yaml (exit 4)
-# assay run --mode master-slave --time 15s --seed 1 --set failover=controller --set all-ack=true --set min-in-sync=2 --plan nemesis/plans/new-master-alone.yaml
-# assay run --mode isr --time 15s --seed 1 --plan nemesis/plans/new-master-alone.yaml
+# assay run --mode master-slave --time 15s --seed 1 --set preset=vendor --set failover=controller --set all-ack=true --plan nemesis/plans/new-master-alone.yaml (exit 4)
+# assay run --mode master-slave --time 15s --seed 1 --set preset=vendor --set failover=controller --set all-ack=true --set min-in-sync=2 --plan nemesis/plans/new-master-alone.yaml
+# assay run --mode isr --time 15s --seed 1 --set preset=vendor --plan nemesis/plans/new-master-alone.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/appended, nodes: [n1, n3], to: n2, after: 1, at: 2s, for: 2s}

@@ -3,7 +3,7 @@
 # afterwards (KIP-903).
 # Matrix rows: VKF-18
 #
-# assay run --mode isr --time 20s --clients 40 --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/same-node-empty-disk.yaml
+# assay run --mode isr --time 20s --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --plan nemesis/plans/same-node-empty-disk.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: wipe, nodes: n2, at: 4s, for: 100ms}

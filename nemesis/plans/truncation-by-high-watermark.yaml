@@ -2,7 +2,7 @@
 # resumes, it must truncate only its divergent tail. A replica that truncates to its own high
 # watermark discards committed messages, and may become the next leader (KIP-101).
 #
-# assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/truncation-by-high-watermark.yaml
+# assay run --mode isr --time 25s --rate 400 --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/truncation-by-high-watermark.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: "slow:all", at: 2s, for: 18s}

@@ -3,7 +3,7 @@
 # and is elected next. Logs must be compared by leader epoch: comparing only end offsets makes n2
 # keep divergent messages or truncate committed ones (KIP-279).
 #
-# assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/two-fast-failovers.yaml
+# assay run --mode isr --time 20s --rate 400 --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --set partitions=1 --plan nemesis/plans/two-fast-failovers.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/append, nodes: n2, after: 1, at: 1s, for: 2s, until: led n1}

@@ -3,9 +3,9 @@
 # elected without the writes acknowledged since it fell behind, and consumers see different messages
 # at offsets that they have already read.
 #
-# assay run --mode isr --time 20s --seed 1 --set unclean.leader.election.enable=true --plan nemesis/plans/unclean-election.yaml (exit 4)
-# assay run --mode isr --time 20s --seed 1 --plan nemesis/plans/unclean-election.yaml
-# assay run --mode master-slave --time 20s --seed 1 --set failover=controller --set all-ack=true --set unclean=true --plan nemesis/plans/unclean-election.yaml (exit 4)
+# assay run --mode isr --time 20s --seed 1 --set preset=vendor --set unclean.leader.election.enable=true --plan nemesis/plans/unclean-election.yaml (exit 4)
+# assay run --mode isr --time 20s --seed 1 --set preset=vendor --plan nemesis/plans/unclean-election.yaml
+# assay run --mode master-slave --time 20s --seed 1 --set preset=vendor --set failover=controller --set all-ack=true --set unclean=true --plan nemesis/plans/unclean-election.yaml (exit 4)
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: hold/appended, nodes: [n2, n3], to: n1, after: 1, at: 500ms, for: 8s}

@@ -3,7 +3,7 @@
 # the leader is killed. The empty replica must not be elected, and the earlier controller failure
 # does not justify any data loss.
 #
-# assay run --mode isr --time 40s --seed 1 --set controllers=3 --set min.insync.replicas=3 --set eligible.leader.replicas.enable=true --plan nemesis/plans/wiped-eligible-replica.yaml
+# assay run --mode isr --time 40s --seed 1 --set preset=vendor --set controllers=3 --set min.insync.replicas=3 --set eligible.leader.replicas.enable=true --plan nemesis/plans/wiped-eligible-replica.yaml
 strikes:
   - {fault: wipe, nodes: [n4, n5], at: 1s, for: 1s}
   - {fault: transfer, nodes: n1, after: 1, at: 15s, for: 1s}

@@ -3,7 +3,7 @@
 # down.
 # Matrix rows: VMS-07
 #
-# assay run --time 20s --seed 1 --set replication=sync --set copies=2 --plan nemesis/plans/wrong-follower.yaml (exit 4)
+# assay run --time 20s --seed 1 --set preset=vendor --set replication=sync --set copies=2 --plan nemesis/plans/wrong-follower.yaml (exit 4)
 strikes:
   - {fault: partition/alone, nodes: n3, at: 3s, for: 5s}
   - {fault: wipe, nodes: n1, at: 7s, for: 6s}

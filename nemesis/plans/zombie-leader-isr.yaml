@@ -3,8 +3,8 @@
 # A leader that shrinks the ISR without the controller's approval acknowledges writes that are later
 # truncated (KAFKA-2729).
 #
-# assay run --mode isr --time 25s --clients 40 --seed 1 --set min.insync.replicas=2 --plan nemesis/plans/zombie-leader-isr.yaml
-# assay run --mode isr --time 25s --clients 40 --seed 1 --plan nemesis/plans/zombie-leader-isr.yaml
+# assay run --mode isr --time 25s --clients 40 --seed 1 --set preset=vendor --set min.insync.replicas=2 --plan nemesis/plans/zombie-leader-isr.yaml
+# assay run --mode isr --time 25s --clients 40 --seed 1 --set preset=vendor --plan nemesis/plans/zombie-leader-isr.yaml
 strikes:
   - {fault: transfer, nodes: n1, at: 1s, for: 1s}
   - {fault: partition/alone, nodes: n1, after: 1, at: 1s, for: 9s}

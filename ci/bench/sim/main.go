@@ -38,13 +38,19 @@ func printTable(ctx context.Context, programs []string, seeds int) error {
 	}
 	fmt.Println("| Mode | Operations per CPU-second, at 2,000 operations/s | " +
 		"Time for one simulated minute, at 200 operations/s |\n|---|---|---|")
-	for _, mode := range []string{"master-slave", "dledger", "isr"} {
+	// The settings are stated without a preset, which older programs lack.
+	for _, flags := range []string{
+		"master-slave --set replication=async --set flush=async",
+		"dledger --set flush=sync",
+		"isr --set min.insync.replicas=1 --set flush.messages=9223372036854775807",
+	} {
+		mode, _, _ := strings.Cut(flags, " ")
 		rates, minutes := make([][]float64, len(programs)), make([][]float64, len(programs))
 		for seed := range seeds {
 			for column, load := range loadFlags() {
 				for i, program := range programs {
 					ops, cpuTime, err := measureRun(ctx, program,
-						append(strings.Fields(load), "--mode", mode, "--nemesis", "none", "--seed", strconv.Itoa(seed+1)))
+						append(strings.Fields(load+" --mode "+flags), "--nemesis", "none", "--seed", strconv.Itoa(seed+1)))
 					switch {
 					case err != nil:
 						return err

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/internal/trends/stats"
@@ -48,7 +49,7 @@ func baselines() map[string][]baseline {
 		"rocketmq":     {{name: "default", options: map[string]string{"brokerRole": "ASYNC_MASTER", "inSyncReplicas": "1"}}},
 		"nats":         {{name: "default"}},
 		"redis":        {{name: "default", options: map[string]string{"appendonly": "no"}}, {name: "everysec"}},
-		reference.Name: {{name: "default", mode: "isr"}},
+		reference.Name: {{name: "default", mode: "isr", options: map[string]string{"preset": "vendor"}}},
 	}
 }
 
@@ -198,7 +199,9 @@ func (p *Predictions) experimentKey(s experiment.Spec) string {
 	s.Options = maps.Clone(s.Options)
 	for _, t := range p.catalog.Targets {
 		for _, o := range t.Options {
-			if t.Name == s.Target && s.Options[o.Name] == o.Default && o.In(cmp.Or(s.Mode, t.Modes[0].Name)) {
+			mode := cmp.Or(s.Mode, t.Modes[0].Name)
+			overridesPreset := t.Implied != nil && slices.Contains(t.Implied(target.Config{Mode: mode, Options: s.Options}), o.Name)
+			if t.Name == s.Target && s.Options[o.Name] == o.Default && o.In(mode) && !overridesPreset {
 				delete(s.Options, o.Name)
 			}
 		}

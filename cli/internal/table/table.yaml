@@ -59,7 +59,7 @@ pairs:
       set: {controllers: 1, broker.session.timeout.ms: 3000, replica.lag.time.max.ms: 4000, replica.fetch.min.bytes: 1}
     reference:
       mode: isr
-      set: {controllers: 1, broker.session.timeout.ms: 3000, replica.lag.time.max.ms: 4000, eligible.leader.replicas.enable: true}
+      set: {preset: vendor, controllers: 1, broker.session.timeout.ms: 3000, replica.lag.time.max.ms: 4000, eligible.leader.replicas.enable: true}
     levels:
       - id: alone
         real: {acks: 1}
@@ -76,7 +76,7 @@ pairs:
     nodes: 2
     hold: 8s
     real: {target: rocketmq, mode: master-slave, set: {slaveTimeout: 3000}}
-    reference: {mode: master-slave, set: {replication.timeout.ms: 3000, visible: appended}}
+    reference: {mode: master-slave, set: {preset: vendor, replication.timeout.ms: 3000, visible: appended}}
     levels:
       - id: alone
         real: {inSyncReplicas: 1}
