@@ -13,4 +13,4 @@ nodes:
 options:
   replication: sync
   copies: "2"
-  flush: async
+  flush: sync
