@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 const variablePrefix = "ASSAY_SECRET_"
@@ -47,7 +49,7 @@ func (s *Set) HideWords(words []string) []string {
 	return strings.Split(s.replace(text, spans, func(position int) string {
 		i := strings.Count(text[:position], "\x00")
 		wordStart := strings.LastIndexByte(text[:position], 0) + 1
-		isValue := i > 0 && len(words[i-1]) > 2 && strings.HasPrefix(words[i-1], "--") && !strings.Contains(words[i-1], "=")
+		isValue := i > 0 && len(words[i-1]) > 2 && strings.HasPrefix(words[i-1], "-") && !strings.Contains(words[i-1], "=")
 		switch name := leadingName().FindStringSubmatch(text[wordStart:position]); {
 		case name != nil:
 			return name[1]
@@ -132,6 +134,12 @@ func (s *Set) Require(where, text string) error {
 		return fmt.Errorf("%s needs a secret that assay did not save: put it in the environment variable %s", where, variableOf(missing))
 	}
 	return nil
+}
+
+// ShellWord quotes a word for a program that knows no placeholders. The shell expands them, and fails
+// if a variable is not set.
+func ShellWord(word string) string {
+	return placeholder().ReplaceAllStringFunc(text.ShellWord(word), func(p string) string { return `'"${` + variableOf(p) + `:?}"'` })
 }
 
 // Variables returns the environment with which a child process can expand the texts.

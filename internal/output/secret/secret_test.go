@@ -75,6 +75,10 @@ func TestPlaceholdersComeFromTheEnvironment(t *testing.T) {
 	require.Equal(t, []string{"ASSAY_SECRET_TOKEN_2=another"}, s.Variables("x:$ASSAY_SECRET_TOKEN_2@y"))
 }
 
+func TestShellWordLetsTheShellExpand(t *testing.T) {
+	require.Equal(t, `'-dsn=x://a:'"${ASSAY_SECRET_DSN:?}"'@h'`, ShellWord(new(Set).HideWords([]string{"-dsn=x://a:b@h"})[0]))
+}
+
 func TestMasksShortSecretsOnlyAsPasswords(t *testing.T) {
 	s := new(Set)
 	s.Add("a", "1", "p%40ssw0rd")

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
@@ -66,8 +67,8 @@ func Flags(t testing.TB) string {
 	flags += inheritedFlags(flag.CommandLine) + " -count=1 " + pkg
 	if own := OwnArgs(); len(own) > 0 {
 		flags += " -args"
-		for _, arg := range own {
-			flags += " " + text.ShellWord(arg)
+		for _, arg := range new(secret.Set).HideWords(own) {
+			flags += " " + secret.ShellWord(arg)
 		}
 	}
 	return flags
