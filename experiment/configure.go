@@ -26,7 +26,7 @@ type Configured struct {
 
 	// Set by configure.
 	config     target.Config     // the target's mode and effective options
-	options    map[string]string // effective options of target, workload and environment
+	options    map[string]string // effective options of target, workload and environment, with placeholders
 	envOptions map[string]string // nil: not in effect, see Environment.OnDemand
 	guarantee  contract.Promise
 	workload   harness.Workload
@@ -65,6 +65,7 @@ func (c *Configured) Guarantee() *contract.Promise { return &c.guarantee }
 // configure derives the effective options, the guarantee and the workload. For an existing cluster,
 // it first reads that cluster's configuration.
 func (p *Prepared) configure() (err error) {
+	defer func() { err = p.catalog.secrets.MaskError(err) }() // a target may quote an option that it rejects
 	defer harness.Guard("a catalog entry", &err)
 	defaultMode := p.target.Modes[0].Name
 	p.config = target.Config{
@@ -103,7 +104,7 @@ func (p *Prepared) checkProgram() error {
 // operations.
 func (p *Prepared) makeWorkload() (err error) {
 	supported := p.target.FunctionsIn(p.config.Mode)
-	config := WorkloadConfig{Options: p.options, NoScans: !p.target.Scans(p.config), Functions: supported}
+	config := WorkloadConfig{Options: p.catalog.revealOptions(p.options), NoScans: !p.target.Scans(p.config), Functions: supported}
 	if p.workload, err = p.workloadDef.New(config); err != nil {
 		return err
 	}

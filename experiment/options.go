@@ -62,7 +62,7 @@ func (p *Prepared) setOptions() error {
 		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(p.Options)) {
-		if err := p.setOption(k, p.Options[k]); err != nil {
+		if err := p.setOption(k, p.catalog.secrets.Expand(p.Options[k])); err != nil {
 			return err
 		}
 	}
@@ -81,6 +81,7 @@ func (p *Prepared) setOptions() error {
 	}
 	maps.Copy(p.options, effective)
 	p.config.Options = effective
+	p.hideEffectiveOptions()
 	p.guarantee, err = p.target.Promise(target.Config{Mode: p.config.Mode, Nodes: p.Nodes, Options: p.options})
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func (p *Prepared) setOption(key, value string) error {
 		return others[i].Check(value)
 	case envs != nil:
 		p.warnings = append(p.warnings, fmt.Sprintf("%s=%s had no effect: it applies only to --env %s",
-			key, value, harness.OneOf(envs)))
+			key, p.Options[key], harness.OneOf(envs)))
 	default:
 		return p.explainUnknownOption(key)
 	}

@@ -109,7 +109,7 @@ func (p *Prepared) newCluster(cfg ClusterConfig) (harness.Cluster, func() error,
 func (p *Prepared) idleCluster() (c harness.Cluster, err error) {
 	defer func() {
 		if err != nil {
-			err = &usage.EnvError{Env: p.Env, Err: err}
+			err = &usage.EnvError{Env: p.Env, Err: p.catalog.secrets.MaskError(err)}
 		}
 	}()
 	defer harness.Guard("a catalog entry", &err)

@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/nemesis"
 )
@@ -34,8 +35,9 @@ type Recording struct {
 
 	hooks        Hooks
 	monitor      Monitor
-	script       *scriptRun // nil: the plan has the faults
-	historyStart time.Time  // set by execute
+	script       *scriptRun  // nil: the plan has the faults
+	historyStart time.Time   // set by execute
+	secrets      *secret.Set // set by recordPrivately
 }
 
 // Outcome is the result of executing a run, before its history is checked. A simulation's child
@@ -80,7 +82,7 @@ func (p *Prepared) Record(ctx context.Context, hooks Hooks) (_ *Recording, err e
 	if hooks.Started != nil {
 		hooks.Started(r.Dir)
 	}
-	if r.Outcome, err = r.monitor.Record(ctx, func() Outcome { return r.record(ctx) }); err != nil {
+	if r.Outcome, err = r.monitor.Record(ctx, func() Outcome { return r.recordPrivately(ctx) }); err != nil {
 		r.monitor.Close()
 		return nil, err
 	}
@@ -106,7 +108,7 @@ func (r *Recording) writeManifest(start time.Time) error {
 		Versions: harness.Versions{Assay: r.hooks.Version, Go: runtime.Version(), OS: runtime.GOOS + "/" + runtime.GOARCH},
 		Nemesis:  append([]string{}, faults...), Seed: r.Seed, Options: r.options, Randomized: r.randomized, Plan: r.plan,
 		Load:    r.loadProfile(),
-		Command: r.hooks.Command, Reproduce: r.requested.Command(),
+		Command: r.hiddenCommand(), Reproduce: r.requested.Command(),
 		Recording: r.replayMetadata(spec), Reachable: r.reachable, Waived: r.Waive, Untestable: r.untestable(),
 	}
 	if r.plan.TimeLimit > 0 && len(r.Reached) > 0 { // the plan depends on earlier runs, so the seed alone cannot reproduce it

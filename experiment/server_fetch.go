@@ -20,8 +20,12 @@ func (p *Prepared) Ready(ctx context.Context, hooks Hooks) error {
 	return p.fetch(ctx, hooks)
 }
 
-// fetch locates or downloads the server executable of each version that the experiment uses.
+// fetch locates or downloads the server executable of each version that the experiment uses. It
+// precedes every run, so it also checks that the secrets are known.
 func (p *Prepared) fetch(ctx context.Context, hooks Hooks) error {
+	if err := p.requireSecrets(); err != nil {
+		return err
+	}
 	if err := p.fetchInitial(ctx, hooks); err != nil {
 		return err
 	}

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // simHandler is the name of the handler that runs simulations in a child process.
@@ -98,9 +100,10 @@ func (r *Recording) runChild(ctx context.Context) Outcome {
 	if r.hooks.Build != nil {
 		req.Program, req.Env = r.hooks.Build.Program, r.hooks.Build.Env
 	}
+	req.Env = slices.Concat(req.Env, r.catalog.secrets.Variables(string(body)))
 	resp, err := sim.Spawn(ctx, req, nil)
 	if panicErr, ok := errors.AsType[*sim.PanicError](err); ok {
-		return recordPanic(r.Dir, panicErr.Panic, err.Error())
+		return recordPanic(r.Dir, panicErr.Panic, err.Error(), r.secrets)
 	}
 	if err != nil {
 		return Outcome{Err: err}
@@ -114,12 +117,13 @@ func (r *Recording) runChild(ctx context.Context) Outcome {
 
 // recordPanic appends to a simulation's history the node panic that crashed the child process. It
 // writes the stack to panicFile.
-func recordPanic(run *histories.Run, p harness.Panic, stack string) (out Outcome) {
+func recordPanic(run *histories.Run, p harness.Panic, stack string, secrets *secret.Set) (out Outcome) {
 	h, _, err := histories.ReadFile(run.HistoryPath())
 	if err != nil {
 		return Outcome{Err: err}
 	}
 	note := p.Note()
+	note.Err = secrets.Mask(note.Err)
 	if n := len(h); n > 0 {
 		note.Index, note.Time = int64(n), h[n-1].Time
 	}
@@ -138,6 +142,7 @@ func (c Catalog) handleChildRequest(ctx context.Context, body json.RawMessage, _
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
 	}
+	c.secrets = new(secret.Set)
 	if c, err = c.withTargetFile(&req.Spec); err != nil {
 		return nil, err
 	}
@@ -149,7 +154,7 @@ func (c Catalog) handleChildRequest(ctx context.Context, body json.RawMessage, _
 	if err != nil {
 		return nil, err
 	}
-	rec := &Recording{Prepared: *p, Dir: run}
+	rec := &Recording{Prepared: *p, Dir: run, secrets: p.knownSecrets()}
 	rec.monitor = unmonitored{rec}
 	out := rec.runInProcess(ctx, req.View)
 	if out.Err != nil {

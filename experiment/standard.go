@@ -10,6 +10,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/nemesis"
 	"github.com/assay-project/assay/workloads/group"
 	"github.com/assay-project/assay/workloads/keyed"
@@ -26,6 +27,7 @@ func Standard() Catalog {
 		Environments: []Environment{simEnvironment(), dockerEnvironment(), localEnvironment(), linuxEnvironment(), externalEnvironment()},
 		Exemptions: slices.Concat(invariants.LossDefinitions(),
 			judge.Exemptions(), contract.Exemptions(), externalExemptions()),
+		secrets: new(secret.Set),
 	}
 }
 

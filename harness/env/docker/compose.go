@@ -34,14 +34,15 @@ import (
 // so Clean removes them if the process dies. Call Up to start it, then Assign to map brokers to
 // containers, and finally Remove.
 type Project struct {
-	name    string
-	dir     string
-	command []string // runs Docker Compose
-	model   *model
-	secrets []string // never shown in errors
-	engine  *engine
-	gateway *gateway.Client // set by Up
-	rules   fleet.NetworkRules
+	name        string
+	dir         string
+	command     []string // runs Docker Compose
+	model       *model
+	secrets     []string // never shown in errors
+	credentials []string // those of secrets that are certain
+	engine      *engine
+	gateway     *gateway.Client // set by Up
+	rules       fleet.NetworkRules
 
 	changeMu   sync.Mutex                // held while containers are created or changed; guards the next four fields
 	nodes      map[harness.NodeID]string // container IDs
@@ -85,7 +86,7 @@ func OpenProject(ctx context.Context, file string, overrides ...string) (*Projec
 	if err != nil {
 		return nil, err
 	}
-	p.secrets = findSecrets(root)
+	p.secrets, p.credentials = findSecrets(root)
 	if p.engine, err = connect(ctx); err != nil {
 		return nil, err
 	}

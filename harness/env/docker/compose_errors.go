@@ -21,6 +21,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/internal/nodes/gateway"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
@@ -49,9 +50,9 @@ func configError(command []string, stderr string) error {
 }
 
 // findSecrets returns the values in a decoded Compose configuration that may be credentials, the
-// longest first.
-func findSecrets(root mapping) []string {
-	found := make(map[string]bool)
+// longest first. credentials omits those that are only long, such as addresses.
+func findSecrets(root mapping) (all, credentials []string) {
+	found := make(map[string]bool) // true for a credential
 	isSecret, values := regexp.MustCompile(secretName), regexp.MustCompile(secretValue)
 	for name := range lookup(root, "services") {
 		s := lookup(root, "services", name)
@@ -60,7 +61,8 @@ func findSecrets(root mapping) []string {
 			for key, value := range variables {
 				texts = append(texts, value)
 				if text := fmt.Sprint(value); len(text) >= minRedactedLength || isSecret.MatchString(key) {
-					found[strings.ReplaceAll(text, "$$", "$")] = true
+					text = strings.ReplaceAll(text, "$$", "$")
+					found[text] = found[text] || secret.IsName(key)
 				}
 			}
 		}
@@ -69,22 +71,26 @@ func findSecrets(root mapping) []string {
 		}
 	}
 	for name := range lookup(root, "secrets") {
-		secret := lookup(root, "secrets", name)
-		found[os.Getenv(stringAt(secret, "environment"))] = true
-		if info, err := os.Stat(stringAt(secret, "file")); err == nil && info.Mode().IsRegular() && info.Size() < 1<<16 {
-			data, _ := os.ReadFile(stringAt(secret, "file"))
+		source := lookup(root, "secrets", name)
+		found[os.Getenv(stringAt(source, "environment"))] = true
+		if info, err := os.Stat(stringAt(source, "file")); err == nil && info.Mode().IsRegular() && info.Size() < 1<<16 {
+			data, _ := os.ReadFile(stringAt(source, "file"))
 			found[strings.TrimSpace(string(data))] = true
 		}
 	}
 	delete(found, "")
-	return slices.SortedFunc(maps.Keys(found), func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
+	all = slices.SortedFunc(maps.Keys(found), func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
+	return all, slices.DeleteFunc(slices.Clone(all), func(value string) bool { return !found[value] })
 }
+
+// Credentials returns the passwords and tokens in the project's configuration.
+func (p *Project) Credentials() []string { return p.credentials }
 
 // redactedTail returns the end of a program's output, indented and without credentials.
 func redactedTail(output string, secrets []string) (tail string) {
 	var pairs []string
-	for _, secret := range secrets {
-		pairs = append(pairs, secret, redacted)
+	for _, value := range secrets {
+		pairs = append(pairs, value, redacted)
 	}
 	output = strings.NewReplacer(pairs...).Replace(output)
 	// A service can also print credentials from its mounted files.

@@ -212,7 +212,8 @@ func TestComposeErrorsHidePasswords(t *testing.T) {
 	root, err := yamlfile.Decode[mapping](`services: {a: {command: [x, --pass, hunter1], environment:
   {X: hunter$$2, JAAS: 'm required password="hunter3";', URL: "nats://me:hunter4@a"}}}`)
 	require.NoError(t, err)
-	got := redactedTail("hunter1 hunter$2 hunter3 hunter4\nssl.key.password = hunter5\nhttps://hunter6@a\ndisk full", findSecrets(root))
+	secrets, _ := findSecrets(root)
+	got := redactedTail("hunter1 hunter$2 hunter3 hunter4\nssl.key.password = hunter5\nhttps://hunter6@a\ndisk full", secrets)
 	require.NotContains(t, got, "hunter")
 	require.Contains(t, got, "disk full")
 }

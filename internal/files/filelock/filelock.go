@@ -29,7 +29,7 @@ func Try(path string) (unlock func() error, err error) {
 		}
 		flags = os.O_RDONLY
 	}
-	lock := flock.New(path, flock.SetFlag(flags), flock.SetPermissions(0o644))
+	lock := flock.New(path, flock.SetFlag(flags), flock.SetPermissions(0o600))
 	switch locked, err := lock.TryLock(); {
 	case locked:
 		return lock.Unlock, nil

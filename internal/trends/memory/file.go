@@ -17,6 +17,7 @@ import (
 	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/files/filelock"
 	"github.com/assay-project/assay/internal/files/textfile"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 const (
@@ -44,6 +45,7 @@ func read(file string) (h *History, damaged []byte, err error) {
 	content := textfile.Decode(b, nil)
 	switch err := json.Unmarshal(content, h); {
 	case err == nil:
+		h.hideSecrets()
 		return h, nil, nil
 	case errors.Is(err, errNewer):
 		return nil, nil, err
@@ -51,6 +53,18 @@ func read(file string) (h *History, damaged []byte, err error) {
 		return nil, b, fmt.Errorf("%w (%w)", errDamaged, err)
 	default:
 		return nil, nil, fmt.Errorf("it is not a failure history in UTF-8 JSON (%w)", err)
+	}
+}
+
+// hideSecrets replaces the passwords that earlier releases saved with the placeholders that a hunt uses.
+func (h *History) hideSecrets() {
+	for _, p := range h.Problems {
+		if p.Plan == nil {
+			continue
+		}
+		for name, value := range p.Plan.Options {
+			p.Plan.Options[name] = new(secret.Set).HideOption(name, value)
+		}
 	}
 }
 
@@ -122,7 +136,7 @@ func Edit(ctx context.Context, file string, fallback *History, change func(*Hist
 }
 
 func lock(ctx context.Context, file string) (unlock func() error, err error) {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), lockTimeout, filelock.ErrLocked)
