@@ -57,6 +57,7 @@ func (a *app) printDespite(saveErr error, printResult func() error) error {
 // printJSONError prints the JSON output of a command that failed before it had a result. It prints
 // nothing without --json, or if the command has no JSON error format.
 func (a *app) printJSONError(args []string, failure error) error {
+	args = a.secrets.Clone().HideWords(args)
 	s, message := a.summaryFromArgs(args), oneLine(failure)
 	s.Fail(failure)
 	s.Error = message

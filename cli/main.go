@@ -28,6 +28,7 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
 	"github.com/assay-project/assay/internal/output/listflag"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
@@ -73,9 +74,10 @@ type app struct {
 	stdout, stderr  io.Writer
 	term, errTerm   report.Terminal // terminal properties of stdout and stderr
 	clusters        clusterRegistry
-	defaultProgress *progress // see startDefaultProgress; nil if no line is shown
-	seed            uint64    // the run's seed, or 0 if it is not yet known
-	supervisor      *os.File  // pipe to the supervisor; nil if there is none
+	secrets         *secret.Set // of the command line and the environment; nil before execute
+	defaultProgress *progress   // see startDefaultProgress; nil if no line is shown
+	seed            uint64      // the run's seed, or 0 if it is not yet known
+	supervisor      *os.File    // pipe to the supervisor; nil if there is none
 }
 
 // detectTerminal returns the width and color support of f, or the zero value if f is not a
@@ -115,10 +117,14 @@ func (a *app) execute(ctx context.Context, args []string) int {
 		a.registerCompletions(root)
 		args = redirectRunFlags(args)
 	}
-	root.SetArgs(args)
+	revealed, err := a.learnSecrets(args)
+	root.SetArgs(revealed)
 	stop, hasStarted := func() {}, false
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { stop, hasStarted = a.startDefaultProgress(cmd), true }
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd := root
+	if err == nil {
+		cmd, err = root.ExecuteContextC(ctx)
+	}
 	stop()
 	var code exitError
 	switch {
@@ -127,7 +133,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	case errors.As(err, &code):
 		return int(code)
 	}
-	failure := withSuggestion(cmd, err)
+	failure := a.secrets.MaskError(withSuggestion(cmd, err))
 	err = errors.Join(a.printJSONError(args, failure), writeJUnitError(cmd, hasStarted, failure))
 	a.printError(errorText(failure))
 	if err != nil {
@@ -276,7 +282,7 @@ func (a *app) printf(format string, args ...any) error {
 // printError prints an error on standard error. It wraps the message only on a terminal, so that
 // scripts and logs get a single line.
 func (a *app) printError(message string) {
-	text := a.programName() + ": " + text.Printable(strings.TrimSuffix(message, "\n"), '\n', '\t') + "\n"
+	text := a.programName() + ": " + text.Printable(strings.TrimSuffix(a.secrets.Mask(message), "\n"), '\n', '\t') + "\n"
 	if a.errTerm.Width > 0 {
 		text = wrapLongLines(text)
 	}

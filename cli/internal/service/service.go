@@ -25,6 +25,8 @@ import (
 	"github.com/assay-project/assay/cli/internal/service/view"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/privatedir"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/usage"
 )
 
@@ -69,6 +71,8 @@ type Options struct {
 	// service that makes no progress.
 	Cluster testcluster.Config
 	Store   string
+	// Secrets are kept out of the result, the progress lines and the saved logs.
+	Secrets *secret.Set
 
 	// Reproduce returns the command line that runs the given rounds, or else the same ones again.
 	Reproduce func(rounds ...string) string
@@ -82,7 +86,7 @@ func Default() Options {
 		Message: Message{Value: `{"id":"{{.id}}"}`, Key: "{{.id}}"}, Guarantee: AtLeastOnce, Grace: 5 * time.Second,
 		Cluster: testcluster.Default(), Store: "runs", Reproduce: func(...string) string { return "" }, Log: func(string) {},
 	}
-	o.Cluster.Patience, o.Outage = 30*time.Second, defaultOutage
+	o.Cluster.Patience, o.Outage, o.Secrets = 30*time.Second, defaultOutage, new(secret.Set)
 	return o
 }
 
@@ -133,6 +137,8 @@ func Run(ctx context.Context, o Options) (*view.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--allow-host: %w", err)
 	}
+	logLine := o.Log
+	o.Log = func(line string) { logLine(o.Secrets.Mask(line)) }
 	shared := new(runContext)
 	d := &driver{
 		runContext: shared,
@@ -158,10 +164,12 @@ func Run(ctx context.Context, o Options) (*view.Result, error) {
 	if d.dir, err = histories.NewStore(o.Store).Create(name); err != nil {
 		return nil, errors.Join(err, d.cluster.Stop())
 	}
+	stopMasking := o.Secrets.MaskLogs(func() []string { return secret.FilesIn(d.dir.NodesDir()) })
 	d.run()
 	abortErr := context.Cause(d.ctx)
 	d.abort(nil) // releases the requests that a fault holds
-	result := d.buildResult(abortErr, errors.Join(d.procs.killAll(), d.cluster.Stop()))
+	result := d.buildResult(abortErr, errors.Join(d.procs.killAll(), d.cluster.Stop(), stopMasking(), privatedir.Restrict(d.dir.Dir())))
+	removeSecrets(result, o.Secrets)
 	return result, d.save(result)
 }
 
