@@ -83,6 +83,7 @@ func TestReplayReproducesFailure(t *testing.T) {
 		t.Run("in a (sub) test", func(t *testing.T) {
 			s := newSpec(t)
 			s.Nemesis, s.Store, s.Time = []string{"power:leader"}, dir, 40*time.Second
+			s.Options = map[string]string{"preset": "vendor"}
 			assaytest.Run(t, s)
 		})
 		return

@@ -119,7 +119,7 @@ func TestPowerLoss(t *testing.T) {
 		}
 	}
 	require.Equal(t, 4, s.Exit, "%+v", s)
-	r := runCLI(t, "run", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1", "--seeds", "2")
+	r := runCLI(t, "run", "--set", "preset=vendor", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1", "--seeds", "2")
 	require.Contains(t, r.stdout, "\nCause: never-flushed\n  seed 1: ", "a multi-seed summary must also report the cause")
 }
 

@@ -48,7 +48,7 @@ func TestRunsPrintVerdictLast(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("plan.yaml", []byte(`strikes: [{fault: "power:all", at: 1s, for: 1s}]`), 0o644))
 	const (
-		flags     = " --nodes 1 --time 3s --plan plan.yaml --seed 2"
+		flags     = " --nodes 1 --set preset=vendor --time 3s --plan plan.yaml --seed 2"
 		permitted = `PERMITTED \(exit 4\)`
 	)
 	requireLastLine(t, "run"+flags, permitted)

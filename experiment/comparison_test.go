@@ -29,7 +29,9 @@ func TestCompareRunsSameFaultsOnEachMode(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
 	spec := Default()
 	spec.Nemesis, spec.Time, spec.Seed, spec.Keep, spec.Store = []string{"power:leader"}, 20*time.Second, 7, KeepAlways, t.TempDir()
-	c, err := Standard().compare(t.Context(), spec, masterSlaveAndDLedger(), Seeds{N: 2, Jobs: 2}, Hooks{})
+	configurations := masterSlaveAndDLedger()
+	configurations[0].Options = map[string]string{"preset": "vendor"}
+	c, err := Standard().compare(t.Context(), spec, configurations, Seeds{N: 2, Jobs: 2}, Hooks{})
 	require.NoError(t, err)
 	require.Len(t, c.Columns, 2)
 	masterSlave, dledger := &c.Columns[0], &c.Columns[1]

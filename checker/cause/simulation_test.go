@@ -152,14 +152,14 @@ func checkWithoutEventLogs(t *testing.T, whiteBox *experiment.Result) *experimen
 func TestSamplesAttributeNoMessageToAnotherFailover(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
 	for _, flags := range []string{
-		"--mode isr --set acks=1 --nemesis partition:leader/alone --interval 6s",
-		"--mode isr --set acks=1 --nemesis partition:leader/alone,power:leader,pause:leader --interval 4s",
-		"--mode isr --set acks=1 --set unclean.leader.election.enable=true --nemesis kill:leader,partition:leader/alone,wipe --interval 4s",
-		"--mode isr --nemesis power:all --interval 6s",
+		"--mode isr --set acks=1 --set preset=vendor --nemesis partition:leader/alone --interval 6s",
+		"--mode isr --set acks=1 --set preset=vendor --nemesis partition:leader/alone,power:leader,pause:leader --interval 4s",
+		"--mode isr --set acks=1 --set unclean.leader.election.enable=true --set preset=vendor --nemesis kill:leader,partition:leader/alone,wipe --interval 4s",
+		"--mode isr --set preset=vendor --nemesis power:all --interval 6s",
 		"--mode dledger --set flush=async --nemesis power:all --interval 5s",
-		"--set failover=controller --nemesis partition:leader/alone --interval 6s",
-		"--nemesis power:leader --interval 4s",
-		"--nodes 2 --nemesis slow:follower,wipe:leader --interval 3s",
+		"--set failover=controller --set preset=vendor --nemesis partition:leader/alone --interval 6s",
+		"--set preset=vendor --nemesis power:leader --interval 4s",
+		"--nodes 2 --set preset=vendor --nemesis slow:follower,wipe:leader --interval 3s",
 	} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()

@@ -12,7 +12,7 @@ import (
 // TestSaramaAdmin uses sarama's admin client to create a topic, alter its configs, reassign its
 // partitions, elect the preferred leader and delete the topic. It verifies the result of each step.
 func TestSaramaAdmin(t *testing.T) {
-	c := startCluster(t, 3, "isr", "")
+	c := startCluster(t, 3, "isr", "preset: vendor")
 	admin, err := sarama.NewClusterAdmin(c.brokers, saramaConfig())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, admin.Close()) }()

@@ -37,7 +37,7 @@ func TestResponsesMatchKafka(t *testing.T) {
 	golden, err := os.ReadFile(file)
 	require.NoError(t, err)
 	want := strings.Split(string(golden), "\n")
-	got := strings.Split(runProbes(t, startCluster(t, 1, "isr", groupOptions)), "\n")
+	got := strings.Split(runProbes(t, startCluster(t, 1, "isr", "preset: vendor, "+groupOptions)), "\n")
 	require.Len(t, got, len(want), "run `make clients` to record Kafka's responses again")
 	for i := range want {
 		label, _, _ := strings.Cut(want[i], ": ")

@@ -14,7 +14,7 @@ import (
 // When a disk write fails, the node stops acknowledging, prints the reason and exits with code 1.
 // After a restart with a working disk, it still has every acknowledged record.
 func TestNodeProcessExitsOnDiskFailure(t *testing.T) {
-	c := startCluster(t, 1, "master-slave", "replication: async")
+	c := startCluster(t, 1, "master-slave", "preset: vendor")
 	const topic = "disk"
 	produceFranz(t, c, topic, []string{"before"})
 

@@ -127,7 +127,7 @@ func (r *stepResult) uploadedRuns(t *testing.T) (runs []string) {
 
 func TestActionRuns(t *testing.T) {
 	trials.Integration(t, "runs the GitHub action")
-	const lossyFlags = "--nemesis power:leader --time 40s --interval 4s --seed 1"
+	const lossyFlags = "--set preset=vendor --nemesis power:leader --time 40s --interval 4s --seed 1"
 	r := runActionStep(t, map[string]string{"run": "--nemesis kill \\\n  --time 10s \\ \r\n  --interval 4s\n--seed '1' \\\n"})
 	require.Zero(t, r.exitCode, r.log)
 	require.Contains(t, r.log, "VALID (exit 0)")
@@ -185,6 +185,7 @@ func TestActionTests(t *testing.T) {
 	if os.Getenv(childEnvVar) != "" {
 		s := experiment.Default()
 		s.Nemesis, s.Time, s.Interval, s.Seed = []string{"power:leader"}, 40*time.Second, 4*time.Second, 1
+		s.Options = map[string]string{"preset": "vendor"}
 		assaytest.Run(t, s)
 		return
 	}

@@ -27,7 +27,7 @@ import (
 func runCanary(t *testing.T, acks string, action func(*scenarioDriver)) (*experiment.Result, string) {
 	trials.Integration(t, "runs brokers in real time")
 	t.Parallel()
-	d := &scenarioDriver{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1),
+	d := &scenarioDriver{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1), cluster.Set("preset", "vendor"),
 		cluster.Set("min.insync.replicas", "2"), cluster.Set("retention.ms", "5000"), cluster.Set("segment.bytes", "16384"))}
 	spec := experiment.Default()
 	spec.Env, spec.Target, spec.Time, spec.Seed = experiment.EnvExternal, kafka.Name, 0, 1

@@ -59,7 +59,7 @@ mode: isr
 data: /data/node
 listen: 0.0.0.0:9092
 peer: 0.0.0.0:9192
-options: {min.insync.replicas: "2"}
+options: {preset: vendor, min.insync.replicas: "2"}
 nodes:
   - {id: 1, kafka: "%[2]s:9092", peer: "%[2]s:9192"}
   - {id: 2, kafka: "two:9092", peer: "two:9192"}

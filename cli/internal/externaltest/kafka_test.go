@@ -77,7 +77,7 @@ func startBrokers(t *testing.T) *brokerCluster {
 		`sasl.jaas.config=PlainLoginModule required username="me" password="`+password+`";`)
 	for i := range 3 {
 		n := fmt.Sprint("n", i+1)
-		b.writeFile(n+".yaml", fmt.Sprintf("id: %d\nmode: isr\ndata: %s\nlisten: %q\npeer: %q\noptions: {min.insync.replicas: \"2\"}\nnodes:\n%s", i+1, n, addrs[2*i], addrs[2*i+1], &nodes))
+		b.writeFile(n+".yaml", fmt.Sprintf("id: %d\nmode: isr\ndata: %s\nlisten: %q\npeer: %q\noptions: {preset: vendor, min.insync.replicas: \"2\"}\nnodes:\n%s", i+1, n, addrs[2*i], addrs[2*i+1], &nodes))
 		require.NoError(t, b.command("./ops.sh", "start", n).Run())
 		t.Cleanup(func() { _ = b.command("./ops.sh", "kill", n).Run() }) // it may be down
 	}

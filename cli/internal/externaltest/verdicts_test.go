@@ -88,7 +88,8 @@ func (d *scenarioDriver) loseUnreplicatedTail() {
 func (d *scenarioDriver) advanceLogStart() { d.withLock(func() { d.logStartOffset = 5 }) }
 
 func (s *scenario) run(t *testing.T) *experiment.Result {
-	d := &scenarioDriver{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1), cluster.Set("min.insync.replicas", "2"))}
+	d := &scenarioDriver{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1),
+		cluster.Set("preset", "vendor"), cluster.Set("min.insync.replicas", "2"))}
 	spec := experiment.Default()
 	spec.Env, spec.Target, spec.Time, spec.Seed = experiment.EnvExternal, kafka.Name, time.Hour, 1
 	spec.Store, spec.Keep, spec.Rate, spec.Clients = t.TempDir(), experiment.KeepAlways, 200, 4
