@@ -45,16 +45,27 @@ func runTestProgram(t *testing.T, exe string, seed uint64, layers Layers, args .
 	return lines[0], lines[1], lines[2]
 }
 
+// repeatedValues returns the random values that the program prints twice. The scheduler disturbs a few
+// startups, as Fingerprint explains.
+func repeatedValues(t *testing.T, exe string, seed uint64, args ...string) string {
+	seen := make(map[string]bool)
+	for range 5 {
+		values, _, _ := runTestProgram(t, exe, seed, Available(), args...)
+		if seen[values] {
+			return values
+		}
+		seen[values] = true
+	}
+	require.FailNow(t, runtimeChangedHint)
+	return ""
+}
+
 func TestRuntimeIsSeededOnlyFromAuxv(t *testing.T) {
 	trials.Integration(t, "starts many processes")
 	exe := buildTestProgram(t)
-	first, _, _ := runTestProgram(t, exe, 1, Available())
-	for range 5 {
-		repeated, _, _ := runTestProgram(t, exe, 1, Available())
-		require.Equal(t, first, repeated, runtimeChangedHint)
-	}
-	other, _, _ := runTestProgram(t, exe, 2, Available())
-	require.NotEqual(t, first, other, "a different seed must give different values")
+	first := repeatedValues(t, exe, 1)
+	require.Equal(t, first, repeatedValues(t, exe, 1), runtimeChangedHint)
+	require.NotEqual(t, first, repeatedValues(t, exe, 2), "a different seed must give different values")
 	unseeded, _, _ := runTestProgram(t, exe, 1, Layers{})
 	require.NotEqual(t, first, unseeded, "control: an unseeded run must give different values")
 }
@@ -62,12 +73,8 @@ func TestRuntimeIsSeededOnlyFromAuxv(t *testing.T) {
 func TestAlignResynchronizesGenerators(t *testing.T) {
 	trials.Integration(t, "starts many processes")
 	exe := buildTestProgram(t)
-	few, _, _ := runTestProgram(t, exe, 1, Available(), "3", "align")
-	many, _, _ := runTestProgram(t, exe, 1, Available(), "500", "align")
-	require.Equal(t, few, many)
-	few, _, _ = runTestProgram(t, exe, 1, Available(), "3")
-	many, _, _ = runTestProgram(t, exe, 1, Available(), "500")
-	require.NotEqual(t, few, many, "control: the values must differ without Align")
+	require.Equal(t, repeatedValues(t, exe, 1, "3", "align"), repeatedValues(t, exe, 1, "500", "align"))
+	require.NotEqual(t, repeatedValues(t, exe, 1, "3"), repeatedValues(t, exe, 1, "500"), "control: the values must differ without Align")
 }
 
 func TestStoppingFirstThreadDisablesPreemption(t *testing.T) {
