@@ -141,7 +141,7 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 	s, fl := &f.spec, cmd.Flags()
 	fl.SortFlags = false
 	fl.StringVar(&s.Env, "env", s.Env, "where the cluster runs; see assay list environments "+
-		"(default: the first of sim, linux, local and docker that suits the target and this machine)\n"+strings.Join(environments, "\n"))
+		"(default: the first of sim, linux and docker that suits the target and this machine)\n"+strings.Join(environments, "\n"))
 	fl.StringVar(&s.Target, "target", s.Target, "system under test, as NAME, NAME@VERSION or FILE.yaml; see assay list targets")
 	fl.StringVar(&s.Program, "program", "", "executable or installation directory of the target (default: "+
 		"use an installed one, or download it)")

@@ -77,7 +77,7 @@ func linuxEnvironment() Environment {
 		}),
 		Available: func(ctx context.Context) error {
 			if err := linux.Available(ctx); err != nil {
-				return &usage.EnvError{Env: EnvLinux, Err: err}
+				return &usage.EnvError{Env: EnvLinux, Err: err, Hint: "try --env docker, or --env local, which does not confine the nodes"}
 			}
 			return nil
 		},

@@ -125,10 +125,6 @@ func (p *Project) readConfig(ctx context.Context, files []string) (mapping, erro
 // Name returns the project name.
 func (p *Project) Name() string { return p.name }
 
-// ReplacedTmpfs lists the tmpfs mounts that were replaced with durable volumes, as SERVICE:PATH or
-// a volume name.
-func (p *Project) ReplacedTmpfs() []string { return slices.Clone(p.model.tmpfs) }
-
 // runCompose runs Docker Compose and returns its standard output and error, which can contain
 // secrets.
 func (p *Project) runCompose(ctx context.Context, stdin []byte, args ...string) (string, string, error) {

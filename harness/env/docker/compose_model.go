@@ -67,7 +67,6 @@ type model struct {
 	networks  map[string]*isolatedNetwork
 	allowed   []gateway.AllowedHost
 	volumes   []*preparedVolume
-	tmpfs     []string // see Project.ReplacedTmpfs
 	notes     []string
 }
 
