@@ -63,7 +63,7 @@ func New(entries []string) (*Guard, error) {
 		case entry == AnyHost:
 			g.allowsAll = true
 		case !ok: // the entry is not quoted, because it may be a URL with a password
-			return nil, fmt.Errorf("host %d is invalid (want HOST or HOST:PORT, such as db.test:5432; repeat the flag for more)", i+1)
+			return nil, fmt.Errorf("host %d is invalid (want HOST or HOST:PORT, such as db.test:5432)", i+1)
 		default:
 			g.hosts = append(g.hosts, h)
 		}
