@@ -38,7 +38,7 @@ func TestValidRunPassesAndIsRemoved(t *testing.T) {
 
 func TestAllowPermittedAcceptsAllowedLoss(t *testing.T) {
 	s := newSpec(t)
-	s.Nemesis = []string{"power:leader"}
+	s.Nemesis, s.Options = []string{"power:leader"}, map[string]string{"preset": "vendor"}
 	res := assaytest.Run(t, s, assaytest.AllowPermitted())
 	require.Contains(t, []int{0, 4}, res.Summary.Exit)
 }

@@ -42,7 +42,7 @@ func TestCompareRunsSameFaultsOnEachMode(t *testing.T) {
 	require.Contains(t, masterSlave.Why, "power loss")
 	require.Zero(t, c.Exit, "allowed losses must not fail a comparison")
 	require.Equal(t, "assay compare --mode master-slave,dledger --nemesis power:leader --time 20s --keep always --store "+spec.Store+
-		" --seed 7 --seeds 2 --jobs 2", c.Reproduce)
+		" --seed 7 --set-a preset=vendor --seeds 2 --jobs 2", c.Reproduce)
 	for i := range 2 {
 		var plans []harness.Plan
 		for _, col := range c.Columns {
