@@ -29,6 +29,7 @@ func (out outcome) withHistory() outcome {
 
 // execute runs the experiment as `assay run` does, except that a simulation stays in this process.
 func execute(ctx context.Context, t *testing.T, o *options, spec experiment.Spec) (out outcome) {
+	spec.ClosingCrash = spec.ClosingCrash || o.requireTested && o.script == nil
 	// Probing an environment may build the program of the nodes.
 	resolveCtx, cancel := stopBeforeDeadline(ctx, t, false)
 	r, err := o.catalog.Resolve(resolveCtx, spec)
