@@ -64,8 +64,12 @@ func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.
 	began, lastLagging := time.Now(), time.Now()
 	for p.skipReason(time.Since(s.Start)) == nil && harness.Sleep(ctx, pollInterval) {
 		nodes := outOfSync(ctx, s.Cluster)
+		isStable := len(nodes) == 0 && time.Since(lastLagging) >= stableTime
+		if isStable {
+			nodes = laggingInAnyTopic(ctx, s.Cluster)
+		}
 		switch {
-		case len(nodes) == 0 && time.Since(lastLagging) >= stableTime:
+		case isStable && len(nodes) == 0:
 			return nil
 		case len(nodes) == 0:
 		case time.Since(began) < inSyncTimeout:
@@ -78,6 +82,21 @@ func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.
 			_, err := s.Record(note)
 			return err
 		}
+	}
+	return nil
+}
+
+// sharedCluster is a cluster that also has its user's topics.
+type sharedCluster interface {
+	// Lagging returns the nodes that are not known to be in sync for every topic. It can be expensive.
+	Lagging(ctx context.Context) []harness.NodeID
+}
+
+// laggingInAnyTopic returns the nodes that the user's own topics still wait for. Those topics are
+// larger than the run's, so they catch up later.
+func laggingInAnyTopic(ctx context.Context, c harness.Cluster) []harness.NodeID {
+	if shared, ok := harness.Can[sharedCluster](c); ok {
+		return shared.Lagging(ctx)
 	}
 	return nil
 }

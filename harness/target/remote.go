@@ -44,8 +44,8 @@ type Remote struct {
 	Dial       DialFunc
 }
 
-// Attached is a target's handle for an existing cluster. Only Observe, Settings, TopicID and Audit
-// are optional.
+// Attached is a target's handle for an existing cluster. Only Lagging, Observe, Settings, TopicID and
+// Audit are optional.
 //
 // A run calls Inspect and Prepare, and then uses Open and Survey concurrently. Another process may
 // call only Remove, with a Config in which only Mode is set.
@@ -62,6 +62,9 @@ type Attached struct {
 	// Survey polls the state of every node, and returns within about three seconds. One goroutine
 	// calls it several times a second.
 	Survey func(ctx context.Context) View
+	// Lagging returns the nodes that have an out-of-sync replica of any topic, also the user's. A
+	// fault waits for them. It is nil if all topics share their replicas' state with the run's topic.
+	Lagging func(ctx context.Context) ([]harness.NodeID, error)
 	// Observe returns each partition's leader, epoch and replica offsets, in more detail than
 	// Survey, as harness.PartitionObserver does. It may be nil.
 	Observe func(ctx context.Context) []histories.Observation

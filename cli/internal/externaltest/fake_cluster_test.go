@@ -177,6 +177,10 @@ func (f *fakeCluster) attach(_ context.Context, _ target.Config, r target.Remote
 			})
 			return err
 		},
+		Lagging: func(context.Context) ([]harness.NodeID, error) {
+			isInSync := func(n harness.NodeID) bool { return !f.hasMarker("behind-elsewhere." + string(n)) }
+			return slices.DeleteFunc(slices.Clone(f.nodes), isInSync), nil
+		},
 		Open: func(context.Context, int) (harness.Client, error) { return f, nil }, Survey: f.pollMetadata, Close: func() {},
 	}, nil
 }

@@ -30,17 +30,18 @@ func TestNextFaultWaitsForTheISRWithinTheRunTime(t *testing.T) {
 		"after --time":      {rejoinAt: 32 * sec, runTime: 30 * sec, wantText: "--time is over"},
 		"after the timeout": {rejoinAt: 72 * sec, runTime: 80 * sec, exit: judge.ExitUnknown, wantText: "n2 did not catch up within 60 s"},
 	} {
-		for _, fault := range []string{"kill", "pause"} {
+		// The node lags in the run's topic after a kill, and in one of the user's topics after a pause.
+		for fault, marker := range map[string]string{"kill": "behind", "pause": "behind-elsewhere"} {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster(t, 3)
 				s := f.spec()
 				s.Time, s.Rate = c.runTime, 10
-				s.Remote.Operator = f.writeHook("kill|pause) touch down.$2; [ $2 = n3 ] || touch behind.$2;;\nstart|resume) rm -f down.$2;;")
+				s.Remote.Operator = f.writeHook("kill|pause) touch down.$2; [ $2 = n3 ] || touch " + marker + ".$2;;\nstart|resume) rm -f down.$2;;")
 				s.Plan.Plan = &harness.Plan{Sequential: true, Strikes: []harness.Strike{
 					{ID: 1, Fault: fault, At: sec, For: 3 * sec, Nodes: []harness.NodeID{"n2"}},
 					{ID: 2, Fault: fault, At: 10 * sec, For: 3 * sec, Nodes: []harness.NodeID{"n3"}},
 				}}
-				time.AfterFunc(c.rejoinAt, func() { assert.NoError(t, os.Remove(filepath.Join(f.dir, "behind.n2"))) })
+				time.AfterFunc(c.rejoinAt, func() { assert.NoError(t, os.Remove(filepath.Join(f.dir, marker+".n2"))) })
 				res, err := f.catalog().Run(t.Context(), s, experiment.Hooks{})
 				require.NoError(t, err, name)
 				require.Equal(t, c.exit, res.Summary.Exit, "%s: %s", name, res.Why())
@@ -54,7 +55,7 @@ func TestNextFaultWaitsForTheISRWithinTheRunTime(t *testing.T) {
 					require.InDelta(t, c.runTime, events.Load().Time, float64(2*sec), name)
 					return
 				}
-				require.InDelta(t, c.secondFaultAt, second.From, float64(sec), name)
+				require.InDelta(t, c.secondFaultAt, second.From, float64(2*sec), name)
 				require.Greater(t, events.Load().Time, second.To, "%s: healed under load", name)
 			})
 		}

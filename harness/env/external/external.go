@@ -255,6 +255,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if settings := c.observer.describeSettings(); settings != "" && c.cfg.Seen != nil {
 		c.cfg.Seen("settings found: " + settings)
 	}
+	c.monitor.lagging = a.Lagging
 	c.monitor.start(a.Survey)
 	return c.monitor.awaitReady(ctx, found.Partitions, r.AllowLeaderless)
 }

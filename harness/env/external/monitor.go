@@ -30,6 +30,8 @@ type monitor struct {
 
 	cleanElectionsOnly bool // unclean leader elections are impossible; set before start
 	isUserTopic        bool // set before start
+	// lagging is target.Attached.Lagging; set before start.
+	lagging func(context.Context) ([]harness.NodeID, error)
 
 	mu            sync.Mutex // guards the fields below; the only I/O under it is recording an op
 	cancel        func()     // stops polling and waits for the goroutine; nil before start
@@ -311,6 +313,19 @@ func (m *monitor) isLagging(n harness.NodeID) bool {
 		}
 	}
 	return false
+}
+
+// Lagging returns the nodes with an out-of-sync replica of any topic, or all nodes if that cannot be
+// read. It omits a node that was already down at the start.
+func (m *monitor) Lagging(ctx context.Context) []harness.NodeID {
+	if m.lagging == nil {
+		return nil
+	}
+	lagging, err := m.lagging(ctx)
+	if err != nil {
+		return slices.Clone(m.nodes)
+	}
+	return without(m.nodes, without(m.nodes, lagging))
 }
 
 // leaderlessPartitions returns the partitions without a responding leader. A missing partition

@@ -394,10 +394,13 @@ func TestClientConfigErrorsDoNotLeakSecrets(t *testing.T) {
 func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 	var mu sync.Mutex
 	streams := map[string]bool{"orders": true, "assay-x-y-0": true}
-	dial := targettest.NewDialer(t, fakeServer(func(subject, reply, _ string) string {
+	dial := targettest.NewDialer(t, fakeServer(func(subject, reply, body string) string {
 		mu.Lock()
 		defer mu.Unlock()
 		switch name := subject[strings.LastIndex(subject, ".")+1:]; {
+		case name == "LIST": // one stream on each page, and a lags in the second
+			isCurrent := strings.Contains(body, `"offset":0`)
+			return msgFrame(reply, fmt.Sprintf(`{"total":2,"streams":[{"cluster":{"leader":"b","replicas":[{"name":"a","current":%t}]}}]}`, isCurrent))
 		case strings.Contains(subject, "STREAM.CREATE"):
 			streams[name] = true
 		case strings.Contains(subject, "STREAM.DELETE"):
@@ -440,6 +443,9 @@ func TestAttachTouchesOnlyItsOwnStreams(t *testing.T) {
 		Part: 2, Leader: "b", Replicas: []string{"a", "b"}, ISR: []string{"a", "b"}, Logs: []histories.ReplicaLog{{Node: "b", AtLeast: true}},
 	}, a.Observe(t.Context())[2])
 	require.Equal(t, histories.SourceAssumed, found.Sources["sync_interval"])
+	lagging, err := a.Lagging(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []harness.NodeID{"a"}, lagging)
 
 	for conn, addr := range conns.Range {
 		if addr == "a:1" {
