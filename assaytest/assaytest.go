@@ -116,9 +116,6 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		t.Fatal(errorMessage(t, o.catalog, &spec, out))
 	}
 	s := &out.res.Summary
-	if !o.catalog.IsVirtual(s.Env) { // the target may have chosen the environment
-		testcache.Disable(t)
-	}
 	for _, other := range s.OtherWorkloads {
 		if !keep && (other.Exit == judge.ExitValid || o.accepts(s)) {
 			removeRun(t, other.Run)

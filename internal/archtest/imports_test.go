@@ -48,6 +48,7 @@ var layers = []layer{
 	{root: "broker/bench", allowed: []string{"broker", "internal/process/exactproc", "internal/process/launch", "internal/process/osproc"}, reason: "it measures the broker, and checks nothing", thirdParty: true},
 	{root: "broker", allowed: []string{"broker", "internal/simulation/vfs"}, reason: "the system under test must not depend on its checkers", thirdParty: true},
 
+	{root: "internal/output/listflag", allowed: nil, reason: "it extends pflag", thirdParty: true},
 	{root: "internal/output", allowed: nil, reason: "every package may import it"},
 	{root: "internal/files", allowed: nil, reason: "it only reads and writes files", thirdParty: true},
 	{root: "internal/trends", allowed: []string{"internal/files"}, reason: "it compares results, and runs no experiment"},
@@ -77,7 +78,7 @@ var layers = []layer{
 	{root: "cluster", allowed: []string{"internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/files/atomicfile", "internal/process/osproc"}, reason: "its callers decide what to run"},
-	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
+	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program", "internal/testing/testcache"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
 	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/process/owner", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli/internal/nodemetrics", allowed: []string{"broker"}, reason: "it only measures a node", thirdParty: true},
 	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},

@@ -15,10 +15,13 @@ import (
 // Disable keeps the result of the running test binary out of go test's cache.
 func Disable(t testing.TB) {
 	t.Helper()
-	if err := disableOnce(); err != nil {
+	if err := DisableForProcess(); err != nil {
 		t.Logf("assay: note: go test may reuse this result without running the test; pass -count=1: %v", err)
 	}
 }
+
+// DisableForProcess is Disable for code that has no test. Outside a test binary, it does nothing.
+func DisableForProcess() error { return disableOnce() }
 
 // Package testing has no API for this. go test caches a result only if the binary wrote a well-formed
 // log of its inputs, and it names that file only if caching is on. The binary holds the file open,
