@@ -16,7 +16,6 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/reference"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/internal/trends/stats"
@@ -196,14 +195,9 @@ func (p *Predictions) Run(ctx context.Context, o Options) *Table {
 
 // experimentKey identifies an experiment. Setting an option to its default does not change the key.
 func (p *Predictions) experimentKey(s experiment.Spec) string {
-	s.Options = maps.Clone(s.Options)
-	for _, t := range p.catalog.Targets {
-		for _, o := range t.Options {
-			mode := cmp.Or(s.Mode, t.Modes[0].Name)
-			overridesPreset := t.Implied != nil && slices.Contains(t.Implied(target.Config{Mode: mode, Options: s.Options}), o.Name)
-			if t.Name == s.Target && s.Options[o.Name] == o.Default && o.In(mode) && !overridesPreset {
-				delete(s.Options, o.Name)
-			}
+	if resolved, err := p.catalog.ResolveOffline(s); err == nil { // otherwise the run reports the error
+		if c, err := resolved.Configure(); err == nil {
+			s.Options = c.EffectiveOptions()
 		}
 	}
 	return s.Target + setupHash(&s)
