@@ -10,7 +10,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/internal/output/listflag"
+	"github.com/assay-project/assay/internal/process/listflag"
 	"github.com/assay-project/assay/report"
 )
 

@@ -27,9 +27,9 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/harness/env/sim"
-	"github.com/assay-project/assay/internal/output/listflag"
 	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/internal/process/listflag"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/report"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/internal/output/listflag"
+	"github.com/assay-project/assay/internal/process/listflag"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 

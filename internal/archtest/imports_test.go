@@ -48,7 +48,6 @@ var layers = []layer{
 	{root: "broker/bench", allowed: []string{"broker", "internal/process/exactproc", "internal/process/launch", "internal/process/osproc"}, reason: "it measures the broker, and checks nothing", thirdParty: true},
 	{root: "broker", allowed: []string{"broker", "internal/simulation/vfs"}, reason: "the system under test must not depend on its checkers", thirdParty: true},
 
-	{root: "internal/output/listflag", allowed: nil, reason: "it extends pflag", thirdParty: true},
 	{root: "internal/output", allowed: nil, reason: "every package may import it"},
 	{root: "internal/files", allowed: nil, reason: "it only reads and writes files", thirdParty: true},
 	{root: "internal/trends", allowed: []string{"internal/files"}, reason: "it compares results, and runs no experiment"},
@@ -94,7 +93,7 @@ var layers = []layer{
 	{root: "ci/bench/large", allowed: []string{"=harness", "histories"}, reason: "it rewrites the files of a run, and times the binary"},
 	{root: "ci/bench/internal/losses", allowed: nil, reason: "it has tests only"},
 	{root: "ci/bench/peers", allowed: []string{"cli", "systems", "harness", "broker/bench", "broker/partitions", "internal/process/program"}, reason: "it starts systems as a run does", thirdParty: true},
-	{root: "ci/night", allowed: []string{"internal/files/filelock", "internal/trends/memory", "internal/process/owner", "=histories", "=harness/target", "=experiment", "experiment/hunt", "experiment/coverage", "experiment/series", "=checker", "checker/invariants", "checker/judge", "=report", "=systems"}, reason: "it runs assay as a subprocess, and identifies its failures as a hunt does", thirdParty: true},
+	{root: "ci/night", allowed: []string{"internal/files/filelock", "internal/trends/memory", "internal/process/listflag", "internal/process/owner", "=histories", "=harness/target", "=experiment", "experiment/hunt", "experiment/coverage", "experiment/series", "=checker", "checker/invariants", "checker/judge", "=report", "=systems"}, reason: "it runs assay as a subprocess, and identifies its failures as a hunt does", thirdParty: true},
 	{root: "ci/mutants", allowed: []string{"=experiment", "experiment/hunt", "experiment/series", "harness/env/sim", "checker", "histories"}, reason: "it runs assay as a subprocess, and checks the stored runs again", thirdParty: true},
 	{root: "ci", allowed: []string{"internal/process/launch"}, reason: "it tests from outside", thirdParty: true},
 	{root: "docs", allowed: []string{"assaytest", "experiment", "harness", "histories", "checker", "nemesis", "workloads", "cli", "cluster"}, reason: "examples use only public packages", thirdParty: true},
