@@ -7,10 +7,12 @@ package txn
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -22,9 +24,27 @@ const (
 	markerDelay = int64(time.Second)
 	// defaultExpiryInterval is how often Kafka looks for timed-out transactions by default.
 	defaultExpiryInterval = 10 * time.Second
+	// unboundedExpiryInterval is the largest that Kafka accepts, and stands for an unknown one.
+	unboundedExpiryInterval = math.MaxInt32 * time.Millisecond
 )
 
+// checkHanging reports the hanging transactions. If the expiry interval is unbounded, one that would
+// hang only with Kafka's default makes the check inconclusive.
 func (k *checkState) checkHanging() {
+	if k.ExpiryInterval >= unboundedExpiryInterval && k.countHanging(defaultExpiryInterval) > k.countHanging(k.ExpiryInterval) {
+		k.set.AddInconclusive("a transaction outlived its timeout, and it is unknown how often the brokers look for such transactions")
+	}
+	k.findHanging()
+}
+
+func (k *checkState) countHanging(expiryInterval time.Duration) int {
+	trial := *k
+	trial.ExpiryInterval, trial.set = expiryInterval, finding.Set{}
+	trial.findHanging()
+	return len(trial.set.Result().Anomalies)
+}
+
+func (k *checkState) findHanging() {
 	for _, p := range k.run.Parts {
 		k.checkStableOffset(p)
 	}

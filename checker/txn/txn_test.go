@@ -2,6 +2,7 @@ package txn_test
 
 import (
 	"context"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -521,7 +522,8 @@ func TestTemporaryHangIsFoundAfterRetention(t *testing.T) {
 }
 
 func TestASlowExpiryIsNotHanging(t *testing.T) {
-	for interval, want := range map[time.Duration]checker.Verdict{0: checker.Invalid, time.Minute: checker.Valid} {
+	const unknown = math.MaxInt32 * time.Millisecond
+	for interval, want := range map[time.Duration]checker.Verdict{0: checker.Invalid, time.Minute: checker.Valid, unknown: checker.Unknown} {
 		s := newScenario(false)
 		s.Txn(1, 1).By(histories.Transactor{ID: "a", Timeout: 4000}).Send(0, 10).OK(0)
 		s.Poll(0, 0, 0).Stable(0).OK(1)
