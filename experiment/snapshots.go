@@ -3,6 +3,7 @@ package experiment
 import (
 	"fmt"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -28,6 +29,6 @@ func (r *Result) reportSnapshots(notes []histories.Noted) {
 	if succeeded > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%d of %d snapshot requests succeeded%s", succeeded, total, failure))
 	} else if total > 0 {
-		r.Summary.Incomplete = append(r.Summary.Incomplete, "snapshots were not tested, because every request failed"+failure)
+		r.MarkInconclusive(judge.ReasonMissingEvidence, "snapshots were not tested, because every request failed"+failure)
 	}
 }
