@@ -39,13 +39,13 @@ func clusterRequests() []clusterRequest {
 		{"find NODE...", "leader:orders/0", "Resolve roles to node names"},
 		{"status", "", "Print the nodes and the partitions"},
 		{"expect ID...", "order-1", "Declare messages that your program must send, by value or key"},
-		{"handled [ID...]", "order-1", "Report processed messages; offset commits then no longer count as processing"},
-		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were handled or, without reports, committed"},
+		{"handled [ID...]", "order-1", "Report processed messages"},
+		{"processed [TOPIC...]", "orders", "Check that all acknowledged messages were reported as handled"},
 		{"stored [TOPIC...]", "orders", "Check that the brokers store all sent messages"},
 		{"stored-once [TOPIC...]", "orders", "Check that each sent message is stored exactly once"},
 		{"processed-once [TOPIC...]", "orders", "Check that each group handled each message exactly once"},
 		{"processed-before-commit [TOPIC...]", "orders", "Check that no group committed past a message before handling it"},
-		{"ordered [TOPIC...]", "orders", "Check that messages were stored and handled in order"},
+		{"ordered [TOPIC...]", "orders", "Check that messages were stored in order and, with reports, handled in order"},
 		{"stop", "", "Stop the brokers. Fails if an injected error, delay or drop was never triggered"},
 	}
 }
@@ -107,6 +107,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 	line, _ := json.Marshal(example)                 // cannot fail: the request has only strings and numbers
 	var on, group string
 	var topics []string
+	var commitsOnly bool
 	command := &cobra.Command{
 		Use: c.use, Short: c.short, Long: c.short + ".\n\nSocket request: " + string(line),
 		Example: strings.TrimRight("  assay cluster "+example.Do+" "+c.example, " "),
@@ -115,7 +116,7 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			if err != nil {
 				return err
 			}
-			r.On, r.Group, r.Topics = on, group, append(r.Topics, topics...)
+			r.On, r.Group, r.Topics, r.CommitsOnly = on, group, append(r.Topics, topics...), commitsOnly
 			path, err := f.socketPath()
 			if err != nil {
 				return err
@@ -130,7 +131,11 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 			case !reply.OK && reply.Check == nil:
 				return errors.New(reply.Error)
 			case !reply.OK:
-				return a.printResult(f.json, reply, judge.ExitInvalid, func() error {
+				exit := judge.ExitInvalid
+				if reply.Check.Undecided {
+					exit = judge.ExitUnknown
+				}
+				return a.printResult(f.json, reply, exit, func() error {
 					return a.printf("%s", failedCheckText(reply.Error))
 				})
 			}
@@ -139,6 +144,10 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 	}
 	if example.API != "" {
 		command.Flags().StringVar(&on, "on", "", "affect only this `TOPIC[/PARTITION]`; \"on\" in the socket request")
+	}
+	if example.Do == "processed" {
+		command.Flags().BoolVar(&commitsOnly, "commits-only", false,
+			"check only that each group read and committed the messages; \"commits_only\" in the socket request")
 	}
 	switch example.Do {
 	case "handled":

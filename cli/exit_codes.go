@@ -41,12 +41,12 @@ func exitCodeTable() []exitCodeRow {
 	}, {
 		commands: []string{"service"},
 		valid:    "The guarantee held",
-		unknown:  "Inconclusive, for example because the service fails without faults",
+		unknown:  "Inconclusive, for example because the service fails without faults, or a round that applies never fired",
 		invalid:  "The guarantee was violated, or the service stalled",
 	}, {
 		commands: []string{"contract"},
 		valid:    "The risks were printed, however serious they are",
-		unknown:  "With `--bootstrap`: no topic could be checked",
+		unknown:  "With `--bootstrap`: no topic was checked, or some could not be",
 	}, {
 		commands: []string{"compare"},
 		valid:    "Every run is VALID or PERMITTED",
@@ -84,6 +84,7 @@ func exitCodeTable() []exitCodeRow {
 	}, {
 		commands: []string{"cluster"},
 		valid:    "Success",
+		unknown:  "A check had nothing to check, such as `cluster processed` without reports",
 		invalid:  "A check failed, such as `cluster stored`",
 	}, {
 		commands: []string{"show", "export", "serve", "corpus"},

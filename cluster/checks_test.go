@@ -95,7 +95,7 @@ func TestHandledReportsAreScopedByGroupAndTopic(t *testing.T) {
 			commit(t, cl, read(t, cl, 2))
 		}
 		all := c.Ledger()
-		require.Contains(t, requireFailure(t, all.MustBeProcessedOnce), "report each handled message")
+		require.Contains(t, requireFailure(t, all.MustBeProcessedOnce), "Report each handled message")
 		all.Handled("order-0", "order-1")
 		require.Contains(t, requireFailure(t, all.MustBeProcessed), "Specify the group")
 	})

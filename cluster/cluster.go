@@ -4,7 +4,7 @@
 //	c := cluster.Start(t, cluster.Nodes(3), cluster.Mode("isr"))
 //	produceOrders(c.Brokers())
 //	c.Kill(c.Leader("orders", 0))
-//	consumeOrders(c.Brokers())
+//	consumeOrders(c.Brokers(), c.Ledger().Handled)
 //	c.Ledger().MustBeProcessed(t)
 //
 // The brokers are instances of assay's reference broker. They run in the test process, with

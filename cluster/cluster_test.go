@@ -32,7 +32,7 @@ func TestClientConnectsOverLoopback(t *testing.T) {
 	c.Restart(leader)
 	reconnected := newClient(t, c, kgo.SeedBrokers(address))
 	require.NoError(t, reconnected.Ping(t.Context()), "a restarted broker keeps its address")
-	c.Ledger().MustBeProcessed(t)
+	c.Ledger().MustBeCommitted(t)
 	c.Ledger().MustBeStored(t)
 }
 
@@ -62,7 +62,7 @@ func TestLeaderFailoverLosesNoMessages(t *testing.T) {
 				billing := newGroupMember(t, c, "billing")
 				commit(t, billing, read(t, billing, 10))
 				c.Restart(c.Coordinator("billing"))
-				c.Ledger().MustBeProcessed(t)
+				c.Ledger().MustBeCommitted(t)
 				c.Ledger().MustBeStored(t)
 			})
 		}
@@ -150,7 +150,7 @@ func TestInjectedResponses(t *testing.T) {
 		cl := newGroupMember(t, c, "billing")
 		require.NoError(t, send(cl, 0, 3))
 		commit(t, cl, read(t, cl, 3))
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 	})
 	runInBubble(t, "an error response lists the requested topics", func(t *testing.T) {
 		c := startCluster(t)

@@ -37,9 +37,8 @@ func (l Ledger) Group(name string) Ledger {
 // message's value, its key if the key is unique, or the result of the [ID] function. Every consumer
 // group of the topic must report the message; see [Ledger.Group].
 //
-// Programs without a consumer group must call Handled. With a consumer group, it is the only way to
-// detect an offset that was committed before processing. Call it once without IDs before the
-// program starts; otherwise, a check that runs before the first report relies on committed offsets.
+// [Ledger.MustBeProcessed] needs these reports. [Ledger.MustBeOrdered] uses them if there are any, so
+// call Handled once without IDs if that check may run before the first report.
 //
 // With transactions, call it after the commit. If a commit with output takes effect but gets no
 // definite response, its inputs need no report.
@@ -50,19 +49,21 @@ func (l Ledger) Handled(ids ...string) { l.inner.Handled(l.scope, ids...) }
 func (l Ledger) Expect(ids ...string) { l.inner.Expect(ids...) }
 
 // MustBeProcessed calls t.Fatal if a message was acknowledged, expected or sent with acks=0, but
-// never processed.
-//
-// By default, a message is processed once a client has read it and every consumer group of its
-// topic has then committed an offset past it. After the first call to [Ledger.Handled], only
-// reported messages count as processed.
+// never reported with [Ledger.Handled].
 func (l Ledger) MustBeProcessed(t testing.TB) {
 	t.Helper()
-	v := l.inner.Processed(context.Background(), l.scope)
-	if !v.OK {
+	if v := l.inner.Processed(context.Background(), l.scope); !v.OK {
 		t.Fatal(v.Text)
 	}
-	if v.CommitsOnly {
-		t.Logf("%s", v.Text)
+}
+
+// MustBeCommitted is like [Ledger.MustBeProcessed], but needs no reports: a client must read each
+// message, and every consumer group of its topic must then commit an offset past it. It cannot tell
+// whether your program did any work.
+func (l Ledger) MustBeCommitted(t testing.TB) {
+	t.Helper()
+	if v := l.inner.Committed(context.Background(), l.scope); !v.OK {
+		t.Fatal(v.Text)
 	}
 }
 
@@ -86,7 +87,7 @@ func (l Ledger) MustBeStoredOnce(t testing.TB) {
 }
 
 // MustBeProcessedOnce is like [Ledger.MustBeProcessed], but also fails if a group reported a
-// message more than once. It requires [Ledger.Handled].
+// message more than once.
 func (l Ledger) MustBeProcessedOnce(t testing.TB) {
 	t.Helper()
 	if v := l.inner.ProcessedOnce(context.Background(), l.scope); !v.OK {
@@ -95,7 +96,7 @@ func (l Ledger) MustBeProcessedOnce(t testing.TB) {
 }
 
 // MustBeProcessedBeforeCommit is like [Ledger.MustBeProcessed], but also fails if a group committed
-// past a message before reporting it, unless it did so in a transaction. It requires [Ledger.Handled].
+// past a message before reporting it, unless it did so in a transaction.
 func (l Ledger) MustBeProcessedBeforeCommit(t testing.TB) {
 	t.Helper()
 	if v := l.inner.ProcessedBeforeCommit(context.Background(), l.scope); !v.OK {

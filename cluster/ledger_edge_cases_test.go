@@ -133,7 +133,7 @@ func TestCorrectProgramsPass(t *testing.T) {
 		require.Error(t, cl.ProduceSync(t.Context(), kgo.KeyStringRecord("a", "at noon")).FirstErr())
 		require.NoError(t, cl.ProduceSync(t.Context(), kgo.KeyStringRecord("a", "at one")).FirstErr())
 		commit(t, cl, read(t, cl, 1))
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 		c.Ledger().MustBeStored(t)
 	})
 	runInBubble(t, "an idempotent retry gets the same offset", func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestCorrectProgramsPass(t *testing.T) {
 			cl := newGroupMember(t, c, group)
 			commit(t, cl, read(t, cl, 2))
 		}
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 	})
 	runInBubble(t, "a producer never stops", func(t *testing.T) {
 		c := startCluster(t, cluster.Nodes(1), cluster.Patience(time.Second))

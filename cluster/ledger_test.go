@@ -174,7 +174,7 @@ func TestLedgerHasNoFalsePositives(t *testing.T) {
 		require.NoError(t, send(cl, 0, 1))
 		require.NoError(t, send(newClient(t, c, kgo.DefaultProduceTopic("invoices")), 0, 1))
 		commit(t, cl, read(t, cl, 1))
-		c.Ledger("orders").MustBeProcessed(t)
+		c.Ledger("orders").MustBeCommitted(t)
 	})
 	runInBubble(t, "a send with acks=0 may be processed", func(t *testing.T) {
 		c := startCluster(t)
@@ -182,7 +182,7 @@ func TestLedgerHasNoFalsePositives(t *testing.T) {
 		require.NoError(t, send(newClient(t, c, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.NoAck())), 0, 1))
 		cl := newGroupMember(t, c, "billing")
 		commit(t, cl, read(t, cl, 1))
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 		c.Ledger().MustBeStored(t)
 	})
 	runInBubble(t, "a rejected send need not be processed", func(t *testing.T) {
@@ -192,6 +192,6 @@ func TestLedgerHasNoFalsePositives(t *testing.T) {
 		require.Error(t, send(cl, 0, 1))
 		require.NoError(t, send(cl, 1, 2))
 		commit(t, cl, read(t, cl, 1))
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 	})
 }

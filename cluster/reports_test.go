@@ -8,16 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestProcessedReportsCommitOnlyCheckAndUnknownIDs(t *testing.T) {
+func TestProcessedNeedsReportsWithKnownIDs(t *testing.T) {
 	runInBubble(t, "commits, then unknown IDs", func(t *testing.T) {
 		c := startCluster(t)
 		cl := newGroupMember(t, c, "billing")
 		require.NoError(t, send(cl, 0, 2))
 		commit(t, cl, read(t, cl, 2))
-		passing := &spyTB{TB: t}
-		c.Ledger().MustBeProcessed(passing)
-		require.Contains(t, passing.output.String(), "Only offset commits were checked")
+		require.Contains(t, requireFailure(t, c.Ledger().MustBeProcessed), "none was reported as handled")
+		c.Ledger().MustBeCommitted(t)
 		c.Ledger().Handled("0", "1")
+		c.Ledger().MustBeCommitted(t) // it ignores reports
 		text := requireFailure(t, c.Ledger().MustBeProcessed)
 		require.Contains(t, text, `no reported ID matches a message. The test reported "0", and a message has the ID "order-0"`)
 		require.NotContains(t, text, "committed before processing")

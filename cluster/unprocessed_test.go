@@ -47,7 +47,7 @@ func TestTombstoneExpiresUnread(t *testing.T) {
 			if valueRead {
 				require.Regexp(t, `"apple".* offset 1: .*tombstone expired`, requireFailure(t, c.Ledger().MustBeProcessed))
 			} else {
-				c.Ledger().MustBeProcessed(t)
+				c.Ledger().MustBeCommitted(t)
 			}
 		})
 	}
@@ -60,7 +60,7 @@ func TestGroupWithRegexSubscriptionIsChecked(t *testing.T) {
 		require.NoError(t, send(cl, 0, 1))
 		billing := newGroupMember(t, c, "billing")
 		commit(t, billing, read(t, billing, 1))
-		c.Ledger().MustBeProcessed(t)
+		c.Ledger().MustBeCommitted(t)
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -39,7 +39,7 @@ func TestKafkaStreams(t *testing.T) {
 	count(1)
 	c.runCommand("kill", "coordinator:wc")
 	count(2)
-	c.runCommand("processed", "lines", "wc-counts-repartition") // all offsets are committed, so the restart counts nothing twice
+	c.runCommand("processed", "--commits-only", "lines", "wc-counts-repartition") // all offsets are committed, so the restart counts nothing twice
 	app.send("")
 	app.awaitLines("started")
 	count(3)
@@ -52,7 +52,7 @@ func TestKafkaStreams(t *testing.T) {
 	c.requireTopic("wc-counts-changelog", 2, "compact,delete")
 	c.runCommand("stored")
 	c.runCommand("ordered")
-	c.runCommand("processed", "lines", "wc-counts-repartition")
+	c.runCommand("processed", "--commits-only", "lines", "wc-counts-repartition")
 }
 
 // Spring Kafka creates its topics and bills every order through a broker kill, some of them from a

@@ -64,7 +64,7 @@ func TestKafkaStreamsExactlyOnce(t *testing.T) {
 	app = c.startApp("WordCount", stateDir, "exactly_once_v2")
 	send(rounds)
 	awaitCounts(rounds * lines)
-	c.runCommand("processed", "lines", "wc-counts-repartition")
+	c.runCommand("processed", "--commits-only", "lines", "wc-counts-repartition")
 	app.stop()
 
 	totals, err := (&suite{processCluster: &processCluster{t: t, brokers: strings.Split(c.brokers, ",")}}).readCommitted("totals")

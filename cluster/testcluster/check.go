@@ -33,6 +33,7 @@ type check struct {
 	idleTimeout     time.Duration
 	waitStart       timestamp // when the test began to wait; zero if the check does not wait
 	requireAllSends bool      // every send must be stored, even if its producer was told that it failed
+	lacksReports    bool      // the check needs reports, and the test has made none
 	Verdict
 	txnCheck
 	blockedUntil  time.Time // when the session of the last disconnected member expires
@@ -45,6 +46,15 @@ type check struct {
 	maxCommits    map[groupPartition][]commit
 }
 
+// goal is the state of each message that a check waits for.
+type goal int
+
+const (
+	stored    goal = iota // in the brokers' logs
+	committed             // fetched, and then committed by each consumer group of its topic
+	handled               // reported by the test
+)
+
 type groupPartition struct {
 	group string
 	partition
@@ -53,20 +63,23 @@ type groupPartition struct {
 // Stored waits until the brokers' logs contain every message in the scope that a producer tried to
 // send.
 func (c *Cluster) Stored(ctx context.Context, scope Scope) Verdict {
-	return c.awaitCheck(ctx, scope, true, "not stored", (*check).checkStored)
+	return c.awaitCheck(ctx, scope, stored, "not stored", (*check).checkStored)
 }
 
 // awaitCheck repeats a check until no message is missing, or until there has been no progress for
 // Config.Patience. That timeout does not start before the sessions of killed group members have
-// expired. Without requireAllSends or transactions, the logs are read only once progress stalls.
-func (c *Cluster) awaitCheck(ctx context.Context, scope Scope, requireAllSends bool, problem string, checkMessage func(*check, *message)) Verdict {
+// expired. Unless the goal is stored or there are transactions, the logs are read only once progress
+// stalls.
+func (c *Cluster) awaitCheck(ctx context.Context, scope Scope, until goal, problem string, checkMessage func(*check, *message)) Verdict {
 	var cutoff time.Duration
 	c.ledger.mu.Lock()
 	waitStart := c.ledger.now()
 	c.ledger.mu.Unlock()
 	runCheck := func(withLogs bool) *check {
 		k := &check{ledger: c.ledger, topics: scope.Topics, group: scope.Group, cutoff: cutoff, idleTimeout: c.cfg.Patience}
-		k.waitStart, k.requireAllSends = waitStart, requireAllSends
+		k.waitStart, k.requireAllSends = waitStart, until == stored
+		k.lacksReports = until == handled && !c.ledger.isReportingEnabled()
+		k.CommitsOnly = until == committed || k.lacksReports // commits can still prove that a message was skipped
 		if withLogs || c.ledger.hasTransactions() {
 			k.logs = c.readLogs(ctx, scope.Topics)
 		}
@@ -78,11 +91,11 @@ func (c *Cluster) awaitCheck(ctx context.Context, scope Scope, requireAllSends b
 	maxPassed, lastProgress, hardDeadline := -1, time.Now(), time.Now().Add(30*c.cfg.Patience)
 	for deadline := hardDeadline; ; {
 		began := time.Now()
-		k := runCheck(requireAllSends || time.Since(lastProgress) > c.cfg.Patience/10)
+		k := runCheck(until == stored || time.Since(lastProgress) > c.cfg.Patience/10)
 		if passed := k.Messages - len(k.Missing); passed > maxPassed {
 			maxPassed, lastProgress, deadline = passed, time.Now(), time.Now().Add(c.cfg.Patience)
 		}
-		if k.Messages > 0 && len(k.Missing) == 0 && !k.inFlight {
+		if k.Messages > 0 && len(k.Missing) == 0 && !k.inFlight && !k.lacksReports {
 			return k.buildVerdict(problem)
 		}
 		if rebalanceDeadline := k.blockedUntil.Add(c.cfg.Patience); rebalanceDeadline.After(deadline) {
@@ -129,8 +142,9 @@ func (k *check) run(checkMessage func(*check, *message)) {
 		k.addHint("Add an --id rule for these messages, or specify the topics to check.")
 	}
 	if k.idleTimeout > 0 && !k.requireAllSends {
-		k.CommitsOnly = !k.reportingEnabled
-		k.unknownReport = k.firstUnknownReport()
+		if !k.CommitsOnly {
+			k.unknownReport = k.firstUnknownReport()
+		}
 		k.findDeadMembers()
 	}
 	if k.idleTimeout > 0 { // a non-waiting check runs after a waiting one, which has done this

@@ -12,8 +12,7 @@ import (
 // before reporting it with Handled. Transactional commits are exempt, because a program calls
 // Handled only after the transaction commits.
 func (c *Cluster) ProcessedBeforeCommit(ctx context.Context, scope Scope) Verdict {
-	return c.runReportCheck(ctx, scope, "when a message was processed",
-		"committed before processing", (*check).checkProcessedBeforeCommit)
+	return c.runReportCheck(ctx, scope, "committed before processing", (*check).checkProcessedBeforeCommit)
 }
 
 func (k *check) checkProcessedBeforeCommit(m *message) {

@@ -19,17 +19,14 @@ func (c *Cluster) StoredOnce(ctx context.Context, scope Scope) Verdict {
 // ProcessedOnce is like Processed, but also fails if a consumer group reported a message more than
 // once. A report is a call to Handled with the message's ID.
 func (c *Cluster) ProcessedOnce(ctx context.Context, scope Scope) Verdict {
-	return c.runReportCheck(ctx, scope, "duplicate processing", "processed more than once", (*check).checkProcessedOnce)
+	return c.runReportCheck(ctx, scope, "processed more than once", (*check).checkProcessedOnce)
 }
 
 // runReportCheck waits until all messages are processed, and then runs a check that depends on the
 // test's calls to Handled.
-func (c *Cluster) runReportCheck(ctx context.Context, scope Scope, subject, problem string, checkMessage func(*check, *message)) Verdict {
+func (c *Cluster) runReportCheck(ctx context.Context, scope Scope, problem string, checkMessage func(*check, *message)) Verdict {
 	if v := c.Processed(ctx, scope); !v.OK {
 		return v
-	}
-	if !c.ledger.isReportingEnabled() {
-		return Verdict{Missing: []Missing{}, Text: "offset commits cannot show " + subject + ": report each handled message"}
 	}
 	var snapshot logSnapshot
 	if c.ledger.hasTransactions() {

@@ -10,12 +10,16 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// Processed waits until every acknowledged message in the scope is processed. If the test calls
-// Handled, a message is processed once it is reported. Otherwise it is processed once it has been
-// fetched for each consumer group of its topic, and each group has then committed an offset past
-// it.
+// Processed waits until the test has reported every acknowledged message in the scope with Handled. If
+// it never calls Handled, the check cannot pass.
 func (c *Cluster) Processed(ctx context.Context, scope Scope) Verdict {
-	return c.awaitCheck(ctx, scope, false, "never processed", (*check).checkProcessed)
+	return c.awaitCheck(ctx, scope, handled, "never processed", (*check).checkProcessed)
+}
+
+// Committed waits until every acknowledged message in the scope has been fetched for each consumer
+// group of its topic, and each group has then committed an offset past it.
+func (c *Cluster) Committed(ctx context.Context, scope Scope) Verdict {
+	return c.awaitCheck(ctx, scope, committed, "never processed", (*check).checkProcessed)
 }
 
 // checkUnackedProcessed checks an unacknowledged message for Processed. It can fail only if the
@@ -43,7 +47,7 @@ func (k *check) checkProcessed(m *message) {
 		k.checkUnackedProcessed(m)
 		return
 	}
-	if k.reportingEnabled {
+	if !k.CommitsOnly {
 		k.Messages++
 		if !k.isReported(m) && !k.isSuperseded(m) {
 			k.addMissing(m, m.ackedRecords[0], k.explainUnhandled(m))
@@ -68,7 +72,7 @@ func (k *check) isSuperseded(m *message) bool {
 // isProcessedWithoutAck reports whether a message without an acknowledgement was stored and
 // processed.
 func (k *check) isProcessedWithoutAck(m *message) bool {
-	if k.reportingEnabled {
+	if !k.CommitsOnly {
 		return k.isReported(m)
 	}
 	return slices.ContainsFunc(k.recordsByContent[m.content], func(s *storedRecord) bool {

@@ -35,6 +35,8 @@ type Request struct {
 	Group      string   `json:"group,omitempty"`
 	Partitions int      `json:"partitions,omitempty"`
 	IDs        []string `json:"ids,omitempty"`
+	// CommitsOnly makes "processed" check offset commits instead of reports.
+	CommitsOnly bool `json:"commits_only,omitempty"`
 }
 
 // Reply is the response to a Request, encoded as one line of JSON.
@@ -73,13 +75,19 @@ func (c *Cluster) controlHandlers() map[string]controlHandler {
 			return nil
 		}
 	}
+	processed := func(ctx context.Context, r *Request, reply *Reply) error {
+		if r.CommitsOnly {
+			return check(c.Committed)(ctx, r, reply)
+		}
+		return check(c.Processed)(ctx, r, reply)
+	}
 	return map[string]controlHandler{
 		"kill": onNodes(c.Kill), "power": onNodes(c.PowerLoss), "restart": onNodes(c.Restart), "pause": onNodes(c.Pause),
 		"split": onNodes(c.Split), "find": onNodes(c.Find), "slow": c.handleSlow,
 		"heal": func(ctx context.Context, _ *Request, _ *Reply) error { return c.Heal(ctx) },
 		"fail": c.handleInjectResponse, "delay": c.handleInjectResponse, "drop": c.handleInjectResponse,
 		"hold": c.handleInjectResponse, "create": c.handleCreateTopic, "status": c.handleStatus,
-		"handled": c.handleReport, "expect": c.handleExpect, "processed": check(c.Processed), "stored": check(c.Stored),
+		"handled": c.handleReport, "expect": c.handleExpect, "processed": processed, "stored": check(c.Stored),
 		"processed-once": check(c.ProcessedOnce), "stored-once": check(c.StoredOnce), "ordered": check(c.Ordered),
 		"processed-before-commit": check(c.ProcessedBeforeCommit),
 		"stop":                    func(context.Context, *Request, *Reply) error { return c.AllUsed() },

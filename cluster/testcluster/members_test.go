@@ -49,15 +49,15 @@ func TestCheckWaitsForKilledMemberSession(t *testing.T) {
 		}
 		runWithConfig(t, protocol+": the check reports the member and waits for its session to expire", Default(), func(f *fixture) {
 			replaceMember(f)
-			require.Contains(f.t, f.Processed(f.t.Context(), Scope{}).Text, "disconnected without leaving") // at the hard deadline
+			require.Contains(f.t, f.Committed(f.t.Context(), Scope{}).Text, "disconnected without leaving") // at the hard deadline
 			f.cfg.Patience = 5 * time.Second
-			require.True(f.t, f.Processed(f.t.Context(), Scope{}).OK)
+			require.True(f.t, f.Committed(f.t.Context(), Scope{}).OK)
 		})
 		runWithConfig(t, protocol+": ExpireSessions avoids the wait", Default(), func(f *fixture) {
 			replaceMember(f)
 			f.cfg.Patience = 5 * time.Second
 			require.NoError(f.t, f.ExpireSessions(f.t.Context(), false))
-			require.True(f.t, f.Processed(f.t.Context(), Scope{}).OK)
+			require.True(f.t, f.Committed(f.t.Context(), Scope{}).OK)
 			require.Less(f.t, time.Since(f.Started()), 20*time.Second)
 		})
 	}

@@ -23,8 +23,8 @@ type report struct {
 	timestamp
 }
 
-// Handled records that the program under test has processed messages. After the first call, even
-// one without IDs, only reported messages count as processed.
+// Handled records that the program under test has processed messages. A call without IDs
+// declares that the test reports them, so a message without a report was not processed.
 func (c *Cluster) Handled(scope Scope, ids ...string) {
 	l := c.ledger
 	l.mu.Lock()

@@ -50,7 +50,7 @@ func TestAFailedCommitMustBeRetried(t *testing.T) {
 		f.failCommit()
 		f.requireFail(f.Stored, `"a" .* failed to commit; no transaction has committed the message`)
 		f.consume(kgo.ReadCommitted(), 1)
-		f.requirePass(f.Processed, 1) // a send that is known to have failed need not be processed
+		f.requirePass(f.Committed, 1) // a send that is known to have failed need not be processed
 		f.transact(kgo.TryCommit, "a")
 		f.requirePass(f.StoredOnce, 2)
 	})
@@ -102,7 +102,7 @@ func TestInterruptedWorkMustBeRedone(t *testing.T) {
 				f.beginWithOffset(tc.offset, tc.output...)
 				f.end(kgo.TryCommit)
 				if tc.lost == "" {
-					f.requirePass(f.Processed, int(tc.offset), "in")
+					f.requirePass(f.Committed, int(tc.offset), "in")
 					f.requirePass(f.StoredOnce, len(tc.output), "out")
 					return
 				}
@@ -160,7 +160,7 @@ func TestAZombieIsHarmlessOnceItsWorkIsRedone(t *testing.T) {
 			}
 			f.end(kgo.TryCommit)
 			f.requirePass(f.StoredOnce, 4)
-			f.requirePass(f.Processed, 2, "in")
+			f.requirePass(f.Committed, 2, "in")
 		})
 	}
 }
@@ -179,7 +179,7 @@ func TestIndeterminateCommitDoesNotHideEarlierAbort(t *testing.T) {
 			f.beginWithOffset(2, "b")
 			f.commitWithFault(Answer{Drop: true})
 			if rewinds {
-				f.requirePass(f.Processed, 2, "in")
+				f.requirePass(f.Committed, 2, "in")
 			} else {
 				f.requireFail(f.Processed, `1 of 2 messages\s+"in0"`, "in")
 			}

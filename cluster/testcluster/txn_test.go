@@ -20,7 +20,7 @@ func TestAbortedMessagesAreNotRequired(t *testing.T) {
 		f.requirePass(f.StoredOnce, 2)
 		f.requireFail(f.Processed, "never processed: 2 of 2")
 		values := f.consume(kgo.ReadCommitted(), 2)
-		f.requirePass(f.Processed, 2)
+		f.requirePass(f.Committed, 2)
 		f.Handled(Scope{}, values...)
 		f.requirePass(f.ProcessedOnce, 2)
 		f.requirePass(f.Ordered, 2)
@@ -140,7 +140,7 @@ func TestOffsetsCountWhenTheirTransactionCommits(t *testing.T) {
 		f.begin("output")
 		f.addOffset()
 		f.end(kgo.TryCommit)
-		f.requirePass(f.Processed, 1, "in")
+		f.requirePass(f.Committed, 1, "in")
 		_, err := (&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).RequestWith(f.t.Context(), f.producer)
 		require.NoError(f.t, err)
 		f.requirePass(f.StoredOnce, 2)
@@ -174,13 +174,13 @@ func TestIndeterminateTransactionsWithTheSameOffset(t *testing.T) {
 		attempt(f, rejected)
 		f.requireFail(f.Processed, "never committed past it", "in")
 		attempt(f, dropped)
-		f.requirePass(f.Processed, 1, "in")
+		f.requirePass(f.Committed, 1, "in")
 	})
 	runWithBothTxnVersions(t, "the later one has aborted records", func(f *fixture) {
 		f.readInput()
 		attempt(f, dropped)
 		attempt(f, rejected, "output")
-		f.requirePass(f.Processed, 1)
+		f.requirePass(f.Committed, 1)
 	})
 }
 
@@ -280,7 +280,7 @@ func TestPendingOffsetsResolveAfterFailover(t *testing.T) {
 				f.addOffset()
 				f.end(kgo.TryCommit)
 			}
-			f.requirePass(f.Processed, 1, "in")
+			f.requirePass(f.Committed, 1, "in")
 		})
 	}
 }

@@ -17,7 +17,9 @@ type Verdict struct {
 	Messages int       `json:"messages"` // the number of messages checked
 	Missing  []Missing `json:"missing"`
 	Text     string    `json:"text"` // a human-readable, multi-line summary
-	// CommitsOnly is true if the check took offset commits as proof of processing.
+	// Undecided is true if the check failed for lack of evidence, such as messages or reports.
+	Undecided bool `json:"undecided,omitempty"`
+	// CommitsOnly is true if the check examined offset commits instead of reports.
 	CommitsOnly bool `json:"commits_only,omitempty"`
 }
 
@@ -80,6 +82,7 @@ func (k *check) buildVerdict(problem string) Verdict {
 	} else if k.txnFailures > 0 {
 		problem += ", or in broken or open transactions"
 	}
+	k.Undecided = k.Messages == 0
 	switch {
 	case k.Messages == 0 && k.uncommittedSends > 0:
 		b.WriteString("no message to check: every transaction was aborted")
@@ -88,10 +91,15 @@ func (k *check) buildVerdict(problem string) Verdict {
 		if len(k.topics) > 0 {
 			b.WriteString(" in " + harness.OneOf(k.topics))
 		}
+	case len(k.Missing) == 0 && k.lacksReports:
+		k.Undecided = true
+		k.hints = []string{"Report each handled message. To check only the commits, use processed --commits-only, or MustBeCommitted in Go."}
+		fmt.Fprintf(&b, "cannot check processing: all messages were read and committed (%d), but none was reported as handled", k.Messages)
 	case len(k.Missing) == 0 && k.CommitsOnly:
-		k.OK, k.hints = true, []string{"Only offset commits were checked, not processing. To check that, report each handled message."}
+		k.OK, k.hints = true, nil
 		fmt.Fprintf(&b, "all messages were read and committed: %d checked", k.Messages)
 	case len(k.Missing) > 0 && k.unknownReport != "":
+		k.Undecided = true
 		k.Text = "cannot check processing: no reported ID matches a message. The test reported " + k.unknownReport +
 			", and a message has the ID " + k.Missing[0].Message + ". By default, an ID is a message's whole value or its key: " +
 			"define another with --id, or with the ID option in Go."

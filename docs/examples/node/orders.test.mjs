@@ -27,7 +27,7 @@ test("each order is billed", async (t) => {
     billing.run({ eachMessage: async ({ message }) => billed.add(String(message.value)).has("order-3") && done() });
   });
   await billing.disconnect();
-  await cluster.do("handled", { ids: [...billed] }); // without reports, "processed" checks only the commits
+  await cluster.do("handled", { ids: [...billed] });
   await cluster.do("processed");
 });
 

@@ -13,7 +13,6 @@ func TestEachOrderIsBilled(t *testing.T) {
 	c := cluster.Start(t, cluster.Nodes(3), cluster.Mode("isr"))
 	_ = Place(t.Context(), c.Brokers(), "order-1", "order-2", "order-3")
 	c.Kill(c.Leader("orders", 0))
-	c.Ledger().Handled() // enable explicit reporting of processed messages
 	crash := errors.New("the first charge fails")
 	go Bill(t.Context(), c.Brokers(), func(id string) (err error) {
 		if err, crash = crash, nil; err == nil {

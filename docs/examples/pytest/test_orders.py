@@ -21,7 +21,6 @@ def test_each_order_is_billed(cluster):
     place(cluster.brokers, ["order-1", "order-2"])
     cluster.do("kill", nodes=["leader:orders/0"])
     place(cluster.brokers, ["order-3"])
-    cluster.do("handled")  # without reports, "processed" checks only the commits
     bill(cluster.brokers, 3, lambda id: cluster.do("handled", ids=[id]))
     cluster.do("processed")
 

@@ -42,7 +42,6 @@ class OrdersTest {
             cluster.request("""
                 {"do": "kill", "nodes": ["leader:orders/0"]}""");
             place(cluster.brokers, 1000, "order-3");
-            // Without reports, "processed" checks only the commits.
             cluster.request("""
                 {"do": "handled", "ids": ["%s"]}""".formatted(String.join("\", \"", bill(cluster.brokers, 3))));
             cluster.request("""
