@@ -45,6 +45,9 @@ func TestAbortedRunLeaksNoResources(t *testing.T) {
 		"Ctrl-C":                    {func(assay, _ int) error { return syscall.Kill(-assay, syscall.SIGINT) }, 2, "interrupted"},
 		"kill -9 of assay":          {func(assay, _ int) error { return syscall.Kill(assay, syscall.SIGKILL) }, -1, ""},
 		"kill -9 of the supervisor": {func(_, supervisor int) error { return syscall.Kill(supervisor, syscall.SIGKILL) }, 1, "the node supervisor has exited"},
+		"last words of the supervisor": { // as on a full disk
+			func(_, supervisor int) error { return syscall.Kill(supervisor, syscall.SIGQUIT) }, 1, "the node supervisor has exited: SIGQUIT",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -210,7 +210,7 @@ func (c *Cluster) Watch(ctx context.Context) error {
 		select {
 		case <-box.Gone():
 			if !c.Life.Over() {
-				return sandbox.ErrGone
+				return box.ExitError()
 			}
 			return nil
 		case <-ctx.Done():

@@ -90,15 +90,17 @@ type rpcClient struct {
 	conn      io.ReadWriteCloser
 	writeLock chan struct{} // capacity 1; serializes writes
 	gone      chan struct{} // closed when readLoop returns
+	exitError func() error  // wraps ErrGone, and says why the supervisor has exited
 
 	mu      sync.Mutex // guards the fields below; never held across a wait
 	lastID  uint64
 	pending map[uint64]chan reply
 }
 
-func newRPCClient(conn io.ReadWriteCloser) *rpcClient {
+func newRPCClient(conn io.ReadWriteCloser, exitError func() error) *rpcClient {
 	c := &rpcClient{
 		conn:      conn,
+		exitError: exitError,
 		writeLock: make(chan struct{}, 1),
 		gone:      make(chan struct{}),
 		pending:   make(map[uint64]chan reply),
@@ -137,7 +139,7 @@ func (c *rpcClient) call(ctx context.Context, req request) (reply, error) {
 	err := json.NewEncoder(c.conn).Encode(req)
 	<-c.writeLock
 	if err != nil {
-		return reply{}, fmt.Errorf("%w: %w", ErrGone, err)
+		return reply{}, fmt.Errorf("%w: %w", c.exitError(), err)
 	}
 	select {
 	case r := <-replyCh:
@@ -146,7 +148,7 @@ func (c *rpcClient) call(ctx context.Context, req request) (reply, error) {
 		}
 		return r, nil
 	case <-c.gone:
-		return reply{}, ErrGone
+		return reply{}, c.exitError()
 	case <-ctx.Done():
 		return reply{}, context.Cause(ctx)
 	}
@@ -165,6 +167,9 @@ func (c *rpcClient) Apply(ctx context.Context, i int, rules agent.RuleSet) (agen
 	r, err := c.call(ctx, request{Node: i, Rules: &rules})
 	return r.Report, err
 }
+
+// ExitError says why the supervisor has exited. It wraps ErrGone. Call it once Gone is closed.
+func (c *rpcClient) ExitError() error { return c.exitError() }
 
 // Gone returns a channel that is closed when the connection to the supervisor is lost.
 func (c *rpcClient) Gone() <-chan struct{} { return c.gone }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,6 +39,7 @@ type Sandbox struct {
 	cmd           *exec.Cmd
 	exited        chan struct{} // closed when the supervisor, and thus every process, has exited
 	output        bytes.Buffer  // the supervisor's output; owned by cmd until exited is closed
+	wasExplained  atomic.Bool   // explainExit has returned the supervisor's message
 	socketPassing *net.UnixConn
 	// socketResults delivers the supervisor's responses, by socket type. receiveSockets closes the
 	// channels.
@@ -156,7 +158,7 @@ func spawnSupervisor(program string, newUserNamespace bool) (*Sandbox, error) {
 	if err := s.cmd.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("make namespaces: %w", err), control.Close(), conn.Close())
 	}
-	s.rpcClient = newRPCClient(control)
+	s.rpcClient = newRPCClient(control, s.explainExit)
 	go s.receiveSockets()
 	go func() {
 		_ = s.cmd.Wait() // Close reports the exit status
@@ -177,10 +179,32 @@ func (s *Sandbox) Close(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("wait for the node supervisor: %w", ctx.Err()), s.cmd.Process.Kill())
 	}
 	err := os.RemoveAll(s.dir) // a killed supervisor leaves it behind
-	if firstLine, _, _ := strings.Cut(strings.TrimSpace(s.output.String()), "\n"); firstLine != "" && !s.cmd.ProcessState.Success() {
-		return errors.Join(fmt.Errorf("the node supervisor reported: %s", firstLine), err)
+	if message := s.failureMessage(); message != "" && !s.wasExplained.Load() {
+		return errors.Join(fmt.Errorf("the node supervisor reported: %s", message), err)
 	}
 	return err
+}
+
+// failureMessage returns the first line of a supervisor that has exited with an error, or "".
+func (s *Sandbox) failureMessage() string {
+	if s.cmd.ProcessState.Success() {
+		return ""
+	}
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(s.output.String()), "\n")
+	return firstLine
+}
+
+// explainExit returns ErrGone with the supervisor's message, such as that the host's disk is full.
+func (s *Sandbox) explainExit() error {
+	select {
+	case <-s.exited:
+		if message := s.failureMessage(); message != "" {
+			s.wasExplained.Store(true)
+			return fmt.Errorf("%w: %s", ErrGone, message)
+		}
+	case <-time.After(closeTimeout):
+	}
+	return ErrGone
 }
 
 // Dial connects from one address in the sandbox to another. A socket belongs to the network
@@ -212,12 +236,12 @@ func (s *Sandbox) Dial(ctx context.Context, from netip.Addr, network, address st
 // out in the queue.
 func (s *Sandbox) requestSocket(ctx context.Context, sockType byte) (int, error) {
 	if _, err := s.socketPassing.Write([]byte{sockType}); err != nil {
-		return 0, ErrGone
+		return 0, s.explainExit()
 	}
 	select {
 	case result, open := <-s.socketResults[sockType]:
 		if !open {
-			return 0, ErrGone
+			return 0, s.explainExit()
 		}
 		return result.fd, result.err
 	case <-ctx.Done():
