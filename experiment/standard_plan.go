@@ -64,6 +64,9 @@ func (f *forecast) promises() []judge.Promise {
 	reads := f.workloadPerforms(histories.Poll) || f.workloadPerforms(histories.Get)
 	commits := f.workloadPerforms(histories.Commit) || f.workloadPerforms(histories.CommitTxn)
 	all := judge.PromisesOf(&guarantee, f.members[0], reads, commits)
+	if _, ok := harness.Can[harness.Snapshotter](f.idle); ok && !f.env.Virtual {
+		all = judge.WithSnapshots(all)
+	}
 	return slices.DeleteFunc(all, func(p judge.Promise) bool { return slices.Contains(f.Waive, string(p)) })
 }
 

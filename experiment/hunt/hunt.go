@@ -158,9 +158,14 @@ func (h *hunter) update(change func() error) {
 	slices.SortStableFunc(r.Groups, func(a, b *Group) int { return a.rank() - b.rank() })
 	r.NeverReached = r.coverageGaps()
 	h.updateList()
-	r.setVerdict(h.err)
+	h.fail(h.save())
+}
+
+// save writes the result and the failure history. The caller holds the lock.
+func (h *hunter) save() error {
+	h.result.setVerdict(h.err)
 	h.updatePast()
-	h.fail(errors.Join(series.WriteJSON(h.path(resultFile), r), writeIndex(h.path(indexFile), r)))
+	return errors.Join(series.WriteJSON(h.path(resultFile), h.result), writeIndex(h.path(indexFile), h.result))
 }
 
 func (h *hunter) fail(err error) {

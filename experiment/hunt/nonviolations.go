@@ -42,6 +42,7 @@ func (h *hunter) addGateFailures(run *completedRun) (err error) {
 			g.FailOn, g.Accepted = cmp.Or(g.FailOn, kind), h.known.accepted[g.ID]
 			if !g.Accepted {
 				run.openFailures++
+				h.result.openFailures++
 			}
 			err = cmp.Or(err, h.addToGroups(run, nil, a))
 		}

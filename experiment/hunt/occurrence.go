@@ -45,9 +45,7 @@ func (o Occurrence) describeSize() string {
 // addFailures reports the anomalies of a run, and sets its assignments. It starts to investigate new
 // violations, so ctx must be the hunt's.
 func (h *hunter) addFailures(ctx context.Context, run *completedRun) error {
-	err := errors.Join(h.addViolations(ctx, run), h.addGateFailures(run), h.addInconclusive(ctx, run))
-	h.result.openFailures += run.openFailures
-	return err
+	return errors.Join(h.addViolations(ctx, run), h.addGateFailures(run), h.addInconclusive(ctx, run))
 }
 
 // groupIDs returns the groups that make a run invalid.
@@ -66,6 +64,7 @@ func (h *hunter) addViolations(ctx context.Context, run *completedRun) error {
 	}
 	gr := group(run.Result, independentFailures(run.Result), h.result.violationGroups(), run.kind)
 	run.assignments, run.openFailures = gr.assignments, len(gr.open)
+	h.result.openFailures += len(gr.open)
 	if err := h.addToGroups(run, gr.bySymptom, gr.assignments...); err != nil {
 		return err
 	}
@@ -102,7 +101,7 @@ func (h *hunter) addToGroups(run *completedRun, symptoms map[Symptom]*Group, all
 		h.result.markMatched(g)
 		err = cmp.Or(err, h.result.addSighting(a, run), h.addOccurrence(a, run, g.addOtherSymptoms(symptoms)), h.writeReport(g))
 		if a.opens {
-			h.updatePast()
+			err = cmp.Or(err, h.save())
 			h.logf("%s: %s failure %s: %s", run.name(), h.result.status(g), g.ID, g.Title)
 		}
 	}

@@ -133,9 +133,6 @@ func (h *hunter) saveFailures() {
 	var night memory.Night
 	_, warning, err := memory.Edit(context.Background(), h.Past.File, h.past.History, func(stored *memory.History) {
 		night = h.nightIn(stored)
-		if h.result.countNewGroups() > 0 {
-			night.Exit = judge.ExitInvalid
-		}
 		stored.AddUnfinished(night, h.result.Observation)
 	})
 	if err == nil {

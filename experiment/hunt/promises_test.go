@@ -1,6 +1,7 @@
 package hunt
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -59,4 +60,14 @@ func TestRunWithAnAcceptedFailureTestsOnlyWhatItAttacked(t *testing.T) {
 		r.markTested(run, &ListEntry{Episode: "crash-all", Status: c.status, isDone: true})
 		require.Equal(t, c.tested, len(r.Untested) == 0, name)
 	}
+}
+
+func TestSnapshotsAreAPromiseIfTheClientHasThem(t *testing.T) {
+	reason := func(snapshotErr error) string {
+		o := testOptions(t)
+		o.Budget = time.Minute
+		return (&fakeSystem{snapshot: func() error { return snapshotErr }}).runHunt(t, o, time.Hour).untestedReason()
+	}
+	require.Empty(t, reason(nil))
+	require.Contains(t, reason(errors.New("denied")), "the promise snapshots was not tested")
 }

@@ -12,7 +12,7 @@ for patch in "$here"/testdata/bugs/[0-9]*.patch; do
 	dir=$out/$(basename "$patch" .patch)
 	cp -r "$here/testdata/server" "$dir"
 	(cd "$dir" && patch -s -p1 <"$patch" && GOWORK=off go build -o raftkv .)
-	PATH=$dir:$PATH "$kvassay" hunt --env linux --target "$here/testdata/raftkv.yaml" --budget 5m --jobs 2 --seed 1 \
+	PATH=$dir:$PATH "$kvassay" hunt --env linux --target "$here/testdata/raftkv.yaml" --set disk=posix --budget 5m --jobs 2 --seed 1 \
 		--out "$dir/hunt" >"$dir/hunt.log" 2>&1 || true
 	echo "$(basename "$dir"): $(tail -n 1 "$dir/hunt.log")"
 	find "$dir/hunt" -maxdepth 2 -name report.md -exec head -n 1 {} \;
