@@ -329,14 +329,13 @@ func (a *app) printSeed(f *runFlags) {
 // printRunResult prints the result of a run, and writes the JUnit file if one was requested.
 func (a *app) printRunResult(f *runFlags, res *experiment.Result) error {
 	f.symptom.addRun(res)
-	if err := f.gate.writeJUnit(&res.Summary); err != nil {
-		return err
-	}
-	if f.json {
-		a.printWarnings(res)
-		return a.printJSON(f.symptom.result(&res.Summary))
-	}
-	return cmp.Or(report.Text(a.stdout, &res.Document, &res.Stats, a.term), a.printSymptom(&f.symptom, &res.Summary))
+	return a.printDespite(f.gate.writeJUnit(&res.Summary), func() error {
+		if f.json {
+			a.printWarnings(res)
+			return a.printJSON(f.symptom.result(&res.Summary))
+		}
+		return cmp.Or(report.Text(a.stdout, &res.Document, &res.Stats, a.term), a.printSymptom(&f.symptom, &res.Summary))
+	})
 }
 
 // printWarnings writes a result's warnings to standard error, because its JSON omits them.
@@ -352,11 +351,7 @@ func (a *app) reportHarnessFailure(f *runFlags, res *experiment.Result, err erro
 	if res == nil || res.Summary.Run == "" {
 		return err
 	}
-	a.printError(oneLine(err)) // first, so that the verdict stays last
-	if err := a.printRunResult(f, res); err != nil {
-		a.printError(oneLine(err))
-	}
-	return exitError(judge.ExitError)
+	return a.printDespite(err, func() error { return a.printRunResult(f, res) })
 }
 
 func (a *app) runSeeds(ctx context.Context, f *runFlags, resolved experiment.Resolved, p *progress) error {
@@ -367,12 +362,11 @@ func (a *app) runSeeds(ctx context.Context, f *runFlags, resolved experiment.Res
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(f.gate.writeJUnit(&summary), f.symptom.addSeeds(ctx, a.catalog, &summary)); err != nil {
-		return err
-	}
-	result := f.symptom.result(&summary)
-	return a.printResult(f.json, result, result.Exit, func() error {
-		return cmp.Or(report.SeedsText(a.stdout, &summary, a.term), a.printSymptom(&f.symptom, &summary))
+	return a.printDespite(cmp.Or(f.gate.writeJUnit(&summary), f.symptom.addSeeds(ctx, a.catalog, &summary)), func() error {
+		result := f.symptom.result(&summary)
+		return a.printResult(f.json, result, result.Exit, func() error {
+			return cmp.Or(report.SeedsText(a.stdout, &summary, a.term), a.printSymptom(&f.symptom, &summary))
+		})
 	})
 }
 
