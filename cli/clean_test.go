@@ -58,3 +58,16 @@ func TestSavedRunRetention(t *testing.T) {
 	require.Contains(t, runCLI(t, "clean", "--runs", "all", "--force").stdout, "removed 1 of the runs in runs, 200.0 MB")
 	require.NoDirExists(t, large.Dir())
 }
+
+func TestRunKeptAlwaysIsDeletedOnlyByName(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	r := runCLI(t, "run", "--nemesis", "none", "--time", "1s", "--keep", "always")
+	run := regexp.MustCompile(`saved to (\S+)`).FindStringSubmatch(r.stdout)[1]
+	require.Contains(t, runCLI(t, "clean", "--runs", "all", "--force").stdout, "\n  assay clean "+run+"\n")
+	require.Equal(t, 1, runCLI(t, "clean", run, "runs").code, "a store is no run")
+	require.Zero(t, runCLI(t, "clean", run, "--dry-run").code)
+	require.DirExists(t, run)
+	require.Equal(t, "removed "+run+"\n", runCLI(t, "clean", run).stdout)
+	require.NoDirExists(t, run)
+}

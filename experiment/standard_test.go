@@ -1,6 +1,7 @@
 package experiment_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,7 +38,7 @@ func TestUntestedPromiseIsUnknownUnlessWaived(t *testing.T) {
 func TestAttackIsRepeatedWithinABound(t *testing.T) {
 	c := experiment.Standard()
 	c.SimTest(t)
-	spec := experiment.Spec{Mode: "dledger", Nodes: 1, Rate: 1, Seed: 1, Store: t.TempDir()}
+	spec := experiment.Spec{Mode: "dledger", Nodes: 1, Rate: 1, Seed: 1, Store: t.TempDir(), Keep: experiment.KeepAlways}
 	res, err := c.Run(t.Context(), spec, experiment.Hooks{Child: []string{"-test.run=^" + t.Name() + "$"}})
 	require.NoError(t, err)
 	require.Contains(t, res.Summary.Reasons, judge.ReasonUntested)
@@ -48,6 +49,9 @@ func TestAttackIsRepeatedWithinABound(t *testing.T) {
 		}
 	}
 	require.Equal(t, 3, attacks)
+	runs, err := os.ReadDir(spec.Store)
+	require.NoError(t, err)
+	require.Len(t, runs, 3, "the replaced runs are kept too")
 }
 
 func TestOnlyClustersThatAssayStartsGetTheStandardTest(t *testing.T) {

@@ -152,6 +152,9 @@ func childMain() {
 	if err == nil {
 		err = c.Start(context.Background())
 	}
+	if err == nil {
+		c.engine.stopReaper() // as on a machine without the docker command
+	}
 	fmt.Println("started:", err)
 	<-time.After(time.Hour) // without a timer, the runtime may report a deadlock
 }
