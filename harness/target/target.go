@@ -195,6 +195,9 @@ type Config struct {
 	ProxyClients bool `json:",omitempty"`
 	// Workload is the name of the run's workload, if there is one. Only New receives it.
 	Workload string `json:"-"`
+	// OnSecret, if set, must get each password that New or a node's start reads or makes up. The run's
+	// logs and errors then do not show it.
+	OnSecret func(value string) `json:"-"`
 
 	rollout *rollout // set by Target.System
 }

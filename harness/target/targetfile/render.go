@@ -45,7 +45,16 @@ func (c *cluster) newRenderer(id harness.NodeID, start operator.Start, data, con
 	if c.Version.text != "" {
 		v["version"] = c.config.ForNode(id).Options[target.OptVersion]
 	}
-	return &renderer{values: v, expander: newExpander()}
+	expander := newExpander()
+	if onSecret := c.config.OnSecret; onSecret != nil {
+		onSecret(c.secret)
+		expander.Funcs["env"] = func(name string) (string, error) {
+			value, err := lookupEnv(name)
+			onSecret(value)
+			return value, err
+		}
+	}
+	return &renderer{values: v, expander: expander}
 }
 
 // nodeValues returns the template values that identify a node.
