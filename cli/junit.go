@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // junitPending is the error in the JUnit file of a command that has not finished.
@@ -29,7 +30,7 @@ func junitSubject(cmd *cobra.Command) string {
 			words = append(words, name+"="+flag.Value.String())
 		}
 	}
-	return strings.Join(words, " ")
+	return new(secret.Set).HideText("argument", strings.Join(words, " "))
 }
 
 // writeJUnitError writes a command's error to the file that --junit names. It keeps a result that the

@@ -3,8 +3,6 @@
 package cli
 
 import (
-	"strings"
-
 	"github.com/assay-project/assay/internal/output/secret"
 )
 
@@ -19,7 +17,7 @@ func (a *app) learnSecrets(args []string) ([]string, error) {
 	}
 	revealed := make([]string, len(args))
 	for i, arg := range args {
-		if err := a.secrets.Require(a.secrets.Mask(strings.Join(args[max(0, i-1):i+1], " ")), arg); err != nil {
+		if err := a.secrets.Require("the command", arg); err != nil {
 			return nil, err
 		}
 		revealed[i] = a.secrets.Expand(arg)

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -88,8 +89,9 @@ func (s *Set) LearnEnvironment() {
 	}
 }
 
-// provider matches ${env:NAME} and ${file:PATH:KEY} in the configuration of a Kafka client.
-var provider = lazyPattern(`\$\{env:(\w+)\}|\$\{file:([^:}]+):([^}]+)\}`)
+// provider matches ${PROVIDER:NAME} and ${PROVIDER:PATH:KEY} in the configuration of a Kafka client. Those
+// are an environment variable, and an entry of a file or a directory.
+var provider = lazyPattern(`\$\{[^:}]+:(?:(\w+)|([^:}]+):([^}]+))\}`)
 
 // LearnFile adds the secrets in a client's configuration, and in the variables and files that it
 // refers to. It skips what it cannot read, because the client reports that.
@@ -100,7 +102,7 @@ func (s *Set) LearnFile(path string) {
 		if match := entry.FindStringSubmatch(readRegular(parts[2])); match != nil {
 			return match[1]
 		}
-		return os.Getenv(parts[1])
+		return os.Getenv(parts[1]) + strings.TrimSpace(readRegular(filepath.Join(parts[2], parts[3])))
 	}))
 }
 

@@ -92,12 +92,14 @@ func TestMasksShortSecretsOnlyAsPasswords(t *testing.T) {
 func TestLearnsClientConfiguration(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("CLIENT", "from-variable")
+	require.NoError(t, os.WriteFile("whole", []byte("from-directory\n"), 0o600))
 	require.NoError(t, errors.Join(os.WriteFile("other", []byte("k = from-file\n"), 0o600), os.WriteFile("client", []byte(
 		"sasl.jaas.config=X required username=\"someone\" clientSecret=\"${env:CLIENT}\";\n"+
-			"ssl.key.password=${file:other:k}\nsasl.password=with a blank\nsecretKey: rocket\n"), 0o600)))
+			"ssl.key.password=${f:other:k}\nssl.keystore.password=${d:.:whole}\nsasl.password=with a blank\nsecretKey: rocket\n"), 0o600)))
 	s := new(Set)
 	s.LearnFile("client")
 	require.Equal(t, "someone ************* ********* ************ ******", s.Mask("someone from-variable from-file with a blank rocket"))
+	require.Equal(t, "**************", s.Mask("from-directory"))
 }
 
 func TestMasksLogsWhileTheyGrow(t *testing.T) {
