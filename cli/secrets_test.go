@@ -252,7 +252,7 @@ func useSecretClientConfig(u secretUser) {
 	remote := " --client-config $IN/client --bootstrap " + regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(line)
 	out := u.run(1, environment+"assay run --target kafka --time 6s --interval 3s --nemesis pause --operator $IN/operator --junit run.xml"+remote)
 	require.Contains(u, out, "denied")
-	require.Contains(u, u.readAll("runs/*/history.jsonl"), "denied: *********** ***************")
+	require.Contains(u, u.readAll("runs/*/environment.log"), "denied: *********** ***************")
 	u.run(0, environment+"assay run --target kafka --time 2s --canary"+remote)
 	u.run(0, environment+"assay contract"+remote+"; test $? != 1")
 	u.run(0, environment+"assay clean --env external")
