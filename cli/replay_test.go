@@ -16,7 +16,7 @@ func TestReplaysAndShrinksExactly(t *testing.T) {
 	trials.Integration(t, "runs many simulations")
 	trials.ExactReplay(t, sim.Repeatable().Why)
 	t.Chdir(t.TempDir())
-	s := runJSON(t, "--nodes", "2", "--set", "replication=async", "--nemesis", "slow:follower,wipe:leader,promote", "--time", "20s", "--seed", "3")
+	s := runJSON(t, "--nodes", "2", "--set", "preset=vendor", "--nemesis", "slow:follower,wipe:leader,promote", "--time", "20s", "--seed", "3")
 	require.Equal(t, 4, s.Exit, "%+v", s)
 
 	r := runCLI(t, "replay", s.Run)

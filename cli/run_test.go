@@ -106,15 +106,15 @@ func TestSyncReplicationLosesNothing(t *testing.T) {
 	require.NoDirExists(t, s.Run, "a valid run is not kept by default")
 }
 
-// A power loss on the leader loses messages with flush=async, but not with flush=sync.
+// A power loss on the leader loses messages with RocketMQ's defaults, but not with flush=sync.
 func TestPowerLoss(t *testing.T) {
 	trials.Integration(t, "many simulations")
 	t.Chdir(t.TempDir())
-	s := runJSON(t, "--set", "flush=sync", "--nemesis", "power:leader", "--time", "20s", "--seed", "1", "--keep", "always")
+	s := runJSON(t, "--set", "preset=vendor", "--set", "flush=sync", "--nemesis", "power:leader", "--time", "20s", "--seed", "1", "--keep", "always")
 	require.Equal(t, 0, s.Exit, "%+v", s)
 	require.DirExists(t, s.Run)
 	for _, seed := range []string{"1", "2", "3"} {
-		if s = runJSON(t, "--set", "flush=async", "--nemesis", "power:leader", "--time", "20s", "--seed", seed); s.Exit == 4 {
+		if s = runJSON(t, "--set", "preset=vendor", "--nemesis", "power:leader", "--time", "20s", "--seed", seed); s.Exit == 4 {
 			break
 		}
 	}
