@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cli/internal/canary"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/keep"
