@@ -98,6 +98,8 @@ func TestHandledReportsAreScopedByGroupAndTopic(t *testing.T) {
 		require.Contains(t, requireFailure(t, all.MustBeProcessedOnce), "Report each handled message")
 		all.Handled("order-0", "order-1")
 		require.Contains(t, requireFailure(t, all.MustBeProcessed), "Specify the group")
+		all.Handled("order-0", "order-1") // these may be billing's duplicates
+		require.Contains(t, requireFailure(t, all.MustBeProcessed), "Specify the group")
 	})
 	runInBubble(t, "groups are checked separately", func(t *testing.T) {
 		c := startCluster(t, cluster.Nodes(1), cluster.Patience(time.Second))

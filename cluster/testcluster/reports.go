@@ -90,7 +90,8 @@ func (k *check) reportsOf(m *message) (all []report) {
 }
 
 // groupsWithoutReport returns the checked groups that may not have handled a message, and whether
-// any report is missing. A report without a group counts for one group only.
+// any report is missing. A report without a group counts only if a single group lacks one: with
+// several, one group's duplicate could stand in for another's report.
 func (k *check) groupsWithoutReport(m *message) (groups []string, missing bool) {
 	reports, withoutGroup := k.reportsOf(m), 0
 	for _, r := range reports {
@@ -108,7 +109,8 @@ func (k *check) groupsWithoutReport(m *message) (groups []string, missing bool) 
 			return k.reportMatchesGroup(r, g, m.topic)
 		}) || k.isExemptFromReport(g, m)
 	})
-	missing = !hasGroups && len(reports) == 0 || withoutGroup < len(groups)
+	isAttributable := len(groups) == 1 && withoutGroup > 0
+	missing = !hasGroups && len(reports) == 0 || len(groups) > 0 && !isAttributable
 	if missing && withoutGroup > 0 {
 		k.addGroupHint(m.topic)
 	}
@@ -137,7 +139,7 @@ func (k *check) explainUnhandled(m *message) string {
 	s := m.ackedRecords[i]
 	groups, _ := k.groupsWithoutReport(m)
 	if slices.ContainsFunc(k.reportsOf(m), func(r report) bool { return r.Group == "" }) {
-		return fmt.Sprintf("not all of the groups %q reported it as handled", k.subscribers(m.topic))
+		return fmt.Sprintf("its reports do not show that each of the groups %q handled it", k.subscribers(m.topic))
 	}
 	for _, group := range groups {
 		if c, ok := k.firstCommitPast(group, s, s.firstRead); ok {
