@@ -183,7 +183,7 @@ func testViewingRunsNoCommands(t *testing.T, dir string) {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	for _, page := range []string{"/", "/runs/" + filepath.Base(run) + "/"} {
-		resp, err := http.Get(regexp.MustCompile(`http://[\w.]+:\d+`).FindString(line) + page)
+		resp, err := http.Get(regexp.MustCompile(`http://[\w.]+:\d+/\w+`).FindString(line) + page)
 		require.NoError(t, err)
 		_, err = io.Copy(io.Discard, resp.Body)
 		require.NoError(t, err)
