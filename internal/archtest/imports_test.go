@@ -52,7 +52,7 @@ var layers = []layer{
 	{root: "internal/files", allowed: nil, reason: "it only reads and writes files", thirdParty: true},
 	{root: "internal/trends", allowed: []string{"internal/files"}, reason: "it compares results, and runs no experiment"},
 	{root: "internal/kafka", allowed: nil, reason: "it depends only on the Kafka protocol", thirdParty: true},
-	{root: "internal/records", allowed: []string{"internal/kafka"}, reason: "nodes write these formats, and checkers read them", thirdParty: true},
+	{root: "internal/records", allowed: []string{"internal/kafka", "internal/process/owner"}, reason: "nodes write these formats, and checkers read them", thirdParty: true},
 	{root: "internal/process", allowed: nil, reason: "it builds and runs any program, so it imports none", thirdParty: true},
 	{root: "internal/simulation", allowed: nil, reason: "the disk and the network must not depend on their users", thirdParty: true},
 	{root: "internal/nodes", allowed: []string{"internal/process", "internal/records"}, reason: "a node's machine must not depend on a cluster", thirdParty: true},
@@ -78,7 +78,7 @@ var layers = []layer{
 
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/files/atomicfile", "internal/process/osproc"}, reason: "its callers decide what to run"},
 	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program", "internal/testing/testcache"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
-	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/process/owner", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
+	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli/internal/nodemetrics", allowed: []string{"broker"}, reason: "it only measures a node", thirdParty: true},
 	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},
 	{root: "cli/internal/userlog", allowed: []string{"checker/judge", "internal/files"}, reason: "it depends only on files and exit codes", thirdParty: true},
