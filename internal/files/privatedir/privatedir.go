@@ -25,7 +25,7 @@ func Make(dir string) error {
 	return os.Chmod(dir, 0o700)
 }
 
-// Restrict removes the permissions of the group and of others from the user's own files and
+// Restrict removes the permissions of the group and of others from the files and
 // directories below dir. It is for what other programs created there, with their own modes.
 func Restrict(dir string) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -33,10 +33,10 @@ func Restrict(dir string) error {
 			return nil //nolint:nilerr // what the user cannot read is still hidden by dir
 		}
 		info, err := entry.Info()
-		if err == nil && IsOwn(info) && info.Mode().Perm()&0o077 != 0 {
+		if err == nil && info.Mode().Perm()&0o077 != 0 {
 			err = os.Chmod(path, info.Mode().Perm()&0o700)
 		}
-		if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) { // a file system without modes
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) { // another owner, or no modes
 			return nil
 		}
 		return err
