@@ -172,7 +172,7 @@ func TestActionWithholdsLogsInPublicRepositories(t *testing.T) {
 		}))
 		return names
 	}
-	require.ElementsMatch(t, []string{"events.jsonl", "history.jsonl", "manifest.json", "verdict.json"}, uploaded("false", ""))
+	require.ElementsMatch(t, []string{"disks.trace", "events.jsonl", "history.jsonl", "manifest.json", "verdict.json"}, uploaded("false", ""))
 	require.Subset(t, uploaded("true", "false"), []string{"n1.log", "report.html"})
 	require.Subset(t, uploaded("false", "true"), []string{"n1.log", "report.html"})
 }
