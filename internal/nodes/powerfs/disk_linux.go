@@ -57,8 +57,8 @@ type Disk struct {
 }
 
 // Open opens the disk in dir, creating it if necessary. The subdirectory Tree mirrors the disk's
-// visible files, and its existing contents count as durable. So a crash of the FUSE server has the
-// same effect as a complete writeback.
+// visible files, and its existing contents count as durable, unless the disk was suspended. So a
+// crash of the FUSE server has the same effect as a complete writeback.
 func Open(dir string, o Options) (*Disk, error) {
 	d := &Disk{
 		dir:           dir,
@@ -68,7 +68,11 @@ func Open(dir string, o Options) (*Disk, error) {
 		poweredOff:    make(chan struct{}),
 		busyState:     busyState{lastTick: time.Now(), costs: make(map[*inode]time.Duration)},
 	}
-	err := d.load()
+	load := d.load
+	if IsSuspended(dir) {
+		load = d.resume
+	}
+	err := load()
 	if err == nil {
 		err = d.openTrace()
 	}
@@ -90,8 +94,8 @@ func Open(dir string, o Options) (*Disk, error) {
 	return d, nil
 }
 
-// Close releases the disk, and removes all of its files except the Tree. Call it once, after the
-// disk is unmounted.
+// Close releases the disk. Unless it suspends the disk, it removes all of its files except the Tree.
+// Call it once, after the disk is unmounted.
 func (d *Disk) Close() error {
 	d.PowerOff()
 	close(d.closed)
@@ -100,6 +104,9 @@ func (d *Disk) Close() error {
 	defer d.mu.Unlock()
 	d.closeFiles()
 	d.closeTrace()
+	if d.opts.Suspends && d.hasUnsyncedState() {
+		return d.suspend()
+	}
 	return os.RemoveAll(filepath.Join(d.dir, backingDir))
 }
 

@@ -27,6 +27,9 @@ import (
 // may read it, but must not modify it while the disk is open.
 const Tree = "tree"
 
+// StateFile is the file, beside the Tree, that has the unsynced state of a suspended disk.
+const StateFile = "unsynced"
+
 // SyncIoctl is an ioctl on the root directory that stands in for syncfs(2), which never reaches a
 // FUSE server. Faults apply to it as to any sync. Call syncfs first, so that the kernel writes back
 // the dirty pages of mapped files.
@@ -47,6 +50,8 @@ type Options struct {
 	// Writeback is the age at which changes become durable without a sync. The ext4 journal commits
 	// after at most 5 s. With 0, writeback happens only if more than 256 MiB are dirty.
 	Writeback time.Duration
+	// Suspends makes Close save the unsynced state for the next Open. Otherwise it becomes durable.
+	Suspends bool `json:",omitempty"`
 	// TraceDir, if set, receives a file with the records of package disktrace. It must not be on the disk.
 	TraceDir string `json:",omitempty"`
 }
