@@ -141,7 +141,7 @@ func (d *diskManager) startContainer(ctx context.Context, e *engine, n *node, of
 	if err := e.writeFile(ctx, n.name, agent.DiskPath, text); err != nil {
 		return fmt.Errorf("describe its disk: %w", err)
 	}
-	if _, err := e.api.ContainerStart(ctx, n.name, client.ContainerStartOptions{}); err != nil {
+	if err := e.startWithStep(ctx, n); err != nil {
 		if n.starts == 0 { // the engine may lack the device or a capability
 			return fmt.Errorf("%w: %s", err, agent.MountHelp)
 		}
@@ -204,7 +204,7 @@ func addCounters(a, b powerfs.Counters) powerfs.Counters {
 
 // readFinalReply reads the reply file that the agent wrote before its container exited.
 func (e *engine) readFinalReply(ctx context.Context, n *node) (reply agent.DiskReply, err error) {
-	copied, err := e.api.CopyFromContainer(ctx, n.name, client.CopyFromContainerOptions{SourcePath: agent.LastReplyPath})
+	copied, err := e.api.CopyFromContainer(ctx, n.name, client.CopyFromContainerOptions{SourcePath: agent.LastReplyPath(n.spec.dataDir)})
 	if err != nil {
 		return reply, err
 	}

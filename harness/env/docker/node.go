@@ -48,6 +48,8 @@ type node struct {
 	frozen       *fleet.Process // nil unless the engine has paused the container
 	appliedRules []byte         // the encoded network rules that are active in the container, or nil
 	storedRules  []byte         // the container's rules file, which applies at its next start, or nil
+	nextStep     []byte         // the encoded agent.Step of its next start, or nil
+	storedStep   []byte         // the container's step file, or nil
 }
 
 // downState records why a node is down.
@@ -96,7 +98,8 @@ func (c *Cluster) createContainer(ctx context.Context, e *engine, n *node) (err 
 	} else if err != nil {
 		return err
 	}
-	n.containerID, n.storedRules = id, nil
+	n.containerID = id
+	n.storedRules, n.storedStep, n.nextStep = nil, nil, nil
 	return nil
 }
 
@@ -109,9 +112,9 @@ func (c *Cluster) containerRequest(n *node) containerRequest {
 			Labels: labels(c.runID, map[string]string{LabelNode: string(n.ID)}),
 		},
 		host: container.HostConfig{
-			// A node that replaced the agent's executable would get its capabilities. The other paths
-			// are Docker's defaults, which this list overrides.
-			ReadonlyPaths: []string{binaryPath, "/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
+			// A node that replaced the agent's executable would get its capabilities. The paths in
+			// /proc are Docker's defaults, which this list overrides.
+			ReadonlyPaths: []string{binaryPath, agent.Dir, "/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
 			NetworkMode:   container.NetworkMode(c.networkName()),
 			CapAdd:        []string{"NET_ADMIN"},
 			Mounts:        n.volumes,
@@ -166,7 +169,7 @@ func (c *Cluster) startContainer(ctx context.Context, e *engine, n *node) (*node
 	if c.disks != nil {
 		err = c.disks.startContainer(callCtx, e, n, nil)
 	} else {
-		_, err = e.api.ContainerStart(callCtx, n.name, client.ContainerStartOptions{})
+		err = e.startWithStep(callCtx, n)
 	}
 	if err != nil {
 		output.detach()

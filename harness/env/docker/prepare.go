@@ -4,10 +4,13 @@
 package docker
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
@@ -35,11 +38,8 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 	if !step.IsNewDisk && len(step.Command) == 0 {
 		return nil
 	}
-	text, err := json.Marshal(step)
-	if err == nil {
-		err = e.writeFile(ctx, n.name, agent.StepPath, text)
-	}
-	if err != nil {
+	var err error
+	if n.nextStep, err = json.Marshal(step); err != nil {
 		return fmt.Errorf("prepare node %s: %w", n.ID, err)
 	}
 	if len(step.Command) == 0 {
@@ -66,6 +66,24 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 	if preparation.IsFormat {
 		err = errors.Join(err, c.eraseDisk(ctx, e, n))
 	}
+	return err
+}
+
+// startWithStep starts n's container, whose agent executes n.nextStep. The step file is written even
+// if there is no step, because the engine protects agent.Dir only if it exists.
+func (e *engine) startWithStep(ctx context.Context, n *node) error {
+	step := n.nextStep
+	if step == nil {
+		step = []byte("{}")
+	}
+	if !bytes.Equal(step, n.storedStep) {
+		n.storedStep = nil // unknown if the write fails
+		if err := e.writeFile(ctx, n.name, agent.StepPath, step); err != nil {
+			return fmt.Errorf("describe its preparation: %w", err)
+		}
+	}
+	n.storedStep, n.nextStep = step, nil
+	_, err := e.api.ContainerStart(ctx, n.name, client.ContainerStartOptions{})
 	return err
 }
 

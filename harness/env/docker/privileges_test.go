@@ -52,6 +52,10 @@ func TestOnlyTheAgentHasExtraPrivileges(t *testing.T) {
 					require.Contains(t, ofAgent, privilege, "the check must be able to find it")
 				}
 
+				_, err := f.cluster.engine.api.ContainerStatPath(t.Context(), f.cluster.nodes[0].name,
+					client.ContainerStatPathOptions{Path: "/.assay/rules.json"})
+				require.NoError(t, err, "the check must look where the agent's files are")
+
 				require.NoError(t, f.cluster.Stop(t.Context()))
 				log, err := os.ReadFile(filepath.Join(f.cluster.logDir, "n1.log"))
 				require.NoError(t, err)

@@ -84,39 +84,44 @@ func (e *engine) diskSize(ctx context.Context, n *node) (size int64, err error) 
 		if info.Container.SizeRw == nil {
 			return 0, fmt.Errorf("get the size of container %s: the engine returned none", n.name)
 		}
-		size = max(0, *info.Container.SizeRw-n.spec.fileBytes-int64(len(n.storedRules)))
+		size = max(0, *info.Container.SizeRw-n.spec.fileBytes-int64(len(n.storedRules)+len(n.storedStep)))
 	}
 	for _, v := range n.volumes {
 		if n.isOnVolume(path.Dir(v.Target)) {
 			continue // the outer volume's archive includes it
 		}
-		bytes, err := e.directorySize(ctx, n, v.Target)
+		files, err := e.fileSizes(ctx, n, v.Target)
 		if err != nil {
 			return 0, fmt.Errorf("read the data of node %s: %w", n.ID, err)
 		}
-		size += bytes
+		for name, bytes := range files {
+			if !agent.IsOwnFile(n.spec.dataDir, name) {
+				size += bytes
+			}
+		}
 	}
 	return size, nil
 }
 
-// directorySize returns the total size of the regular files below a directory of n's container.
-func (e *engine) directorySize(ctx context.Context, n *node, dir string) (size int64, err error) {
+// fileSizes returns the sizes of the regular files below a directory of n's container, by path.
+func (e *engine) fileSizes(ctx context.Context, n *node, dir string) (map[string]int64, error) {
 	copied, err := e.api.CopyFromContainer(ctx, n.name, client.CopyFromContainerOptions{SourcePath: dir})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer copied.Content.Close()
+	sizes := map[string]int64{}
 	for archive := tar.NewReader(copied.Content); ; {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			_, _ = io.Copy(io.Discard, copied.Content)
-			return size, nil
+			return sizes, nil
 		}
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		if header.Typeflag == tar.TypeReg && !strings.HasSuffix(header.Name, agent.LastPIDPath) {
-			size += header.Size
+		if header.Typeflag == tar.TypeReg {
+			sizes[path.Join(path.Dir(dir), header.Name)] = header.Size
 		}
 	}
 }

@@ -25,14 +25,17 @@ const (
 	// ContainerEnv is the environment variable that marks a container made for the agent. Without
 	// it, the agent refuses to work. So a mistyped command never changes the firewall of a machine.
 	ContainerEnv = "ASSAY_CONTAINER"
+	// Dir has the harness's instructions to the agent. It is read-only in the container, so that a
+	// node cannot change its own faults. It is in the root, because a node could rename a parent.
+	Dir = "/.assay"
 	// RulesPath is the file with the network rules that run-node applies when the container starts.
 	// If it is missing, there are no rules.
-	RulesPath = "/etc/assay/rules.json"
+	RulesPath = Dir + "/rules.json"
 	// FilesEnv is the environment variable with the node's files (see EncodeFiles). run-node writes
 	// them, which is faster than copying them into a stopped container.
 	FilesEnv = "ASSAY_NODE_FILES"
-	// StepPath is the file with a JSON-encoded Step. run-node removes it, so it applies to one start.
-	StepPath = "/etc/assay/step.json"
+	// StepPath is the file with a JSON-encoded Step of this start.
+	StepPath = Dir + "/step.json"
 	// UserEnv is the environment variable with the USER[:GROUP] that runs the node. The default is root.
 	UserEnv = "ASSAY_NODE_USER"
 	// DataEnv is the environment variable with the data directory, which this user owns.

@@ -72,7 +72,7 @@ func runNode(command []string, rulesPath string, stderr io.Writer) error {
 	if _, err := exec.LookPath(command[0]); err != nil && !hasDisk { // a disk may hold the program
 		return fmt.Errorf("start the node %q: %w", command, err)
 	}
-	step, err := takeStep()
+	step, err := readStep()
 	if err != nil {
 		return err
 	}
@@ -128,13 +128,13 @@ func execute(command []string) error {
 	return fmt.Errorf("start the node %q: %w", command, err)
 }
 
-// takeStep reads and removes StepPath. The step is empty if the file is missing.
-func takeStep() (step Step, err error) {
+// readStep reads StepPath. The step is empty if the file is missing.
+func readStep() (step Step, err error) {
 	text, err := os.ReadFile(StepPath)
 	if errors.Is(err, os.ErrNotExist) {
 		return step, nil
 	}
-	if err := cmp.Or(err, os.Remove(StepPath), json.Unmarshal(text, &step)); err != nil {
+	if err := cmp.Or(err, json.Unmarshal(text, &step)); err != nil {
 		return step, fmt.Errorf("read how to prepare the node: %w", err)
 	}
 	return step, nil

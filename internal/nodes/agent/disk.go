@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"path"
 	"time"
 
 	"github.com/assay-project/assay/internal/nodes/machine"
@@ -10,18 +11,20 @@ import (
 const (
 	// DiskPath is the file with a JSON-encoded Disk. If it exists, the container's entry point
 	// (`assay agent run-node`) starts the node on that disk.
-	DiskPath = "/etc/assay/disk.json"
-	// LastReplyPath is the file to which the disk's server (`assay agent run-disk`) writes its
-	// final DiskReply before it exits.
-	LastReplyPath = "/etc/assay/reply.json"
+	DiskPath = Dir + "/disk.json"
 	// backingDir is the subdirectory of the data directory that stores the disk's files. The FUSE
 	// mount hides it from the node.
 	backingDir = ".assay"
-	// LastPIDPath is the agent's own file in the data directory.
-	LastPIDPath = backingDir + "/" + machine.LastPIDFile
 	// MountHelp ends the agent's error if its container cannot mount a Disk. The harness looks for it.
 	MountHelp = "disk faults need an engine that runs as root and has /dev/fuse, or --env linux"
 )
+
+// LastReplyPath returns the file to which the disk's server (`assay agent run-disk`) writes its final
+// DiskReply before it exits. data is Disk.Data.
+func LastReplyPath(data string) string { return path.Join(data, backingDir, "reply.json") }
+
+// IsOwnFile reports whether a file in the data directory is the agent's, and not on the node's disk.
+func IsOwnFile(data, file string) bool { return path.Dir(file) == path.Join(data, backingDir) }
 
 // Disk configures a node's fault-injecting FUSE disk. The container needs CAP_SYS_ADMIN and
 // /dev/fuse.

@@ -38,12 +38,12 @@ type diskServer struct {
 func runDisk(command []string, settle bool) (code int, err error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
-	_ = os.Remove(LastReplyPath) // left by the previous start, if any
 	disk, err := readDisk()
 	if err != nil {
 		return 0, err
 	}
-	workDir, err := os.Getwd() // moveIntoTree may remove it
+	_ = os.Remove(LastReplyPath(disk.Data)) // left by the previous start, if any
+	workDir, err := os.Getwd()              // moveIntoTree may remove it
 	if err != nil {
 		return 0, fmt.Errorf("find the working directory: %w", err)
 	}
@@ -55,10 +55,16 @@ func runDisk(command []string, settle bool) (code int, err error) {
 		return 0, err
 	}
 	dir := filepath.Join(disk.Data, backingDir)
-	if err := moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree)); err != nil {
+	if powerfs.IsSuspended(dir) {
+		spec.Files, err = takeFiles(disk.Data)
+	} else {
+		err = moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree))
+	}
+	if err != nil {
 		return 0, fmt.Errorf("move the node's files onto its disk: %w", err)
 	}
 	s := &diskServer{}
+	disk.Options.Suspends = true // a power loss after the next start can still drop unsynced data
 	if s.machine, err = machine.Open(dir, disk.Options); err != nil {
 		return 0, err
 	}
@@ -71,10 +77,10 @@ func runDisk(command []string, settle bool) (code int, err error) {
 	s.mu.Lock() // never unlocked; waits until a power loss in progress has been completed and reported
 	reply := s.execute(finalReq)
 	text, err := json.Marshal(reply)
-	if err == nil {
-		err = os.WriteFile(LastReplyPath, text, 0o644)
+	if err = errors.Join(err, s.machine.Close()); err == nil { // without a reply, the harness doubts the disk
+		err = os.WriteFile(LastReplyPath(disk.Data), text, 0o644)
 	}
-	return int(reply.Exit), errors.Join(err, s.machine.Close())
+	return int(reply.Exit), err
 }
 
 // readDisk reads DiskPath. The error is fs.ErrNotExist if the node has no disk.
@@ -142,6 +148,22 @@ func moveIntoTree(dir, tree string) error {
 	return err
 }
 
+// takeFiles removes the files that the target has put in the data directory, and returns them by
+// their relative paths.
+func takeFiles(data string) (map[string][]byte, error) {
+	files := map[string][]byte{}
+	return files, fs.WalkDir(os.DirFS(data), ".", func(name string, e fs.DirEntry, err error) error {
+		if name == backingDir {
+			return fs.SkipDir
+		}
+		if err != nil || !e.Type().IsRegular() {
+			return err
+		}
+		files[name], err = os.ReadFile(filepath.Join(data, name))
+		return errors.Join(err, os.Remove(filepath.Join(data, name)))
+	})
+}
+
 // superviseNode starts the node, and serves disk requests and stop signals until the node exits.
 func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.Signal) error {
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: diskSocket, Net: "unix"})
@@ -174,7 +196,7 @@ func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.
 }
 
 func (s *diskServer) execute(req machine.Request) DiskReply {
-	if req.Op == machine.OpStart { // its Spec need not be confined, and the node can write to DiskPath
+	if req.Op == machine.OpStart { // its Spec need not be confined
 		return DiskReply{Err: "only the agent starts a program"}
 	}
 	r, err := s.machine.Do(req)

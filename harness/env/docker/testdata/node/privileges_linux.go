@@ -29,6 +29,9 @@ func privileges() (found []string) {
 	keys, err := os.Stat("/proc/keys")
 	addIf(err == nil && keys.Mode().IsRegular(), "unmasked-proc")
 	addIf(os.Link("/assay", "/assay.link") == nil && os.Remove("/assay.link") == nil, "agent-executable")
+	for _, path := range []string{"/.assay", "/.assay/step.json", "/.assay/rules.json"} {
+		addIf(unix.Access(path, unix.W_OK) == nil, "agent-files")
+	}
 
 	child := exec.Command("/assay", "agent") // prints its usage
 	child.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER}
