@@ -43,6 +43,7 @@ type Project struct {
 	engine      *engine
 	gateway     *gateway.Client // set by Up
 	rules       fleet.NetworkRules
+	exits       fleet.Exits
 
 	changeMu   sync.Mutex                // held while containers are created or changed; guards the next four fields
 	nodes      map[harness.NodeID]string // container IDs

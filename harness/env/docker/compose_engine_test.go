@@ -92,7 +92,7 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		"job": string(job), "Dockerfile": "FROM scratch\nCOPY job /\n" + `ENTRYPOINT ["/job"]`,
 		"app.db": "precious", "data/sub/f": "precious", "compose.yaml": jobsFile,
-		"compose.override.yaml": "services: {server: {command: serve 7000 copy}}",
+		"compose.override.yaml": "services: {server: {command: trap TERM 139 serve 7000 copy}}",
 		".env":                  fmt.Sprintf("MINE=%s\nHOST=%v\nSUBNET=%v\nPUBLISHED=17001\nPRIVATE=17002", userInstance, host, subnet),
 	})
 	require.NoError(t, os.Symlink("data", filepath.Join(dir, "link")))
@@ -137,6 +137,12 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 
 	_, err = p.Assign([]harness.NodeID{"n1"}, []string{"server:7000"})
 	require.NoError(t, err)
+	var exits []harness.Exit
+	p.OnExit(func(e harness.Exit) { exits = append(exits, e) })
+	require.NoError(t, p.Act(ctx, "stop", "n1"), "a crash is for the checkers to judge")
+	require.Len(t, exits, 1)
+	require.Equal(t, harness.Exit{Node: "n1", Status: 139, Started: exits[0].Started, Listened: true, Stopping: true, LastLines: []string{}}, exits[0])
+	require.NoError(t, p.Act(ctx, "start", "n1"))
 	docker("exec %s /job write /store/f kept", p.nodes["n1"])
 	require.NoError(t, p.Act(ctx, "kill", "n1"))
 	require.NoError(t, p.Act(ctx, "start", "n1"))

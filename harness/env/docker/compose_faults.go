@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -72,7 +73,9 @@ func (p *Project) Act(ctx context.Context, verb string, n harness.NodeID) error 
 		case status == sigkillExitCode:
 			return fmt.Errorf("service %s was killed, because it ignored its stop signal for %d s", ctr.service, stopTimeoutSeconds)
 		case fleet.IsCrash(status):
-			return fmt.Errorf("service %s crashed during its shutdown, with exit status %d", ctr.service, status)
+			started, _ := time.Parse(time.RFC3339Nano, ctr.state.StartedAt) // the engine always sets it
+			exit := harness.Exit{Node: n, Status: status, Started: started, Listened: true, Stopping: true}
+			p.exits.Report(exit, p.logTail(ctx, ctr))
 		}
 		if verb == "start" && p.rules.HasActive() {
 			return p.applyRules(ctx)
@@ -80,6 +83,13 @@ func (p *Project) Act(ctx context.Context, verb string, n harness.NodeID) error 
 		return nil
 	})
 }
+
+// OnExit implements harness.Supervisor, for crashes during a shutdown. Other exits are left to the
+// services' restart policies.
+func (p *Project) OnExit(report func(harness.Exit)) { p.exits.OnExit(report) }
+
+// HasExited implements harness.Supervisor. The fault that has stopped a service also starts it.
+func (*Project) HasExited(harness.NodeID) bool { return false }
 
 // PrepareNetwork starts the agents in advance, so that the first network partition is on time.
 func (p *Project) PrepareNetwork(ctx context.Context) error { return p.modify(ctx, p.applyRules) }

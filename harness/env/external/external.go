@@ -64,6 +64,7 @@ type Config struct {
 // Driver injects faults into a disposable cluster, in place of a Hook. Its owner removes the whole
 // cluster, so the run leaves no record for Release or Clean.
 type Driver interface {
+	harness.Supervisor
 	// Shape is harness.Network.Shape, for the links between nodes.
 	Shape(ctx context.Context, rules []harness.Rule) (harness.Undo, error)
 	// Act applies a verb to a node: kill, stop, start, pause or resume.
@@ -201,7 +202,7 @@ func (c *Cluster) Nodes() []harness.NodeID { return slices.Clone(c.cfg.Found.Nod
 // Parts returns the values that implement the cluster's optional interfaces, as harness.Composed
 // requires. It omits the target's admin client, because a run must not move leaders or change
 // settings in a user's cluster.
-func (c *Cluster) Parts() []any { return []any{c.monitor, c.injector, c.observer} }
+func (c *Cluster) Parts() []any { return []any{c.monitor, c.injector, c.observer, c.cfg.Driver} }
 
 // Start connects to the cluster, prepares the topic and waits until it is ready. Before it creates
 // the topic, it writes the cleanup record, a file that lists the changes to undo. It implements

@@ -4,6 +4,7 @@
 //	read PATH TEXT     expects a file's contents
 //	dial ADDRESS TEXT  expects a server's greeting, or "refused"
 //	serve PORT TEXT    greets every connection
+//	trap TERM STATUS   exits with that status on SIGTERM
 package main
 
 import (
@@ -12,7 +13,9 @@ import (
 	"log"
 	"net"
 	"os"
+	"os/signal"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 )
@@ -28,6 +31,14 @@ func main() {
 			got, err = os.ReadFile(step[1])
 		case "dial":
 			got, err = dial(step[1])
+		case "trap":
+			stop := make(chan os.Signal, 1)
+			signal.Notify(stop, syscall.SIGTERM)
+			go func() {
+				<-stop
+				status, _ := strconv.Atoi(step[2])
+				os.Exit(status)
+			}()
 		case "serve":
 			err = serve(step[1], got)
 		}
