@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/assay-project/assay/checker"
@@ -16,6 +17,9 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
+
+// ExpirySetting names the setting that replaces Config.ExpiryInterval if the history records it.
+const ExpirySetting = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
 
 const (
 	// markerTimeout is how long a healthy cluster may take to write the markers of an ended transaction.
@@ -31,6 +35,9 @@ const (
 // checkHanging reports the hanging transactions. If the expiry interval is unbounded, one that would
 // hang only with Kafka's default makes the check inconclusive.
 func (k *checkState) checkHanging() {
+	if ms, err := strconv.ParseInt(k.run.Events.Settings[ExpirySetting].Value, 10, 32); err == nil {
+		k.ExpiryInterval = time.Duration(ms) * time.Millisecond
+	}
 	if k.ExpiryInterval >= unboundedExpiryInterval && k.countHanging(defaultExpiryInterval) > k.countHanging(k.ExpiryInterval) {
 		k.set.AddInconclusive("a transaction outlived its timeout, and it is unknown how often the brokers look for such transactions")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -531,6 +532,10 @@ func TestASlowExpiryIsNotHanging(t *testing.T) {
 		s.At(time.Minute).Poll(0, 0, 0).Stable(0).OK(2)
 		s.addFinalReads(0, -10, 7)
 		require.Equal(t, want, txn.New(txn.Config{ExpiryInterval: interval}).Check(t.Context(), s.History()).Verdict)
+
+		read := histories.EffectiveSetting{Name: txn.ExpirySetting, Value: strconv.FormatInt(interval.Milliseconds(), 10), Source: histories.SourceRead}
+		s.Did(histories.NewObservedNote(histories.Event{Settings: []histories.EffectiveSetting{read}}))
+		require.Equal(t, want, txn.New(txn.Config{ExpiryInterval: unknown}).Check(t.Context(), s.History()).Verdict, "as recorded")
 	}
 }
 

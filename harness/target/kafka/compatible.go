@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,7 +15,9 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/kafkaclient"
+	"github.com/assay-project/assay/harness/target/internal/passthrough"
 	"github.com/assay-project/assay/harness/target/internal/requestfaults"
+	"github.com/assay-project/assay/histories"
 )
 
 const optFirstBrokerID = "first.broker.id"
@@ -33,6 +38,7 @@ func Compatible() *target.Target {
 			p, err := apache.Promise(c)
 			p.AckersServe = false
 			p.StableLeaderReads = false
+			p.TxnExpiry = math.MaxInt32 * time.Millisecond // unknown, unless ObserveSettings records it
 			return p, err
 		},
 	}
@@ -115,6 +121,25 @@ func (c *compatibleAdmin) ready(ctx context.Context) error {
 		c.limits = limitsOf(c.versions, features)
 	}
 	return err
+}
+
+// ObserveSettings returns how often the slowest broker looks for timed-out transactions, if all
+// brokers report that. It implements harness.SettingsObserver.
+func (c *compatibleAdmin) ObserveSettings(ctx context.Context) []histories.EffectiveSetting {
+	var intervals []time.Duration // 0: not reported
+	for _, broker := range c.admin.brokers {
+		reported := c.admin.describeBroker(ctx, c.versions, broker, optTxnExpiry)[optTxnExpiry]
+		intervals = append(intervals, passthrough.Duration(reported, time.Millisecond, 0))
+	}
+	return txnExpirySetting(intervals)
+}
+
+func txnExpirySetting(intervals []time.Duration) []histories.EffectiveSetting {
+	if slices.Min(intervals) <= 0 {
+		return nil
+	}
+	longest := slices.Max(intervals)
+	return []histories.EffectiveSetting{{Name: optTxnExpiry, Value: strconv.FormatInt(longest.Milliseconds(), 10), Source: histories.SourceRead}}
 }
 
 // CreateTopic creates a topic, which is compacted if the workload needs that. It implements
