@@ -55,6 +55,9 @@ func (p promoter) Promote(ctx context.Context, _ int, n harness.NodeID, force bo
 	if promotion.Safe = f.isSafe(); err == nil && !promotion.Safe && !force {
 		err = fmt.Errorf("%w: %s may lack messages that another broker has", harness.ErrUnsafePromote, f.candidate.node)
 	}
+	if err == nil && !force && f.divergence != nil {
+		promotion.Safe, err = false, fmt.Errorf("%w: %s: %w", harness.ErrUnsafePromote, f.candidate.node, f.divergence)
+	}
 	if err != nil {
 		if shouldFence {
 			err = errors.Join(err, p.setAcceptSendsFrom(context.WithoutCancel(ctx), f.oldMaster.node, 0))
@@ -70,6 +73,9 @@ func (p promoter) Promote(ctx context.Context, _ int, n harness.NodeID, force bo
 type failoverState struct {
 	oldMaster, candidate brokerState
 	brokers              []brokerState
+	// divergence is set if the candidate's log is as long as the fenced master's, but has other
+	// messages. A slave that was once ahead of its master resumes at its own log end.
+	divergence error
 }
 
 // isSafe reports whether the candidate's log is as long as the old master's, and no other broker's
@@ -147,7 +153,12 @@ func (p promoter) fenceAndDrain(ctx context.Context, f *failoverState) error {
 		}
 		// In-flight sends may still extend the log.
 		*f = current
-		if f.isSafe() && f.oldMaster.logEnd == previousEnd {
+		if !f.isSafe() {
+			continue
+		}
+		if err := p.compareQueueEnds(ctx, 0, f.candidate.node, f.oldMaster.node); errors.Is(err, errDiverged) {
+			f.divergence = err // or the slave has yet to index its last messages
+		} else if f.oldMaster.logEnd == previousEnd {
 			break
 		}
 	}
