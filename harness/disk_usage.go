@@ -13,7 +13,7 @@ func (r *run) recordUnusedDisks(ctx context.Context) error {
 	if !ok || r.result.Ops.OK == 0 {
 		return nil
 	}
-	nodes, written, err := disks.UnusedDisks(context.WithoutCancel(ctx), r.result.Ops.OK)
+	nodes, evidence, err := disks.UnusedDisks(context.WithoutCancel(ctx), r.result.Ops.OK)
 	if err != nil {
 		return fmt.Errorf("measuring the use of the disks: %w", err)
 	}
@@ -25,6 +25,6 @@ func (r *run) recordUnusedDisks(ctx context.Context) error {
 		names = append(names, string(n))
 	}
 	op := histories.NewNote(histories.NoteDiskUnused, names...)
-	op.Err = fmt.Sprintf("%d bytes written during %d successful operations", written, r.result.Ops.OK)
+	op.Err = evidence
 	return r.recordNote(op)
 }

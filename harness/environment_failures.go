@@ -22,9 +22,9 @@ type DiskEmulator interface {
 	// its file, because the environment may not use ptrace.
 	BlockedOverlap() bool
 	// UnusedDisks detects a system that stores its data outside the emulated disks. ops is the
-	// number of successful operations. If their data is not on the disks, it returns the nodes that
-	// should store it and the number of bytes that they wrote. Otherwise it returns no nodes.
-	UnusedDisks(ctx context.Context, ops int64) (nodes []NodeID, written int64, err error)
+	// number of successful operations. If their data may not be on the disks, it returns the nodes
+	// that should store it, and the evidence. Otherwise it returns no nodes.
+	UnusedDisks(ctx context.Context, ops int64) (nodes []NodeID, evidence string, err error)
 }
 
 // Watcher is an environment that detects its own failure.

@@ -31,8 +31,8 @@ func (d caveats) Caveats() []string { return d }
 
 func (caveats) BlockedOverlap() bool { return false }
 
-func (caveats) UnusedDisks(context.Context, int64) ([]harness.NodeID, int64, error) {
-	return nil, 0, nil
+func (caveats) UnusedDisks(context.Context, int64) ([]harness.NodeID, string, error) {
+	return nil, "", nil
 }
 
 // failsAfter is an environment that fails after the given time.

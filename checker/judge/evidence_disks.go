@@ -18,8 +18,8 @@ func checkDiskFaultsReachData(e *histories.Events) (reasons []string) {
 		unused := func(node string) bool { return slices.Contains(n.Nodes, node) }
 		missed := func(s histories.Strike) bool { return isDiskFault(&s) && slices.ContainsFunc(s.Nodes, unused) }
 		if slices.ContainsFunc(e.Strikes, missed) {
-			reasons = append(reasons, fmt.Sprintf("disk faults tested nothing, because %s stored no message in the data "+
-				"directory (%s): make the server keep its data in {{.data}} in the target file", n.Node(), n.Err))
+			reasons = append(reasons, fmt.Sprintf("disk faults tested nothing, because %s stored no recognizable message "+
+				"in the data directory (%s): make the server keep its data in {{.data}} in the target file", n.Node(), n.Err))
 		}
 	}
 	return reasons

@@ -162,4 +162,7 @@ type Container struct {
 	Logs string
 	// Log is like Process.Log, with paths relative to Data.
 	Log func(file string) bool
+	// Checks has functions by the absolute path of a directory in the image. Before any node starts,
+	// each gets a copy of its directory on this machine, and can reject the configuration.
+	Checks map[string]func(dir string) error
 }

@@ -124,7 +124,7 @@ func New(cfg Config) (*Cluster, error) {
 		c.events = cfg.Events
 	}
 	if c.disks != nil {
-		c.disks.DataNodes = sys.DataNodes
+		c.disks.Nodes, c.disks.DataNodes, c.disks.OtherFiles = sys.Nodes, sys.DataNodes, c.otherFiles
 		c.diskTraces = cfg.Events.Disks()
 	}
 	for i, id := range sys.Nodes {
@@ -196,6 +196,9 @@ func (c *Cluster) start(ctx context.Context) error {
 // startAll creates the containers, and starts each node at its turn. It returns at the first failure.
 func (c *Cluster) startAll(ctx context.Context, e *engine) error {
 	if err := c.forEachNode(ctx, func(n *node) error { return c.createContainer(ctx, e, n) }); err != nil {
+		return err
+	}
+	if err := c.forEachNode(ctx, func(n *node) error { return e.checkImage(ctx, n) }); err != nil {
 		return err
 	}
 	var wg sync.WaitGroup

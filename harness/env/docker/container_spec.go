@@ -40,6 +40,7 @@ type containerSpec struct {
 	env        map[string]string
 	dataDir    string // the volume's mount point; empty if there is no volume
 	fileBytes  int64  // the total size of the files that the agent writes at each start
+	checks     map[string]func(dir string) error
 }
 
 // newContainerSpec validates and converts the target's container description. It leaves image
@@ -70,6 +71,7 @@ func newContainerSpec(c target.Container) (containerSpec, error) {
 		baseImage:  c.Image,
 		dataDir:    c.Data,
 		logDir:     c.Logs,
+		checks:     c.Checks,
 		env:        map[string]string{agent.ContainerEnv: "1", agent.FilesEnv: files, agent.DataEnv: c.Data, agent.LogsEnv: c.Logs},
 	}
 	if c.User != "" {

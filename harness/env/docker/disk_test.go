@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -80,6 +81,30 @@ func TestUnsyncedDataSurvivesKillButNotPowerLoss(t *testing.T) {
 	_, err = f.cluster.engine.api.ContainerKill(ctx, f.cluster.nodes[0].name, client.ContainerKillOptions{Signal: "SIGKILL"})
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return len(f.cluster.disks.Caveats()) == 1 }, 20*time.Second, 20*time.Millisecond, "killing the agent leaves the disk state uncertain")
+}
+
+func TestPowerLossDropsWhatAnEarlierProcessLeftUnsynced(t *testing.T) {
+	supplyFile := func(c *target.Container) { c.Files[c.Data+"/etc/given"] = []byte("given") }
+	f, ctx := diskFixture{startFixtureFor(t, probeTarget{disk: &Disk{Seed: 2}, editContainer: supplyFile}, 1)}, t.Context()
+	require.Empty(t, f.fileOp("append", 100)+f.fileOp("sync", 0)+f.fileOp("append", 5000))
+	for _, stop := range []func(context.Context, harness.NodeID) (harness.Effect, error){f.cluster.Kill, f.cluster.Shutdown} {
+		f.requireEffect(stop(ctx, "n1"))
+		f.boot()
+		require.Len(t, f.readLog(), 5100)
+	}
+	f.requireEffect(f.cluster.disks.CutPower(ctx, "n1"))
+	f.boot()
+	require.Len(t, f.readLog(), 100)
+	require.Empty(t, f.cluster.disks.Caveats())
+}
+
+func TestOtherFilesAreThoseOutsideTheDisk(t *testing.T) {
+	f := diskFixture{startFixtureFor(t, probeTarget{disk: &Disk{}}, 1)}
+	require.Empty(t, f.fileOp("append", 100))
+	require.NoError(t, f.cluster.engine.writeFile(t.Context(), f.cluster.nodes[0].name, "/var/store", make([]byte, 500)))
+	files, err := f.cluster.otherFiles(t.Context(), "n1")
+	require.NoError(t, err)
+	require.Equal(t, map[string]int64{"/var/store": 500}, files)
 }
 
 func TestDiskFaultsOutliveTheContainer(t *testing.T) {

@@ -2,6 +2,10 @@ package docker
 
 import (
 	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -78,4 +82,20 @@ func TestStartFailsWhileNodeAwaitsItsTurn(t *testing.T) {
 	}
 	require.ErrorContains(t, f.cluster.Start(t.Context()), "with exit code 3")
 	require.True(t, f.cluster.isEmpty("n2"))
+}
+
+func TestCheckOfTheImageCanRejectAConfiguration(t *testing.T) {
+	rejected := errors.New("no such property")
+	var found []byte
+	p := probeTarget{editContainer: func(c *target.Container) {
+		c.Build = func() (io.Reader, error) {
+			return buildTar(tarFile{"Dockerfile", 0o644, []byte("FROM scratch\nCOPY a.jar /lib/\n")}, tarFile{"a.jar", 0o644, []byte("classes")})
+		}
+		c.Checks = map[string]func(string) error{"/lib": func(dir string) error {
+			found, _ = os.ReadFile(filepath.Join(dir, "a.jar"))
+			return rejected
+		}}
+	}}
+	require.ErrorIs(t, newFixtureFor(t, p, 1).cluster.Start(t.Context()), rejected)
+	require.Equal(t, "classes", string(found))
 }

@@ -56,6 +56,7 @@ type Cluster struct {
 	disks    fleet.Disks
 	logTimes fleet.LogTimes
 	clocks   clocks
+	created  time.Time
 	sys      *target.System // set once by New; target.Place callbacks may run while it is nil
 
 	assayPath string                          // the assay executable; Start sets it before sandbox
@@ -100,7 +101,7 @@ func probeHost(ctx context.Context, checkOptional bool) ([]string, error) {
 // New returns a cluster. It starts nothing and writes nothing. If the target cannot run as a
 // process, the error is harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
-	c := &Cluster{cfg: cfg, rulesLock: make(chan struct{}, 1)}
+	c := &Cluster{cfg: cfg, created: time.Now(), rulesLock: make(chan struct{}, 1)}
 	c.Life, c.LogDir, c.Logger = fleet.NewLifecycle(), cfg.LogDir, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	c.Events, c.Disks = cfg.Events, &c.disks
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.sendRequest, c.dialUnchecked, c.portAddr
@@ -113,7 +114,8 @@ func New(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.sys, c.disks.DataNodes = sys, sys.DataNodes
+	c.sys = sys
+	c.disks.Nodes, c.disks.DataNodes, c.disks.OtherFiles = sys.Nodes, sys.DataNodes, c.otherFiles
 	if err := c.Admit(cfg.Target.Name, sys, "a host"); err != nil {
 		return nil, err
 	}

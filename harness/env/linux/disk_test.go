@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/nodes/sandbox"
@@ -171,4 +173,21 @@ func TestPowerLossReportsDroppedFiles(t *testing.T) {
 	require.NoError(t, err)
 	files := []histories.DroppedFile{{Node: "n1", Path: "f", Bytes: 4, Parts: []int32{7}}}
 	require.Equal(t, &histories.Dropped{Nodes: []string{"n1"}, Files: files}, effect.Dropped)
+}
+
+func TestOtherFilesAreThoseOutsideTheDisk(t *testing.T) {
+	old := hostFile(t, "/var/tmp")
+	tc := newTestCluster(t, 1, func(p *target.Process) {
+		p.Config, p.Writable = map[string][]byte{"given": []byte("given")}, []string{filepath.Dir(old)}
+	})
+	require.NoError(t, tc.Start(t.Context()))
+	want := map[string]int64{}
+	for _, file := range []string{"/tmp/store", "/run/assay-node/tmp/store", "/run/assay-node/config/store", old + ".store", "log"} {
+		tc.call("n1", "write "+file+" four never")
+		want[file] = 4
+	}
+	delete(want, "log") // it is on the disk
+	files, err := tc.otherFiles(t.Context(), "n1")
+	require.NoError(t, err)
+	require.Equal(t, want, files)
 }

@@ -18,15 +18,15 @@ func (u Usage) Plus(o Usage) Usage {
 	return Usage{u.Written + o.Written, u.Messages || o.Messages, u.Binary || o.Binary, u.Synced || o.Synced}
 }
 
-// minBytesPerOp is the size of a message's checksum, which no encoding can compress.
-const minBytesPerOp = 4
+// MinBytesPerOp is the size of a message's checksum, which no encoding can compress.
+const MinBytesPerOp = 4
 
 // MayHold reports whether the disk may hold the messages of ops successful client operations. That
 // is true if a write contained a recognizable message. Compressed or encrypted messages cannot be
 // recognized, so it is also true if enough bytes were written, unless they were all unsynced text,
 // like a server's diagnostic log.
 func (u Usage) MayHold(ops int64) bool {
-	return u.Messages || (u.Binary || u.Synced) && u.Written >= minBytesPerOp*ops
+	return u.Messages || (u.Binary || u.Synced) && u.Written >= MinBytesPerOp*ops
 }
 
 // Record adds one write to the summary, except for Messages.

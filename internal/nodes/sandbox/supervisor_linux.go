@@ -189,7 +189,7 @@ func (n *node) hostPath(dir string) string { return filepath.Join(n.dir, filepat
 
 // rootTempPath returns the directory behind the node's /tmp. Unlike its $TMPDIR, that also has
 // mount points for the entries of the host's /tmp.
-func (n *node) rootTempPath() string { return filepath.Join(n.dir, "root-tmp") }
+func (n *node) rootTempPath() string { return filepath.Join(n.dir, rootTempName) }
 
 // writeConfig writes files to the node's ConfigDir. It follows no link that leads out of it.
 func (n *node) writeConfig(files map[string][]byte) error {

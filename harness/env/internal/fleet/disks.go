@@ -31,8 +31,11 @@ type Disks struct {
 	// IsLogFile reports whether a node's file stores messages. It is called with the node's lock
 	// held.
 	IsLogFile func(n harness.NodeID, file string) bool
-	// DataNodes lists the nodes that store messages, as in target.System.DataNodes.
-	DataNodes []harness.NodeID
+	// Nodes and DataNodes are those of the target.System.
+	Nodes, DataNodes []harness.NodeID
+	// OtherFiles returns the sizes of the files that a node has written outside its disk, and that a
+	// power loss would keep. The keys are the node's paths.
+	OtherFiles func(context.Context, harness.NodeID) (map[string]int64, error)
 
 	deniedHold atomic.Bool // see BlockedOverlap
 
@@ -259,24 +262,3 @@ func (d *Disks) Caveats() (caveats []string) {
 
 // BlockedOverlap implements harness.DiskEmulator. The disks report it when a fault is healed.
 func (d *Disks) BlockedOverlap() bool { return d.deniedHold.Load() }
-
-// UnusedDisks detects a system that stores its data outside the emulated disks, where no disk fault
-// reaches it. If the writes to the disks cannot account for ops successful client operations, it
-// returns the data nodes and the number of bytes written. Otherwise it returns no nodes.
-//
-// It sums the usage of all disks, because a node need not have a replica of every partition. It
-// implements harness.DiskEmulator.
-func (d *Disks) UnusedDisks(ctx context.Context, ops int64) ([]harness.NodeID, int64, error) {
-	var total powerfs.Usage
-	for _, n := range d.DataNodes {
-		counters, err := d.setFault(ctx, n, nil, false) // only reads the counters
-		if err != nil {
-			return nil, 0, err
-		}
-		total = total.Plus(counters.Usage)
-	}
-	if total.MayHold(ops) {
-		return nil, 0, nil
-	}
-	return d.DataNodes, total.Written, nil
-}

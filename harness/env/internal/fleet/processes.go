@@ -72,6 +72,9 @@ func (n *Member) Running() *Process {
 // Writable returns target.Process.Writable for the current start. The caller holds the node's lock.
 func (n *Member) Writable() []string { return n.spec.Writable }
 
+// Config returns target.Process.Config for the current start. The caller holds the node's lock.
+func (n *Member) Config() map[string][]byte { return n.spec.Config }
+
 // isProvidedFile reports whether the target supplied a file, such as the node's configuration.
 func (n *Member) isProvidedFile(file string) bool {
 	_, inFiles := n.spec.Files[file]
