@@ -34,9 +34,11 @@ type Remote struct {
 	AllowLeaderless bool
 	// Faults means that assay can inject faults, so the run needs Found.Election.
 	Faults bool
-	// Existing means that the topic belongs to the user. The target must never create, delete or
-	// reconfigure it, or delete records from it.
+	// Existing means that the topic belongs to the user, or that a canary resumes it. The target must
+	// never create, delete or reconfigure it, or delete records from it.
 	Existing bool
+	// SavedTopicID is the result of Attached.TopicID before a canary's restart, or else empty.
+	SavedTopicID string
 	// Partitions is the number of partitions that the run uses, starting with partition 0. If it is
 	// 0, the target chooses: all partitions of an existing topic, or else enough for each node to
 	// lead one.
@@ -74,7 +76,8 @@ type Attached struct {
 	// TOPIC/OPTION.
 	Settings func(ctx context.Context) (map[string]string, error)
 	// TopicID returns the topic's id after Prepare, or "" if the cluster has no topic ids. A
-	// restarted canary reuses its topic, with Remote.Existing set, only if TopicID is provided.
+	// restarted canary reuses its topic, with Remote.Existing set, only if TopicID is provided. If
+	// the topic has parts that can vanish separately, such as streams, the id must list them.
 	TopicID func() string
 	// Audit reports what the named topics can lose, or all topics if none is named. It is called
 	// instead of a run, and must not create or change anything.

@@ -3,6 +3,7 @@ package target
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -14,6 +15,15 @@ var (
 	// ErrNoTopic is returned by Attached.Inspect when all nodes report the user's topic as unknown.
 	ErrNoTopic = errors.New("the topic does not exist")
 )
+
+// MissingPartitionsError is ErrNoTopic for a topic that has lost only the listed partitions.
+type MissingPartitionsError []int32
+
+func (e MissingPartitionsError) Error() string {
+	return fmt.Sprintf("partitions %v of the topic do not exist", []int32(e))
+}
+
+func (MissingPartitionsError) Unwrap() error { return ErrNoTopic }
 
 // IsUnavailable reports whether an error is ErrUnavailable, a timeout or a failed connection.
 func IsUnavailable(err error) bool {

@@ -181,6 +181,7 @@ func (e *apiError) ErrorCode() histories.Code {
 
 // JetStream API error codes.
 const (
+	codeUnavailable          = 10008
 	codeNoMessage            = 10037
 	codeMessageTooLarge      = 10054
 	codeNoStream             = 10059

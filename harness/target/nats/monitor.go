@@ -49,6 +49,7 @@ func (p *peerInfo) isInSync() bool {
 // streamInfo describes one server's replica of a stream.
 type streamInfo struct {
 	Name      string
+	Created   string
 	Cluster   clusterInfo
 	RaftGroup string `json:"stream_raft_group"`
 	Config    struct {
