@@ -43,7 +43,8 @@ type Canary struct {
 	availability *live.Availability
 	// topicGone is closed by the recorder when the current topic is lost.
 	topicGone  chan struct{}
-	goneNote   string // the history note that reported the topic as lost
+	goneNote   string  // the history note that reported the topic as lost
+	goneParts  []int32 // the partitions that have vanished
 	warnings   []string
 	elapsed    time.Duration // time spent before the current topic
 	stopReason string        // why the canary stopped early; empty if it did not

@@ -95,7 +95,7 @@ func (c *Canary) Execute(ctx context.Context, cluster harness.Cluster, _ io.Writ
 
 // runOnTopic runs the workload until the time is up, or its topic is lost.
 func (c *Canary) runOnTopic(ctx context.Context, cluster harness.Cluster, log *slog.Logger) (harness.Execution, error) {
-	c.topicGone = make(chan struct{})
+	c.topicGone, c.goneParts = make(chan struct{}), nil
 	cfg := c.Config(cluster)
 	cfg.Check, cfg.Observe, cfg.Resumed = c.checkWindow, c.observe, c.resumed
 	if c.state != nil {

@@ -43,6 +43,7 @@ type RecheckCounts struct {
 	Intact, Lost int
 	Expired      int // removed, as retention allows
 	Deleted      int // removed, perhaps by the topic's owner or by an unknown retention
+	Abandoned    int // not checked, because other partitions of their topic were lost
 	Pending      int
 }
 
@@ -80,14 +81,15 @@ func (r *Rechecker) Counts() RecheckCounts {
 	return counts
 }
 
-// ErrReplaced is returned by Rechecker.Check when the canary's own topic has a new id.
+// ErrReplaced is returned by Rechecker.Check when the canary's own topic has a new id, and none
+// of its messages.
 var ErrReplaced = errors.New("a new topic has its name")
 
 // Check reads the messages. If a log ends too early, it waits for a lagging high watermark. Messages
 // that it cannot read stay pending. It returns the errors of external.Connect, and ErrReplaced.
 func (r *Rechecker) Check(ctx context.Context) error {
 	cfg := r.cfg.Cluster
-	cfg.Remote.Topic = r.topicInfo.Topic.Name
+	cfg.Remote.Topic, cfg.Remote.SavedTopicID = r.topicInfo.Topic.Name, r.topicInfo.Topic.ID
 	attached, found, err := external.Connect(ctx, cfg)
 	if err != nil {
 		return err
@@ -96,7 +98,10 @@ func (r *Rechecker) Check(ctx context.Context) error {
 	id, saved := attached.TopicID(), r.topicInfo.Topic.ID
 	t := &topicReader{attached: attached, partitions: found.Partitions, replaced: id != "" && saved != "" && id != saved}
 	if t.replaced && !r.isUserTopic() {
-		return ErrReplaced
+		if err := t.findAnySend(ctx, r.cfg.State.inheritedSends()); err != nil {
+			return err
+		}
+		t.replaced = false
 	}
 	t.retention, t.retentionKnown = currentRetention(&cfg, &found)
 	r.shortLogSince = make(map[int32]time.Time)
@@ -154,10 +159,20 @@ func (r *Rechecker) Finish(ctx context.Context) {
 	}
 }
 
-// ReportTopicLost reports all messages as lost. note is histories.NoteTopicGone or
-// NoteTopicReplaced.
-func (r *Rechecker) ReportTopicLost(note string) {
-	r.reportLost(slices.Concat(slices.Collect(maps.Values(r.cfg.State.inheritedSends()))...), note)
+// ReportTopicLost reports the messages of some partitions as lost, or those of all if none is given.
+// The topic is abandoned, so any other pending messages are unverified. note is
+// histories.NoteTopicGone or NoteTopicReplaced.
+func (r *Rechecker) ReportTopicLost(note string, parts []int32) {
+	var lost []*ackedSend
+	for part, acks := range r.cfg.State.inheritedSends() {
+		if len(parts) == 0 || slices.Contains(parts, part) {
+			lost = append(lost, acks...)
+		}
+	}
+	r.reportLost(lost, note)
+	pending := r.Counts().Pending
+	r.counts.Abandoned += pending
+	r.cfg.Counters.AddUnverified(pending)
 }
 
 // reportLost reports lost messages, and then forgets their sends.
@@ -248,7 +263,7 @@ func (r *Rechecker) stateOf(t *topicReader, log *logContent, a *ackedSend) (resu
 		switch value, read := log.values[offset]; {
 		case read && value == a.Values[i]:
 			continue
-		case offset >= log.endOffset && !log.endIsFinal && !t.replaced, offset >= log.nextOffset && offset < log.endOffset:
+		case offset >= log.endOffset && !log.endIsFinal && !t.replaced, log.isUndecided(offset):
 			return live.Pending, nil
 		case !read && offset < log.logStartOffset && !t.replaced:
 			state = r.stateOfRemoved(t, log, a)

@@ -5,6 +5,7 @@ package canary
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -71,6 +72,29 @@ func (t *topicReader) readAll(ctx context.Context, acks map[int32][]*ackedSend) 
 	}
 	wg.Wait()
 	return logs
+}
+
+// findAnySend returns nil if the topic has one of the sends, and ErrReplaced if it has none. A new id
+// alone proves no loss: the creation time of an intact NATS stream can change
+// (https://github.com/nats-io/nats-server/pull/8471).
+func (t *topicReader) findAnySend(ctx context.Context, acks map[int32][]*ackedSend) error {
+	err := ErrReplaced
+	for part, log := range t.readAll(ctx, acks) {
+		for _, a := range acks[part] {
+			switch value, read := log.values[a.Offsets[0]]; {
+			case read && value == a.Values[0]:
+				return nil
+			case log.isUndecided(a.Offsets[0]):
+				err = fmt.Errorf("%w: the topic has a new id, and is not readable yet", target.ErrUnavailable)
+			}
+		}
+	}
+	return err
+}
+
+// isUndecided reports whether an offset was not read, although it may be in the log.
+func (log *logContent) isUndecided(offset int64) bool {
+	return offset >= log.nextOffset && offset < log.endOffset
 }
 
 // read fills in the content of one partition, up to its end or the first error.

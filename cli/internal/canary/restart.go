@@ -113,10 +113,11 @@ func (c *Canary) saveTopic(cluster harness.Cluster) error {
 }
 
 // abandonLostTopic handles a topic that has vanished or was replaced. It reports the messages from
-// before the restart as lost, and removes what is left of the topic.
-func (c *Canary) abandonLostTopic(ctx context.Context, note string) {
+// before the restart as lost, and removes what is left of the topic. If parts is not empty, only
+// those partitions have vanished.
+func (c *Canary) abandonLostTopic(ctx context.Context, note string, parts []int32) {
 	if c.state != nil {
-		c.rechecker.ReportTopicLost(note)
+		c.rechecker.ReportTopicLost(note, parts)
 	}
 	c.abandonTopic(ctx, false)
 }
@@ -180,6 +181,7 @@ func describeRecheck(n RecheckCounts) string {
 	}
 	add(n.Expired, "removed by retention")
 	add(n.Deleted, "removed for an unknown reason, such as DeleteRecords")
+	add(n.Abandoned, "not checked in the rest of the topic")
 	add(n.Pending, "not readable yet")
 	return line
 }

@@ -73,16 +73,24 @@ func (c *Canary) checkEarlierMessages(ctx context.Context) error {
 	err := c.retryWhileUnavailable(ctx, true, func() error { return c.rechecker.Check(ctx) })
 	switch {
 	case errors.Is(err, target.ErrNoTopic):
-		c.Printf("the topic is gone: for %v, all nodes denied that it exists", topicMissingTimeout)
-		c.abandonLostTopic(ctx, histories.NoteTopicGone)
+		parts, _ := errors.AsType[target.MissingPartitionsError](err)
+		c.Printf("the topic is gone: for %v, all nodes denied that %s", topicMissingTimeout, describeMissing(parts))
+		c.abandonLostTopic(ctx, histories.NoteTopicGone, parts)
 	case errors.Is(err, ErrReplaced):
 		c.Printf("the topic is gone: %v", err)
-		c.abandonLostTopic(ctx, histories.NoteTopicReplaced)
+		c.abandonLostTopic(ctx, histories.NoteTopicReplaced, nil)
 	case err != nil:
 		return err
 	}
 	c.Printf("%s", describeRecheck(c.rechecker.Counts()))
 	return nil
+}
+
+func describeMissing(parts []int32) string {
+	if len(parts) == 0 {
+		return "it exists"
+	}
+	return fmt.Sprintf("its partitions %v exist", parts)
 }
 
 // connect inspects the cluster, and prepares the run for it.
@@ -111,11 +119,13 @@ func (c *Canary) chooseTopic(ctx context.Context) (external.Config, error) {
 	}
 	fresh, earlier := c.cluster, c.state.TopicInfo().Topic
 	if earlier.Name == "" || fresh.Remote.Topic != "" {
+		fresh.Remote.SavedTopicID = earlier.ID
 		err := inspect(&fresh)
 		return fresh, err
 	}
 	reused := c.cluster
 	reused.Remote.Topic, reused.RunID, reused.Resumes = earlier.Name, earlier.RunID, c.state.Path()
+	reused.Remote.SavedTopicID = earlier.ID
 	reused.Remote.AllowLeaderless = true // only a shared topic needs exact end offsets
 	reuseErr := inspect(&reused)
 	if reuseErr == nil || errors.Is(reuseErr, errStillDown) || errors.Is(reuseErr, target.ErrNoTopic) {

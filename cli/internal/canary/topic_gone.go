@@ -31,6 +31,9 @@ func (c *Canary) observe(op *histories.Op) {
 	}
 	c.availability.Observe(op)
 	gone := op.F == histories.Note && (op.Fault == histories.NoteTopicGone || op.Fault == histories.NoteTopicReplaced)
+	if op.F == histories.Note && op.Fault == histories.NoteTopicGone {
+		c.goneParts = append(c.goneParts, op.Part)
+	}
 	if gone && !c.isTopicGone() {
 		c.goneNote = op.Fault
 		close(c.topicGone)
@@ -65,7 +68,10 @@ func (c *Canary) whileTopicExists(ctx context.Context) (context.Context, context
 // are not mixed.
 func (c *Canary) continueOnNewTopics(ctx context.Context, total *harness.Execution, log *slog.Logger) error {
 	for c.isTopicGone() {
-		c.abandonLostTopic(ctx, c.goneNote)
+		if c.goneNote == histories.NoteTopicReplaced {
+			c.goneParts = nil // no partition has survived
+		}
+		c.abandonLostTopic(ctx, c.goneNote, c.goneParts)
 		if ctx.Err() != nil || time.Since(c.startTime)+time.Second > c.rec.Time {
 			break
 		}

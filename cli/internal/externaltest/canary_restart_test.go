@@ -30,9 +30,10 @@ type restartFixture struct {
 	retentionBytes int64
 
 	// fakeCluster.mu guards the fields below.
-	inspectErr error // returned by every Inspect call
-	topicID    int
-	output     string
+	inspectErr   error // returned by every Inspect call
+	topicID      int
+	missingParts target.MissingPartitionsError // returned by Inspect for an existing topic
+	output       string
 }
 
 // forEachTopicKind runs a test twice: with a topic that the canary creates, and with a user's
@@ -72,6 +73,12 @@ func (r *restartFixture) resumableCatalog() experiment.Catalog {
 			found, _ := inspect(ctx)
 			r.mu.Lock()
 			defer r.mu.Unlock()
+			if remote.Existing && !r.usesUserTopic() {
+				assert.NotEmpty(r.t, remote.SavedTopicID)
+			}
+			if r.missingParts != nil && remote.Existing {
+				return found, r.missingParts
+			}
 			if r.topicMissing && remote.Existing {
 				return found, target.ErrNoTopic
 			}
@@ -138,6 +145,11 @@ func TestRestartedCanaryReportsALossOnce(t *testing.T) {
 			time.Sleep(30 * 24 * time.Hour)
 			r.logStartOffset = int64(min(len(r.logs[0]), len(r.logs[1])))
 			return 8
+		},
+		"recreated with the same id": func(r *restartFixture) int {
+			lost := r.storedCount()
+			r.logs = [partitions][]int64{}
+			return lost
 		},
 		"recreated after the retention time": func(r *restartFixture) int {
 			lost := r.storedCount()
@@ -236,6 +248,31 @@ func TestRestartedCanaryFindsItsTopicGone(t *testing.T) {
 			r.truncateLogs()
 			r.run(judge.ExitInvalid, 8)
 		}
+	})
+}
+
+func TestRestartedCanaryCountsOnlyTheMissingPartitionsAsLost(t *testing.T) {
+	forEachTopicKind(t, "", func(t *testing.T, r *restartFixture) {
+		r.run(judge.ExitValid, 0)
+		lost, unchecked := len(r.logs[1]), len(r.logs[0])
+		r.missingParts, r.topicRecreated = target.MissingPartitionsError{1}, true
+		r.run(judge.ExitInvalid, lost)
+		require.Contains(t, r.output, fmt.Sprintf("%d lost, %d not checked", lost, unchecked))
+	})
+}
+
+// The creation time of an intact NATS stream can change.
+func TestNewTopicIDAloneIsNoLoss(t *testing.T) {
+	forEachTopicKind(t, "", func(t *testing.T, r *restartFixture) {
+		r.run(judge.ExitValid, 0)
+		topics := slices.Clone(r.topics)
+		r.topicID++
+		r.run(judge.ExitValid, 0)
+		require.Equal(t, topics, r.topics)
+
+		lost := len(r.logs[0])
+		r.topicID, r.logs[0] = r.topicID+1, nil
+		r.run(judge.ExitInvalid, lost)
 	})
 }
 
