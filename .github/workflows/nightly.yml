@@ -104,6 +104,8 @@ jobs:
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
           SEED: ${{ github.run_number }}000000
+      - if: always()
+        run: sudo chown -R "$USER" . # only their owner can read runs
       - name: No guarantee was violated
         if: always()
         run: ci/violations.sh bin/matrix/matrix-*.json
