@@ -44,8 +44,11 @@ func writeFiles(t *testing.T, files []string, windows bool) {
 	for _, file := range files {
 		name, text, _ := strings.Cut(file, "\n")
 		if windows {
+			text = strings.ReplaceAll(text+"\n", "\n", "\r\n")
+		}
+		if windows && !confFile.MatchString(name) { // a server cannot read its own file in UTF-16
 			var err error
-			text, err = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(text+"\n", "\n", "\r\n"))
+			text, err = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
 			require.NoError(t, err)
 		}
 		require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o700))
