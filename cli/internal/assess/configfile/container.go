@@ -135,13 +135,12 @@ func (l *loader) addContainer(c *container) {
 }
 
 func (l *loader) addContainerServer(c *container) {
+	c.applyShellCommands()
 	env := slices.Clone(c.env)
 	for i, word := range c.command {
 		switch {
 		case i > 0 && c.command[i-1].Text == "export" && strings.Contains(word.Text, "="):
 			env = append(env, parseAssignment(word))
-		case i > 0 && c.command[i-1].Text == "cd":
-			c.workDir = resolvePath(c.workDir, word.Text)
 		case isUserScript(word):
 			c.Gaps = append(c.Gaps, Gap{"the script", printableScript(word.Text), word.At})
 		}
@@ -160,6 +159,28 @@ func (l *loader) addContainerServer(c *container) {
 		l.addNATSContainer(c)
 	case c.isKafka(variables):
 		l.addKafkaContainer(c, variables)
+	}
+}
+
+// fileCommand matches the shell commands that may remove or change a server's data or configuration.
+var fileCommand = lazyRegexp(`^(/[\w/]+/)?(rm|mv|ln|mount|find|sed|tee)$|^>>`)
+
+// applyShellCommands follows the changes of directory that precede the server in a shell script. It
+// adds a Gap for each command whose effect on the server's files is unknown.
+func (c *container) applyShellCommands() {
+	hasStarted := false
+	for i, word := range c.command {
+		isServer := func(p lazyPattern) bool { return p.MatchString(word.Text) }
+		hasOperand := i+1 < len(c.command) && strings.IndexAny(c.command[i+1].Text, "-~;&|") != 0
+		switch {
+		case slices.ContainsFunc([]lazyPattern{serverCommand, rocketCommand, redisServer, natsServer}, isServer):
+			hasStarted = true
+		case word.Text == "cd" && hasStarted:
+		case word.Text == "cd" && hasOperand:
+			c.workDir = resolvePath(c.workDir, c.command[i+1].Text)
+		case word.Text == "cd" || fileCommand.MatchString(word.Text):
+			c.Gaps = append(c.Gaps, Gap{"the effect of the shell command", "", word.At})
+		}
 	}
 }
 
