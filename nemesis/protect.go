@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -65,8 +66,9 @@ func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.
 	for p.skipReason(time.Since(s.Start)) == nil && harness.Sleep(ctx, pollInterval) {
 		nodes := outOfSync(ctx, s.Cluster)
 		isStable := len(nodes) == 0 && time.Since(lastLagging) >= stableTime
+		reason := "" // why the nodes are not known to be in sync, if they do not just lag
 		if isStable {
-			nodes = laggingInAnyTopic(ctx, s.Cluster)
+			nodes, reason = laggingInAnyTopic(ctx, s.Cluster)
 		}
 		switch {
 		case isStable && len(nodes) == 0:
@@ -74,11 +76,11 @@ func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.
 		case len(nodes) == 0:
 		case time.Since(began) < inSyncTimeout:
 			lastLagging = time.Now()
-			waits.Explain(ctx, "not in sync: "+joinNodes(nodes))
+			waits.Explain(ctx, cmp.Or(reason, "not in sync: "+joinNodes(nodes)))
 		default:
 			p.halted.Store(true)
 			note := histories.NewNote(histories.NoteFaultsHalted, toStrings(nodes)...)
-			note.Err = fmt.Sprintf("%s did not catch up within %.0f s", joinNodes(nodes), inSyncTimeout.Seconds())
+			note.Err = cmp.Or(reason, fmt.Sprintf("%s did not catch up within %.0f s", joinNodes(nodes), inSyncTimeout.Seconds()))
 			_, err := s.Record(note)
 			return err
 		}
@@ -88,17 +90,23 @@ func (p *protection) awaitInSync(ctx context.Context, s harness.Stage, due time.
 
 // sharedCluster is a cluster that also has its user's topics.
 type sharedCluster interface {
-	// Lagging returns the nodes that are not known to be in sync for every topic. It can be expensive.
-	Lagging(ctx context.Context) []harness.NodeID
+	// Lagging returns the nodes that have an out-of-sync replica of any topic. It can be expensive.
+	Lagging(ctx context.Context) ([]harness.NodeID, error)
 }
 
 // laggingInAnyTopic returns the nodes that the user's own topics still wait for. Those topics are
-// larger than the run's, so they catch up later.
-func laggingInAnyTopic(ctx context.Context, c harness.Cluster) []harness.NodeID {
-	if shared, ok := harness.Can[sharedCluster](c); ok {
-		return shared.Lagging(ctx)
+// larger than the run's, so they catch up later. If their state is unknown, it returns all nodes, and
+// the reason.
+func laggingInAnyTopic(ctx context.Context, c harness.Cluster) (nodes []harness.NodeID, reason string) {
+	shared, ok := harness.Can[sharedCluster](c)
+	if !ok {
+		return nil, ""
 	}
-	return nil
+	nodes, err := shared.Lagging(ctx)
+	if err != nil {
+		return c.Nodes(), "the other topics may be under-replicated: " + err.Error()
+	}
+	return nodes, ""
 }
 
 // degradedAt waits until a fault is due, and reports whether a node is down or out of sync then.

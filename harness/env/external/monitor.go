@@ -315,17 +315,15 @@ func (m *monitor) isLagging(n harness.NodeID) bool {
 	return false
 }
 
-// Lagging returns the nodes with an out-of-sync replica of any topic, or all nodes if that cannot be
-// read. It omits a node that was already down at the start.
-func (m *monitor) Lagging(ctx context.Context) []harness.NodeID {
+// Lagging returns the nodes with an out-of-sync replica of any topic. It omits a node that was already
+// down at the start.
+func (m *monitor) Lagging(ctx context.Context) ([]harness.NodeID, error) {
 	if m.lagging == nil {
-		return nil
+		return nil, nil
 	}
 	lagging, err := m.lagging(ctx)
-	if err != nil {
-		return slices.Clone(m.nodes)
-	}
-	return without(m.nodes, without(m.nodes, lagging))
+	isInSync := func(n harness.NodeID) bool { return !slices.Contains(lagging, n) }
+	return slices.DeleteFunc(slices.Clone(m.nodes), isInSync), err
 }
 
 // leaderlessPartitions returns the partitions without a responding leader. A missing partition

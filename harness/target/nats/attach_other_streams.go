@@ -3,6 +3,7 @@ package nats
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -11,7 +12,8 @@ import (
 // listTimeout exceeds the 4 s for which a server waits for the leaders of the streams that it lists.
 const listTimeout = 10 * time.Second
 
-// laggingNodes implements target.Attached.Lagging. It covers the streams of the user's account.
+// laggingNodes implements target.Attached.Lagging. It covers the streams of the user's account. The
+// first call precedes all faults, so it ignores the streams that have no leader then.
 func (a *attachedCluster) laggingNodes(ctx context.Context) (lagging []harness.NodeID, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -20,7 +22,8 @@ func (a *attachedCluster) laggingNodes(ctx context.Context) (lagging []harness.N
 		return nil, err
 	}
 	defer c.Close()
-	for offset := 0; ; {
+	var leaderless []string
+	for offset, total := 0, 1; offset < total; {
 		var page struct {
 			Total   int
 			Streams []streamInfo
@@ -29,14 +32,19 @@ func (a *attachedCluster) laggingNodes(ctx context.Context) (lagging []harness.N
 		if err := c.request(ctx, apiRequest("STREAM.LIST", map[string]any{"offset": offset}), &page); err != nil {
 			return nil, fmt.Errorf("listing streams: %w", err)
 		}
-		if len(page.Missing) > 0 {
-			return nil, fmt.Errorf("stream %s has no leader", page.Missing[0])
-		}
 		for i := range page.Streams {
 			lagging = append(lagging, a.partitionState(&page.Streams[i]).Behind...)
 		}
-		if offset += len(page.Streams); offset >= page.Total || len(page.Streams) == 0 {
-			return lagging, nil
+		leaderless = append(leaderless, page.Missing...)
+		offset, total = offset+max(1, len(page.Streams)), page.Total
+	}
+	if a.leaderlessAtStart == nil {
+		a.leaderlessAtStart = &leaderless
+	}
+	for _, name := range leaderless {
+		if !slices.Contains(*a.leaderlessAtStart, name) {
+			return nil, fmt.Errorf("stream %s has no leader", name)
 		}
 	}
+	return lagging, nil
 }
