@@ -23,6 +23,7 @@ func TestVersions(t *testing.T) {
 		"b v2.10.9..v2.10.11": "2.10.9 2.10.10 2.10.11",
 		"a 2.9.7..2.10.3":     "2.9.7 2.9.8 2.9.9 2.9.10 2.10.0 2.10.1 2.10.2 2.10.3",
 		"b 2.1,v3.0.0-rc1":    "2.1 3.0.0-rc1",
+		"b 2.1\r\n2.2\n":      "2.1 2.2",
 	} {
 		got, err := c.Versions(t.Context(), input[:1], input[2:])
 		require.NoError(t, err, input)

@@ -177,7 +177,7 @@ func parseSpec(text string) (s columnSpec, err error) {
 		s.format = text
 		return s, nil
 	}
-	for i, item := range strings.Split(text, ",") {
+	for i, item := range strings.Split(strings.ReplaceAll(strings.TrimSpace(text), "\n", ","), ",") {
 		name, column, named := strings.Cut(strings.TrimSpace(item), "=")
 		if !named {
 			column = fmt.Sprint(i + 1)
