@@ -56,7 +56,7 @@ func (p promoter) Promote(ctx context.Context, _ int, n harness.NodeID, force bo
 		err = fmt.Errorf("%w: %s may lack messages that another broker has", harness.ErrUnsafePromote, f.candidate.node)
 	}
 	if err == nil && !force && f.divergence != nil {
-		promotion.Safe, err = false, fmt.Errorf("%w: %s: %w", harness.ErrUnsafePromote, f.candidate.node, f.divergence)
+		promotion.Safe, err = false, fmt.Errorf("%w: %w", harness.ErrUnsafePromote, f.divergence)
 	}
 	if err != nil {
 		if shouldFence {
@@ -73,8 +73,9 @@ func (p promoter) Promote(ctx context.Context, _ int, n harness.NodeID, force bo
 type failoverState struct {
 	oldMaster, candidate brokerState
 	brokers              []brokerState
-	// divergence is set if the candidate's log is as long as the fenced master's, but has other
-	// messages. A slave that was once ahead of its master resumes at its own log end.
+	// divergence is set if a slave's log is as long as the fenced master's, but has other messages.
+	// A slave that was once ahead of its master resumes at its own log end. Only a forced promotion
+	// replaces its store.
 	divergence error
 }
 
@@ -156,10 +157,22 @@ func (p promoter) fenceAndDrain(ctx context.Context, f *failoverState) error {
 		if !f.isSafe() {
 			continue
 		}
-		if err := p.compareQueueEnds(ctx, 0, f.candidate.node, f.oldMaster.node); errors.Is(err, errDiverged) {
-			f.divergence = err // or the slave has yet to index its last messages
-		} else if f.oldMaster.logEnd == previousEnd {
+		f.divergence = p.findDivergedSlave(ctx, f) // it may only have yet to index its last messages
+		if f.divergence == nil && f.oldMaster.logEnd == previousEnd {
 			break
+		}
+	}
+	return nil
+}
+
+// findDivergedSlave returns an error for a slave with the old master's log end, but other queues.
+func (p promoter) findDivergedSlave(ctx context.Context, f *failoverState) error {
+	for _, b := range f.brokers {
+		if b.err != nil || b.node == f.oldMaster.node || b.logEnd != f.oldMaster.logEnd {
+			continue
+		}
+		if err := p.compareQueueEnds(ctx, 0, b.node, f.oldMaster.node); errors.Is(err, errDiverged) {
+			return fmt.Errorf("%s: %w", b.node, err)
 		}
 	}
 	return nil
