@@ -2,7 +2,9 @@ package experiment
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
 )
@@ -24,4 +26,18 @@ func exitWarnings(notes []histories.Noted) (warnings []string) {
 			n.Node(), text.Count(count[n.Node()], "exit"), histories.Seconds(n.Time), n.Exit.Status))
 	}
 	return warnings
+}
+
+// confinementWarnings reports a denied write. A server need not print one in known words, so in linux, it is
+// also a possible cause of any exit that neither SIGKILL nor a disk fault explains.
+func confinementWarnings(events *histories.Events, env string) []string {
+	if denied := events.DeniedWrite(); denied != nil {
+		return []string{judge.DescribeDeniedWrite(denied)}
+	}
+	const killed = 128 + 9
+	isUnexplainedExit := func(n histories.Noted) bool { return n.Exit != nil && n.Cause == "" && n.Exit.Status != killed }
+	if env == EnvLinux && slices.ContainsFunc(events.Notes, isUnexplainedExit) {
+		return []string{"a node may have exited because the host's files are read-only for it: if so, " + judge.WritableHint}
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -33,6 +34,48 @@ type Watcher interface {
 	// the cause, which immediately ends the run. If ctx ends first, it returns nil or the context's
 	// error.
 	Watch(ctx context.Context) error
+}
+
+// Confiner is an environment in which the host's files are read-only for the nodes.
+type Confiner interface {
+	// DeniedWrite returns a node that has reported a failed write to such a file, and the report. It
+	// returns "" for both if there is none yet. Calls are sequential, and follow Cluster.Start.
+	DeniedWrite() (n NodeID, report string)
+}
+
+// watchDeniedWrites records the first denied write, until stop is called. The run continues, because
+// the server may not need the file.
+func (r *run) watchDeniedWrites() (stop func() error) {
+	c, ok := Can[Confiner](r.test.Cluster)
+	if !ok {
+		return func() error { return nil }
+	}
+	stopped, result := make(chan struct{}), make(chan error, 1)
+	go func() { result <- r.recordDeniedWrite(c, stopped) }()
+	return func() error { close(stopped); return <-result }
+}
+
+func (r *run) recordDeniedWrite(c Confiner, stopped <-chan struct{}) (err error) {
+	defer Guard("looking for denied writes", &err)
+	const pollInterval = 100 * time.Millisecond
+	var noneUntil int64
+	for isLast := false; ; {
+		polledAt := r.test.Recorder.Now()
+		if n, report := c.DeniedWrite(); n != "" {
+			op := histories.NewNote(histories.NoteDeniedWrite, string(n))
+			op.Err, op.Event = report, &histories.Event{Age: r.test.Recorder.Now() - noneUntil}
+			return r.recordNote(op)
+		}
+		if isLast {
+			return nil
+		}
+		noneUntil = polledAt
+		select {
+		case <-stopped:
+			isLast = true
+		case <-time.After(pollInterval):
+		}
+	}
 }
 
 // recordCaveats records the environment's caveats in the history.

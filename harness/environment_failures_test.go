@@ -112,3 +112,49 @@ func TestEnvironmentFailureEndsRun(t *testing.T) {
 		require.Equal(t, judge.ExitValid, r.verdict(t).Exit)
 	})
 }
+
+// deniesWrite is an environment whose node n1 reports a denied write from a given time on.
+type deniesWrite struct {
+	caveats
+	at          time.Time
+	unusedDisks []harness.NodeID
+}
+
+func (d deniesWrite) DeniedWrite() (harness.NodeID, string) {
+	if time.Now().Before(d.at) {
+		return "", ""
+	}
+	return "n1", "cache: Read-only file system"
+}
+
+func (d deniesWrite) UnusedDisks(context.Context, int64) ([]harness.NodeID, string, error) {
+	return d.unusedDisks, "0 bytes written", nil
+}
+
+func TestDeniedWriteDecidesOnlyWhatItMayExplain(t *testing.T) {
+	for name, c := range map[string]struct {
+		faults      string // power loses messages
+		after       time.Duration
+		unusedDisks []harness.NodeID
+		want        int
+	}{
+		"a correct server":       {faults: "kill", want: judge.ExitValid},
+		"its data is elsewhere":  {faults: "kill", unusedDisks: []harness.NodeID{"n1"}, want: judge.ExitUnknown},
+		"a later loss":           {faults: "power", want: judge.ExitUnknown},
+		"a loss that is earlier": {faults: "power", after: 19 * time.Second, want: judge.ExitInvalid},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			env := deniesWrite{at: time.Now().Add(c.after), unusedDisks: c.unusedDisks}
+			r := run(t.Context(), t, withCapability{fakecluster.New(fakecluster.Options{}, 1), env}, c.faults, nil)
+			require.NoError(t, r.err, name)
+			note := histories.EventsOf(r.file).DeniedWrite()
+			require.NotNil(t, note, name)
+			require.LessOrEqual(t, note.Time-note.Age, int64(c.after), name)
+			j := r.verdict(t)
+			require.Equal(t, c.want, j.Exit, "%s: %+v %v", name, j.Anomalies, j.Unknown)
+			if c.want == judge.ExitUnknown {
+				require.Regexp(t, "n1 had tried to write .* writable.*: cache: Read-only", j.Unknown[0], name)
+			}
+		})
+	}
+}

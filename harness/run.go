@@ -94,6 +94,8 @@ func (r *run) execute(ctx context.Context) (err error) {
 	ctx, extra := extraops.New(ctx, r.test.Recorder, firstExtraProcess)
 	stopRestarts := r.startRestarts(ctx)
 	defer func() { err = cmp.Or(err, stopRestarts()) }()
+	stopWatching := r.watchDeniedWrites()
+	defer func() { err = cmp.Or(err, stopWatching()) }()
 	err = r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
 		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks,
 			r.shutDownBrokers)

@@ -77,6 +77,9 @@ const (
 	NoteHungCall = "hung-call"
 	// NoteNoSyncOverlap records that no write could overlap a slow sync, because ptrace was denied.
 	NoteNoSyncOverlap = "no-sync-overlap"
+	// NoteDeniedWrite quotes in Op.Err the first report of a node, Op.Node, that it could not write to
+	// the host's files. The write happened at most Event.Age earlier.
+	NoteDeniedWrite = "denied-write"
 	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )
@@ -154,7 +157,7 @@ type Event struct {
 	Cause Cause `json:"cause,omitempty"`
 	// Setting holds the name=value of a NoteSetting.
 	Setting string `json:"setting,omitempty"`
-	// Age, in a NoteUserTopicGone, is the time since the topic was last seen, in ns.
+	// Age is the time in ns since the last check that did not find what the note records.
 	Age int64 `json:"age_ns,omitempty"`
 	// Version holds the details of a NoteVersion.
 	Version *VersionChange `json:"version,omitempty"`

@@ -116,7 +116,7 @@ type Noted struct {
 	Setting string         // set for NoteSetting
 	Version *VersionChange // set for NoteVersion
 	Exit    *Exit          // set for NoteExit
-	Age     int64          // set for NoteUserTopicGone
+	Age     int64          // set for NoteUserTopicGone and NoteDeniedWrite
 	Episode int            // set for NoteEpisode and NoteWaitExpired
 	Err     string
 
@@ -342,6 +342,11 @@ func (e *Events) Broken() string {
 		return n.Err
 	}
 	return ""
+}
+
+// DeniedWrite returns the NoteDeniedWrite, or nil if there is none.
+func (e *Events) DeniedWrite() *Noted {
+	return e.lastNote(func(n *Noted) bool { return n.Note == NoteDeniedWrite })
 }
 
 // Groups returns the members of each replication group according to the latest notes.

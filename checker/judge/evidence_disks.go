@@ -20,6 +20,9 @@ func checkDiskFaultsReachData(e *histories.Events) (reasons []string) {
 		if slices.ContainsFunc(e.Strikes, missed) {
 			reasons = append(reasons, fmt.Sprintf("disk faults tested nothing, because %s stored no recognizable message "+
 				"in the data directory (%s): make the server keep its data in {{.data}} in the target file", n.Node(), n.Err))
+		} else if denied := e.DeniedWrite(); denied != nil {
+			reasons = append(reasons, fmt.Sprintf("%s stored no recognizable message in the data directory (%s), and %s",
+				n.Node(), n.Err, DescribeDeniedWrite(denied)))
 		}
 	}
 	return reasons

@@ -25,6 +25,7 @@ type runFacts struct {
 	losses            *losses.List
 	lifetimes         *txnlife.Index
 	nodeExits         []exits.Exit
+	deniedWrite       *histories.Noted              // may be nil
 	workloadExemption func(*checker.Anomaly) string // Rules.Permits; may be nil
 	lossConsequences  []checker.Class               // classes that a checker declares to be possible consequences of a loss
 	implyLoss         []checker.Class               // those of them that need no other evidence of the loss
@@ -43,6 +44,7 @@ func newRunFacts(run *recorded.Run, guarantee *contract.Promise, rules *Rules, j
 		guarantee:         guarantee,
 		lifetimes:         txnlife.New(run),
 		nodeExits:         exits.Of(run),
+		deniedWrite:       run.Events.DeniedWrite(),
 		workloadExemption: rules.Permits,
 		finalOffsetCache:  make(map[int32]map[int64][]int64),
 		coordinatorMoves:  sync.OnceValue(func() []coordinatorMove { return findCoordinatorMoves(run) }),
@@ -66,6 +68,14 @@ type anomaly struct {
 
 // decide returns the ruling on an anomaly.
 func (f *runFacts) decide(found *checker.Anomaly) ruling {
+	r := f.decideByGuarantee(found)
+	if r.Status == losses.Forbidden && f.mayFollowDeniedWrite(found) {
+		return ruling{Status: losses.Unspecified, Exemption: contract.Exemption{Reason: DescribeDeniedWrite(f.deniedWrite)}}
+	}
+	return r
+}
+
+func (f *runFacts) decideByGuarantee(found *checker.Anomaly) ruling {
 	if f.guarantee.Unknown {
 		return ruling{Status: losses.Unspecified, Exemption: contract.Exemption{Reason: contract.UnknownReason}}
 	}

@@ -55,6 +55,7 @@ type Cluster struct {
 	rules    fleet.NetworkRules
 	disks    fleet.Disks
 	logTimes fleet.LogTimes
+	searched map[harness.NodeID]int64 // for DeniedWrite: the end of the last complete line of each log
 	clocks   clocks
 	created  time.Time
 	sys      *target.System // set once by New; target.Place callbacks may run while it is nil
@@ -73,6 +74,7 @@ var (
 	_ harness.Pauser      = (*Cluster)(nil)
 	_ harness.Network     = (*Cluster)(nil)
 	_ harness.Watcher     = (*Cluster)(nil)
+	_ harness.Confiner    = (*Cluster)(nil)
 	_ harness.Panicker    = (*Cluster)(nil)
 )
 
@@ -101,7 +103,7 @@ func probeHost(ctx context.Context, checkOptional bool) ([]string, error) {
 // New returns a cluster. It starts nothing and writes nothing. If the target cannot run as a
 // process, the error is harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
-	c := &Cluster{cfg: cfg, created: time.Now(), rulesLock: make(chan struct{}, 1)}
+	c := &Cluster{cfg: cfg, created: time.Now(), rulesLock: make(chan struct{}, 1), searched: map[harness.NodeID]int64{}}
 	c.Life, c.LogDir, c.Logger = fleet.NewLifecycle(), cfg.LogDir, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	c.Events, c.Disks = cfg.Events, &c.disks
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.sendRequest, c.dialUnchecked, c.portAddr
@@ -153,7 +155,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	c.logTimes.Start(c.LogDir, c.sys.Nodes)
 	if err := c.Launch(ctx); err != nil {
-		return cmp.Or(c.newDeniedWrites().check(), err)
+		return c.explainFailedStart(err)
 	}
 	if err := c.clocks.verify(slices.Concat(harness.GroupsOf(c)...)); err != nil {
 		return err
@@ -199,30 +201,21 @@ func (c *Cluster) openSandbox(ctx context.Context) (err error) {
 	return nil
 }
 
-// Watch blocks until ctx is done, a node reports a write to the host's files, or the supervisor, the
-// process that owns the nodes' namespaces, exits. An exit before Stop is an error. It implements
-// harness.Watcher.
+// Watch blocks until ctx is done or the supervisor, the process that owns the nodes' namespaces,
+// exits. An exit before Stop is an error. It implements harness.Watcher.
 func (c *Cluster) Watch(ctx context.Context) error {
 	box := c.sandbox.Load()
 	if box == nil {
 		return nil
 	}
-	const pollInterval = 250 * time.Millisecond
-	for denied, ticks := c.newDeniedWrites(), time.Tick(pollInterval); ; {
-		select {
-		case <-box.Gone():
-			if !c.Life.Over() {
-				return box.ExitError()
-			}
-			return nil
-		case <-ctx.Done():
-			return denied.check()
-		case <-ticks:
-			if err := denied.check(); err != nil {
-				return err
-			}
+	select {
+	case <-box.Gone():
+		if !c.Life.Over() {
+			return box.ExitError()
 		}
+	case <-ctx.Done():
 	}
+	return nil
 }
 
 // Stop implements harness.Cluster. It kills all processes and removes the disks, even if Start did

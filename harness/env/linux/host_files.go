@@ -1,9 +1,10 @@
-// What a node may do with the host's files, and the error for a node that needs more.
+// What a node may do with the host's files, and how to recognize a node that needs more.
 
 package linux
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/output/text"
 )
@@ -58,8 +60,8 @@ func contains(dir, path string) bool {
 	return err == nil && filepath.IsLocal(relative)
 }
 
-// hostSockets returns the paths of the Unix sockets that are bound in this network namespace. A
-// read-only mount does not keep a node from connecting to one.
+// hostSockets returns the paths of the Unix sockets that are bound to an absolute path in this
+// network namespace. Before Linux 7.1, only hiding one keeps a node from connecting to it.
 func hostSockets() (paths []string) {
 	table, _ := os.ReadFile("/proc/net/unix") // missing if the kernel has no such sockets
 	for line := range strings.Lines(string(table)) {
@@ -74,49 +76,57 @@ func hostSockets() (paths []string) {
 	})
 }
 
-// readOnlyError matches EROFS as C, Go, Java, Node.js and Erlang print it. No disk fault returns it.
-var readOnlyError = regexp.MustCompile(`(?i)read-only file ?system|\berofs\b`)
+// readOnlyError matches EROFS by its text, name or number. No disk fault returns it.
+//
+// The output is the only cheap evidence. A seccomp listener on every call that changes a directory would
+// let signals interrupt those calls, and would also see harmless attempts, such as Python's bytecode cache.
+var readOnlyError = regexp.MustCompile(`(?i)read-only file ?system|\berofs\b|\b(errno|os error)\W{1,3}30\b`)
 
-// deniedWrites searches the nodes' output for a write to the host's files. A server that goes on
-// after one may lack its data, so nothing that it does next can be held against it.
-type deniedWrites struct {
-	logDir  string
-	nodes   []harness.NodeID
-	offsets map[harness.NodeID]int64 // the end of the last complete line that was searched
+// mayMatchReadOnlyError is much faster than the pattern.
+func mayMatchReadOnlyError(line string) bool {
+	lower := strings.ToLower(line)
+	return slices.ContainsFunc([]string{"read-only", "erofs", "errno", "os error"}, func(word string) bool {
+		return strings.Contains(lower, word)
+	})
 }
 
-func (c *Cluster) newDeniedWrites() *deniedWrites {
-	return &deniedWrites{logDir: c.cfg.LogDir, nodes: c.sys.Nodes, offsets: map[harness.NodeID]int64{}}
+// explainFailedStart adds the confinement to an error as a possible cause.
+func (c *Cluster) explainFailedStart(err error) error {
+	const remedy = "keep its files in {{.data}} or $TMPDIR, or list the path under the target's key writable"
+	if n, report := c.DeniedWrite(); n != "" {
+		return fmt.Errorf("%w; node %s tried to write to the host's files, which are read-only (%s): %s", err, n, remedy, report)
+	}
+	if errors.Is(err, harness.ErrNodeExited) || errors.Is(err, target.ErrNotPrepared) {
+		return fmt.Errorf("%w (the host's files are read-only for a node: if that is the cause, %s)", err, remedy)
+	}
+	return err
 }
 
-// check searches the output since its last call.
-func (d *deniedWrites) check() error {
-	for _, n := range d.nodes {
-		if line := d.search(n); line != "" {
-			return fmt.Errorf("node %s tried to write outside its own directories, where the host's files are read-only "+
-				"(keep its files in {{.data}} or $TMPDIR, or list the path under the target's key writable): %.400s", n, line)
+// DeniedWrite searches the nodes' output since its last call. It implements harness.Confiner.
+func (c *Cluster) DeniedWrite() (harness.NodeID, string) {
+	for _, n := range c.sys.Nodes {
+		if line := c.searchLog(n); line != "" {
+			return n, fmt.Sprintf("%.400s", line)
 		}
 	}
-	return nil
+	return "", ""
 }
 
-func (d *deniedWrites) search(n harness.NodeID) string {
-	log, err := os.Open(fleet.LogPath(d.logDir, n))
+func (c *Cluster) searchLog(n harness.NodeID) string {
+	log, err := os.Open(fleet.LogPath(c.cfg.LogDir, n))
 	if err != nil {
 		return "" // the node has not started
 	}
 	defer log.Close()
-	_, _ = log.Seek(d.offsets[n], io.SeekStart) // cannot fail on a regular file
+	_, _ = log.Seek(c.searched[n], io.SeekStart) // cannot fail on a regular file
 	for lines := bufio.NewReader(log); ; {
 		line, err := lines.ReadString('\n')
-		lower := strings.ToLower(line)
-		mayMatch := strings.Contains(lower, "read-only") || strings.Contains(lower, "erofs") // much faster than the pattern
-		if mayMatch && readOnlyError.MatchString(line) {
+		if mayMatchReadOnlyError(line) && readOnlyError.MatchString(line) {
 			return text.Printable(strings.TrimSpace(line))
 		}
 		if err != nil {
 			return ""
 		}
-		d.offsets[n] += int64(len(line))
+		c.searched[n] += int64(len(line))
 	}
 }

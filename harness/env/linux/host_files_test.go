@@ -3,7 +3,7 @@
 package linux
 
 import (
-	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,8 +33,8 @@ func TestNodeCannotChangeTheHost(t *testing.T) {
 	for _, user := range []string{"", "65534"} {
 		t.Run("user="+user, func(t *testing.T) {
 			tc := newTestCluster(t, 2, func(p *target.Process) { p.User = user })
-			files := []string{hostFile(t, "/tmp"), hostFile(t, "/var/tmp"), hostFile(t, "/dev/shm")}
-			socket := files[1] + ".sock"
+			files := []string{hostFile(t, "/var/tmp"), hostFile(t, "/dev/shm")}
+			socket := files[0] + ".sock"
 			listener, err := net.Listen("unix", socket)
 			require.NoError(t, err)
 			defer listener.Close()
@@ -46,10 +46,13 @@ func TestNodeCannotChangeTheHost(t *testing.T) {
 				require.Contains(t, tc.call("n1", "write "+file+".new more never"), "read-only file system")
 				require.Equal(t, "mine", tc.call("n1", "read "+file))
 			}
-			for _, path := range []string{
-				filepath.Join(tc.cfg.Dir, "n2"), fleet.LogPath(tc.cfg.LogDir, "n2"), "/etc/hosts", "/dev", "/sys/kernel",
-				"/proc/sys/kernel/domainname", "/proc/1/root/var/tmp",
-			} {
+			otherLog, otherDisk := fleet.LogPath(tc.cfg.LogDir, "n2"), filepath.Join(tc.cfg.Dir, "n2", "added")
+			tc.call("n1", "write "+otherLog+" forged never")
+			tc.call("n1", "write "+otherDisk+" forged never")
+			output, _ := os.ReadFile(otherLog)
+			require.Equal(t, "starting\n", string(output))
+			require.NoFileExists(t, otherDisk)
+			for _, path := range []string{"/etc/hosts", "/dev", "/sys/kernel", "/proc/sys/kernel/domainname", "/proc/1/root/var/tmp"} {
 				require.Regexp(t, "read-only|denied", tc.call("n1", "access "+path), path)
 			}
 			require.Contains(t, tc.call("n1", "connect "+socket), "error")
@@ -78,6 +81,64 @@ func TestNodeHasItsOwnTemporaryDirectories(t *testing.T) {
 	require.Equal(t, "own", tc.call("n1", "read /tmp/"+name))
 }
 
+func TestWritesBelowTheHostsTempDirectoriesStayPrivate(t *testing.T) {
+	for _, user := range []string{"", "65534"} {
+		t.Run("user="+user, func(t *testing.T) {
+			small, large := hostFile(t, "/tmp"), hostFile(t, "/tmp")
+			for i := range 100 {
+				require.NoError(t, os.WriteFile(fmt.Sprint(large, i), nil, 0o644))
+			}
+			require.NoError(t, os.Chmod(small, 0o644))
+			require.NoError(t, os.Chmod(filepath.Dir(small), 0o755))
+			require.NoError(t, os.WriteFile(small+".lock", nil, 0o644))
+			require.NoError(t, os.WriteFile(small+".secret", []byte("secret"), 0o600))
+			require.NoError(t, os.WriteFile(small+".conf", []byte("old"), 0o644))
+			tc := newTestCluster(t, 2, func(p *target.Process) { p.User = user })
+			require.NoError(t, tc.Start(t.Context()))
+			for _, file := range []string{small, large} {
+				require.Empty(t, tc.call("n1", "write "+file+" ! never"))
+				require.Empty(t, tc.call("n1", "write "+file+".new own never"))
+			}
+			require.Empty(t, tc.call("n1", "rename "+small+".lock /tmp/moved"))
+			require.NoError(t, os.WriteFile(small+".conf", []byte("new"), 0o644))
+			tc.powerCycle("n1")
+			for _, file := range []string{small, large} {
+				require.Equal(t, "mine! own", tc.call("n1", "read "+file)+" "+tc.call("n1", "read "+file+".new"))
+				require.Equal(t, "mine", tc.call("n2", "read "+file))
+				content, _ := os.ReadFile(file)
+				require.Equal(t, "mine", string(content))
+				require.NoFileExists(t, file+".new")
+			}
+			require.Contains(t, tc.call("n1", "read "+small+".lock"), "no such file")
+			require.Equal(t, "new", tc.call("n1", "read "+small+".conf"))
+			isOtherUser := user != "" && os.Geteuid() == 0
+			require.Equal(t, !isOtherUser, tc.call("n1", "read "+small+".secret") == "secret")
+		})
+	}
+}
+
+func TestNodeReachesOnlyItsOwnAndWritableSockets(t *testing.T) {
+	hidden, shared := filepath.Dir(hostFile(t, "/var/tmp")), filepath.Dir(hostFile(t, "/var/tmp"))
+	tc := newTestCluster(t, 1, func(p *target.Process) { p.Writable = []string{shared} })
+	listen := func(path string) {
+		listener, err := net.Listen("unix", path)
+		require.NoError(t, err)
+		t.Cleanup(func() { listener.Close() })
+	}
+	t.Chdir(hidden)
+	listen("relative")
+	listen(shared + "/socket")
+	require.NoError(t, tc.Start(t.Context()))
+	listen(hidden + "/later")
+	require.Empty(t, tc.call("n1", "connect "+shared+"/socket"))
+	require.Empty(t, tc.call("n1", "bind /tmp/own"))
+	require.Empty(t, tc.call("n1", "connect /tmp/own"))
+	for _, socket := range []string{hidden + "/relative", hidden + "/later"} {
+		require.Equal(t, machine.CanDenySockets(), strings.Contains(tc.call("n1", "connect "+socket), "permission denied"), socket)
+	}
+	require.Empty(t, tc.call("n1", "rename etc/given moved"), "Landlock forbids that by default")
+}
+
 func TestRootReachesAProgramInAnotherUsersHome(t *testing.T) {
 	var program string
 	tc := newTestCluster(t, 1, func(p *target.Process) { p.Program = program })
@@ -94,7 +155,7 @@ func TestRootReachesAProgramInAnotherUsersHome(t *testing.T) {
 func TestWritablePaths(t *testing.T) {
 	var writable string
 	tc := newTestCluster(t, 1, func(p *target.Process) { p.Writable = []string{writable} })
-	file, other := hostFile(t, "/tmp"), hostFile(t, "/tmp")
+	file, other := hostFile(t, "/tmp"), hostFile(t, "/var/tmp")
 	writable = filepath.Dir(file)
 	require.NoError(t, tc.Start(t.Context()))
 	require.Empty(t, tc.call("n1", "write "+file+" ! never"))
@@ -111,27 +172,36 @@ func TestWritablePaths(t *testing.T) {
 	}
 }
 
-func TestDeniedWriteIsAnErrorThatNamesTheKey(t *testing.T) {
-	const want = "node n1 tried to write outside its own directories.*writable.*"
-	file := hostFile(t, "/tmp")
-	for _, configure := range []func(*target.Process){
-		func(p *target.Process) { p.Args, p.Env = []string{"overwrite"}, []string{"FILE=" + file} },
-		func(p *target.Process) { p.Format, p.Env = []string{"overwrite"}, []string{"FILE=" + file} },
+func TestFailedStartNamesTheKeyWritable(t *testing.T) {
+	file := hostFile(t, "/var/tmp")
+	for command, want := range map[string]string{
+		"overwrite": "node n1 tried to write to the host's files.*writable.*" + file,
+		"fail":      "my last words.*read-only.*writable",
 	} {
-		err := newTestCluster(t, 1, configure).Start(t.Context())
-		require.Error(t, err)
-		require.Regexp(t, want+file, err.Error())
+		for _, configure := range []func(*target.Process){
+			func(p *target.Process) { p.Args, p.Env = []string{command}, []string{"FILE=" + file} },
+			func(p *target.Process) { p.Format, p.Env = []string{command}, []string{"FILE=" + file} },
+		} {
+			err := newTestCluster(t, 1, configure).Start(t.Context())
+			require.Error(t, err)
+			require.Regexp(t, want, err.Error())
+		}
 	}
+}
 
-	tc := startTestCluster(t, 1)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	tc.call("n1", "print READONLY You can't write against a read-only replica")
-	require.NoError(t, tc.Watch(ended))
-	tc.call("n1", "print java.io.IOException: Read-only file system")
-	for _, ctx := range []context.Context{t.Context(), ended} {
-		err := tc.Watch(ctx)
-		require.Error(t, err, "a server that goes on has no verdict either")
-		require.Regexp(t, want, err.Error())
+func TestDeniedWriteIsFoundInTheOutput(t *testing.T) {
+	for line, isDenied := range map[string]bool{
+		"java.io.IOException: Read-only file system": true,
+		"{error,erofs}":                          true,
+		"cannot create recovery lock (errno 30)": true,
+		"open: errno=30":                         true,
+		"open: errno=300":                        false,
+		"READONLY You can't write against a read-only replica.": false,
+	} {
+		tc := newIdleTestCluster(t, 2, nil)
+		require.NoError(t, os.MkdirAll(tc.cfg.LogDir, 0o755))
+		require.NoError(t, os.WriteFile(fleet.LogPath(tc.cfg.LogDir, "n2"), []byte("starting\n"+line+"\n"), 0o644))
+		n, report := tc.DeniedWrite()
+		require.Equal(t, isDenied, n == "n2" && report == line, line)
 	}
 }

@@ -27,7 +27,7 @@ func (c *Cluster) otherFiles(ctx context.Context, id harness.NodeID) (map[string
 				} else if err != nil {
 					return err
 				}
-				hasData := info.Mode().IsRegular() && info.Size() > 0 // the mount points in /tmp are empty
+				hasData := info.Mode().IsRegular() && info.Size() > 0 // the mount points in /tmp are empty, and its copies old
 				if hasData && info.ModTime().After(c.created) {
 					sizes[nodeDir+hostPath[len(hostDir):]] = info.Size()
 				}

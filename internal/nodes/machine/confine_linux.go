@@ -48,7 +48,7 @@ func confine(containerProc *os.File) error {
 
 // confineToView keeps a command that this thread starts in dir from undoing mountView. The command
 // has no capabilities, and cannot gain any.
-func confineToView(cmd *exec.Cmd, dir string) error {
+func confineToView(cmd *exec.Cmd, dir string, writable []string) error {
 	// As in Docker, any user may listen on any port of the node's own network.
 	_ = os.WriteFile("/proc/sys/net/ipv4/ip_unprivileged_port_start", []byte("0"), 0) // few servers need it
 	// A process in a chroot cannot create a user namespace, in which it would have every capability.
@@ -58,8 +58,54 @@ func confineToView(cmd *exec.Cmd, dir string) error {
 	err := cmp.Or(protectProc(), os.Mkdir(root, 0o755), bind("/", root))
 	// A descriptor that assay has inherited could lead to a writable mount.
 	err = cmp.Or(err, unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC))
-	if err = cmp.Or(err, dropAllCapabilities(), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)); err != nil {
+	if err = cmp.Or(err, dropAllCapabilities(), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), denyOtherSockets(writable)); err != nil {
 		return fmt.Errorf("drop the node's privileges: %w", err)
+	}
+	return nil
+}
+
+// CanDenySockets reports whether the kernel can keep a program in a View from every Unix socket of the
+// host. That needs Landlock as of Linux 7.1.
+func CanDenySockets() bool {
+	const firstVersion = 9
+	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
+	return errno == 0 && version >= firstVersion
+}
+
+// denyOtherSockets lets this thread's children reach only the Unix sockets that they create, and those at or
+// below the allowed paths. It does nothing unless CanDenySockets.
+func denyOtherSockets(allowed []string) error {
+	if !CanDenySockets() {
+		return nil
+	}
+	// Unless a rule allows it, every ruleset forbids moving a file to another directory.
+	const connect, move = unix.LANDLOCK_ACCESS_FS_RESOLVE_UNIX, unix.LANDLOCK_ACCESS_FS_REFER
+	handled := unix.LandlockRulesetAttr{Handled_access_fs: connect | move}
+	ruleset, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&handled)), unsafe.Sizeof(handled), 0)
+	if errno != 0 {
+		return fmt.Errorf("create a Landlock ruleset: %w", errno)
+	}
+	defer unix.Close(int(ruleset))
+	err := allowBeneath(ruleset, "/", move)
+	for _, path := range allowed {
+		err = cmp.Or(err, allowBeneath(ruleset, path, connect))
+	}
+	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, ruleset, 0, 0); errno != 0 {
+		return fmt.Errorf("apply a Landlock ruleset: %w", errno)
+	}
+	return err
+}
+
+func allowBeneath(ruleset uintptr, path string, access uint64) error {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", path, err)
+	}
+	defer unix.Close(fd)
+	rule := unix.LandlockPathBeneathAttr{Allowed_access: access, Parent_fd: int32(fd)}
+	if _, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, ruleset, unix.LANDLOCK_RULE_PATH_BENEATH,
+		uintptr(unsafe.Pointer(&rule)), 0, 0, 0); errno != 0 {
+		return fmt.Errorf("add a Landlock rule for %s: %w", path, errno)
 	}
 	return nil
 }

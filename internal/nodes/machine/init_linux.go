@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -164,7 +165,7 @@ func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err er
 		if s.Confined {
 			err = confine(outerProc)
 		} else if s.View != nil {
-			err = confineToView(cmd, dir)
+			err = confineToView(cmd, dir, s.View.Writable)
 		}
 		if err != nil {
 			started <- err
@@ -178,7 +179,9 @@ func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err er
 		started <- cmd.Start()
 		select {} // keep the thread alive: the program may set PR_SET_PDEATHSIG
 	}()
-	if err := <-started; s.User != nil && errors.Is(err, unix.EACCES) {
+	err = <-started
+	isHidden := errors.Is(err, unix.ENOENT) && strings.HasPrefix(cmd.Path, "/tmp/") // see mirrorTemp
+	if s.User != nil && (errors.Is(err, unix.EACCES) || isHidden) {
 		return 0, "", fmt.Errorf("user %s cannot execute %s (check its mode, and that of each directory above it)", s.User.Name, cmd.Path)
 	} else if err != nil {
 		return 0, "", err

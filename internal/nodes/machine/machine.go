@@ -88,8 +88,8 @@ type View struct {
 	// writable, and Spec.User becomes their owner.
 	Binds    map[string]string
 	Writable []string // the caller's paths that stay writable, without symbolic links
-	Sockets  []string // the caller's Unix sockets to hide
-	Temp     string   // the directory to mount as /tmp
+	Sockets  []string // the caller's Unix sockets to hide, for a kernel that cannot deny them all
+	Temp     string   // the directory to mount as /tmp; its parent must be the machine's own
 	Hosts    string   // the file to mount as /etc/hosts
 }
 

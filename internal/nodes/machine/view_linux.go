@@ -29,6 +29,9 @@ func mountView(s Spec) error {
 			return err
 		}
 	}
+	if err := mirrorTemp(s); err != nil {
+		return fmt.Errorf("create the node's /tmp: %w", err)
+	}
 	// These copies are made first, so they stay writable, and their sources may be hidden.
 	devices, shared := map[string]string{}, map[string]string{}
 	for name := range strings.FieldsSeq(harmlessDevices) {
@@ -50,14 +53,15 @@ func mountView(s Spec) error {
 	for _, socket := range s.View.Sockets {
 		_ = unix.Mount(os.DevNull, socket, "", unix.MS_BIND, "") // it may be gone, or inaccessible
 	}
+	if err := temp.attach(); err != nil {
+		return err
+	}
 	if s.User == nil && s.UID == 0 {
 		openDirectories(slices.Concat([]string{s.Program}, s.Args, s.Env))
 	}
-	// Users keep programs in /tmp, in /dev/shm, and on the removable disks in /run/media.
-	all := func(fs.DirEntry) bool { return true }
+	// Users keep programs in /dev/shm, and on the removable disks in /run/media.
 	inRun := func(e fs.DirEntry) bool { return e.Type() == fs.ModeSymlink || e.Name() == "media" }
 	return cmp.Or(
-		replaceDir("/tmp", temp.attach, all),
 		replaceDir("/run", tmpfsAt("/run", "755"), inRun),
 		replaceDevices(s.Program),
 		os.MkdirAll(s.Mount, 0o755),

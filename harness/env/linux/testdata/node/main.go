@@ -94,6 +94,14 @@ func do(conn net.Conn, words []string) (string, error) {
 			return "", err
 		}
 		return "", peer.Close()
+	case "bind": // a Unix socket
+		listener, err := net.Listen("unix", words[1])
+		if err == nil {
+			go listener.Accept() // keeps it open
+		}
+		return "", err
+	case "rename":
+		return "", os.Rename(words[1], words[2])
 	case "listen":
 		_, err := net.Listen("tcp", words[1])
 		return "", err

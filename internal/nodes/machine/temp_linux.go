@@ -1,0 +1,196 @@
+// This file makes the host's /tmp appear in View.Temp, where the program's changes stay private.
+//
+// One overlay cannot do that: View.Temp is often below /tmp itself, an overlay omits the mounts below its
+// layers, and it keeps the owners, so that the program could not change another user's files.
+
+package machine
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The limits for a file or directory tree that is copied. Unlike a mount point, a copy can be removed.
+const maxCopiedEntries, maxCopiedBytes = 64, 1 << 20
+
+// copyTime is the modification time of a copy, in Unix seconds. It tells it from a file that the program
+// has written.
+const copyTime = 1
+
+// tempMirror copies or mounts the entries of the host's /tmp. It ignores their errors, because an entry
+// may vanish or be inaccessible.
+type tempMirror struct {
+	user       *Account // may be nil
+	machineDir string   // the parent of View.Temp, which must not appear in it
+	workDir    string   // for the overlays
+	boundaries []string // the paths that no overlay may contain: machineDir, and the mount points
+}
+
+// mirrorTemp fills View.Temp before a start. It keeps what the program has changed in earlier ones.
+func mirrorTemp(s Spec) error {
+	source, sourceErr := filepath.EvalSymlinks("/tmp")
+	temp, tempErr := filepath.EvalSymlinks(s.View.Temp)
+	mounts, mountsErr := os.ReadFile("/proc/self/mountinfo")
+	if err := cmp.Or(sourceErr, tempErr, mountsErr); err != nil {
+		return err
+	}
+	m := tempMirror{user: s.User, machineDir: filepath.Dir(temp), workDir: temp + ".work"}
+	m.boundaries = []string{m.machineDir}
+	for line := range strings.Lines(string(mounts)) {
+		m.boundaries = append(m.boundaries, strings.ReplaceAll(strings.Fields(line)[4], `\040`, " "))
+	}
+	var previousStart time.Time
+	stamp := filepath.Join(m.workDir, "started")
+	if info, err := os.Stat(stamp); err == nil {
+		previousStart = info.ModTime()
+	}
+	if err := cmp.Or(os.RemoveAll(m.workDir), os.Mkdir(m.workDir, 0o700), os.WriteFile(stamp, nil, 0o600)); err != nil {
+		return err
+	}
+	m.addEntries(source, temp, previousStart)
+	return nil
+}
+
+// addEntries mirrors the entries of the directory source in dir. It has last done so at the time since.
+func (m *tempMirror) addEntries(source, dir string, since time.Time) {
+	entries, _ := os.ReadDir(source)
+	for _, e := range entries {
+		source, path := filepath.Join(source, e.Name()), filepath.Join(dir, e.Name())
+		info, err := e.Info()
+		if err != nil || source == m.machineDir || !m.mayUse(info) {
+			continue
+		}
+		own, err := os.Lstat(path)
+		exists := err == nil
+		isNew := !time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix()).Before(since)
+		wasRemoved := !exists && !isNew
+		wasReplaced := exists && own.Mode().Type() != e.Type() // following a link could lead to the host's files
+		switch {
+		case wasRemoved || wasReplaced:
+		case e.IsDir() && exists:
+			m.addDir(source, path, info, since)
+		case e.IsDir():
+			if cmp.Or(os.Mkdir(path, 0o755), m.own(path)) == nil {
+				m.addDir(source, path, info, time.Time{})
+			}
+		case e.Type() == fs.ModeSymlink:
+			linkTarget, _ := os.Readlink(source)
+			_ = cmp.Or(os.Symlink(linkTarget, path), m.own(path))
+		case !e.Type().IsRegular():
+		case info.Size() > maxCopiedBytes:
+			if isUnused(path) && createMountPoint(path, false) == nil {
+				bindReadOnly(source, path)
+			}
+		case !exists || isNew && own.ModTime().Unix() == copyTime:
+			m.copyFile(source, path, info.Mode())
+		}
+	}
+}
+
+// addDir copies a small tree, and mounts an overlay for a large one.
+func (m *tempMirror) addDir(source, path string, info fs.FileInfo, since time.Time) {
+	hasBoundary := slices.ContainsFunc(m.boundaries, func(b string) bool { return strings.HasPrefix(b, source+"/") })
+	if hasBoundary {
+		m.addEntries(source, path, since)
+		return
+	}
+	entries, bytes := measureTree(source)
+	hasFewEntries, isOwn := entries <= maxCopiedEntries, info.Sys().(*syscall.Stat_t).Uid == m.uid()
+	isCopyBetter := hasFewEntries && (bytes <= maxCopiedBytes || !isOwn)
+	switch {
+	case !isCopyBetter && m.mountOverlay(source, path) == nil:
+	case hasFewEntries:
+		m.addEntries(source, path, since)
+	case isUnused(path): // not every file system supports overlays
+		bindReadOnly(source, path)
+	}
+}
+
+// measureTree counts the entries below dir and their bytes. It stops after maxCopiedEntries.
+func measureTree(dir string) (entries int, bytes int64) {
+	for pending := []string{dir}; len(pending) > 0 && entries <= maxCopiedEntries; pending = pending[1:] {
+		f, err := os.OpenFile(pending[0], os.O_RDONLY|unix.O_DIRECTORY, 0)
+		if err != nil {
+			continue
+		}
+		children, _ := f.Readdir(maxCopiedEntries + 1 - entries)
+		_ = f.Close() // it was only read
+		for _, child := range children {
+			if entries++; child.IsDir() {
+				pending = append(pending, filepath.Join(pending[0], child.Name()))
+			} else {
+				bytes += child.Size()
+			}
+		}
+	}
+	return entries, bytes
+}
+
+// mountOverlay shows source at path. The directory that it covers receives the changes.
+func (m *tempMirror) mountOverlay(source, path string) error {
+	work, err := os.MkdirTemp(m.workDir, "")
+	if err != nil {
+		return err
+	}
+	escape := strings.NewReplacer(`\`, `\\`, ",", `\,`, ":", `\:`).Replace
+	// Without volatile, each exit would sync the host's whole file system.
+	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s,userxattr,index=off,volatile", escape(source), escape(path), escape(work))
+	err = unix.Mount("overlay", path, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)
+	_ = os.Chmod(filepath.Join(work, "work"), 0o700) // with the kernel's mode 0, only root could remove it
+	return err
+}
+
+func (m *tempMirror) copyFile(source, path string, mode fs.FileMode) {
+	if data, err := os.ReadFile(source); err == nil {
+		_ = cmp.Or(os.WriteFile(path, data, mode.Perm()|0o600), m.own(path), os.Chtimes(path, time.Time{}, time.Unix(copyTime, 0)))
+	}
+}
+
+func bindReadOnly(source, path string) {
+	const attributes = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID
+	if mounts, err := copyMounts(map[string]string{path: source}, attributes); err == nil {
+		_ = mounts.attach()
+	}
+}
+
+// uid returns the program's user ID, as init sees it.
+func (m *tempMirror) uid() uint32 {
+	if m.user == nil {
+		return uint32(os.Getuid())
+	}
+	return m.user.UID
+}
+
+func (m *tempMirror) own(path string) error {
+	if m.user == nil {
+		return nil
+	}
+	return os.Lchown(path, int(m.user.UID), int(m.user.GID))
+}
+
+// mayUse reports whether the program's user may read a file, or search a directory. A copy must not give
+// it more access than it has.
+func (m *tempMirror) mayUse(info fs.FileInfo) bool {
+	if m.user == nil {
+		return true
+	}
+	permission, owner := fs.FileMode(0o4), info.Sys().(*syscall.Stat_t)
+	if info.IsDir() {
+		permission = 0o1
+	}
+	if owner.Uid == m.user.UID {
+		permission <<= 6
+	} else if owner.Gid == m.user.GID || slices.Contains(m.user.Groups, owner.Gid) {
+		permission <<= 3
+	}
+	return info.Mode()&permission != 0
+}
