@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"testing"
 	"time"
@@ -59,7 +60,7 @@ func TestEventsAreCopiedFromReplacedAndPausedContainers(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, recording.Files, 3)
 	for _, files := range recording.Files {
-		text, err := os.ReadFile(files[0])
+		text, err := fs.ReadFile(recording.FS, files[0])
 		require.NoError(t, err)
 		require.Contains(t, string(text), `"did":"opened"`)
 	}
