@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/assay-project/assay/broker/replication"
+	"github.com/assay-project/assay/broker/replication/isr"
 	"github.com/assay-project/assay/internal/simulation/vfs"
 )
 
@@ -90,6 +91,45 @@ func TestDefaultsFlushTheOnlyCopyOfASingleNode(t *testing.T) {
 			c.requireMessages(101)
 		})
 	}
+}
+
+// The first node keeps running with its original node list.
+func TestDefaultsNeedTwoCopiesAfterASingleNodeHasGrown(t *testing.T) {
+	for _, mode := range []string{ModeISR, ModeMasterSlave + " failover=controller"} {
+		withCluster(t, 1, mode, func(c *simCluster) {
+			for id := int32(2); id <= 3; id++ {
+				member := replication.Member{ID: id, Kafka: fmt.Sprintf("n%d:9092", id), Peer: fmt.Sprintf("n%d:9093", id)}
+				c.cfg.Nodes = append(slices.Clip(c.cfg.Nodes), member)
+				c.disks[id] = vfs.NewDisk(uint64(id), vfs.DiskOptions{})
+				c.start(id)
+				operator := isr.Operator{Members: c.cfg.Nodes, Dial: c.nw.Host("admin").Dial}
+				ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
+				require.NoError(c, operator.Add(ctx, id))
+				cancel()
+			}
+			require.NoError(c, c.send("t"), "its only replica suffices")
+			_, _, err := c.nodes[1].broker.CreateTopic(c.Context(), replication.TopicSpec{Name: "new", Partitions: 1})
+			require.NoError(c, err)
+			cl := c.newClient()
+			defer cl.Close()
+			topics, err := kadm.NewClient(cl).ListTopics(c.Context(), "new")
+			require.NoError(c, err)
+			require.Len(c, topics["new"].Partitions[0].Replicas, 3)
+
+			// Nodes 1 and 3 remain a quorum of the controllers.
+			_, _, err = c.nodes[1].broker.CreateTopic(c.Context(), replication.TopicSpec{Name: "pair", Partitions: 1, Replicas: [][]int32{{1, 2}}})
+			require.NoError(c, err)
+			require.NoError(c, c.send("pair"))
+			c.kill(2)
+			require.Error(c, c.send("pair"))
+		})
+	}
+}
+
+func TestStatedMinInSyncMustFitTheNodes(t *testing.T) {
+	options := map[string]string{"failover": "controller", "min-in-sync": "2"}
+	_, err := Config{ID: 1, Mode: ModeMasterSlave, Options: options, Nodes: []replication.Member{{ID: 1}}}.parseMode()
+	require.ErrorContains(t, err, "min-in-sync=2 (want at most 1")
 }
 
 func TestDefaultsAcceptATopicWithOneReplica(t *testing.T) {

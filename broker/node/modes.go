@@ -64,7 +64,7 @@ func (c Config) groupSize() int {
 }
 
 func (c Config) parseISR() (modeConfig, error) {
-	opts, err := isr.ParseOptions(options.ForReplicas(isr.OptionTable(), c.Options, c.groupSize()))
+	opts, err := isr.ParseOptions(c.Options)
 	if err != nil {
 		return modeConfig{}, err
 	}
@@ -75,9 +75,12 @@ func (c Config) parseISR() (modeConfig, error) {
 // parseControllerFailover parses master-slave mode with failover=controller, which package isr
 // implements.
 func (c Config) parseControllerFailover() (modeConfig, error) {
-	f, err := isr.ParseFailover(options.ForReplicas(isr.ControlledTable(), c.Options, c.groupSize()))
+	f, err := isr.ParseFailover(c.Options)
 	if err != nil {
 		return modeConfig{}, err
+	}
+	if stated, ok := c.Options["min-in-sync"]; ok && f.Defaults.MinISR > max(1, c.groupSize()) {
+		return modeConfig{}, fmt.Errorf("bad option min-in-sync=%s (want at most %d, the number of nodes)", stated, c.groupSize())
 	}
 	// For derives the equivalent isr mode options.
 	opts, err := f.For(c.Nodes)
@@ -102,6 +105,7 @@ func (c Config) parseMasterSlave() (modeConfig, error) {
 	if controllerFailover {
 		return c.parseControllerFailover()
 	}
+	// Only here do the defaults follow the node list. The other modes can grow while the node runs.
 	opts, err := masterslave.ParseOptions(options.ForReplicas(masterslave.OptionTable(), otherOptions, c.groupSize()))
 	if err != nil {
 		return modeConfig{}, err

@@ -2,9 +2,9 @@ package isr
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 
+	"github.com/assay-project/assay/broker/consensus"
 	"github.com/assay-project/assay/broker/controller"
 	"github.com/assay-project/assay/broker/replication"
 	"github.com/assay-project/assay/broker/replication/options"
@@ -96,22 +96,10 @@ func ParseFailover(m map[string]string) (Failover, error) {
 	return Failover{o}, p.Err()
 }
 
-// For returns the equivalent isr mode options for a cluster. Every broker hosts a replica of every
-// partition.
+// For returns the equivalent isr mode options for a cluster. Every broker, even one that is added
+// later, hosts a replica of every new partition.
 func (f Failover) For(nodes []replication.Member) (Options, error) {
 	o := f.Options
-	o.Replicas = 0
-	for _, m := range nodes {
-		if !m.Controller {
-			o.Replicas++
-		}
-	}
-	if err := o.Suit(nodes); err != nil {
-		return Options{}, err
-	}
-	if o.Defaults.MinISR > o.Replicas {
-		return Options{}, fmt.Errorf("bad option min-in-sync=%d (want at most %d, the number of nodes)",
-			o.Defaults.MinISR, o.Replicas)
-	}
-	return o, nil
+	o.Replicas = consensus.MostMembers // placement caps it at the number of brokers
+	return o, o.Suit(nodes)
 }

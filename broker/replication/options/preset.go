@@ -34,6 +34,7 @@ func (o Option) defaultUnder(preset string) string {
 
 // ForReplicas returns the explicit options for a cluster that can store a message on the given
 // number of nodes. If that is one, it adds the Option.Single value of each option that is not set.
+// It is not for a cluster that can grow, which would keep acknowledging one copy.
 func ForReplicas(table []Option, explicit map[string]string, replicas int) map[string]string {
 	values := make(map[string]string)
 	for _, o := range table {
