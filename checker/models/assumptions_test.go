@@ -32,7 +32,7 @@ func TestValidVerdictNotesAssumedInitialValue(t *testing.T) {
 		{"0 read nil -> {0 3} | 0 transfer {} | 0 read nil -> {0 1 1 2}", "", true},
 		{"0 transfer {} | 0 read nil -> {0 1 1 2}", "3", false},
 	} {
-		res, err := models.Check(t.Context(), parseHistory(t, c.ops), models.Options{Initial: c.initial})
+		res, err := models.Check(t.Context(), parseHistory(t, c.ops), models.Options{Initial: c.initial, AllowUnread: true})
 		require.NoError(t, err)
 		require.Equal(t, "valid", summarize(res), c.ops)
 		require.Equal(t, c.noted, strings.Contains(strings.Join(res.Notes, "\n"), "--initial"), c.ops)

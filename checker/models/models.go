@@ -32,7 +32,7 @@ type Options struct {
 	Independent bool
 	// IgnoreNilReads treats a register's read of nil as no observation, as Knossos does.
 	IgnoreNilReads bool
-	// AllowUnread waives the check of a set's elements that were added after the last read.
+	// AllowUnread waives the check of acknowledged writes that no read follows.
 	AllowUnread bool
 	// Partial means that the ops are a part of a history, so they need not observe anything.
 	Partial bool
@@ -212,26 +212,20 @@ func (cs *checkState) run(h *jepsen.History, m *model) error {
 
 // requireEvidence makes the result inconclusive if the history is cut off, or cannot violate any model.
 func (cs *checkState) requireEvidence(h *jepsen.History, ops []*op) {
+	checksEachWrite := slices.Contains([]string{"log", "total-queue", "set", "set-full", "linearizable-set"}, cs.res.Model)
 	switch {
 	case cs.opts.Partial || len(cs.res.Undecided) > 0:
 	case !slices.ContainsFunc(ops, isOK):
 		cs.addInconclusive("no operation of the model succeeded")
 	case !slices.ContainsFunc(ops, observesState):
 		cs.addInconclusive("no read succeeded, so the writes were not checked")
+	case !checksEachWrite && !cs.opts.AllowUnread:
+		cs.requireReadsAfterWrites(ops)
 	}
 	if h.TruncatedLine > 0 {
 		cs.addInconclusive("the file ends inside line %d, so the rest of the history is missing. "+
 			"To check only the earlier part, remove that line", h.TruncatedLine)
 	}
-}
-
-// observesState reports whether an op's success says something about the state before it.
-func observesState(o *op) bool {
-	if o.F != "txn" {
-		return isOK(o) && (!isWrite(o.F) || o.F == "cas")
-	}
-	isObservation := func(step jepsen.Value) bool { return !slices.Contains([]string{"write", "w"}, microOpFunc(step)) }
-	return isOK(o) && slices.ContainsFunc(slices.Collect(o.Out.Items()), isObservation)
 }
 
 // selectOps returns copies of the ops that a model knows.

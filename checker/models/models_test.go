@@ -73,7 +73,7 @@ func TestModels(t *testing.T) {
 		{"cas-register", "begins as nil", "0 cas [nil 1] | 0 read nil -> 1", "valid"},
 		{"cas-register", "cannot begin as both 0 and nil", "0 read nil -> 0 | 0 cas [nil 1]", "1 nonlinearizable"},
 		{"register", "nil before the first write", "0 read nil | 0 write 1 | 0 read nil -> 1", "valid"},
-		{"register", "nil during the first write", "0 invoke write 1 | 1 read nil | 0 ok write 1", "valid"},
+		{"register", "nil during the first write", "0 invoke write 1 | 1 read nil | 0 ok write 1 | 1 read nil -> 1", "valid"},
 		{"register", "nil after a write", "0 write 1 | 0 read nil", "1 nonlinearizable"},
 		{"register", "nil after an indeterminate write", "0 invoke write 1 | 0 info write 1 | 1 read nil", "valid"},
 		{"register", "nil is written", "0 read nil | 0 write 1 | 0 write nil | 0 read nil", "valid"},
@@ -86,23 +86,44 @@ func TestModels(t *testing.T) {
 		{"multi-register", "nil after a write", "0 txn [[:r 1 nil] [:w 1 2]] | 1 txn [[:r 1 nil] [:w 1 3]]", "1 nonlinearizable"},
 		{"multi-register", "begins as nil or 0", "0 txn [[:r 1 nil] [:r 2 0] [:w 1 2]] | 1 txn [[:r 1 2]]", "valid"},
 		{"multi-register", "never read", "0 txn [[:w 1 2]]", "unknown"},
+		{"multi-register", "0, then nil", "0 txn [[:r :x 0]] | 0 txn [[:r :x nil]]", "1 nonlinearizable"},
+		{"multi-register", "nil, then 0", "0 txn [[:r :x nil]] | 0 txn [[:r :x 0]]", "1 nonlinearizable"},
+		{"multi-register", "both in one transaction", "0 txn [[:r :x nil] [:r :x 0]]", "1 nonlinearizable"},
+		{"multi-register", "0, then nil before it is written", "0 txn [[:r :x 0]] | 0 txn [[:r :x nil]] | 0 txn [[:w :x nil]]", "1 nonlinearizable"},
+		{"multi-register", "0, then nil is written", "0 txn [[:r :x 0]] | 0 txn [[:w :x nil]] | 0 txn [[:r :x nil]]", "valid"},
+		{"multi-register", "a slow read does not decide the initial value",
+			"1 invoke txn [[:r :x nil]] | 0 txn [[:r :x 0]] | 0 txn [[:w :x nil]] | 1 ok txn [[:r :x nil]] | 0 txn [[:r :x nil]]", "valid"},
+		{"multi-register", "one register is not read", "0 txn [[:w :x 1] [:w :y 1]] | 0 txn [[:r :x 1]]", "unknown"},
+		{"multi-register", "read only by its writer", "0 txn [[:w :x 1] [:r :x 1]]", "unknown"},
+		{"register", "read only before the writes", "0 read nil | 0 write 1 | 0 write 2", "unknown"},
+		{"register", "the last write is not read", "0 write 1 | 0 read nil -> 1 | 0 write 2", "valid"},
+		{"register", "a key's only read fails", "0 write [1 1] | 0 read [1 nil] -> [1 1] | 0 write [2 1] | 0 invoke read [2 nil] | 0 fail read [2 nil]", "unknown"},
+		{"cas-register", "a cas observes a write", "0 write 1 | 0 cas [1 2]", "valid"},
+		{"cas-register", "a cas does not observe itself", "0 cas [0 1]", "unknown"},
+		{"kv", "read only before the writes", `0 get nil -> "" | 0 put "a"`, "unknown"},
+		{"counter", "read only before the adds", "0 read nil -> 0 | 0 add 1 | 0 add 2", "unknown"},
+		{"linearizable-set", "read only before the adds", "0 read nil -> #{} | 0 add 1 | 0 add 2", "unknown"},
+		{"linearizable-set", "the last add is not read", "0 add 1 | 0 read nil -> #{1} | 0 add 2", "unknown"},
+		{"queue", "read only before the enqueue", "0 dequeue nil | 0 enqueue 1", "unknown"},
+		{"total-queue", "dequeued during its enqueue", "0 invoke enqueue 1 | 1 dequeue nil -> 1 | 0 ok enqueue 1", "valid"},
+		{"bank 3", "read only before the transfer", "0 read nil -> {0 3} | 0 transfer {}", "unknown"},
 		{"kv", "never read", `0 put "a"`, "unknown"},
 		{"register nil", "a read of an initial nil is checked", "0 write 1 | 0 read nil", "1 nonlinearizable"},
 		{"register nil", "0 was never written", "0 read nil -> 0", "1 phantom"},
 		{"register 5", "another initial value", "0 read nil -> 5", "valid"},
 		{"register", "a failed write", "0 invoke write 1 | 0 fail write 1 | 1 read nil -> 1", "1 aborted-read"},
 		{"register", "an indeterminate write, late", "0 invoke write 1 | 0 info write :timeout | 1 write 2 | 1 read nil -> 1", "valid"},
-		{"register", "keys", "0 write [:a 1] | 0 write [:b 2] | 0 read [:a nil] -> [:a 1]", "valid"},
+		{"register", "keys", "0 write [:a 1] | 0 write [:b 2] | 0 read [:a nil] -> [:a 1] | 0 read [:b nil] -> [:b 2]", "valid"},
 		{"cas-register", "keys, stale", "0 write [:a 1] | 0 cas [:a [1 2]] | 0 read [:a nil] -> [:a 1]", "1 nonlinearizable"},
-		{"cas-register", "keys, flat", "0 write [:a 1] | 0 cas [:a 1 2] | 0 write [:b 1] | 0 read [:a nil] -> [:a 2]", "valid"},
+		{"cas-register", "keys, flat", "0 write [:a 1] | 0 cas [:a 1 2] | 0 write [:b 1] | 0 read [:a nil] -> [:a 2] | 0 read [:b nil] -> [:b 1]", "valid"},
 		{"cas-register", "keys, flat and stale", "0 write [:a 1] | 0 cas [:a 1 2] | 0 read [:a nil] -> [:a 1]", "1 nonlinearizable"},
-		{"cas-register", "keys, in the result", "0 write [:a 1] | 0 cas [:a [1 2]] | 0 write [:b 1] | 0 read nil -> [:a 2]", "valid"},
+		{"cas-register", "keys, in the result", "0 write [:a 1] | 0 cas [:a [1 2]] | 0 write [:b 1] | 0 read nil -> [:a 2] | 0 read nil -> [:b 1]", "valid"},
 		{"cas-register", "pairs", "0 cas [nil [1 1]] | 0 cas [[1 1] [2 2]] | 0 read nil -> [2 2]", "valid"},
 		{"set", "the client chose the value", "0 add nil -> 1 | 0 read nil -> [1]", "valid"},
 		{"counter", "a decimal", "0 add 2 | 0 read nil -> 2M", "valid"},
 		{"register", "pairs are not keys", "0 write [:a 1] | 0 write [:b 2] | 0 read nil -> [:a 1]", "1 nonlinearizable"},
 		{"register", "equal maps", "0 write {:a 1 :b (2)} | 0 read nil -> {:b [2N], :a 1}", "valid"},
-		{"kv", "keys in a field", `0 put "a" :key 1 | 0 put "b" :key 2 | 0 get nil :key 1 -> "a"`, "valid"},
+		{"kv", "keys in a field", `0 put "a" :key 1 | 0 put "b" :key 2 | 0 get nil :key 1 -> "a" | 0 get nil :key 2 -> "b"`, "valid"},
 		{"multi-register {:x 3}", "per-register initial values", "0 txn [[:read :x nil]] -> [[:read :x 3]]", "valid"},
 		{"multi-register", "half of a write", "0 txn [[:write :x 1] [:write :y 1]] | 0 txn [[:read :x 1] [:read :y 0]]", "1 nonlinearizable"},
 		{"mutex", "a lock for each key", "0 acquire [1 nil] | 1 acquire [2 nil]", "valid"},
@@ -223,6 +244,30 @@ func TestModels(t *testing.T) {
 	}
 }
 
+func TestFewOfManyKeysMayEndWithoutARead(t *testing.T) {
+	for _, c := range []struct {
+		read, unread int
+		opts         models.Options
+		want         string
+	}{
+		{2, 1, models.Options{}, "unknown"},
+		{3, 1, models.Options{}, "valid"},
+		{74, 26, models.Options{}, "unknown"},
+		{1, 9, models.Options{AllowUnread: true}, "valid"},
+	} {
+		var ops []string
+		for key := range c.read + c.unread {
+			ops = append(ops, fmt.Sprintf("0 write [%d 1]", key))
+			if key < c.read {
+				ops = append(ops, fmt.Sprintf("0 read [%d nil] -> [%[1]d 1]", key))
+			}
+		}
+		res, err := models.Check(t.Context(), parseHistory(t, strings.Join(ops, "|")), c.opts)
+		require.NoError(t, err)
+		require.Equal(t, c.want, summarize(res), "%+v", c)
+	}
+}
+
 func TestOneValueFillsALog(t *testing.T) {
 	var pairs strings.Builder
 	for offset := range 300_000 { // a quadratic check would take minutes
@@ -289,7 +334,7 @@ func TestWrongModelIsRejected(t *testing.T) {
 }
 
 func TestIndependentIsForced(t *testing.T) {
-	res, err := models.Check(t.Context(), parseHistory(t, "0 write [:a 1] | 0 write [:b 2] | 0 read nil -> [:a 1]"), models.Options{Model: "register", Independent: true})
+	res, err := models.Check(t.Context(), parseHistory(t, "0 write [:a 1] | 0 write [:b 2] | 0 read nil -> [:a 1] | 0 read nil -> [:b 2]"), models.Options{Model: "register", Independent: true})
 	require.NoError(t, err)
 	require.Equal(t, "valid", summarize(res))
 	require.Equal(t, 2, res.Keys)

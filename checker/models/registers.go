@@ -294,8 +294,8 @@ func (cs *checkState) checkKV(ops []*op) error {
 	return nil
 }
 
-// unwritten is the initial state of a register in a multi-register, unless the options give one.
-const unwritten = "nil or 0"
+// nilOrZero is the state of a multi-register's register until a read shows which of the two it began as.
+const nilOrZero = "nil or 0"
 
 // access is a micro-op of a multi-register.
 type access struct {
@@ -304,11 +304,65 @@ type access struct {
 	value    string
 }
 
+// resolves reports whether a read shows the initial value of a register that holds the given state.
+func (a access) resolves(held string) bool {
+	return held == nilOrZero && (a.value == "0" || a.value == string(jepsen.Nil))
+}
+
+// registerTxn is an op of a multi-register that may have taken effect.
+type registerTxn struct {
+	op       *op
+	steps    jepsen.Value
+	accesses []access
+}
+
+func (t registerTxn) apply(state string) (next string, legal bool) {
+	values := strings.Split(state, "\n")
+	for _, a := range t.accesses {
+		if held := values[a.register]; !a.isWrite && held != a.value && !a.resolves(held) {
+			return "", false
+		}
+		values[a.register] = a.value
+	}
+	return strings.Join(values, "\n"), true
+}
+
+// initialRegisters returns the initial state of each register. It avoids nilOrZero where the history
+// decides the value, because the search is much faster with reads that change no state.
+func (cs *checkState) initialRegisters(names []string, txns []registerTxn) []string {
+	readsNil, writesNil := make([]bool, len(names)), make([]bool, len(names))
+	for _, t := range txns {
+		for _, a := range t.accesses {
+			if a.value == string(jepsen.Nil) && a.isWrite {
+				writesNil[a.register] = true
+			} else if a.value == string(jepsen.Nil) {
+				readsNil[a.register] = true
+			}
+		}
+	}
+	start := make([]string, len(names))
+	for i, name := range names {
+		switch {
+		case cs.opts.Initial.IsMap():
+			start[i] = string(cmp.Or(cs.opts.Initial.Get(name), jepsen.Nil))
+		case cs.opts.Initial != "":
+			start[i] = string(cs.opts.Initial)
+		case cs.excludedInitial == "0", readsNil[i] && !writesNil[i]:
+			start[i] = string(jepsen.Nil)
+		case readsNil[i]:
+			start[i] = nilOrZero
+		default:
+			start[i] = "0"
+		}
+	}
+	return start
+}
+
 // checkMultiRegister checks ops that access several registers atomically, such as [[:read :x 1]
 // [:write :y 2]]. A state has one line per register.
 func (cs *checkState) checkMultiRegister(ops []*op) error {
 	var names []string
-	m := &machine{}
+	var txns []registerTxn
 	for _, o := range ops {
 		steps := o.In
 		if isOK(o) {
@@ -318,35 +372,19 @@ func (cs *checkState) checkMultiRegister(ops []*op) error {
 		if err != nil {
 			return opErrorf(o, "the value %s (%v)", steps.Short(), err)
 		}
-		reads := !slices.ContainsFunc(accesses, func(a access) bool { return a.isWrite })
-		if o.Type == histories.Fail || reads && !isOK(o) {
-			continue
-		}
-		m.steps = append(m.steps, step{op: o, effect: o.Type.String() + string(steps), readOnly: reads, apply: func(state string) (string, bool) {
-			values := strings.Split(state, "\n")
-			for _, a := range accesses {
-				held := values[a.register]
-				readsInitial := held == unwritten && (a.value == "0" || a.value == string(jepsen.Nil))
-				if a.isWrite {
-					values[a.register] = a.value
-				} else if held != a.value && !readsInitial {
-					return "", false
-				}
-			}
-			return strings.Join(values, "\n"), true
-		}})
-	}
-	start, assumed := make([]string, len(names)), jepsen.Value(unwritten)
-	if cs.excludedInitial == "0" {
-		assumed = jepsen.Nil
-	}
-	for i, name := range names {
-		start[i] = string(cmp.Or(cs.opts.Initial, assumed))
-		if cs.opts.Initial.IsMap() {
-			start[i] = string(cmp.Or(cs.opts.Initial.Get(name), jepsen.Nil))
+		writes := slices.ContainsFunc(accesses, func(a access) bool { return a.isWrite })
+		if isOK(o) || writes && o.Type != histories.Fail {
+			txns = append(txns, registerTxn{o, steps, accesses})
 		}
 	}
-	m.initialStates = []string{strings.Join(start, "\n")}
+	start := cs.initialRegisters(names, txns)
+	m := &machine{initialStates: []string{strings.Join(start, "\n")}}
+	mayChangeState := func(a access) bool { return a.isWrite || a.resolves(start[a.register]) }
+	for _, t := range txns {
+		m.steps = append(m.steps, step{
+			op: t.op, effect: t.op.Type.String() + string(t.steps), readOnly: !slices.ContainsFunc(t.accesses, mayChangeState), apply: t.apply,
+		})
+	}
 	m.format = func(state string) string {
 		values := strings.Split(state, "\n")
 		for i, name := range names {

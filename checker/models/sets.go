@@ -167,8 +167,15 @@ func (sc *setCheck) checkSetFull() {
 	}
 	if stable == 0 && len(sc.res.Anomalies) == 0 {
 		sc.addInconclusive("no element was read and remained in the set")
-	} else if unread > 0 && !sc.opts.AllowUnread {
-		sc.addInconclusive("no read began after %d of the adds were acknowledged. To check only the others, use --allow not_read_yet", unread)
+	} else {
+		sc.reportUnread(unread)
+	}
+}
+
+// reportUnread makes the result inconclusive if there are acknowledged adds that no read had to return.
+func (sc *setCheck) reportUnread(adds int) {
+	if adds > 0 && !sc.opts.AllowUnread && !sc.opts.Partial {
+		sc.addInconclusive("no read began after %d of the adds were acknowledged. To check only the others, use --allow not_read_yet", adds)
 	}
 }
 
@@ -189,7 +196,11 @@ func (sc *setCheck) checkLinearizableSet() {
 	if !sc.checkSubsetChain(spans) {
 		return
 	}
+	unread := 0
 	for _, e := range sc.elements {
+		if e.present == nil && e.acked != nil {
+			unread++
+		}
 		if e.present == nil {
 			e.rank = jepsen.Never
 		} else if sc.reportIfUnwritten(e.value, e.present, e.add) {
@@ -201,6 +212,8 @@ func (sc *setCheck) checkLinearizableSet() {
 	}
 	if first, second := findInversion(spans); first != nil {
 		sc.reportInversion(first, second)
+	} else {
+		sc.reportUnread(unread)
 	}
 }
 
