@@ -3,7 +3,6 @@ package experiment
 import (
 	"fmt"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -23,12 +22,10 @@ func countSnapshots(notes []histories.Noted) (succeeded, total int, failure stri
 	return succeeded, total, failure
 }
 
-// reportSnapshots says how many of the run's snapshot requests succeeded.
+// reportSnapshots says how many of the run's snapshot requests succeeded. Whether they suffice is
+// decided with judge.PromiseSnapshots.
 func (r *Result) reportSnapshots(notes []histories.Noted) {
-	succeeded, total, failure := countSnapshots(notes)
-	if succeeded > 0 {
+	if succeeded, total, failure := countSnapshots(notes); total > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%d of %d snapshot requests succeeded%s", succeeded, total, failure))
-	} else if total > 0 {
-		r.MarkInconclusive(judge.ReasonMissingEvidence, "snapshots were not tested, because every request failed"+failure)
 	}
 }
