@@ -96,7 +96,8 @@ func (s *crashSeries) record(variants []string, res *Result) {
 		}
 	}
 	hidesAnomalies := s.result.Summary.Exit == judge.ExitPermitted && res.Summary.Exit == judge.ExitValid
-	if !hidesAnomalies && !steplearn.OnlyMissedSteps(&res.Summary, res.Gaps) {
+	saysNothing := len(res.Summary.Anomalies) == 0 && steplearn.OnlyMissedSteps(&res.Summary, res.Gaps)
+	if !hidesAnomalies && !saysNothing {
 		s.result = res
 	}
 }

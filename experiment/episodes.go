@@ -132,7 +132,7 @@ func (r *Result) reportEpisodes(plan *harness.Plan, writes map[int]judge.Episode
 		}
 	}
 	tested := slices.ContainsFunc(s.Episodes, func(e judge.EpisodeRecord) bool { return e.TookPlace })
-	if !generated && !tested && s.Exit == judge.ExitValid {
+	if !generated && !tested && r.hasPassed() {
 		r.MarkInconclusive(judge.ReasonNoFaultEffect, "no episode of the plan took place")
 	}
 }

@@ -130,7 +130,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	res.Gaps = j.Gaps
 	if m := in.manifest; m != nil && m.Env == EnvExternal {
 		res.describeCluster(m, &j)
-		res.reportSkippedFaults(m.Nemesis)
+		res.reportSkippedFaults()
 	}
 	if m := in.manifest; m != nil && m.Plan.Episodic() {
 		res.reportEpisodes(&m.Plan, j.EpisodeWrites, slices.Contains(m.Nemesis, nemesis.Swarm))

@@ -39,9 +39,15 @@ func resetScenario(s *scenario) {
 }
 
 func (s *scenario) injectFaultWithoutSend(name string, e histories.Event, nodes ...string) {
+	s.injectFaultAround(func() {}, name, e, nodes...)
+}
+
+// injectFaultAround injects a fault, calls during, and heals the fault.
+func (s *scenario) injectFaultAround(during func(), name string, e histories.Event, nodes ...string) {
 	s.faults++
 	e.Strike = s.faults
 	s.Did(histories.NewInject(name, e, nodes...))
+	during()
 	heal := histories.NewHeal(name, s.faults, nodes...)
 	heal.Effect, heal.Event.Outcome = "done", histories.OutcomeEffective
 	s.Did(heal)
@@ -209,7 +215,7 @@ func TestAllowedLossDoesNotExemptUnrelatedAnomalies(t *testing.T) {
 			resetScenario(s)
 			s.Enqueue(1, 1).Done()
 			s.Dequeue(2).Got(1)
-			s.injectFaultWithoutSend("power", powerLossEvent, "n1", "n2", "n3")
+			s.injectFaultAround(func() { s.Enqueue(1, 2).Fail() }, "power", powerLossEvent, "n1", "n2", "n3")
 			s.Dequeue(2).Got(1)
 			s.drainQueue()
 		}},

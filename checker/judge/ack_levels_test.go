@@ -24,7 +24,7 @@ func TestEachAckLevelHasItsOwnGuarantee(t *testing.T) {
 		{"acks=all must not be lost", []string{histories.AcksAll}, judge.ExitInvalid},
 		{"acks=1 followed by acks=all must not be lost", []string{histories.AcksLeader, histories.AcksAll}, judge.ExitInvalid},
 	} {
-		got := judgeWith(judge.Input{History: degradedHistory(c.acks...).h, Promise: cfg.Promise()}, delivery.New())
+		got := ignoringCoverage(judgeWith(judge.Input{History: degradedHistory(c.acks...).h, Promise: cfg.Promise()}, delivery.New()))
 		require.Equal(t, c.want, got.Exit, "%s: %v", c.name, got.Anomalies)
 	}
 }

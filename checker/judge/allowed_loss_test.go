@@ -165,7 +165,7 @@ func (w *lossyWorkload) judgeSteps(t *testing.T, seed uint64, steps ...func(*los
 	}
 	n.Recovered("")
 	w.readAll(n)
-	return judge.Judge(t.Context(), judge.Input{
+	return ignoringCoverage(judge.Judge(t.Context(), judge.Input{
 		History: n.History(), NoScans: true,
 		Promise: contract.Promise{
 			Groups: 1, Permitted: contract.OneCopy(contract.Cached).Through(contract.UnflushedData), Offsets: contract.Offsets{InLog: true},
@@ -173,7 +173,7 @@ func (w *lossyWorkload) judgeSteps(t *testing.T, seed uint64, steps ...func(*los
 		Rules: func(contract.Terms) judge.Rules {
 			return judge.Rules{Checkers: w.checkers, Evidence: judge.Evidence{NoEnds: true}}
 		},
-	})
+	}))
 }
 
 func TestAllowedLossNeverMakesAFailingHistoryPass(t *testing.T) {
@@ -221,7 +221,7 @@ func TestLostGenerationDoesNotExcuseOneCoordinatorsConflict(t *testing.T) {
 		n.Whole(0)
 		lost := stubChecker{Verdict: checker.Valid, Losses: []checker.Loss{{Offsets: true, First: 5, Last: 9, Until: int64(time.Hour)}}}
 		in := judge.Input{History: n.History(), NoScans: true, Promise: contract.Promise{Offsets: contract.Offsets{InLog: true}}}
-		j := judgeWith(in, groups.New(contract.Terms{}), lost)
+		j := ignoringCoverage(judgeWith(in, groups.New(contract.Terms{}), lost))
 		require.Equal(t, tc.want, j.Verdict(), "%s: %v", name, j.Unknown)
 	}
 }

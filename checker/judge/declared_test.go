@@ -59,13 +59,13 @@ func declaring(a checker.Anomaly) consequenceChecker {
 
 // exitWithOneCopy judges a history under a guarantee that a power loss can lose any earlier write.
 func exitWithOneCopy(h histories.History, checkers ...checker.Checker) int {
-	return judge.Judge(context.Background(), judge.Input{
+	return ignoringCoverage(judge.Judge(context.Background(), judge.Input{
 		History: h, NoScans: true,
 		Promise: contract.Promise{Groups: 1, Permitted: contract.OneCopy(contract.Cached)},
 		Rules: func(contract.Terms) judge.Rules {
 			return judge.Rules{Checkers: checkers, Evidence: judge.Evidence{NoEnds: true}}
 		},
-	}).Exit
+	})).Exit
 }
 
 func TestPowerLossDoesNotExcuseALaterCustomWrite(t *testing.T) {

@@ -49,7 +49,7 @@ func TestLossRulingDependsOnEachMessagesAck(t *testing.T) {
 		cfg := promise.Default(promise.MasterSlave, 2)
 		cfg.Replication, cfg.Flush, cfg.OnTimeout = promise.Sync, promise.Sync, c.onTimeout
 		b := degradedHistory(c.acks...)
-		got := judgeWith(judge.Input{History: b.h, Promise: cfg.Promise()}, delivery.New())
+		got := ignoringCoverage(judgeWith(judge.Input{History: b.h, Promise: cfg.Promise()}, delivery.New()))
 		require.Equal(t, c.want, got.Exit, "%s: %v", c.name, got.Anomalies)
 	}
 }
@@ -75,7 +75,7 @@ func TestDuplicateStoredAfterPromotionIsForbidden(t *testing.T) {
 			}
 			cfg := promise.Default(promise.MasterSlave, 2)
 			cfg.Replication, cfg.Flush, cfg.OnTimeout, cfg.Retries, cfg.Resends = promise.Sync, promise.Sync, onTimeout, retries, true
-			got := judgeWith(judge.Input{History: b.h, Promise: cfg.Promise()}, delivery.New())
+			got := ignoringCoverage(judgeWith(judge.Input{History: b.h, Promise: cfg.Promise()}, delivery.New()))
 			require.Equal(t, judge.ExitInvalid, got.Exit, "on-timeout=%s retries=%d: %+v", onTimeout, retries, got.Anomalies)
 		}
 	}

@@ -216,8 +216,8 @@ func checkAckRate(kind string, c *histories.OpCounts) []string {
 	return nil
 }
 
-// checkScans reports the replicas with acknowledged messages that were not scanned to the log end.
-// If a group's members were not recorded, it reports that instead.
+// checkScans reports the replicas with acknowledged messages that were not scanned to the log end,
+// unless their node stays down. If a group's members were not recorded, it reports that instead.
 func (ev *evidence) checkScans(groups int) []string {
 	if !ev.needsFinalLogs {
 		return nil // a workload without sends needs no scans
@@ -232,13 +232,25 @@ func (ev *evidence) checkScans(groups int) []string {
 	if len(reasons) > 0 {
 		return reasons
 	}
+	return ev.unscanned(func(node string) bool { return !ev.staysDown(node) })
+}
+
+// staysDown reports whether the harness recorded that a node did not respond when the recovery failed.
+func (ev *evidence) staysDown(node string) bool {
+	isAway := func(n histories.Noted) bool { return n.Note == histories.NoteAway && n.Node() == node }
+	return ev.recoveryError() != "" && slices.ContainsFunc(ev.run.Events.Notes, isAway)
+}
+
+// unscanned reports the incomplete scans of the nodes that match.
+func (ev *evidence) unscanned(match func(node string) bool) (reasons []string) {
+	members := ev.run.Events.Groups()
 	missing := make(map[string][]int32)
 	for _, p := range ev.run.Parts {
 		if ev.ackedByPart[p.ID] == 0 || p.Over.Is() {
 			continue
 		}
 		for _, n := range members[histories.GroupOf(p.ID, len(members))] {
-			if c, ok := p.ScanOf(n); (!ok || !c.Complete) && !ev.run.Flipped(n) { // a corrupt replica may reject scans
+			if c, ok := p.ScanOf(n); (!ok || !c.Complete) && match(n) && !ev.run.Flipped(n) { // a corrupt replica may reject scans
 				missing[n] = append(missing[n], p.ID)
 			}
 		}

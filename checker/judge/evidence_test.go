@@ -264,7 +264,7 @@ func TestFaultImpactComesFromTheHistory(t *testing.T) {
 	} {
 		for _, copies := range []int{1, 2} {
 			rules := logRules(replicas.New(replicas.Config{Copies: copies}), reportsLossOf11)
-			got := judge.Judge(t.Context(), judge.Input{History: singleNodeLossHistory(c.fault, c.event).h, Promise: asyncConfig().Promise(), Rules: rules})
+			got := ignoringCoverage(judge.Judge(t.Context(), judge.Input{History: singleNodeLossHistory(c.fault, c.event).h, Promise: asyncConfig().Promise(), Rules: rules}))
 			require.Equal(t, c.want, got.Exit, "%s: %v", c.name, got.Anomalies)
 			hasWeakAckLie := slices.ContainsFunc(got.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.WeakAckLie })
 			harmless := c.event != nil && c.event.Harm == histories.HarmNone || c.event == nil && c.fault != "wipe:leader"

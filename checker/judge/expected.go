@@ -155,7 +155,8 @@ func (ev *evidence) checkFinalNotes(in *Input) []string {
 	})
 }
 
-// caveats lists the properties that the run could not check. They do not affect the verdict.
+// caveats lists the checks that do not apply to this system, workload or choice of faults. They do
+// not affect the verdict.
 func (ev *evidence) caveats(in *Input, checkers []checker.Checker) []string {
 	var classes []string
 	reasons := untestedFailover(ev.faults)

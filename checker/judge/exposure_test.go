@@ -74,7 +74,7 @@ func (r txnRun) history() histories.History {
 // judge checks the run's history. If losses is not nil, it stands for evidence from event logs.
 func (r txnRun) judge(p contract.Promise, losses []checker.Loss) judge.Judgement {
 	in := judge.Input{History: r.history(), NoScans: true, Promise: p}
-	return judgeWith(in, txn.New(txn.Config{}), stubChecker{Verdict: checker.Valid, Losses: losses})
+	return ignoringCoverage(judgeWith(in, txn.New(txn.Config{}), stubChecker{Verdict: checker.Valid, Losses: losses}))
 }
 
 // rulings lists each anomaly's transaction with the ruling on it.

@@ -144,7 +144,7 @@ func TestAcknowledgedCopyIsLostLater(t *testing.T) {
 		b.nemesis(histories.Heal, "wipe", "n1", "wiped")
 		b.read(histories.Final, "n2", 1000, 10)
 		p := contract.Promise{Groups: 1, Resends: resends, Permitted: func(contract.Facts) []contract.Permit { return []contract.Permit{lost} }}
-		got := judge.Judge(t.Context(), judge.Input{History: b.h, Promise: p, Rules: logRules(delivery.New()), NoScans: true})
+		got := ignoringCoverage(judge.Judge(t.Context(), judge.Input{History: b.h, Promise: p, Rules: logRules(delivery.New()), NoScans: true}))
 		require.Equal(t, want, got.Exit, "%+v", got.Anomalies)
 		require.Equal(t, checker.InconsistentOffsets, got.Anomalies[0].Class)
 	}

@@ -2,6 +2,7 @@ package judge_test
 
 import (
 	"context"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -127,3 +128,13 @@ func judgeWith(in judge.Input, checkers ...checker.Checker) judge.Judgement {
 
 // promotionText returns the text with which history format 1 records a promotion of n2.
 func promotionText(p histories.Promote) string { return histories.NewPromoteNote(0, "n2", p).Effect }
+
+// ignoringCoverage returns the verdict that the anomalies alone give, for a history that is too short to
+// have enough load or effective faults.
+func ignoringCoverage(j judge.Judgement) judge.Judgement {
+	isOtherReason := func(r judge.Reason) bool { return r != judge.ReasonTooLittleLoad && r != judge.ReasonNoFaultEffect }
+	if j.Exit == judge.ExitUnknown && len(j.Anomalies) > 0 && !slices.ContainsFunc(j.Reasons, isOtherReason) {
+		j.Exit, j.Unknown, j.Reasons = judge.ExitPermitted, nil, nil
+	}
+	return j
+}

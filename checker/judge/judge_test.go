@@ -37,8 +37,8 @@ func TestEarlyFailureReportsOnlyTheError(t *testing.T) {
 	require.Empty(t, append(got.Unknown, got.Incomplete...))
 }
 
-// Exit codes have the precedence 1 > 3 > 2 > 4 > 0. Allowed anomalies take precedence over a run
-// that tested too little, but not over an undecided checker.
+// Exit codes have the precedence 1 > 3 > 2 > 4 > 0. Allowed anomalies do not excuse a run that
+// tested too little.
 func TestExitCodePrecedence(t *testing.T) {
 	for i := range 1 << 6 {
 		has := func(bit int) bool { return i>>bit&1 == 1 }
@@ -68,12 +68,10 @@ func TestExitCodePrecedence(t *testing.T) {
 			want = judge.ExitError
 		case forbidden:
 			want = judge.ExitInvalid
-		case undecided || interrupted:
+		case undecided || interrupted || untested:
 			want = judge.ExitUnknown
 		case permitted:
 			want = judge.ExitPermitted
-		case untested:
-			want = judge.ExitUnknown
 		}
 		got := judgeWith(in, checkers...)
 		require.Equal(t, want, got.Exit, "failed %v, forbidden %v, undecided %v, interrupted %v, permitted %v, untested %v", failed, forbidden, undecided, interrupted, permitted, untested)
@@ -89,6 +87,27 @@ func TestExitCodePrecedence(t *testing.T) {
 		require.NotNil(t, s.Unknown)
 		require.NotNil(t, s.Incomplete)
 		require.NotNil(t, s.Faults)
+	}
+}
+
+// An allowed stall explains the missing scan of a node that stays down, but of no other.
+func TestAllowedStallNeedsScansOfTheNodesThatRespond(t *testing.T) {
+	mayStall := contract.Promise{Groups: 1, Permitted: func(contract.Facts) []contract.Permit {
+		return contract.Permits(checker.Stall, "it may stay down", []contract.Span{{Until: histories.Never, StallReason: contract.StallReason{Node: "n2"}}})
+	}}
+	for unscanned, want := range map[string]int{"n2": judge.ExitPermitted, "n1": judge.ExitUnknown} {
+		b := validHistory()
+		b.h = withoutOps(b.h, func(op *histories.Op) bool {
+			return op.Fault == histories.NoteRecovery || op.F == histories.Scan && op.Node == unscanned
+		})
+		b.nemesis(histories.Note, histories.NoteAway, "n2", "")
+		b.nemesis(histories.Note, histories.NoteRecovery, "", "")
+		b.setLastError("not healthy after 1m0s: n2 does not respond")
+		stall := checker.Anomaly{Class: checker.Stall, Part: -1, Witnesses: []int64{int64(len(b.h) - 1)}}
+		got := judgeWith(judge.Input{History: renumber(b.h), Promise: mayStall}, stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{stall}})
+		require.Equal(t, want, got.Exit, "%s: %v %v", unscanned, got.Unknown, got.Anomalies)
+		require.Equal(t, []string{"no complete scan of partition 0 on " + unscanned}, append(got.Unknown, got.Incomplete...))
+		require.Contains(t, got.Gaps, judge.ReasonMissingEvidence)
 	}
 }
 

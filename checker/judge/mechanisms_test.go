@@ -106,7 +106,7 @@ func (sc *lossScenario) judgeBy(guarantee contract.Promise) judge.Judgement {
 			e.Observations[0].Asked, e.Observations[0].Answered = now, now
 		}
 	}
-	return judgeWith(judge.Input{History: sc.h, NoScans: true, Promise: guarantee}, delivery.New())
+	return ignoringCoverage(judgeWith(judge.Input{History: sc.h, NoScans: true, Promise: guarantee}, delivery.New()))
 }
 
 func worstLoss(t *testing.T, j judge.Judgement) judge.AnomalySummary {

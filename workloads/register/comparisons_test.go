@@ -79,13 +79,14 @@ func TestMismatchThatRevealsALossGetsItsRuling(t *testing.T) {
 	}}
 	for writtenAt, want := range map[time.Duration]int{9 * time.Second: judge.ExitPermitted, 25 * time.Second: judge.ExitInvalid} {
 		h := afterInitialPut(func(h builder) {
+			h.CAS(1, 1, 1, 5).On("n1").Done() // a conclusive run has a successful cas
 			h.At(writtenAt).Put(1, 1, 2).On("n1").Done()
 			h.At(writtenAt+5*time.Second).CAS(1, 1, 2, 3).On("n1").Mismatch()
 			h.Put(1, 1, 4).On("n1").Done() // no get shows the loss
 			finalRead(h, 4)
 		})
 		j := judge.Judge(t.Context(), judge.Input{History: h, Rules: register.Judging, Promise: guarantees})
-		require.Equal(t, want, j.Exit)
+		require.Equal(t, want, j.Exit, j.Unknown)
 		require.Equal(t, checker.LostWrite, j.Anomalies[0].Class)
 	}
 }

@@ -115,10 +115,13 @@ func (c *Canary) touch() error {
 // windowExit returns a window's contribution to the verdict. A window need not prove anything by
 // itself, so it is not inconclusive merely because it had little load.
 func windowExit(j *judge.Judgement) int {
-	if j.Exit == judge.ExitUnknown && !slices.ContainsFunc(j.Reasons, makesWindowInconclusive) {
-		return judge.ExitValid
+	switch {
+	case j.Exit != judge.ExitUnknown || slices.ContainsFunc(j.Reasons, makesWindowInconclusive):
+		return j.Exit
+	case len(j.Anomalies) > 0:
+		return judge.ExitPermitted
 	}
-	return j.Exit
+	return judge.ExitValid
 }
 
 func makesWindowInconclusive(r judge.Reason) bool {

@@ -91,7 +91,7 @@ func TestFirstFaultIsSkippedOnDegradedCluster(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, f.hookCalls())
 		require.Equal(t, judge.ExitUnknown, res.Summary.Exit, res.Why())
-		require.Contains(t, res.Why(), "did not test kill")
+		require.Contains(t, res.Why(), "the kill fault had no effect")
 
 		s.Nemesis, s.Remote.Operator, f.logs = nil, "", [partitions][]int64{}
 		res, err = f.catalog().Run(t.Context(), s, experiment.Hooks{})
