@@ -137,8 +137,9 @@ func TestHostFileSystemErrorDoesNotReachNode(t *testing.T) {
 	require.NotContains(t, resp, "too many open files")
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	require.ErrorIs(t, tc.Watch(ctx), sandbox.ErrGone)
-	tc.wantStopErr = "the host file system failed while storing the disk"
+	err = tc.Watch(ctx)
+	require.ErrorIs(t, err, sandbox.ErrGone)
+	require.ErrorContains(t, err, "the host file system failed while storing the disk")
 }
 
 // The workload may end, and cancel the context, during an injection. A node may also delete a file

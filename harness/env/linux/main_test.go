@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/nodes/sandbox"
 	"github.com/assay-project/assay/internal/process/program"
 	"github.com/assay-project/assay/internal/testing/trials"
 )
@@ -65,10 +66,9 @@ func TestMain(m *testing.M) {
 // testCluster is a cluster whose nodes run testdata/node.
 type testCluster struct {
 	*Cluster
-	t           *testing.T
-	place       target.Place
-	dir         string
-	wantStopErr string // substring of the error expected from Stop; "" if it must succeed
+	t     *testing.T
+	place target.Place
+	dir   string
 }
 
 // newTestCluster returns a cluster that has not been started. configure, if not nil, adjusts a
@@ -100,12 +100,7 @@ func newIdleTestCluster(t *testing.T, nodes int, configure func(*target.Process)
 	require.NoError(t, err)
 	tc.assayPath = os.Getenv(assayPathEnv) // saves a go build check on every start
 	t.Cleanup(func() {
-		err := tc.Stop(context.Background())
-		if tc.wantStopErr == "" {
-			require.NoError(t, err)
-		} else {
-			require.ErrorContains(t, err, tc.wantStopErr)
-		}
+		require.NoError(t, tc.Stop(context.Background()))
 		require.NoDirExists(t, tc.cfg.Dir)
 		require.Empty(t, processesUsing(tc.dir))
 	})
@@ -124,7 +119,10 @@ func processesUsing(dir string) (pids []string) {
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range processes {
 		mounts, _ := os.ReadFile(p + "/mountinfo")
-		uses := strings.Contains(string(mounts), dir)
+		uses := false
+		for mount := range strings.Lines(string(mounts)) { // the /tmp of another run's node may show dir too
+			uses = uses || strings.Contains(mount, dir) && strings.Contains(mount, " "+sandbox.ConfigDir+" ")
+		}
 		files, _ := filepath.Glob(p + "/fd/*")
 		for _, f := range files {
 			to, _ := os.Readlink(f)
