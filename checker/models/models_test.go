@@ -268,6 +268,12 @@ func TestFewOfManyKeysMayEndWithoutARead(t *testing.T) {
 	}
 }
 
+func TestIgnoredNilReadStillFollowsItsWrite(t *testing.T) {
+	res, err := models.Check(t.Context(), parseHistory(t, "0 write 1 | 0 read nil"), models.Options{IgnoreNilReads: true})
+	require.NoError(t, err)
+	require.Equal(t, "valid", summarize(res))
+}
+
 func TestOneValueFillsALog(t *testing.T) {
 	var pairs strings.Builder
 	for offset := range 300_000 { // a quadratic check would take minutes

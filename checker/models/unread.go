@@ -34,19 +34,16 @@ func (cs *checkState) requireReadsAfterWrites(ops []*op) {
 			lastRead[loc] = o // ops are in call order
 		}
 	}
-	isRegister := slices.Contains([]string{"register", "cas-register", "multi-register"}, cs.res.Model)
-	isIgnored := func(v jepsen.Value) bool { return isRegister && cs.opts.IgnoreNilReads && v == jepsen.Nil }
 	for _, o := range ops {
 		switch {
 		case !isOK(o):
 		case o.F == "txn":
 			for step := range o.Out.Items() {
 				parts := slices.Collect(step.Items()) // parseAccesses has checked the shape
-				record(o, location{o.Key, parts[1]}, isWriteStep(step), !isWriteStep(step) && !isIgnored(parts[2]))
+				record(o, location{o.Key, parts[1]}, isWriteStep(step), !isWriteStep(step))
 			}
 		default:
-			isIgnoredRead := o.F == "read" && isIgnored(o.Out)
-			record(o, location{key: o.Key}, isWrite(o.F), observesState(o) && !isIgnoredRead)
+			record(o, location{key: o.Key}, isWrite(o.F), observesState(o))
 		}
 	}
 	total := len(written)
