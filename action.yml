@@ -122,7 +122,7 @@ runs:
         fi
         {
           if [ -f "$store/summary.md" ]; then head -c 80000 "$store/summary.md" && echo; fi
-          echo "### $title ${args[*]}"
+          echo "### $title" # without the arguments, which can have passwords
           printf '\nExit code %s\n\n```\n' "$code"
           head -c 500000 "$store.txt" # GitHub allows 1 MiB per step
           printf '\n```\n'

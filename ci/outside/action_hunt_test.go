@@ -23,7 +23,7 @@ func TestActionHunts(t *testing.T) {
 	trials.Integration(t, "runs the GitHub action")
 	r := runActionStep(t, map[string]string{"hunt": "--mode dledger --workload log \\\n --seeds 1 --seed 1", "permitted": "true"})
 	require.Zero(t, r.exitCode, r.log)
-	require.Contains(t, r.summary, "### assay hunt --mode dledger --workload log --seeds 1 --seed 1\n")
+	require.Contains(t, r.summary, "### assay hunt\n")
 	require.Contains(t, r.summary, "0 new failures in 1 run")
 	require.FileExists(t, filepath.Join(r.output(t, "runs"), "index.html"))
 	require.FileExists(t, r.output(t, "junit"))

@@ -131,7 +131,7 @@ func TestActionRuns(t *testing.T) {
 	r := runActionStep(t, map[string]string{"run": "--nemesis kill \\\n  --time 10s \\ \r\n  --interval 4s\n--seed '1' \\\n"})
 	require.Zero(t, r.exitCode, r.log)
 	require.Contains(t, r.log, "VALID (exit 0)")
-	require.Contains(t, r.summary, "### assay run --nemesis kill --time 10s --interval 4s --seed 1\n\nExit code 0\n\n```\nseed 1\n")
+	require.Contains(t, r.summary, "### assay run\n\nExit code 0\n\n```\nseed 1\n")
 	require.Equal(t, "exit=0\n", r.outputs, "no runs to upload")
 	exit, version, _ := binary(filepath.Join(r.path, "assay")).run(t, "version")
 	require.Zero(t, exit)
