@@ -18,6 +18,7 @@ import (
 
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // socketEnv is the environment variable with the path of the control socket. --socket overrides it.
@@ -57,7 +58,7 @@ NODE is one of:
   assay cluster processed`,
 		Args: exactArgs(0, "flags or one of its commands"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := f.resolve(cmd); err != nil {
+			if err := f.resolve(cmd, a.secrets); err != nil {
 				return err
 			}
 			return a.runCluster(cmd.Context(), &f)
@@ -98,8 +99,9 @@ func (f *clusterFlags) bindListener(fl *pflag.FlagSet) {
 	fl.StringArrayVar(&f.users, "user", nil, "require SASL (PLAIN or SCRAM), and accept `NAME:PASSWORD`; may be repeated")
 }
 
-// resolve validates the flags and fills in the cluster configuration from them.
-func (f *clusterFlags) resolve(cmd *cobra.Command) (err error) {
+// resolve validates the flags and fills in the cluster configuration from them. It adds the
+// users' passwords to secrets.
+func (f *clusterFlags) resolve(cmd *cobra.Command, secrets *secret.Set) (err error) {
 	if len(f.ids) > 0 {
 		f.RequireID = true
 		if f.ID, err = testcluster.ParseID(f.ids); err != nil {
@@ -127,6 +129,7 @@ func (f *clusterFlags) resolve(cmd *cobra.Command) (err error) {
 			return errors.New("--user has no password (want NAME:PASSWORD)")
 		}
 		f.Listener.Users[name] = password
+		secrets.AddLogin(name, password)
 	}
 	if !cmd.Flags().Changed("seed") {
 		f.Seed, err = experiment.DrawSeed()

@@ -30,7 +30,7 @@ func junitSubject(cmd *cobra.Command) string {
 			words = append(words, name+"="+flag.Value.String())
 		}
 	}
-	return new(secret.Set).HideText("argument", strings.Join(words, " "))
+	return strings.Join(new(secret.Set).HideWords(words), " ")
 }
 
 // writeJUnitError writes a command's error to the file that --junit names. It keeps a result that the

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -129,7 +130,7 @@ func TestSecretsReachNoFileAndNoOutput(t *testing.T) {
 	require.NoError(t, os.Symlink(programtest.Assay(t), program))
 	scenarios := map[string]func(secretUser){
 		"options": useSecretOptions, "hunt": huntWithSecrets, "errors": mistypeSecrets, "service": testServiceWithSecrets,
-		"existing cluster": useSecretClientConfig, "target file": useSecretTargetFile,
+		"existing cluster": useSecretClientConfig, "target file": useSecretTargetFile, "killed": killRunWithSecrets,
 	}
 	var ran sync.Map
 	t.Cleanup(func() {
@@ -199,7 +200,8 @@ func mistypeSecrets(u secretUser) {
 	u.writeInput("compose.yaml", "services: {db: {environment: [POSTGRES_PASSWORD=MARK], ports: MARK}}")
 	u.writeInput("history.jsonl", "")
 	for i, args := range []string{
-		"run --set dsn=URL", "run --set URL", "run --set password=MARK-1 --set password=MARK-2", "run --set flush=URL", "run URL",
+		"run --set dsn=URL", "run --set dbPass=MARK", "run --set dsn=postgres://me@corp.com:MARK@localhost/x",
+		"run --set URL", "run --set password=MARK-1 --set password=MARK-2", "run --set flush=URL", "run URL",
 		"run --mode URL", "run --target URL", "run --time URL", "run --bootstrap URL", "hunt --set db.token=MARK", "contract --set dsn=URL",
 		"run --bootstrap 127.0.0.1:1 --client-config password=MARK", "run --compose $IN/compose.yaml",
 		"run --compose-allow-host URL", "service --in a --out b --allow-host URL -- true",
@@ -219,7 +221,8 @@ func testServiceWithSecrets(u secretUser) {
 		environment = "DB_PASSWORD=MARK-variable DATABASE_URL=postgres://app:MARK-url@localhost/x "
 		service     = "assay service --in a --out b --nodes 1 --patience 1s --junit service.xml --json "
 	)
-	rerun := u.rerunCommand(u.run(2, environment+service+`--user app:MARK-user --header 'Authorization=Bearer MARK-header' `+
+	rerun := u.rerunCommand(u.run(2, environment+service+`--user app:MARK-user --user b:7/MARK --user 'd:$(MARK)' `+
+		`--header 'Authorization=Bearer MARK-header' `+
 		`--key token=MARK-key --message '{"id":"{{.id}}","password":"MARK-message"}' --malformed secret=MARK-malformed `+
 		`--break 'PGPASSWORD=MARK-break true' --heal 'true redis-cli -a MARK-heal' `+
 		`-- "$IN/service" --password MARK-flag app:MARK-dsn@/db MARK-user MARK-variable`))
@@ -267,7 +270,12 @@ func useSecretTargetFile(u secretUser) {
 guarantee: leader-flushed
 nodes: 1
 options: {dsn: unset, backup: "postgres://app:MARK-default@localhost/x"}
-env: {ADMIN: '{{env "FOR_NODE"}}', SHARED: "{{.secret}}"}
+env:
+  ADMIN: '{{env "FOR_NODE"}}'
+  SHARED: "{{.secret}}"
+  KEY_PASSPHRASE: >-
+    a long
+    MARK phrase
 command: [sh, -c, 'env; echo "started with $*"; exit 1', sh, --password=MARK-literal, "{{.options.dsn}}", "{{.options.backup}}"]
 `)
 	const environment = "FOR_NODE=MARK-template INHERITED=MARK-inherited "
@@ -279,4 +287,25 @@ command: [sh, -c, 'env; echo "started with $*"; exit 1', sh, --password=MARK-lit
 		require.Contains(u, log, line)
 	}
 	require.Contains(u, u.run(1, environment+"assay run --env linux --target runs/*/target.yaml"), "ASSAY_SECRET_TARGET_FILE")
+}
+
+// killRunWithSecrets kills a run as soon as its node has logged a password.
+func killRunWithSecrets(u secretUser) {
+	if err := linux.Available(u.Context()); err != nil && os.Getenv("CI") != "true" {
+		u.Skip(err)
+	}
+	u.home = u.TempDir() // in a killed run, only the directory is private
+	u.writeInput("target.yaml", `protocol: kafka
+guarantee: leader-flushed
+nodes: 1
+options: {dsn: unset}
+command: [sh, -c, 'while echo "using $0"; do sleep 0.01; done', "{{.options.dsn}}"]
+`)
+	run := u.command("exec assay run --target $IN/target.yaml --set dsn=x://app:MARK@localhost --env linux")
+	require.NoError(u, run.Start())
+	assert.Eventually(u, func() bool { return u.command("test -s runs/*/nodes/n1.log").Run() == nil }, time.Minute, 20*time.Millisecond)
+	require.NoError(u, run.Process.Kill())
+	require.Error(u, run.Wait())
+	require.Contains(u, u.readAll("runs/*/nodes/n1.log"), "using x://app:******@localhost")
+	u.run(0, "! grep -r MARK runs")
 }

@@ -145,7 +145,7 @@ func realTimeFactory(build func(c ClusterConfig, id, logDir string, log *slog.Lo
 		if err != nil {
 			return nil, nil, fmt.Errorf("creating the environment log: %w", err)
 		}
-		log := slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: c.forwardWarning}))
+		log := slog.New(slog.NewTextHandler(c.secrets.Writer(f), &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: c.forwardWarning}))
 		cluster, err := build(c, RunID(c.Run), c.Run.NodesDir(), log)
 		return cluster, func() error {
 			saveEvents()

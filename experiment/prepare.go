@@ -89,7 +89,7 @@ func (p *Prepared) needsServer() bool {
 // directory. The returned function releases the cluster's resources.
 func (p *Prepared) newCluster(cfg ClusterConfig) (harness.Cluster, func() error, error) {
 	cfg.Target, cfg.Config, cfg.Options, cfg.Seed = p.target, p.config, p.envOptions, p.Seed
-	cfg.Config.Workload, cfg.Config.OnSecret = p.Workload, cfg.onSecret
+	cfg.Config.Workload, cfg.Config.Secrets = p.Workload, cfg.secrets
 	cfg.Config.ProxyClients = p.planHasTrait(histories.SelectsClients)
 	cfg.shiftsClocks, cfg.faultTraits = p.shiftsClocks(), p.environmentTraits()
 	c, closeCluster, err := p.env.New(cfg)

@@ -13,9 +13,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/files/privatedir"
-	"github.com/assay-project/assay/internal/files/textfile"
 	"github.com/assay-project/assay/internal/output/secret"
 )
 
@@ -51,15 +49,6 @@ func (p *Prepared) hideEffectiveOptions() {
 	p.options = p.catalog.hideOptions(p.options)
 }
 
-// hideTargetFile returns f itself if it has no secret, and otherwise a copy with placeholders.
-func (c Catalog) hideTargetFile(f *target.UserFile) *target.UserFile {
-	text := string(textfile.Decode(f.Text, nil))
-	if hidden := c.secrets.HideText("target-file", text); hidden != text {
-		return &target.UserFile{Path: f.Path, Text: []byte(hidden)}
-	}
-	return f
-}
-
 // requireSecrets returns an error if the value of a placeholder is unknown, as in a rerun.
 func (r *Resolved) requireSecrets() (err error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Options)) {
@@ -81,7 +70,7 @@ func (p *Prepared) knownSecrets() *secret.Set {
 	known.LearnEnvironment()
 	known.LearnFile(p.Remote.ClientConfig)
 	if compose := p.Remote.project; compose != nil {
-		known.Add(compose.Credentials()...)
+		known.AddExact(compose.Credentials()...)
 	}
 	return known
 }

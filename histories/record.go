@@ -45,7 +45,8 @@ func (r *Recorder) Keep() *Recorder {
 }
 
 // Mask makes the Recorder pass each text that can quote another program through a function, which
-// removes secrets. No checker decides by those texts. Call it before the first Record.
+// removes secrets. It must keep the words by which checkers judge an exit, such as "runtime error:"
+// and "panicked at". Call Mask before the first Record.
 func (r *Recorder) Mask(mask func(text string) string) *Recorder {
 	r.mu.Lock()
 	defer r.mu.Unlock()

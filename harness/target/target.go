@@ -18,6 +18,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/usage"
 )
 
@@ -195,9 +196,9 @@ type Config struct {
 	ProxyClients bool `json:",omitempty"`
 	// Workload is the name of the run's workload, if there is one. Only New receives it.
 	Workload string `json:"-"`
-	// OnSecret, if set, must get each password that New or a node's start reads or makes up. The run's
-	// logs and errors then do not show it.
-	OnSecret func(value string) `json:"-"`
+	// Secrets, if set, are masked in the nodes' output. Add each password that New or a node's start
+	// reads or makes up.
+	Secrets *secret.Set `json:"-"`
 
 	rollout *rollout // set by Target.System
 }

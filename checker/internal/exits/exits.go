@@ -1,6 +1,8 @@
 // Package exits derives when a node exited by itself or failed to start, its last lines, and the
 // circumstances: the state of its disk, and what the faults and the machine were doing. None of them
 // depends on the server's exit code. The package does not know what a guarantee allows.
+//
+// The output has been masked. Each phrase by which an exit is judged must be one that package secret keeps.
 package exits
 
 import (

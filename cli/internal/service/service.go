@@ -142,7 +142,7 @@ func Run(ctx context.Context, o Options) (*view.Result, error) {
 	shared := new(runContext)
 	d := &driver{
 		runContext: shared,
-		procs:      &supervisor{runContext: shared, command: o.Command, network: network},
+		procs:      &supervisor{runContext: shared, command: o.Command, network: network, secrets: o.Secrets},
 		Options:    o,
 		plan:       plan,
 		ids:        newIDScheme(),

@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/cli/internal/service/internal/proctree"
 	"github.com/assay-project/assay/cluster/testcluster"
 	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/records/serverlog"
 )
@@ -42,6 +43,7 @@ const anyHostHint = "--allow-host '" + egress.AnyHost + "' runs it with your who
 // rounds. Unless a method says otherwise, only the driving goroutine calls it.
 type supervisor struct {
 	*runContext
+	secrets   *secret.Set
 	command   []string
 	network   *egress.Guard
 	hasGroup  bool // the service was in a consumer group in the baseline
@@ -65,6 +67,7 @@ type process struct {
 	*proctree.Tree
 	instance   int
 	log        *logWatcher
+	drainLog   func()
 	terminated bool
 	lastScan   time.Time
 	killed     atomic.Bool
@@ -100,7 +103,7 @@ func (s *supervisor) startInstance(number int) *instance {
 }
 
 func (s *supervisor) spawn(inst *instance) error {
-	log, err := os.OpenFile(s.logPath(inst.number), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	log, drainLog, err := s.secrets.OpenLog(s.logPath(inst.number))
 	if err != nil {
 		return err
 	}
@@ -120,7 +123,7 @@ func (s *supervisor) spawn(inst *instance) error {
 	} else if err != nil {
 		return fmt.Errorf("cannot run the service: %w", err)
 	}
-	inst.process = &process{Tree: tree, instance: inst.number, log: inst.log}
+	inst.process = &process{Tree: tree, instance: inst.number, log: inst.log, drainLog: drainLog}
 	s.recordEvent(otherEvent, "instance %d started", inst.number)
 	return nil
 }
@@ -161,13 +164,14 @@ func (s *supervisor) reap(inst *instance) {
 	if err := p.Wait(); err != nil {
 		inst.lastExit = err.Error()
 	}
+	s.abortOnError(p.Close())
+	p.drainLog()
 	if !p.terminated && !p.killed.Load() {
 		p.log.poll()
 		s.recordEvent(exitEvent, "instance %d exited by itself (%s)", inst.number, inst.lastExit)
 		inst.restartAt = time.Now().Add(min(time.Duration(inst.exits)*250*time.Millisecond, 2*time.Second))
 		inst.exits++
 	}
-	s.abortOnError(p.Close())
 	noneRunning := !slices.ContainsFunc(s.instances, func(other *instance) bool { return other.process != nil })
 	if noneRunning {
 		s.awaitDisconnect()
@@ -245,6 +249,7 @@ func (s *supervisor) killAll() (err error) {
 	for _, inst := range s.instances {
 		if inst.process != nil {
 			err = errors.Join(err, inst.process.Close())
+			inst.process.drainLog()
 		}
 		inst.log.stop()
 	}

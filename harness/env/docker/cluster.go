@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/nodes/agent"
 	"github.com/assay-project/assay/internal/nodes/gateway"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -57,7 +58,8 @@ type Config struct {
 type Cluster struct {
 	targetName   string // for error messages
 	runID        string
-	logDir       string // empty if logs are discarded
+	logDir       string      // empty if logs are discarded
+	secrets      *secret.Set // masked in the logs; may be nil
 	logTimes     fleet.LogTimes
 	exits        fleet.Exits
 	program      string // see findProgram
@@ -104,7 +106,7 @@ func New(cfg Config) (*Cluster, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Cluster{
-		runID: cfg.RunID, logDir: cfg.LogDir, program: cfg.Program, logger: cfg.Logger,
+		runID: cfg.RunID, logDir: cfg.LogDir, secrets: cfg.Config.Secrets, program: cfg.Program, logger: cfg.Logger,
 		clientShaper: newClientShaper(), lifecycle: fleet.NewLifecycle(), plannedFaults: cfg.PlannedFaults,
 	}
 	c.disks = newDiskManager(c, cfg.Disk)

@@ -27,6 +27,7 @@ import (
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/internal/files/yamlfile"
 	"github.com/assay-project/assay/internal/nodes/gateway"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/output/text"
 )
 
@@ -38,8 +39,8 @@ type Project struct {
 	dir         string
 	command     []string // runs Docker Compose
 	model       *model
-	secrets     []string // never shown in errors
-	credentials []string // those of secrets that are certain
+	secrets     *secret.Set // never shown in errors
+	credentials []string    // those of secrets that are certain
 	engine      *engine
 	gateway     *gateway.Client // set by Up
 	rules       fleet.NetworkRules

@@ -119,7 +119,7 @@ func TestProjectIsIsolatedFromUserInstance(t *testing.T) {
 		return err != nil || len(notes) > 0 && len(p.filterContainers(func(ctr serviceContainer) bool { return ctr.restarts > 0 })) > 0
 	}, time.Minute, 100*time.Millisecond)
 	require.NoError(t, err)
-	require.Contains(t, notes[0], "read /last-step [hidden]")
+	require.Contains(t, notes[0], "read /last-step *******")
 	require.Regexp(t, `^service looping .*\n.*read /absent`, p.Restarted(ctx).Error())
 	for _, name := range []string{"app.db", "data/sub/f"} {
 		data, err := os.ReadFile(filepath.Join(dir, name))

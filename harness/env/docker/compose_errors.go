@@ -4,11 +4,9 @@ package docker
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"regexp"
@@ -25,16 +23,8 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-const (
-	redacted = "[hidden]"
-	// secretName matches the name of a setting that may be a credential.
-	secretName = `(?i)(?:pass|pwd|secret|token|credential|jaas|auth\b|key\b|user_)`
-	// secretValue captures the value of such a setting, or the credentials in a URL.
-	secretValue = secretName + `[\w.-]*["']?[=:\s]+["']?([^\s"';,\]]+)|://(?:[^\s/@:]*:)?([^\s@]+)@`
-	// minRedactedLength is the length from which a variable's value is redacted regardless of its
-	// name.
-	minRedactedLength = 6
-)
+// minRedactedLength is the length from which a variable's value is redacted regardless of its name.
+const minRedactedLength = 6
 
 // configError reports that Compose rejected the files. Compose's message can quote any of their
 // values, and the secrets among them are not known yet. So only the error locations are shown.
@@ -49,53 +39,58 @@ func configError(command []string, stderr string) error {
 		hint, strings.Join(command, " "))
 }
 
-// findSecrets returns the values in a decoded Compose configuration that may be credentials, the
-// longest first. credentials omits those that are only long, such as addresses.
-func findSecrets(root mapping) (all, credentials []string) {
-	found := make(map[string]bool) // true for a credential
-	isSecret, values := regexp.MustCompile(secretName), regexp.MustCompile(secretValue)
+// findSecrets returns the values in a decoded Compose configuration that may be credentials. credentials
+// omits those that are only long, such as addresses.
+func findSecrets(root mapping) (all *secret.Set, credentials []string) {
+	all = new(secret.Set)
+	unescape := func(value any) string { return strings.ReplaceAll(fmt.Sprint(value), "$$", "$") }
+	var long []string
 	for name := range lookup(root, "services") {
 		s := lookup(root, "services", name)
-		texts := []any{s["command"], s["entrypoint"], lookup(s, "healthcheck")["test"], lookup(s, "build")["context"]}
 		for _, variables := range []mapping{lookup(s, "environment"), lookup(s, "build", "args")} {
 			for key, value := range variables {
-				texts = append(texts, value)
-				if text := fmt.Sprint(value); len(text) >= minRedactedLength || isSecret.MatchString(key) {
-					text = strings.ReplaceAll(text, "$$", "$")
-					found[text] = found[text] || secret.IsName(key)
+				if value == nil {
+					continue
+				}
+				all.LearnSetting(key, unescape(value))
+				if len(unescape(value)) >= minRedactedLength {
+					long = append(long, unescape(value))
 				}
 			}
 		}
-		for _, match := range values.FindAllStringSubmatch(fmt.Sprintln(texts...), -1) {
-			found[strings.ReplaceAll(match[1]+match[2], "$$", "$")] = true
+		for _, command := range []any{s["command"], s["entrypoint"], lookup(s, "healthcheck")["test"], lookup(s, "build")["context"]} {
+			list, isList := command.([]any)
+			if !isList {
+				list = []any{command}
+			}
+			var words []string
+			for _, word := range list {
+				words = append(words, unescape(word))
+			}
+			all.Learn(words...)
 		}
 	}
 	for name := range lookup(root, "secrets") {
 		source := lookup(root, "secrets", name)
-		found[os.Getenv(stringAt(source, "environment"))] = true
+		all.AddExact(os.Getenv(stringAt(source, "environment")))
 		if info, err := os.Stat(stringAt(source, "file")); err == nil && info.Mode().IsRegular() && info.Size() < 1<<16 {
 			data, _ := os.ReadFile(stringAt(source, "file"))
-			found[strings.TrimSpace(string(data))] = true
+			all.AddExact(strings.TrimSpace(string(data)))
 		}
 	}
-	delete(found, "")
-	all = slices.SortedFunc(maps.Keys(found), func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
-	return all, slices.DeleteFunc(slices.Clone(all), func(value string) bool { return !found[value] })
+	credentials = all.Values()
+	all.AddExact(long...)
+	return all, credentials
 }
 
 // Credentials returns the passwords and tokens in the project's configuration.
 func (p *Project) Credentials() []string { return p.credentials }
 
 // redactedTail returns the end of a program's output, indented and without credentials.
-func redactedTail(output string, secrets []string) (tail string) {
-	var pairs []string
-	for _, value := range secrets {
-		pairs = append(pairs, value, redacted)
-	}
-	output = strings.NewReplacer(pairs...).Replace(output)
-	// A service can also print credentials from its mounted files.
-	output = regexp.MustCompile(`(`+secretName+`[\w.-]*["']?[=: \t]+).+`).ReplaceAllString(output, "${1}"+redacted)
-	output = regexp.MustCompile(`://\S+@`).ReplaceAllString(output, "://"+redacted+"@")
+func redactedTail(output string, secrets *secret.Set) (tail string) {
+	secrets = secrets.Clone()
+	secrets.Learn(output) // a service can also print credentials from its mounted files
+	output = secrets.Mask(output)
 	lines := strings.FieldsFunc(output, func(r rune) bool { return r == '\n' || r == '\r' })
 	for _, line := range lines[max(0, len(lines)-errorTailLines):] {
 		tail += fmt.Sprintf("\n  %.500s", line)

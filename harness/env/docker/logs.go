@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 const (
@@ -33,31 +33,32 @@ const (
 
 // nodeOutput is the output of one start of a container.
 type nodeOutput struct {
-	detach func()
-	done   chan struct{} // closed when the output has ended and is written
+	secrets *secret.Set // masked in the file
+	detach  func()
+	done    chan struct{} // closed when the output has ended and is written
 
 	mu   sync.Mutex // guards tail
 	tail []byte     // the last lastLineBytes
 }
 
 // followOutput attaches to the container of a stopped node. Its output is appended to
-// <dir>/<node>.log, unless dir is empty, until the container stops. If the container cannot be
+// its log, if there is one, until the container stops. If the container cannot be
 // started, the caller detaches.
-func (e *engine) followOutput(ctx context.Context, n *node, dir string, logger *slog.Logger) (*nodeOutput, error) {
+func (c *Cluster) followOutput(ctx context.Context, e *engine, n *node) (*nodeOutput, error) {
 	attached, err := e.api.ContainerAttach(ctx, n.name, client.ContainerAttachOptions{Stream: true, Stdout: true, Stderr: true})
 	if err != nil {
 		return nil, fmt.Errorf("attach to container %s: %w", n.name, err)
 	}
 	path := os.DevNull
-	if dir != "" {
-		path = fleet.LogPath(dir, n.ID)
+	if c.logDir != "" {
+		path = fleet.LogPath(c.logDir, n.ID)
 	}
-	o := &nodeOutput{detach: attached.Close, done: make(chan struct{})}
+	o := &nodeOutput{secrets: c.secrets, detach: attached.Close, done: make(chan struct{})}
 	go func() {
 		defer close(o.done)
 		defer attached.Close()
 		if err := o.copyTo(path, attached.Reader); err != nil && !errors.Is(err, net.ErrClosed) {
-			logger.Warn("a node's log is incomplete", "node", n.ID, "err", err)
+			c.logger.Warn("a node's log is incomplete", "node", n.ID, "err", err)
 		}
 	}()
 	return o, nil
@@ -69,10 +70,11 @@ func (o *nodeOutput) copyTo(path string, stream io.Reader) error {
 	if err != nil {
 		return err
 	}
-	both := io.MultiWriter(o, file)
+	masked := o.secrets.Writer(file)
+	both := io.MultiWriter(o, masked)
 	stdout, stderr := &lineWriter{to: both}, &lineWriter{to: both}
 	_, err = stdcopy.StdCopy(stdout, stderr, stream)
-	return errors.Join(err, stdout.endLine(), stderr.endLine(), file.Close())
+	return errors.Join(err, stdout.endLine(), stderr.endLine(), masked.Flush(), file.Close())
 }
 
 // Write keeps the end of the output.

@@ -161,7 +161,7 @@ func (c *Cluster) startContainer(ctx context.Context, e *engine, n *node) (*node
 		n.storedRules = rules
 	}
 	n.output.Load().waitBriefly(callCtx) // keep the log in order
-	output, err := e.followOutput(callCtx, n, c.logDir, c.logger)
+	output, err := c.followOutput(callCtx, e, n)
 	if err != nil {
 		return nil, err
 	}

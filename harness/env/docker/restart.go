@@ -19,6 +19,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // stop implements target.Place.Stop.
@@ -110,7 +111,9 @@ func (c *Cluster) saveLogs(ctx context.Context, e *engine, n *node) {
 	if n.spec.logDir == "" || c.logDir == "" || n.containerID == "" {
 		return
 	}
-	if err := e.copyFiles(ctx, n.name, n.spec.logDir, filepath.Join(c.logDir, string(n.ID)), os.O_APPEND); err != nil {
+	dir := filepath.Join(c.logDir, string(n.ID))
+	err := e.copyFiles(ctx, n.name, n.spec.logDir, dir, os.O_APPEND)
+	if err = errors.Join(err, c.secrets.MaskFiles(secret.FilesIn(dir))); err != nil {
 		c.logger.Warn("a node's own logs are incomplete", "node", n.ID, "err", err)
 	}
 }

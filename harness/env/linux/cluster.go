@@ -104,6 +104,7 @@ func probeHost(ctx context.Context, checkOptional bool) ([]string, error) {
 // process, the error is harness.ErrUnsupported.
 func New(cfg Config) (*Cluster, error) {
 	c := &Cluster{cfg: cfg, created: time.Now(), rulesLock: make(chan struct{}, 1), searched: map[harness.NodeID]int64{}}
+	c.Secrets = cfg.Config.Secrets
 	c.Life, c.LogDir, c.Logger = fleet.NewLifecycle(), cfg.LogDir, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	c.Events, c.Disks = cfg.Events, &c.disks
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.sendRequest, c.dialUnchecked, c.portAddr

@@ -93,6 +93,7 @@ func New(cfg Config) (*Cluster, error) {
 		assayPathLock: make(chan struct{}, 1),
 	}
 	c.Life, c.Logger = fleet.NewLifecycle(), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	c.Secrets = cfg.Config.Secrets
 	c.LogDir = cmp.Or(cfg.LogDir, rd.defaultLogDir()) // needed to report an unexpected exit
 	c.Events = cfg.Events
 	c.Spawn, c.Do, c.Dial, c.Addr = c.spawn, c.handleRequest, dialUnchecked, c.addr

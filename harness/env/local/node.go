@@ -42,7 +42,7 @@ func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec,
 	if err := cmp.Or(n.writeFiles(spec), checkPortsFree(c.endpoints(n))); err != nil {
 		return err
 	}
-	log, err := os.OpenFile(spec.Output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, drainLog, err := c.Secrets.OpenLog(spec.Output)
 	if err != nil {
 		return fmt.Errorf("open its log: %w", err)
 	}
@@ -54,7 +54,7 @@ func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec,
 	if err := c.starter.start(cmd); err != nil {
 		return err
 	}
-	p := &process{Process: base, cmd: cmd, stopSignal: spec.StopSignal}
+	p := &process{Process: base, cmd: cmd, stopSignal: spec.StopSignal, drainLog: drainLog}
 	p.PID, p.Moved, p.Explain = cmd.Process.Pid, p.freezeViolation, func(err error) error {
 		return c.annotatePortConflict(n, p, err)
 	}

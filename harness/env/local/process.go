@@ -33,6 +33,7 @@ type process struct {
 	*fleet.Process // its PID is also the process group ID
 	cmd            *exec.Cmd
 	stopSignal     string
+	drainLog       func()
 	freeze         *freezeState // nil unless frozen; guarded by the node's lock
 }
 
@@ -48,6 +49,7 @@ func (p *process) reap(id harness.NodeID, logger *slog.Logger) {
 	if !killGroupAndWait(p.PID) {
 		logger.Warn("a node's process group did not exit", "node", id, "group", p.PID)
 	}
+	p.drainLog()
 	p.End()
 }
 

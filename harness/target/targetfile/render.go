@@ -46,11 +46,11 @@ func (c *cluster) newRenderer(id harness.NodeID, start operator.Start, data, con
 		v["version"] = c.config.ForNode(id).Options[target.OptVersion]
 	}
 	expander := newExpander()
-	if onSecret := c.config.OnSecret; onSecret != nil {
-		onSecret(c.secret)
+	if secrets := c.config.Secrets; secrets != nil {
+		secrets.Add(c.secret)
 		expander.Funcs["env"] = func(name string) (string, error) {
 			value, err := lookupEnv(name)
-			onSecret(value)
+			secrets.Add(value)
 			return value, err
 		}
 	}

@@ -61,6 +61,7 @@ type Spec struct {
 	Mount   string            // the disk's mount point; defaults to its backing directory
 	Dir     string            // working directory; defaults to the mount point
 	Output  string            // file to append output to; defaults to the caller's output
+	Secrets []string          // masked in Output
 	Host    string            // host name; defaults to the caller's
 	// UID and GID are the program's IDs in a new user namespace. If UID is 0, the program keeps the
 	// caller's IDs.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/assay-project/assay/internal/nodes/powerfs"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // Machine is an emulated disk, and at most one program that runs on it. The program runs in its own
@@ -37,7 +38,8 @@ type instance struct {
 	requestLock chan struct{} // capacity 1; serializes requests to init
 	control     *os.File
 	responses   *json.Decoder
-	holds       *os.File      // connected to serveHolds
+	holds       *os.File // connected to serveHolds
+	drainLog    func()
 	exited      chan struct{} // closed when all processes have exited and the disk is unmounted
 	exit        ExitStatus    // set before exited is closed
 }
@@ -224,13 +226,16 @@ func (m *Machine) startInit(s Spec, device int) (*instance, *exec.Cmd, error) {
 	cmd.Args[0] = "assay"
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), initEnv+"=1"), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC}
+	drainLog := func() {}
 	if s.Output != "" {
-		out, err := os.OpenFile(s.Output, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+		var secrets secret.Set
+		secrets.AddExact(s.Secrets...)
+		out, drain, err := secrets.OpenLog(s.Output)
 		if err != nil {
 			return nil, nil, fmt.Errorf("open its log: %w", err)
 		}
 		defer out.Close() // init has its own descriptor
-		cmd.Stdout, cmd.Stderr = out, out
+		cmd.Stdout, cmd.Stderr, drainLog, s.Secrets = out, out, drain, nil
 	}
 	dupFD, err := unix.FcntlInt(uintptr(device), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -262,6 +267,7 @@ func (m *Machine) startInit(s Spec, device int) (*instance, *exec.Cmd, error) {
 		control:     parentEnd,
 		responses:   json.NewDecoder(parentEnd),
 		holds:       holds,
+		drainLog:    drainLog,
 		exited:      make(chan struct{}),
 	}, cmd, nil
 }
@@ -300,6 +306,7 @@ func (inst *instance) awaitExit(cmd *exec.Cmd, awaitUnmount func()) {
 		inst.exit = ExitStatusOf(cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
 	awaitUnmount()
+	inst.drainLog()
 	_ = errors.Join(inst.control.Close(), inst.holds.Close())
 	close(inst.exited)
 }

@@ -19,13 +19,15 @@ import (
 
 	"github.com/assay-project/assay/internal/nodes/agent"
 	"github.com/assay-project/assay/internal/nodes/machine"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // supervisor handles requests concurrently. The Open request sets its fields, and must complete
 // before any other request is sent.
 type supervisor struct {
-	dir   string
-	nodes []*node
+	dir     string
+	nodes   []*node
+	secrets secret.Set // of all nodes that were started
 }
 
 // node is a machine and its network.
@@ -34,7 +36,8 @@ type node struct {
 	dir     string
 	machine *machine.Machine
 
-	mu      sync.Mutex // guards network
+	mu      sync.Mutex        // guards network and logDirs
+	logDirs map[string]string // where the server writes its own log files, by their link on the disk
 	network *nodeNetwork
 }
 
@@ -88,6 +91,9 @@ func (s *supervisor) close() error {
 	var errs []error
 	for _, n := range s.nodes {
 		errs = append(errs, n.machine.Close())
+		for _, dir := range n.logDirs { // the client may have crashed
+			_ = s.secrets.MaskFiles(secret.FilesIn(dir)) // otherwise it masks them again, and reports any error
+		}
 	}
 	if s.dir != "" {
 		errs = append(errs, os.RemoveAll(s.dir))
@@ -215,6 +221,8 @@ func (s *supervisor) startNode(n *node, req machine.Request) (machine.Reply, err
 	if err := n.writeConfig(req.Spec.Config); err != nil {
 		return machine.Reply{}, fmt.Errorf("write its configuration: %w", err)
 	}
+	s.secrets.AddExact(req.Spec.Secrets...)
+	n.logDirs = req.Spec.Links
 	view := cmp.Or(req.Spec.View, &machine.View{})
 	binds := map[string]string{ConfigDir: n.hostPath(ConfigDir), tempDir: n.hostPath(tempDir)}
 	maps.Copy(binds, view.Binds)

@@ -10,12 +10,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
 )
 
 // A secret's name ends with one of these words. So "password-file" and "token.ttl" are not secrets.
 const (
 	nameWords  = `password|passwd|passphrase|pwd|secret|token|credential|credentials`
-	nameEnding = `(?:` + nameWords + `|(?:\b|_)(?:pass|pw)|(?:secret|access|api|license|private|account|auth)[_.-]?key)`
+	shortWords = `(?:\b|_|db)(?:pass|pw)|(?-i:[a-z\d]P(?:ass|w))` // but not "bypass"
+	nameEnding = `(?:` + nameWords + `|` + shortWords + `|(?:secret|access|api|license|private|account|auth)[_.-]?key)`
 )
 
 // The parts of the patterns. A zero byte separates the words of a command that no shell splits.
@@ -46,16 +48,18 @@ var (
 	settingPatterns = lazyPatterns(
 		`(?i)`+nameEnding+`["']?[ \t]*=[ \t]*(?:\{([^{}\n\x00]+)\}|`+value+`)`,
 		`(?i)`+nameEnding+`(?:["']?:`+blanks+`|":)(?:`+quoted+`|([^\s\x00"'|>&*!#{\[][^\s\x00"']*))`,
-		`(?i)(?:--?[\w.-]*`+nameEnding+`|\b(?:requirepass|masterauth))`+nextWord,
+		`(?i)(?:--?[\w.-]*`+nameEnding+`|--auth|\b(?:requirepass|masterauth))`+nextWord,
 		`(?i)(?:--[\w.-]*`+nameEnding+`|--requirepass|--masterauth)["']?,[ \t]*(?:`+quoted+`|([^\s\x00"'-][^\s\x00"']*))`, // a YAML list
 		`(?i)\bauthorization["']?[=:][ \t]*["']?(?:bearer|basic|token)`+blanks+bare,
 		`(?i)\b(?:password|identified by)`+blanks+`'([^'\n\x00]+)'`, // SQL
 	)
 	// exactPatterns capture exactly a secret.
 	exactPatterns = lazyPatterns(
-		`://[^\s\x00/:@"']*:((?:[^\s\x00":]|:[^\s\x00"/])+)@`,
+		`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----.+?-----END [A-Z ]+-----)`,
+		`\buser_\w+="([^"\n\x00]+)"`,                         // JAAS
 		`\b(?:nats|tls|rediss?|https?)://([^\s\x00/:@"']+)@`, // the user name is a token
-		`(?:^|[\s\x00="'])[\w.-]+:([^\s\x00/"][^\s\x00"]*?)@(?:tcp\(|unix\(|/|[\w.-]+:\d+\b)`,
+		`(?:^|[\s\x00="'])[\w.@-]+:([^\s\x00/"][^\s\x00"]*?)@(?:tcp\(|unix\(|/)`,
+		`(?:^|[\s\x00="'])[\w.-]+:([^\s\x00/"][^\s\x00"]*?)@[\w.-]+:\d+\b`,
 		`\bjdbc:oracle:\w+:\w+/([^\s\x00"]+)@`,
 		`(?:^|\x00)(?:-u|--user)[\x00=][^\s\x00:]+:([^\x00\n]+)`,
 		`\b(?:curl|etcdctl|assay)`+untilFlag+`(?:-u|--user)[ \t=]+["']?[^\s\x00:]+:`+bare,
@@ -65,13 +69,17 @@ var (
 		`\b(?:sqlcmd|mosquitto_\w+)`+untilFlag+`-P`+nextWord,
 	)
 	// wholeSetting captures the value of a word or a line that has only one setting.
-	wholeSetting = lazyPattern(`(?im)(?:^|\x00)[ \t]*[\w.=-]*` + nameEnding + `=([^\x00\r\n"'{][^\x00\r\n]*)`)
+	wholeSetting = lazyPattern(`(?im)(?:^|\x00)[ \t]*[\w.=-]*` + nameEnding + `(?:[ \t]*=|:[ \t])[ \t]*([^\s\x00"'{|>=][^\x00\r\n]*)`)
 	nextSetting  = lazyPattern(`[;&,]\s*[\w. -]+=|&&`)
 	secretName   = lazyPattern(`(?i)` + nameEnding + `$`)
-	// reference matches a value that only says where the secret is.
-	reference = lazyPattern(`\{\{|\}\}|^\$\(|^\$\{?[A-Z_][A-Z0-9_]*\}?$|^\$\{(?:env|file):`)
-	// portAndPath matches what follows the host of a URL without a password.
-	portAndPath = lazyPattern(`^\d+[/,]`)
+	// urlPassword captures the password of a URL, whose user name may be an email address.
+	urlPassword = lazyPattern(`://[^\s\x00/:"']*:((?:[^\s\x00":]|:[^\s\x00"/])+)@`)
+	// portAndPath matches a URL whose @ is more likely to be in its query, or in the path of a web page.
+	portAndPath = lazyPattern(`^(?:https?://[^:]*:\d+/|\w*://[^:]*:\d+(?:/[\w./-]*)?\?[\w.-]+=)`)
+	// reference matches a value in a file or a script that only says where the secret is.
+	reference = lazyPattern(`^\$\(|^\$\{?[A-Z_][A-Z0-9_]*\}?$|^\$\{(?:env|file):`)
+	// scriptFlag matches the end of the words that precede a shell's script.
+	scriptFlag = lazyPattern(`(?:sh\x00(?:-\w+\x00)*-\w*c|--break|--heal|--out-command|CMD-SHELL)[\x00=][^\x00]*$`)
 )
 
 // IsName reports whether the name of an option or a variable says that its value is a secret.
@@ -88,39 +96,55 @@ func IsName(name string) bool {
 // span is the position of a secret in a text.
 type span struct{ from, to int }
 
-// find returns the secrets in a text, in order and without overlaps.
-func find(text string) (all []span) {
+// syntax says which values of a text only refer to a secret.
+type syntax int
+
+const (
+	literal   syntax = iota // options, variables and words: none, except in a shell's script
+	templated               // words of a target file: also those with a template
+	file                    // any file: also the variables of a shell or a configuration
+)
+
+// isReference reports whether a value stands for a secret that is kept elsewhere.
+func (x syntax) isReference(text string, s span) bool {
+	v := text[s.from:s.to]
+	isTemplate := x != literal && (strings.Contains(v, "{{") || strings.Contains(v, "}}"))
+	isVariable := reference().MatchString(v) && (x == file || scriptFlag().MatchString(text[:s.from]))
+	isID := len(v) <= len(messageID) && strings.HasPrefix(text[s.from:], messageID)
+	return isTemplate || isVariable || isID || placeholder().FindString(v) == v
+}
+
+// messageID is the template with which a service's messages are numbered.
+const messageID = "{{.id}}"
+
+// find returns the secrets in a text. They overlap where the end of a value is uncertain.
+func (x syntax) find(text string) (all []span) {
 	if !strings.ContainsAny(text, "=: \t\x00") {
 		return nil
 	}
-	add := func(s span) {
-		v := text[s.from:s.to]
-		followsSwitch := strings.HasSuffix(text[:s.from-1], "-no-password")
-		if !isHarmless(v) && !reference().MatchString(v) && !portAndPath().MatchString(v) && !followsSwitch {
+	all = captures(text, exactPatterns()...)
+	for _, s := range captures(text, urlPassword()) {
+		scheme := strings.TrimRightFunc(text[:strings.LastIndex(text[:s.from], "://")], unicode.IsLetter)
+		if !portAndPath().MatchString(text[len(scheme):s.to]) {
 			all = append(all, s)
 		}
-	}
-	for _, s := range captures(text, exactPatterns()...) {
-		add(s)
 	}
 	for _, s := range captures(text, settingPatterns()...) {
-		add(withoutNextSetting(text, s))
-	}
-	return merge(all)
-}
-
-// findInWords is find for the words of a command, or the lines of a properties file. A value there
-// needs no quotes, even if it has blanks.
-func findInWords(text string) []span {
-	all := find(text)
-	for _, s := range captures(text, wholeSetting()) {
-		v := text[s.from:s.to]
-		isShellCommand := strings.HasSuffix(text[:s.from-1], "PASSWORD") || strings.HasSuffix(text[:s.from-1], "_PWD")
-		if !isShellCommand && !strings.Contains(v, "=") && !isHarmless(v) && !reference().MatchString(v) {
+		s = withoutNextSetting(text, s)
+		if followsSwitch := strings.HasSuffix(text[:s.from-1], "-no-password"); !followsSwitch && !isHarmless(text[s.from:s.to]) {
 			all = append(all, s)
 		}
 	}
-	return merge(all)
+	for _, s := range captures(text, wholeSetting()) { // such a value needs no quotes, even if it has blanks
+		v := text[s.from:s.to]
+		first := span{s.from, s.from + strings.IndexAny(v+" ", " \t")}
+		isShellCommand := strings.HasSuffix(text[:s.from], "PASSWORD=") || strings.HasSuffix(text[:s.from], "_PWD=")
+		hasMore := isShellCommand || strings.Contains(v, "=") || strings.Contains(v, " #")
+		if !hasMore && !isHarmless(v) && !x.isReference(text, first) {
+			all = append(all, s)
+		}
+	}
+	return slices.DeleteFunc(all, func(s span) bool { return x.isReference(text, s) })
 }
 
 // captures returns the first group that took part in each match.
@@ -142,7 +166,7 @@ func captures(text string, patterns ...*regexp.Regexp) (all []span) {
 
 // withoutNextSetting ends a value without quotes where the next setting begins.
 func withoutNextSetting(text string, s span) span {
-	if isEnclosed := strings.ContainsAny(text[s.from-1:s.from], "\"'{\x00"); isEnclosed {
+	if isEnclosed := s.from == 0 || strings.ContainsAny(text[s.from-1:s.from], "\"'{\x00"); isEnclosed {
 		return s
 	}
 	lineEnd := s.to + strings.IndexAny(text[s.to:]+"\n", "\n\x00")

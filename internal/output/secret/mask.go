@@ -5,38 +5,66 @@ package secret
 
 import (
 	"bytes"
-	"errors"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"sync"
-	"time"
+	"slices"
+	"strings"
 )
 
 const (
 	// minDistinctBytes is the length from which a secret is masked wherever it occurs. A shorter one,
 	// such as "a" or "1", is masked only where its context shows that it is a password.
 	minDistinctBytes = 6
-	contextBytes     = 32
-	chunkBytes       = 1 << 20
-	maskInterval     = time.Second
+	// contextBytes is how much text around a secret decides whether it is masked.
+	contextBytes = 64
 )
 
+// diagnostic matches the fixed words of runtimes and the kernel by which a node's exit is judged. They
+// are never masked: a password such as "runtime" would hide a crash, and be revealed by the gap.
+var diagnostic = lazyPattern(`(?:: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FPE)): |runtime error:|unexpected signal|goroutine \d+ (?:\[\w+\]:)?|` +
+	`(?i:panicked at|rust_backtrace|exception in thread|traceback \(most recent call last\)|out of memory|outofmemoryerror|` +
+	`cannot allocate(?: memory)?|address already in use|input/output error|no space left on device)`)
+
 // occurrences returns the positions of the secrets in a text.
-func occurrences(text []byte, secrets []string) (all []span) {
-	for _, secret := range secrets {
-		pattern := []byte(secret)
-		for from := 0; ; {
-			i := bytes.Index(text[from:], pattern)
-			if i < 0 {
-				break
-			}
-			found := span{from + i, from + i + len(secret)}
+func (k secrets) occurrences(text []byte) (all []span) {
+	for _, secret := range k.values {
+		for _, found := range positions(text, secret) {
 			if len(secret) >= minDistinctBytes || isInPasswordPosition(text, found) {
 				all = append(all, found)
 			}
-			from = found.to
+		}
+	}
+	for _, login := range k.logins {
+		for _, found := range positions(text, login) {
+			if found.to == len(text) || nonWord().Match(text[found.to:found.to+1]) {
+				all = append(all, span{found.from + strings.IndexByte(login, ':') + 1, found.to})
+			}
+		}
+	}
+	return all
+}
+
+func positions(text []byte, word string) (all []span) {
+	for from, pattern := 0, []byte(word); ; {
+		i := bytes.Index(text[from:], pattern)
+		if i < 0 {
+			return all
+		}
+		from += i + len(word)
+		all = append(all, span{from - len(word), from})
+	}
+}
+
+// mask overwrites the secrets in a text, and returns their positions.
+func (k secrets) mask(text []byte) []span {
+	all := k.occurrences(text)
+	if len(all) == 0 {
+		return nil
+	}
+	original := slices.Clone(text)
+	for _, found := range all {
+		overwrite(text[found.from:found.to])
+		start, end := max(0, found.from-contextBytes), min(len(text), found.to+contextBytes)
+		for _, kept := range diagnostic().FindAllIndex(original[start:end], -1) {
+			copy(text[start+kept[0]:], original[start+kept[0]:start+kept[1]])
 		}
 	}
 	return all
@@ -70,14 +98,12 @@ func overwrite(secret []byte) {
 
 // Mask returns a text without the known secrets. A nil Set knows none.
 func (s *Set) Mask(text string) string {
-	secrets := s.known()
-	if text == "" || len(secrets) == 0 {
+	known := s.known()
+	if text == "" || len(known.values) == 0 {
 		return text
 	}
 	masked := []byte(text)
-	for _, found := range occurrences(masked, secrets) {
-		overwrite(masked[found.from:found.to])
-	}
+	known.mask(masked)
 	return string(masked)
 }
 
@@ -99,79 +125,4 @@ func (s *Set) MaskError(err error) error {
 		return &maskedError{masked, err}
 	}
 	return err
-}
-
-// MaskLogs masks the regular files that a function lists, every second, so that even a killed process
-// leaves little behind. Call stop when nothing writes to them any more; it masks them once more.
-func (s *Set) MaskLogs(list func() []string) (stop func() error) {
-	done := make(chan struct{})
-	var masking sync.WaitGroup
-	masking.Go(func() {
-		maskedTo := make(map[string]int64)
-		for ticks := time.Tick(maskInterval); ; {
-			select {
-			case <-done:
-				return
-			case <-ticks:
-			}
-			if secrets := s.known(); len(secrets) > 0 {
-				for _, path := range list() {
-					maskedTo[path], _ = maskFile(path, maskedTo[path], secrets) // stop reports any error
-				}
-			}
-		}
-	})
-	return sync.OnceValue(func() (err error) {
-		close(done)
-		masking.Wait()
-		if secrets := s.known(); len(secrets) > 0 {
-			for _, path := range list() {
-				_, fileErr := maskFile(path, 0, secrets) // a log may have been replaced, or a secret added
-				err = errors.Join(err, fileErr)
-			}
-		}
-		return err
-	})
-}
-
-// maskFile masks a file in place from an offset, and returns its size.
-func maskFile(path string, from int64, secrets []string) (size int64, err error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) { // the server has rotated it
-		return 0, nil
-	}
-	if err != nil {
-		return from, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return from, err
-	}
-	overlap := int64(len(secrets[0]) + contextBytes)
-	for size = info.Size(); from < size; from += chunkBytes {
-		start := max(0, from-overlap)
-		chunk := make([]byte, min(from+chunkBytes, size)-start)
-		if _, err := f.ReadAt(chunk, start); err != nil && !errors.Is(err, io.EOF) {
-			return from, err
-		}
-		for _, found := range occurrences(chunk, secrets) {
-			overwrite(chunk[found.from:found.to])
-			if _, err := f.WriteAt(chunk[found.from:found.to], start+int64(found.from)); err != nil {
-				return from, err
-			}
-		}
-	}
-	return size, nil
-}
-
-// FilesIn lists the regular files below a directory, for MaskLogs.
-func FilesIn(dir string) (files []string) {
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error { // a running server can remove its files
-		if err == nil && entry.Type().IsRegular() {
-			files = append(files, path)
-		}
-		return nil
-	})
-	return files
 }

@@ -25,16 +25,21 @@ var (
 // HideOption returns an option's value with placeholders. If the name says that the option is a
 // secret, the whole value becomes one.
 func (s *Set) HideOption(name, value string) string {
-	isHidden := placeholder().FindString(value) == value
-	if IsName(name) && !isHarmless(value) && !isHidden {
+	if IsName(name) && !isHarmless(value) {
 		return s.replace(value, []span{{0, len(value)}}, func(int) string { return name })
 	}
-	return s.replace(value, findInWords(value), func(int) string { return name })
+	return s.replace(value, s.learn(literal, value), func(int) string { return name })
 }
 
 // HideText returns the text of a file with placeholders, which are named after name.
 func (s *Set) HideText(name, text string) string {
-	return s.replace(text, find(text), func(int) string { return name })
+	return s.replace(text, s.learn(file, text), func(int) string { return name })
+}
+
+// HideTemplates returns the words of a command in a file with placeholders, which are named after name.
+func (s *Set) HideTemplates(name string, words []string) []string {
+	text := strings.Join(words, "\x00")
+	return strings.Split(s.replace(text, s.learn(templated, text), func(int) string { return name }), "\x00")[:len(words)]
 }
 
 // HideWords returns the words of a command with placeholders, which are named after their flags. It
@@ -43,9 +48,9 @@ func (s *Set) HideWords(words []string) []string {
 	if len(words) == 0 {
 		return words
 	}
-	s.Learn(words...)
 	text := strings.Join(words, "\x00")
-	spans := merge(slices.Concat(findInWords(text), occurrences([]byte(text), s.known())))
+	spans := s.learn(literal, text)
+	spans = append(spans, s.known().occurrences([]byte(text))...)
 	return strings.Split(s.replace(text, spans, func(position int) string {
 		i := strings.Count(text[:position], "\x00")
 		wordStart := strings.LastIndexByte(text[:position], 0) + 1
@@ -65,7 +70,7 @@ func (s *Set) replace(text string, spans []span, nameAt func(position int) strin
 	var b strings.Builder
 	end := 0
 	existing := placeholder().FindAllStringIndex(text, -1)
-	for _, found := range spans {
+	for _, found := range merge(spans) {
 		if slices.ContainsFunc(existing, func(p []int) bool { return p[0] <= found.from && found.to <= p[1] }) {
 			continue
 		}
@@ -107,7 +112,7 @@ func (s *Set) bind(variable, fallback string) string {
 	}
 	s.mu.Unlock()
 	if !isBound {
-		s.Add(value)
+		s.AddExact(value)
 	}
 	return value
 }

@@ -4,7 +4,7 @@
 // secret becomes a placeholder like $ASSAY_SECRET_DSN (placeholder.go). assay works with that text, and
 // reveals the value only to the code that needs it. In a rerun, the value comes from the environment
 // variable. In text from other programs, such as errors and logs, the known secrets are overwritten
-// with asterisks (mask.go).
+// with asterisks (mask.go, logs.go).
 //
 // Never redact a whole JSON document or history: a password can also be a number or a field's name.
 package secret
@@ -23,9 +23,15 @@ import (
 
 // Set holds the secrets that are known. The zero value is empty. It is safe for concurrent use.
 type Set struct {
-	mu     sync.Mutex
-	values []string          // the longest first; replaced, never changed in place
-	named  map[string]string // the values of placeholders, by variable
+	mu      sync.Mutex
+	secrets secrets
+	named   map[string]string // the values of placeholders, by variable
+}
+
+// secrets is the content of a Set. Its slices are replaced, never changed in place.
+type secrets struct {
+	values []string // the longest first
+	logins []string // NAME:PASSWORD, in which even a short password is recognized
 }
 
 // Clone returns an independent copy. The copy of nil is empty.
@@ -35,23 +41,42 @@ func (s *Set) Clone() *Set {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Set{values: s.values, named: maps.Clone(s.named)}
+	return &Set{secrets: s.secrets, named: maps.Clone(s.named)}
 }
 
-// known returns the secrets, the longest first. A nil Set has none.
-func (s *Set) known() []string {
+// Values returns the secrets, for AddExact in another process. A nil Set has none.
+func (s *Set) Values() []string { return s.known().values }
+
+func (s *Set) known() secrets {
 	if s == nil {
-		return nil
+		return secrets{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.values
+	return s.secrets
 }
 
-// Add adds secrets, also in the forms that they have in URLs and quoted strings.
+// Add adds the values of settings that may be secrets, except for switches and the names of files.
 func (s *Set) Add(values ...string) {
+	s.AddExact(slices.DeleteFunc(slices.Clone(values), isHarmless)...)
+}
+
+// AddLogin adds a user's password, whatever it looks like.
+func (s *Set) AddLogin(name, password string) {
+	if password == "" {
+		return
+	}
+	s.AddExact(password)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.secrets.logins = append(slices.Clip(s.secrets.logins), name+":"+password)
+}
+
+// AddExact adds values that are certainly secrets, also in the forms that they have in URLs and quoted
+// strings.
+func (s *Set) AddExact(values ...string) {
 	var forms []string
-	for _, v := range slices.DeleteFunc(slices.Clone(values), isHarmless) {
+	for _, v := range values {
 		unescaped, _ := url.PathUnescape(v) // empty if v is not part of a URL
 		quoted := strconv.Quote(v)
 		forms = append(forms, v, unescaped, url.QueryEscape(v), quoted[1:len(quoted)-1])
@@ -59,18 +84,22 @@ func (s *Set) Add(values ...string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := slices.DeleteFunc(append(forms, s.values...), func(v string) bool { return v == "" })
+	all := slices.DeleteFunc(append(forms, s.secrets.values...), func(v string) bool { return v == "" })
 	slices.Sort(all)
 	slices.SortStableFunc(all, func(a, b string) int { return len(b) - len(a) })
-	s.values = slices.Compact(all)
+	s.secrets.values = slices.Compact(all)
 }
 
-// Learn adds the secrets that it recognizes in the words of a command, or in a configuration.
-func (s *Set) Learn(words ...string) {
-	text := strings.Join(words, "\x00")
-	for _, found := range slices.Concat(find(text), findInWords(text)) {
-		s.Add(text[found.from:found.to])
+// Learn adds the secrets that it recognizes in the words of a command, or in a program's output.
+func (s *Set) Learn(words ...string) { s.learn(literal, strings.Join(words, "\x00")) }
+
+// learn adds the secrets in a text, and returns their positions.
+func (s *Set) learn(x syntax, text string) []span {
+	all := x.find(text)
+	for _, found := range all {
+		s.AddExact(text[found.from:found.to])
 	}
+	return all
 }
 
 // LearnSetting adds a value whose name says that it is a secret, and any secrets within a value.
@@ -96,7 +125,7 @@ var provider = lazyPattern(`\$\{[^:}]+:(?:(\w+)|([^:}]+):([^}]+))\}`)
 // LearnFile adds the secrets in a client's configuration, and in the variables and files that it
 // refers to. It skips what it cannot read, because the client reports that.
 func (s *Set) LearnFile(path string) {
-	s.Learn(provider().ReplaceAllStringFunc(readRegular(path), func(ref string) string {
+	s.learn(file, provider().ReplaceAllStringFunc(readRegular(path), func(ref string) string {
 		parts := provider().FindStringSubmatch(ref)
 		entry := regexp.MustCompile(`(?m)^\s*` + regexp.QuoteMeta(parts[3]) + `\s*[=:]\s*([^\r\n]+)`)
 		if match := entry.FindStringSubmatch(readRegular(parts[2])); match != nil {
@@ -116,4 +145,4 @@ func readRegular(path string) string {
 }
 
 // In reports whether a text has anything that looks like a secret.
-func In(text string) bool { return len(find(text)) > 0 }
+func In(text string) bool { return len(file.find(text)) > 0 }

@@ -26,6 +26,7 @@ func TestHidesAndRevealsSecrets(t *testing.T) {
 		"curl -u app:% https://h", "curl -H 'Authorization: Bearer %' https://h", "svc --db-password % --verbose", "svc --token=% --n=1",
 		"java -Dspring.datasource.password=% -jar x", `Login required username="app" password="%";`, `{"user":"app","password":"%"}`,
 		"redis-server --requirepass %", "alter user app password '%'", "a: {password: %, b: c}", "[svc, --password, %]",
+		"postgres://me@corp.com:%@db.invalid/x", "me@corp.com:%@tcp(db:3306)/x", "host=db dbPass=%", `Login required user_admin="%";`,
 	} {
 		for _, value := range []string{"a", "1", "hunter2", "p%40ss-W0rd!"} {
 			s, real := new(Set), strings.ReplaceAll(text, "%", value)
@@ -45,8 +46,30 @@ func TestKeepsWhatIsNoSecret(t *testing.T) {
 		"PGPASSWORD=$PW psql", `PGPASSWORD="$(cat pw)" psql`, "postgres://app:{{.secret}}@db", `password: {{env "PW"}}`, `PASSWORD: "{{.secret}}"`,
 		"--password-file=pw.txt", "token.ttl=5s", "ALLOW_EMPTY_PASSWORD=yes", "bypass=always", "psql --no-password -c x", "psql --no-password db",
 		"{{$secret := .secret}}", `requirepass {{ .secret }}`, "docker run --user 1000:1000 x",
+		"postgres://db:5432/x?user=me@corp.com", "voters=1@n1:9093,2@n2:9093", "password: {{ .secret }}",
 	} {
 		require.Equal(t, text, new(Set).HideText("file", text))
+	}
+}
+
+func TestHidesPasswordsThatResembleSomethingElse(t *testing.T) {
+	for _, value := range []string{"1234/X", "2024,X", "$MARKUP1", "${MARKUP1}", "a{{b"} {
+		for _, words := range [][]string{{"--password", "%"}, {"postgres://app:%@db"}, {"app:%@tcp(db)/x"}, {"host=db password=% user=app"}} {
+			given := strings.Split(strings.ReplaceAll(strings.Join(words, "\n"), "%", value), "\n")
+			require.NotContains(t, strings.Join(new(Set).HideWords(given), " "), value[:4])
+			require.Equal(t, "x://u:$ASSAY_SECRET_DSN@db", new(Set).HideOption("dsn", "x://u:"+value+"@db"))
+		}
+	}
+	scripts := []string{"--break", "PGPASSWORD=$PW psql", "--key", "token={{.id}}", "--", "sh", "-c", "svc --password $PW"}
+	require.Equal(t, scripts, new(Set).HideWords(scripts))
+}
+
+func TestHidesAnyPasswordOfALogin(t *testing.T) {
+	for _, password := range []string{"yes", "7/x", "$HOME", "/", t.TempDir(), "-", "a:b", "{{.id}}"} {
+		s := new(Set)
+		s.AddLogin("app", password)
+		require.Equal(t, []string{"--login", "app:$ASSAY_SECRET_LOGIN"}, s.HideWords([]string{"--login", "app:" + password}))
+		require.Equal(t, "as app:"+strings.Repeat("*", len(password)), s.Mask("as app:"+password))
 	}
 }
 
@@ -126,6 +149,27 @@ func TestMasksLogsWhileTheyGrow(t *testing.T) {
 		require.NoError(t, stop())
 		require.Equal(t, "*******\n******* crosses two chunks", content())
 	})
+}
+
+func TestMasksOutputBeforeItIsWritten(t *testing.T) {
+	s := new(Set)
+	s.Add("hunter2")
+	var log strings.Builder
+	w, long := s.Writer(&log), strings.Repeat("x", 2*chunkBytes)
+	for _, part := range []string{"hun", "ter2\nhunt", "er2", long + "hunt", "er2 hunter2"} {
+		fmt.Fprint(w, part)
+		require.False(t, strings.Contains(log.String(), "h"))
+	}
+	require.NoError(t, w.Flush())
+	require.Equal(t, "*******\n*******|******* *******", strings.Replace(log.String(), long, "|", 1))
+
+	path := filepath.Join(t.TempDir(), "n1.log")
+	output, drain, err := s.OpenLog(path)
+	require.NoError(t, err)
+	fmt.Fprint(output, "is hunter2")
+	require.NoError(t, output.Close())
+	drain()
+	require.Equal(t, "is *******", readRegular(path))
 }
 
 func BenchmarkMask(b *testing.B) {

@@ -66,7 +66,7 @@ func lastLines(output string) []string {
 
 // panicsIn returns the distinct panics in the output of a Go program, in order.
 func panicsIn(output string) (all []string) {
-	starts := regexp.MustCompile(`(?m)^(?:\w+: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FPE)): `).FindAllStringIndex(output, -1)
+	starts := regexp.MustCompile(`(?m)^(?:[\w*]+: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FPE)): `).FindAllStringIndex(output, -1)
 	for _, start := range starts {
 		const maxTraceBytes = 64 << 10
 		message := harness.PanicMessage(output[start[0]:min(len(output), start[0]+maxTraceBytes)])

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 func TestExitKeepsItsLastMessages(t *testing.T) {
@@ -23,6 +24,19 @@ func TestExitKeepsItsLastMessages(t *testing.T) {
 		exits.OnExit(func(e harness.Exit) { got = append(got, strings.Join(e.LastLines, "\n")) })
 		exits.Report(harness.Exit{}, output)
 		require.Equal(t, []string{want}, got)
+	}
+}
+
+func TestPanicIsFoundInAMaskedLog(t *testing.T) {
+	const output = "server: panic: runtime error: x\n\ngoroutine 12 [running]:\nmain.main()\n"
+	for from := range len(output) - 6 {
+		var secrets secret.Set
+		secrets.AddExact(strings.TrimLeft(output[from:from+6], ": "), "server")
+		var exits fleet.Exits
+		var got string
+		exits.OnExit(func(e harness.Exit) { got = e.Panic })
+		exits.Report(harness.Exit{}, secrets.Mask(output))
+		require.Contains(t, got, "panic: runtime error:", secrets.Mask(output))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/nodes/machine"
+	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -29,11 +30,12 @@ import (
 // An environment (package local or linux) sets the first group of fields, and then calls Admit to
 // register the nodes.
 type Processes struct {
-	Life   *Lifecycle
-	LogDir string
-	Logger *slog.Logger
-	Events *eventlog.Collector // nil if events are not recorded
-	Disks  *Disks              // nil if the nodes have no emulated disks
+	Life    *Lifecycle
+	LogDir  string
+	Secrets *secret.Set // masked in the logs; may be nil
+	Logger  *slog.Logger
+	Events  *eventlog.Collector // nil if events are not recorded
+	Disks   *Disks              // nil if the nodes have no emulated disks
 	// Spawn starts a program, as machine.OpStart does, and calls p.End when it has exited. Spec.Env
 	// contains only the target's variables, and an empty Spec.Program means the assay executable.
 	Spawn func(ctx context.Context, n *Member, spec machine.Spec, p *Process) error
@@ -260,6 +262,7 @@ func (f *Processes) buildSpec(n *Member) (machine.Spec, error) {
 		Args:       n.spec.Args,
 		Env:        n.spec.Env,
 		Output:     LogPath(logDir, n.ID),
+		Secrets:    f.Secrets.Values(),
 		Files:      make(map[string][]byte),
 		Config:     n.spec.Config,
 		StopSignal: n.spec.StopSignal,
