@@ -25,7 +25,7 @@ var modeSettings = map[string]struct {
 		"sync": {"flush": "sync"}, "async": {"flush": "async"}, "leader": {"flush": "leader"},
 	}},
 	node.ModeDLedger: {2, nil, map[string]map[string]string{"sync": {"flush": "sync"}, "async": {"flush": "async"}}},
-	node.ModeISR:     {3, map[string]string{"min.insync.replicas": "2"}, map[string]map[string]string{
+	node.ModeISR: {3, map[string]string{"min.insync.replicas": "2"}, map[string]map[string]string{
 		"sync": {"flush.messages": "1"}, "async": {"preset": "vendor"},
 	}},
 }
