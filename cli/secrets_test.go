@@ -307,5 +307,7 @@ command: [sh, -c, 'while echo "using $0"; do sleep 0.01; done', "{{.options.dsn}
 	require.NoError(u, run.Process.Kill())
 	require.Error(u, run.Wait())
 	require.Contains(u, u.readAll("runs/*/nodes/n1.log"), "using x://app:******@localhost")
+	hasNoDisks := func() bool { return u.command("test ! -e runs/*/disks").Run() == nil }
+	require.Eventually(u, hasNoDisks, time.Minute, 20*time.Millisecond, "the supervisor removes them")
 	u.run(0, "! grep -r MARK runs")
 }
