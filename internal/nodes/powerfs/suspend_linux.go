@@ -168,6 +168,22 @@ func (d *Disk) resume() error {
 		}
 	}
 	delete(d.orphans, d.root)
+	return d.loadOwners(d.root, filepath.Join(d.dir, Tree))
+}
+
+// loadOwners takes the owners of a directory tree from the Tree, as load does. The node may have
+// another user than before, who was given its files.
+func (d *Disk) loadOwners(n *inode, path string) error {
+	var st syscall.Stat_t
+	if err := syscall.Lstat(path, &st); err != nil {
+		return &os.PathError{Op: "lstat", Path: path, Err: err}
+	}
+	n.uid, n.gid = st.Uid, st.Gid
+	for name, child := range n.children {
+		if err := d.loadOwners(d.inodes[child.id], filepath.Join(path, name)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
