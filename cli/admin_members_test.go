@@ -126,10 +126,11 @@ func TestAdminCommandsInISRMode(t *testing.T) {
 	waitForStatus(`\d +active controller`)
 	cfg, err := readConfig(config)
 	require.NoError(t, err)
-	cl, err := kgo.NewClient(kgo.SeedBrokers(cfg.Nodes[0].Kafka), kgo.DefaultProduceTopic("t"))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(cfg.Nodes[0].Kafka), kgo.DefaultProduceTopic("t"), kgo.RecordDeliveryTimeout(time.Minute))
 	require.NoError(t, err)
 	defer cl.Close()
-	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, nil, "t")
+	writableAlone := map[string]*string{"min.insync.replicas": new("1")} // the last write has only node 1
+	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, writableAlone, "t")
 	require.NoError(t, err)
 	for _, newLeader := range []string{"2", "3"} { // at least one of them is not already the leader
 		require.Eventually(t, func() bool { // the node may not have the topic's metadata yet
