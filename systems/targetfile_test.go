@@ -65,7 +65,7 @@ func TestTargetFileErrorsNameTheLine(t *testing.T) {
 		"writable: [cache]":                   `line 4: writable has "cache" (want an absolute path`,
 		"writable: /cache":                    "line 4: ",
 		"format: sh -c 'a b'":                 "line 4: no shell interprets",
-		"env:\n  DB_PASSWORD: hunter2":        "line 5: DB_PASSWORD would be saved",
+		"env:\n  DB_PASSWORD: hunter2":        "line 5: DB_PASSWORD must not be a literal",
 		"options:\n  wait: 9":                 "line 5: bad option wait",
 		"auxiliary:\n  db: {image: x}":        "line 5: auxiliary node db needs a port",
 		"---\nnodes: 1":                       "line 5: a second YAML document",

@@ -53,7 +53,7 @@ var (
 	secretName = regexp.MustCompile(`(?i)(password|passwd|[_.-]pass|secret|token|(secret|access|api|license)[_.-]?key)$`)
 )
 
-const literalSecretFormat = `%s would be saved with the run: use {{.secret}} or {{env "NAME"}} in a template`
+const literalSecretFormat = `%s must not be a literal in a target file: use {{.secret}} or {{env "NAME"}} in a template`
 
 // readCluster validates the cluster's size, timeouts and nodes.
 func (d *definition) readCluster() (err error) {
