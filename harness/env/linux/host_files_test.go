@@ -4,6 +4,7 @@ package linux
 
 import (
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -113,6 +114,13 @@ func TestWritesBelowTheHostsTempDirectoriesStayPrivate(t *testing.T) {
 			require.Equal(t, "new", tc.call("n1", "read "+small+".conf"))
 			isOtherUser := user != "" && os.Geteuid() == 0
 			require.Equal(t, !isOtherUser, tc.call("n1", "read "+small+".secret") == "secret")
+			require.NoError(t, filepath.WalkDir(tc.cfg.Dir, func(path string, _ fs.DirEntry, _ error) error {
+				if filepath.Base(path) == filepath.Base(small)+".secret" {
+					content, _ := os.ReadFile(path)
+					require.Empty(t, content, "a private file must not be copied into the run")
+				}
+				return nil
+			}))
 		})
 	}
 }

@@ -2,6 +2,8 @@
 //
 // One overlay cannot do that: View.Temp is often below /tmp itself, an overlay omits the mounts below its
 // layers, and it keeps the owners, so that the program could not change another user's files.
+//
+// A killed run can leave View.Temp in its directory, so only what every user may read is copied there.
 
 package machine
 
@@ -86,7 +88,7 @@ func (m *tempMirror) addEntries(source, dir string, since time.Time) {
 			linkTarget, _ := os.Readlink(source)
 			_ = cmp.Or(os.Symlink(linkTarget, path), m.own(path))
 		case !e.Type().IsRegular():
-		case info.Size() > maxCopiedBytes:
+		case info.Size() > maxCopiedBytes || !isPublic(source):
 			if isUnused(path) && createMountPoint(path, false) == nil {
 				bindReadOnly(source, path)
 			}
@@ -105,7 +107,7 @@ func (m *tempMirror) addDir(source, path string, info fs.FileInfo, since time.Ti
 	}
 	entries, bytes := measureTree(source)
 	hasFewEntries, isOwn := entries <= maxCopiedEntries, info.Sys().(*syscall.Stat_t).Uid == m.uid()
-	isCopyBetter := hasFewEntries && (bytes <= maxCopiedBytes || !isOwn)
+	isCopyBetter := hasFewEntries && (bytes <= maxCopiedBytes && isPublic(source) || !isOwn)
 	switch {
 	case !isCopyBetter && m.mountOverlay(source, path) == nil:
 	case hasFewEntries:
@@ -113,6 +115,16 @@ func (m *tempMirror) addDir(source, path string, info fs.FileInfo, since time.Ti
 	case isUnused(path): // not every file system supports overlays
 		bindReadOnly(source, path)
 	}
+}
+
+// isPublic reports whether every user may read a file or directory, and reach it.
+func isPublic(path string) bool {
+	for permission := fs.FileMode(0o004); path != "/"; path, permission = filepath.Dir(path), 0o001 {
+		if info, err := os.Stat(path); err != nil || info.Mode()&permission == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // measureTree counts the entries below dir and their bytes. It stops after maxCopiedEntries.
