@@ -73,7 +73,8 @@ $(PASSES): build
 $(filter-out integration-race,$(PASSES)) systems race clients bench fuzz: export ASSAY_INTEGRATION = 1
 
 # $(call packages-except,PATTERN) lists the main module's packages whose directory does not match the pattern.
-packages-except = $$($(GO) list ./... | grep -vE "^$$($(GO) list -m)/($(1))(/|$$)")
+# If go list fails, it names a package that does not exist, so that a pass cannot succeed without its packages.
+packages-except = $$({ $(GO) list ./... || echo ./go-list-failed; } | grep -vE "^$$($(GO) list -m)/($(1))(/|$$)")
 
 # The race detector makes tests eight times slower. So this pass runs the fast suite, without the packages whose
 # goroutines share little memory. `make race` runs everything.
