@@ -82,8 +82,8 @@ func hideChildren(secrets *secret.Set, n *yaml.Node) {
 	}
 	for pair := range slices.Chunk(children, 2) {
 		key, value := pair[0].Value, pair[1]
-		if isTemplate := strings.Contains(value.Value, "{{"); secret.IsName(key) && !isTemplate {
-			setYAMLValue(value, secrets.HideOption(key, value.Value))
+		if literal, _, _ := strings.Cut(value.Value, "{{"); secret.IsName(key) && literal != "" {
+			setYAMLValue(value, secrets.HideOption(key, literal)+value.Value[len(literal):])
 		}
 	}
 }

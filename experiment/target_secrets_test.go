@@ -14,6 +14,8 @@ func TestTargetFileSecretsAreHiddenInAnyYAMLStyle(t *testing.T) {
 	for _, text := range []string{
 		"command:\n  - server\n  - --password\n  - MARKED\n",
 		"command: [server, --token, 'it''s MARKED', '{{.host}}']",
+		"files: {conf: '{{if .follower}}masterauth MARKED{{end}}'}",
+		"env: {PASSWORD: 'MARKED{{.host}}'}",
 		"env:\n  PASSWORD: |\n    MARKED one\n    MARKED two\n",
 		"env:\n  PASSWORD: >-\n    MARKED one\n    MARKED two\ncommand: >\n  server\n    -v\n\n  -x\n",
 		"env:\n  PASSWORD: my long MARKED phrase\n",

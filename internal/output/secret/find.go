@@ -144,7 +144,20 @@ func (x syntax) find(text string) (all []span) {
 			all = append(all, s)
 		}
 	}
+	for i := range all {
+		all[i] = x.beforeAction(text, all[i])
+	}
 	return slices.DeleteFunc(all, func(s span) bool { return x.isReference(text, s) })
+}
+
+// beforeAction returns the literal text with which a template begins, as in "masterauth pw{{end}}". It
+// returns all of s if there is none.
+func (x syntax) beforeAction(text string, s span) span {
+	prefix, _, hasAction := strings.Cut(text[s.from:s.to], "{{")
+	if x != literal && hasAction && !isHarmless(prefix) {
+		s.to = s.from + len(prefix)
+	}
+	return s
 }
 
 // captures returns the first group that took part in each match.

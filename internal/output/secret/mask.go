@@ -21,7 +21,7 @@ const (
 // are never masked: a password such as "runtime" would hide a crash, and be revealed by the gap.
 var diagnostic = lazyPattern(`(?:: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FPE)): |runtime error:|unexpected signal|goroutine \d+ (?:\[\w+\]:)?|` +
 	`(?i:panicked at|rust_backtrace|exception in thread|traceback \(most recent call last\)|out of memory|outofmemoryerror|` +
-	`cannot allocate(?: memory)?|address already in use|input/output error|no space left on device)`)
+	`cannot allocate(?: memory)?|address already in use|input/output error|no space left on device|read-only file ?system|os error)`)
 
 // occurrences returns the positions of the secrets in a text.
 func (k secrets) occurrences(text []byte) (all []span) {
