@@ -3,6 +3,7 @@
 package linux
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -94,14 +95,18 @@ func TestWritesBelowTheHostsTempDirectoriesStayPrivate(t *testing.T) {
 			require.NoError(t, os.WriteFile(small+".lock", nil, 0o644))
 			require.NoError(t, os.WriteFile(small+".secret", []byte("secret"), 0o600))
 			require.NoError(t, os.WriteFile(small+".conf", []byte("old"), 0o644))
+			if user != "" { // as the server left it; only root can, and only root needs it
+				_ = errors.Join(os.Chown(small, 65534, 65534), os.Chown(small+".lock", 65534, 65534))
+			}
 			tc := newTestCluster(t, 2, func(p *target.Process) { p.User = user })
 			require.NoError(t, tc.Start(t.Context()))
 			for _, file := range []string{small, large} {
 				require.Empty(t, tc.call("n1", "write "+file+" ! never"))
 				require.Empty(t, tc.call("n1", "write "+file+".new own never"))
 			}
-			require.Empty(t, tc.call("n1", "rename "+small+".lock /tmp/moved"))
+			require.Empty(t, tc.call("n1", "rename "+small+".lock "+small+".moved"))
 			require.NoError(t, os.WriteFile(small+".conf", []byte("new"), 0o644))
+			require.NoError(t, os.WriteFile(small+".log", make([]byte, 2<<20), 0o644)) // growth must hide no other file
 			tc.powerCycle("n1")
 			for _, file := range []string{small, large} {
 				require.Equal(t, "mine! own", tc.call("n1", "read "+file)+" "+tc.call("n1", "read "+file+".new"))

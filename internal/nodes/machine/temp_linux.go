@@ -1,7 +1,7 @@
 // This file makes the host's /tmp appear in View.Temp, where the program's changes stay private.
 //
-// One overlay cannot do that: View.Temp is often below /tmp itself, an overlay omits the mounts below its
-// layers, and it keeps the owners, so that the program could not change another user's files.
+// One overlay cannot do that: View.Temp is often below /tmp itself, and an overlay omits the mounts below
+// its layers. So each directory gets its own, and the files beside them are copied.
 //
 // A killed run can leave View.Temp in its directory, so only what every user may read is copied there.
 
@@ -21,11 +21,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The limits for a file or directory tree that is copied. Unlike a mount point, a copy can be removed.
-const maxCopiedEntries, maxCopiedBytes = 64, 1 << 20
+// maxCopiedBytes is the limit for a file that is copied. Unlike a mount point, a copy can be changed.
+const maxCopiedBytes = 1 << 20
 
-// copyTime is the modification time of a copy, in Unix seconds. It tells it from a file that the program
-// has written.
+// copyTime is the modification time of a copy or a mount point, in Unix seconds. It tells them from a file
+// that the program has written.
 const copyTime = 1
 
 // tempMirror copies or mounts the entries of the host's /tmp. It ignores their errors, because an entry
@@ -35,6 +35,7 @@ type tempMirror struct {
 	machineDir string   // the parent of View.Temp, which must not appear in it
 	workDir    string   // for the overlays
 	boundaries []string // the paths that no overlay may contain: machineDir, and the mount points
+	sockets    []string // the host's, which must stay hidden
 }
 
 // mirrorTemp fills View.Temp before a start. It keeps what the program has changed in earlier ones.
@@ -45,7 +46,7 @@ func mirrorTemp(s Spec) error {
 	if err := cmp.Or(sourceErr, tempErr, mountsErr); err != nil {
 		return err
 	}
-	m := tempMirror{user: s.User, machineDir: filepath.Dir(temp), workDir: temp + ".work"}
+	m := tempMirror{user: s.User, machineDir: filepath.Dir(temp), workDir: temp + ".work", sockets: s.View.Sockets}
 	m.boundaries = []string{m.machineDir}
 	for line := range strings.Lines(string(mounts)) {
 		m.boundaries = append(m.boundaries, strings.ReplaceAll(strings.Fields(line)[4], `\040`, " "))
@@ -76,44 +77,44 @@ func (m *tempMirror) addEntries(source, dir string, since time.Time) {
 		isNew := !time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix()).Before(since)
 		wasRemoved := !exists && !isNew
 		wasReplaced := exists && own.Mode().Type() != e.Type() // following a link could lead to the host's files
+		wasWritten := exists && own.ModTime().Unix() != copyTime
 		switch {
 		case wasRemoved || wasReplaced:
 		case e.IsDir() && exists:
-			m.addDir(source, path, info, since)
+			m.addDir(source, path, since)
 		case e.IsDir():
 			if cmp.Or(os.Mkdir(path, 0o755), m.own(path)) == nil {
-				m.addDir(source, path, info, time.Time{})
+				m.addDir(source, path, time.Time{})
 			}
 		case e.Type() == fs.ModeSymlink:
 			linkTarget, _ := os.Readlink(source)
 			_ = cmp.Or(os.Symlink(linkTarget, path), m.own(path))
-		case !e.Type().IsRegular():
+		case !e.Type().IsRegular() || wasWritten:
 		case info.Size() > maxCopiedBytes || !isPublic(source):
-			if isUnused(path) && createMountPoint(path, false) == nil {
+			if cmp.Or(os.WriteFile(path, nil, 0o600), os.Chtimes(path, time.Time{}, time.Unix(copyTime, 0))) == nil {
 				bindReadOnly(source, path)
 			}
-		case !exists || isNew && own.ModTime().Unix() == copyTime:
+		case isNew:
 			m.copyFile(source, path, info.Mode())
 		}
 	}
 }
 
-// addDir copies a small tree, and mounts an overlay for a large one.
-func (m *tempMirror) addDir(source, path string, info fs.FileInfo, since time.Time) {
-	hasBoundary := slices.ContainsFunc(m.boundaries, func(b string) bool { return strings.HasPrefix(b, source+"/") })
-	if hasBoundary {
+// addDir mounts an overlay for a directory. Not every file system supports that, and it is then read-only.
+func (m *tempMirror) addDir(source, path string, since time.Time) {
+	isBelow := func(other string) bool { return strings.HasPrefix(other, source+"/") }
+	if slices.ContainsFunc(m.boundaries, isBelow) {
 		m.addEntries(source, path, since)
 		return
 	}
-	entries, bytes := measureTree(source)
-	hasFewEntries, isOwn := entries <= maxCopiedEntries, info.Sys().(*syscall.Stat_t).Uid == m.uid()
-	isCopyBetter := hasFewEntries && (bytes <= maxCopiedBytes && isPublic(source) || !isOwn)
-	switch {
-	case !isCopyBetter && m.mountOverlay(source, path) == nil:
-	case hasFewEntries:
-		m.addEntries(source, path, since)
-	case isUnused(path): // not every file system supports overlays
-		bindReadOnly(source, path)
+	if m.mountOverlay(source, path) == nil || !isUnused(path) {
+		return
+	}
+	bindReadOnly(source, path)
+	for _, socket := range m.sockets { // unlike an overlay, a bind mount leads to them
+		if isBelow(socket) {
+			_ = unix.Mount(os.DevNull, path+socket[len(source):], "", unix.MS_BIND, "")
+		}
 	}
 }
 
@@ -125,26 +126,6 @@ func isPublic(path string) bool {
 		}
 	}
 	return true
-}
-
-// measureTree counts the entries below dir and their bytes. It stops after maxCopiedEntries.
-func measureTree(dir string) (entries int, bytes int64) {
-	for pending := []string{dir}; len(pending) > 0 && entries <= maxCopiedEntries; pending = pending[1:] {
-		f, err := os.OpenFile(pending[0], os.O_RDONLY|unix.O_DIRECTORY, 0)
-		if err != nil {
-			continue
-		}
-		children, _ := f.Readdir(maxCopiedEntries + 1 - entries)
-		_ = f.Close() // it was only read
-		for _, child := range children {
-			if entries++; child.IsDir() {
-				pending = append(pending, filepath.Join(pending[0], child.Name()))
-			} else {
-				bytes += child.Size()
-			}
-		}
-	}
-	return entries, bytes
 }
 
 // mountOverlay shows source at path. The directory that it covers receives the changes.
@@ -163,7 +144,7 @@ func (m *tempMirror) mountOverlay(source, path string) error {
 
 func (m *tempMirror) copyFile(source, path string, mode fs.FileMode) {
 	if data, err := os.ReadFile(source); err == nil {
-		_ = cmp.Or(os.WriteFile(path, data, mode.Perm()|0o600), m.own(path), os.Chtimes(path, time.Time{}, time.Unix(copyTime, 0)))
+		_ = cmp.Or(os.WriteFile(path, data, 0o600), os.Chmod(path, mode.Perm()|0o600), m.own(path), os.Chtimes(path, time.Time{}, time.Unix(copyTime, 0)))
 	}
 }
 
@@ -172,14 +153,6 @@ func bindReadOnly(source, path string) {
 	if mounts, err := copyMounts(map[string]string{path: source}, attributes); err == nil {
 		_ = mounts.attach()
 	}
-}
-
-// uid returns the program's user ID, as init sees it.
-func (m *tempMirror) uid() uint32 {
-	if m.user == nil {
-		return uint32(os.Getuid())
-	}
-	return m.user.UID
 }
 
 func (m *tempMirror) own(path string) error {
