@@ -11,6 +11,9 @@ import (
 	"github.com/assay-project/assay/internal/nodes/sandbox"
 )
 
+// unknownSize stands for the size of an unreadable directory. It exceeds the data of any run.
+const unknownSize = 1 << 40
+
 // otherFiles implements fleet.Disks.OtherFiles.
 func (c *Cluster) otherFiles(ctx context.Context, id harness.NodeID) (map[string]int64, error) {
 	sizes := map[string]int64{}
@@ -23,6 +26,9 @@ func (c *Cluster) otherFiles(ctx context.Context, id harness.NodeID) (map[string
 		for nodeDir, hostDir := range dirs {
 			err = errors.Join(err, filepath.Walk(hostDir, func(hostPath string, info fs.FileInfo, err error) error {
 				if errors.Is(err, fs.ErrNotExist) { // the node is running
+					return nil
+				} else if errors.Is(err, fs.ErrPermission) { // it may hold any amount of data
+					sizes[nodeDir+hostPath[len(hostDir):]] = unknownSize
 					return nil
 				} else if err != nil {
 					return err

@@ -74,5 +74,5 @@ func (d *Disks) findOtherStore(ctx context.Context, ops int64) (evidence string,
 	if total < powerfs.MinBytesPerOp*ops {
 		return "", nil
 	}
-	return fmt.Sprintf("they may be among the %d bytes written elsewhere, such as in %s", total, evidence), nil
+	return fmt.Sprintf("they may be in other files, such as %s", evidence), nil
 }

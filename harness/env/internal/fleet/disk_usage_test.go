@@ -23,7 +23,7 @@ func TestMetadataAloneDoesNotProveThatTheDisksAreUsed(t *testing.T) {
 		"encrypted messages":      {broker: opaque, otherFiles: map[string]int64{"/tmp/pid": 5, "/tmp/hsperfdata_root/7": 32768}},
 		"nothing":                 {want: "0 bytes written during 100 successful operations"},
 		"messages on a helper":    {broker: opaque, auxiliary: messages, want: "db stored messages"},
-		"a store beside the disk": {broker: opaque, otherFiles: store, want: `they may be among the 4005 bytes written elsewhere, such as in "/tmp/log" of n1`},
+		"a store beside the disk": {broker: opaque, otherFiles: store, want: `they may be in other files, such as "/tmp/log" of n1`},
 	} {
 		usage := map[harness.NodeID]powerfs.Usage{"n1": c.broker, "db": c.auxiliary}
 		d := Disks{
