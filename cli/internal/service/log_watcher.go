@@ -11,8 +11,8 @@ import (
 // logPollInterval is the resolution of the times of the service's log lines.
 const logPollInterval = 10 * time.Millisecond
 
-// logWatcher records when a log grows. The service writes to the file itself: a pipe could block it,
-// or be held open by a child.
+// logWatcher records when a log grows. Unless its output has secrets to mask, the service writes to
+// the file itself.
 type logWatcher struct {
 	path    string
 	started time.Time
