@@ -44,7 +44,8 @@ func (c *checkPass) reportUncheckedLines() {
 		}
 	}
 	for _, f := range c.read.files {
-		if f.table.Unparsed > 0 && f.counterpart == nil && !(c.allows(Duplicate) && c.allows(Unexpected)) {
+		allowsAnyRead := c.allows(Duplicate) && c.allows(Unexpected)
+		if f.table.Unparsed > 0 && f.counterpart == nil && !allowsAnyRead {
 			c.addUndecided("%s: lines that cannot be parsed may be duplicate or unexpected reads (%d, the first at line %d). "+
 				"Repair or remove them.", f.name(), f.table.Unparsed, f.table.FirstUnparsed)
 		}
