@@ -78,7 +78,8 @@ func startRunWithActiveFaults(t *testing.T) *dockerRun {
 	r := &dockerRun{t: t, triggerFile: filepath.Join(dir, "panic-trigger")}
 	store := filepath.Join(dir, "runs")
 	r.cmd = exec.Command(os.Args[0], "run", "--env", "docker", "--plan", filepath.Join(dir, "plan.json"), "--seed", "1", "--rate", "100",
-		"--time", "5m", "--store", store, "--json", "--progress")
+		"--time", "5m", "--store", store, "--json", "--progress",
+		"--set", "disk=none") // on assay's disk, a pause stops the node and not its container
 	r.cmd.Env = append(os.Environ(), commandTestEnv+"="+r.triggerFile)
 	r.cmd.Stdout, r.cmd.Stderr = &r.out, &r.err
 	require.NoError(t, r.cmd.Start())
