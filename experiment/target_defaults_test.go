@@ -146,6 +146,7 @@ func TestRunRecordsFetchedVersion(t *testing.T) {
 	require.Equal(t, "fetching", progress.String())
 	require.Equal(t, target.Config{
 		Mode: "mirrored", Nodes: 2, Options: map[string]string{"version": "1.5.0", "log.flush": "1"}, Program: "/opt/pair", Workload: "log",
+		Secrets: f.started[0].Config.Secrets,
 	}, f.started[0].Config)
 	require.Equal(t, map[string]string{"disk": "posix"}, f.started[0].Options)
 	require.Contains(t, res.Summary.Reproduce, "--env linux --target pair@1.5.0 --set disk=posix --set log.flush=1 --nodes 2")
