@@ -47,6 +47,9 @@ func parseSpec(t *testing.T, flags string) experiment.Spec {
 	f.Func("set", "", func(v string) error { name, value, _ := strings.Cut(v, "="); s.Options[name] = value; return nil })
 	f.Func("plan", "", func(v string) (err error) { s.Plan, err = experiment.Standard().ReadPlan(v); return err })
 	require.NoError(t, f.Parse(strings.Fields(flags)))
+	if s.Mode != "dledger" { // the rows explain what the vendors' defaults lose
+		s.Options["preset"] = "vendor"
+	}
 	return s
 }
 
