@@ -158,9 +158,8 @@ func testOldKafkaRelease(t *testing.T, dir string) {
 func testViewingRunsNoCommands(t *testing.T, dir string) {
 	assay, store, marker := programtest.Assay(t), t.TempDir(), filepath.Join(t.TempDir(), "executed")
 	text := kfakeTarget + fmt.Sprintf("format: touch %s\ncommand: %s/kfake -listen {{.host}}:9092\n", marker, dir)
-	denied := requireExitCode(t, judge.ExitError, assay, "run", "--target", writeTarget(t, text), "--nemesis=none", "--store", t.TempDir())
-	require.Contains(t, denied, "writable")
-	require.NoFileExists(t, marker)
+	requireExitCode(t, judge.ExitValid, assay, "run", "--target", writeTarget(t, text), "--nemesis=none", "--time=2s", "--store", t.TempDir())
+	require.NoFileExists(t, marker, "a node cannot write to the host")
 	text += fmt.Sprintf("writable: [%s]\n", filepath.Dir(marker))
 	file := writeTarget(t, text)
 	requireExitCode(t, judge.ExitValid, assay, "run", "--target", file, "--nemesis=none", "--time=2s", "--seed=1", "--keep=always", "--store", store)
