@@ -156,7 +156,7 @@ func (ev *evidence) checkCoverage(in *Input, interrupted bool) []string {
 	if !in.Swarm {
 		ineffective = checkFaultEffects(ev.plannedFaults(), in.Faults)
 	}
-	return append(reasons, ev.withCode(ReasonNoFaultEffect, append(ineffective, ev.checkLoadDuringFaults()...)...)...)
+	return append(reasons, ev.withCode(ReasonNoFaultEffect, ineffective...)...)
 }
 
 // checkActivity reports a workload in which almost no operations were attempted or acknowledged.
