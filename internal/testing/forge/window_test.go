@@ -107,7 +107,7 @@ func forgeInNewRuns(t *testing.T, counts tally) {
 	// Without these options, few swarm runs have an exemption window.
 	lossy := map[string]map[string]string{
 		"master-slave": {"flush": "async"},
-		"isr":          {"unclean.leader.election.enable": "true"},
+		"isr":          {"unclean.leader.election.enable": "true", "preset": "vendor"},
 		"dledger":      {"flush": "async"},
 	}
 	for i := range trials.Seeds(9) {
