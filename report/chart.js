@@ -24,7 +24,7 @@ const narrowest = Math.min(run.span, Math.max(5000, run.span / 50000));
 let carried = { ops: [], total: 0, messages: {} }, picked = null;
 const byIndex = new Map();
 
-const served = location.protocol === "http:" && /^\/runs\/[^/]+\/$/.test(location.pathname);
+const served = location.protocol === "http:" && /\/runs\/[^/]+\/$/.test(location.pathname);
 const note = (...content) => make("p", "more", ...content);
 const isTyping = (e) => e.target.matches("input:not([type=checkbox]), select");
 
