@@ -73,8 +73,9 @@ func TestNeedsSupervisor(t *testing.T) {
 	a := &app{catalog: experiment.Standard()}
 	for args, want := range map[string]bool{
 		"run --env docker": true, "run --env=docker": true, "compare --env docker": true, "hunt --env linux": true,
-		"replay RUN": true, "shrink RUN": true, "matrix": true, "service -- x": true, "findings run x": true, "fixed --env linux": true, "bisect": true,
-		"run --env sim": false, "run": false, "list faults --env docker": false, "node": false, "check RUN": false, "": false, "bogus": false,
+		"replay RUN": true, "shrink RUN": true, "matrix": true, "service -- x": true, "findings run x": true, "bisect": true,
+		"fixed -- --env linux": false, // each of its runs is a command with its own supervisor
+		"run --env sim":        false, "run": false, "list faults --env docker": false, "node": false, "check RUN": false, "": false, "bogus": false,
 	} {
 		require.Equal(t, want, a.needsSupervisor(strings.Fields(args)), args)
 	}

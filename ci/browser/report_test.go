@@ -22,9 +22,9 @@ func TestInABrowser(t *testing.T) {
 	// The fault plan of the first run loses messages. The second run has too many operations to
 	// embed in its report file.
 	lossy := recordRun(t, program, store, 4, "--mode dledger --time 20s --rate 50 --seed 1 --set flush=async --plan one-power-loss")
-	long := recordRun(t, program, store, 0, "--nodes 1 --nemesis none --time 8s --rate 3200 --clients 20 --set size=20 --seed 1")
-	failovers := recordRun(t, program, filepath.Join(store, "nested"), 4, "--mode isr --set acks=1 --nemesis partition:leader/alone --time 20s --seed 1")
-	many := recordRun(t, program, store, 4, "--mode isr --set acks=1 --nemesis partition:leader/alone --time 5m --rate 20 --seed 1")
+	long := recordRun(t, program, store, 0, "--set preset=vendor --nodes 1 --nemesis none --time 8s --rate 3200 --clients 20 --set size=20 --seed 1")
+	failovers := recordRun(t, program, filepath.Join(store, "nested"), 4, "--set preset=vendor --mode isr --set acks=1 --nemesis partition:leader/alone --time 20s --seed 1")
+	many := recordRun(t, program, store, 4, "--set preset=vendor --mode isr --set acks=1 --nemesis partition:leader/alone --time 5m --rate 20 --seed 1")
 	require.NotEmpty(t, lossy.Causes)
 	require.GreaterOrEqual(t, len(failovers.Incidents), 2)
 	address := startServer(t, program, store)
