@@ -57,7 +57,7 @@ func TestRunsPrintVerdictLast(t *testing.T) {
 	require.Len(t, runs, 1)
 	require.NoError(t, os.Rename(runs[0], "saved"))
 	requireLastLine(t, "check saved", permitted)
-	requireLastLine(t, "replay saved --trace", `(REPRODUCED \(exit 0|DIVERGED \(exit 2)\)`) // depends on the machine
+	requireLastLine(t, "replay saved --trace", `(REPRODUCED \(exit 0|DIVERGED \(exit 2)\)`)   // depends on the machine
 	requireLastLine(t, "shrink saved --within 5s", `(PERMITTED \(exit 4|UNKNOWN \(exit 2)\)`) // a shrunk run may have too little load
 	requireLastLine(t, "run --seeds 2"+flags, permitted)
 	requireLastLine(t, "compare --set-a flush=async --set-b flush=sync"+flags, `PERMITTED \(exit 0\)`)
