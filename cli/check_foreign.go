@@ -128,18 +128,15 @@ func (a *app) checkForeign(cmd *cobra.Command, path string, f *foreignFlags, nat
 
 // validateAllowed accepts only the anomalies after which a model still checks everything else.
 func validateAllowed(allowed []string, model string) error {
-	want := []string{string(checker.Duplicate)}
-	switch model {
-	case "set", "set-full":
-		want = append(want, string(checker.AbortedRead), string(userlog.NotReadYet))
-	case "total-queue":
+	want := []string{string(checker.Duplicate), string(userlog.NotReadYet)}
+	if slices.Contains([]string{"set", "set-full", "total-queue"}, model) {
 		want = append(want, string(checker.AbortedRead))
 	}
 	for _, kind := range allowed {
 		if !slices.Contains(want, kind) {
 			return fmt.Errorf("--allow %s: only %s can be allowed in the %s model", kind, text.Or(want), model)
 		}
-		if model == "queue" {
+		if model == "queue" && kind == string(checker.Duplicate) {
 			return errors.New("--allow duplicate: a queue with duplicates has no order to check (want --as unordered-queue or total-queue)")
 		}
 	}

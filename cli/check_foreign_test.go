@@ -63,6 +63,7 @@ func TestCheckForeignPassesOnlyWhatWasCheckedOrWaived(t *testing.T) {
 		forgotten = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read nil\n"
 		failedAdd = "0 :invoke :add 1\n0 :fail :add 1\n0 :invoke :read nil\n0 :ok :read [1]\n"
 		added     = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1]\n"
+		unread    = "0 :invoke :read nil\n0 :ok :read nil\n0 :invoke :write 1\n0 :ok :write 1\n"
 		lateAdd   = added + "0 :invoke :add 2\n0 :ok :add 2\n"
 	)
 	for _, c := range []struct {
@@ -76,6 +77,10 @@ func TestCheckForeignPassesOnlyWhatWasCheckedOrWaived(t *testing.T) {
 		{failedAdd, "--as set --allow aborted-read", 4},
 		{lateAdd, "--as set-full", 2},
 		{lateAdd, "--as set-full --allow not_read_yet", 0},
+		{lateAdd, "--as linearizable-set", 2},
+		{lateAdd, "--as linearizable-set --allow not_read_yet", 0},
+		{unread, "--as register", 2},
+		{unread, "--as register --allow not_read_yet", 0},
 		{added + "0 :invoke :read nil\n0 :ok :read [", "--as set", 2},
 	} {
 		res := checkStdin(t, c.text, strings.Fields(c.flags)...)
@@ -94,7 +99,7 @@ func TestCheckForeignRejectsBadInput(t *testing.T) {
 		{staleReadHistory, "--as set --initial 1", "omit --initial"},
 		{staleReadHistory, "--initial [", "want a value in EDN"},
 		{staleReadHistory, "--assume acks=all", "--assume applies only to assay histories"},
-		{staleReadHistory, "--as register --allow lost", "only duplicate can be allowed"},
+		{staleReadHistory, "--as register --allow lost", "only duplicate or not_read_yet can be allowed"},
 		{"0 :invoke :enqueue 1\n", "--as queue --allow duplicate", "want --as unordered-queue"},
 		{string(native), "--as log", "is an assay history"},
 		{"BZh91AY", "--as log", "compressed with bzip2"},
