@@ -11,9 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/assay-project/assay/checker"
-	"github.com/assay-project/assay/checker/contract"
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/internal/partitions"
@@ -52,17 +49,6 @@ var _ harness.Workload = (*Workload)(nil)
 
 // New returns the workload.
 func New() *Workload { return &Workload{outstanding: make(map[int64]bool)} }
-
-// Judging returns the rules for checking a history of the workload.
-func Judging(t contract.Terms) judge.Rules {
-	return judge.Rules{
-		Checkers: []checker.Checker{deliveryChecker{}, partitions.AvailabilityChecker(t, histories.Enqueue)},
-		Evidence: judge.Evidence{
-			Load:         []string{histories.Enqueue, histories.Dequeue},
-			Acknowledged: []string{histories.Enqueue}, Answered: []string{histories.Dequeue},
-		},
-	}
-}
 
 // Name implements harness.Workload.
 func (*Workload) Name() string { return Name }

@@ -1,0 +1,20 @@
+package queue
+
+import (
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/workloads/internal/partitions"
+)
+
+// Judging returns the rules for checking a history of the workload.
+func Judging(t contract.Terms) judge.Rules {
+	return judge.Rules{
+		Checkers: []checker.Checker{deliveryChecker{}, partitions.AvailabilityChecker(t, histories.Enqueue)},
+		Evidence: judge.Evidence{
+			Load:         []string{histories.Enqueue, histories.Dequeue},
+			Acknowledged: []string{histories.Enqueue}, Answered: []string{histories.Dequeue},
+		},
+	}
+}
