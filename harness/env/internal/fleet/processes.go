@@ -191,23 +191,27 @@ func (f *Processes) bootAll(ctx context.Context) error {
 // awaitUnlessNodeExits calls wait. If one of the nodes exits unexpectedly, it cancels the wait and
 // returns that node's error.
 func awaitUnlessNodeExits(ctx context.Context, nodes []*Member, wait func(context.Context) error) error {
-	waitCtx, cancel := context.WithCancelCause(ctx)
+	waitCtx, cancel := context.WithCancel(ctx)
+	// An exit is described only after the wait. Process.Explain may listen on the node's port, which
+	// the wait would mistake for the node.
+	exits := make(chan func() error, len(nodes))
 	var watchers sync.WaitGroup
 	for _, n := range nodes {
 		p := n.lastProcess.Load()
 		watchers.Go(func() {
 			_ = p.Await(waitCtx)
 			if p.Over() && !p.Asked.Load() { // a requested exit is a restart by the target
-				cancel(p.unexpectedExitError(n.ID))
+				exits <- func() error { return p.unexpectedExitError(n.ID) }
+				cancel()
 			}
 		})
 	}
 	err := wait(waitCtx)
-	cause := context.Cause(waitCtx)
-	cancel(nil)
+	cancel()
 	watchers.Wait()
-	if err != nil && cause != nil && ctx.Err() == nil {
-		return cause
+	if err != nil && len(exits) > 0 && ctx.Err() == nil {
+		describe := <-exits
+		return describe()
 	}
 	return err
 }
