@@ -228,6 +228,7 @@ func (f *forecast) sampleFacts(injections []harness.Strike, sample uint64) contr
 		facts.Strikes = append(facts.Strikes, contract.Strike{
 			From: from, Until: until, Nodes: affected, Led: slices.Contains(affected, nodes[0]),
 			Spares: !k.Downs && !affectsStorage(k), Clean: k.Traits.Has(histories.StopsCleanly),
+			Crashes: k.Downs && !k.Traits.Has(histories.StopsCleanly) || k.Harm == histories.HarmWrites,
 		})
 		if !affectsStorage(k) {
 			continue

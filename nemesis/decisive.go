@@ -35,6 +35,9 @@ type DecisiveConfig struct {
 	Copies   int      // the replicas that have an acknowledged write
 	// StrictDisk means that a power loss keeps only what POSIX guarantees.
 	StrictDisk bool
+	// Buffered means that messages survive only a clean shutdown, which then replaces a crash that the
+	// guarantee does not cover.
+	Buffered bool
 	// Covers reports whether the guarantee forbids losses under a plan's steps. With andDivergence,
 	// replicas must also stay identical.
 	Covers func(steps []harness.Strike, andDivergence bool) bool
@@ -49,6 +52,8 @@ type DecisiveEpisode struct {
 	Omitted string
 	// Weakened says why the episode has kills instead of power losses, or is empty.
 	Weakened string
+	// StopsCleanly means that it has clean shutdowns instead of even those kills.
+	StopsCleanly bool
 	// Duration is an estimate. It excludes the time for Restarts, which follow one another.
 	Duration time.Duration
 	Restarts int
@@ -115,7 +120,11 @@ var errNotCovered = errors.New("the guarantee allows a loss in it")
 func (s *Set) addDecisive(plan *harness.Plan, cfg *DecisiveConfig, definition decisiveDefinition) DecisiveEpisode {
 	described := DecisiveEpisode{Name: definition.name, Why: definition.why, IsFinal: definition.isFinal}
 	var omitted error
-	for _, crash := range []string{"power", "kill"} {
+	crashes := []string{"power", "kill"}
+	if cfg.Buffered {
+		crashes = append(crashes, "restart")
+	}
+	for _, crash := range crashes {
 		d := s.newDraft(plan, cfg, definition.name, crash)
 		definition.write(d)
 		steps := slices.Concat(plan.Strikes, d.injections())
@@ -127,7 +136,7 @@ func (s *Set) addDecisive(plan *harness.Plan, cfg *DecisiveConfig, definition de
 			plan.Strikes = steps
 			described.Duration, described.Restarts = d.now+d.waits, d.restarts
 			if withPowerLoss != nil {
-				described.Weakened = withPowerLoss.Error()
+				described.Weakened, described.StopsCleanly = withPowerLoss.Error(), crash == "restart"
 			}
 			return described
 		}
@@ -141,7 +150,7 @@ type episodeDraft struct {
 	*DecisiveConfig
 	set      *Set
 	rng      *rand.Rand
-	crash    string         // power or kill
+	crash    string         // power, kill or restart
 	template harness.Strike // has the fields that all steps share, and the ID before the first
 	size     int            // the voters of the largest replication group
 	steps    []*harness.Strike

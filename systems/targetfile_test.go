@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -243,4 +244,62 @@ func TestTargetFileMustBeUTF8UnlessStored(t *testing.T) {
 	require.ErrorContains(t, validateTarget(t, text), "line 4: invalid UTF-8")
 	_, err := systems.Catalog().ParseTarget(target.UserFile{Path: "broker.yaml", Text: []byte(text)}, false)
 	require.NoError(t, err)
+}
+
+func TestTargetFileDescribesAQueue(t *testing.T) {
+	const file = "protocol: amqp\nguarantee: leader-flushed\ncommand: broker {{.data}}\noptions: {timeout: 60}\nqueue:\n"
+	const keys = "  redelivery_timeout: '{{.options.timeout}}s'\n  single_consumer: true\n  order: fifo\n"
+	for _, isNew := range []bool{true, false} { // a saved run's file is not verified
+		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(file + keys)}, isNew)
+		require.NoError(t, err)
+		config := target.Config{Mode: parsed.Modes[0].Name, Nodes: 1, Options: map[string]string{"timeout": "20"}}
+		config.Options, err = parsed.Effective(config)
+		require.NoError(t, err)
+		p, err := parsed.Promise(config)
+		require.NoError(t, err)
+		require.Equal(t, contract.Queue{Redelivery: 20 * time.Second, SingleConsumer: true, FIFO: true}, p.Queue)
+
+		config.Options["timeout"] = "soon"
+		_, err = parsed.Effective(config)
+		require.ErrorContains(t, err, `line 6: invalid duration "soons"`)
+	}
+	for key, want := range map[string]string{
+		"redelivery_timeout: 60":               `line 6: invalid duration "60"`,
+		"redelivery_timeout: -1s":              `line 6: invalid duration "-1s"`,
+		"redelivery_timeout: '{{.options.x}}'": "line 6: invalid template",
+		`order: '{{env "HOME"}}'`:              "line 6: invalid template",
+		"single_consumer: 1":                   `line 6: unknown single_consumer "1"`,
+		"order: lifo":                          `line 6: unknown order "lifo"`,
+		"ordered: fifo":                        "ordered",
+	} {
+		require.ErrorContains(t, validateTarget(t, file+"  "+key+"\n"), want)
+	}
+}
+
+func TestBufferedMessagesSurviveOnlyACleanShutdown(t *testing.T) {
+	parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget)}, true)
+	require.NoError(t, err)
+	for _, c := range []struct {
+		guarantee, nodes string // n1 is the leader
+		crashes, mayLose bool
+	}{
+		{"leader-cached", "n1", true, false},
+		{"leader-buffered", "n1", true, true},
+		{"leader-buffered", "n2", true, false},
+		{"leader-buffered", "n1 n2 n3", false, false},
+		{"majority-buffered", "n1", true, false},
+		{"majority-buffered", "n1 n2", true, true},
+	} {
+		p, err := parsed.Promise(target.Config{Mode: "replication", Nodes: 3, Options: map[string]string{"guarantee": c.guarantee}})
+		require.NoError(t, err)
+		nodes := strings.Fields(c.nodes)
+		exemptions, _ := p.After(contract.Facts{
+			Members: map[int][]string{0: {"n1", "n2", "n3"}},
+			Strikes: []contract.Strike{{From: 1e9, Until: 2e9, Nodes: nodes, Led: nodes[0] == "n1", Crashes: c.crashes, Clean: !c.crashes}},
+		})
+		mayLose, _ := exemptions.Covers(checker.LostWrite, contract.Case{Began: 9e8, Seen: 4e9, Ack: contract.AckFull})
+		require.Equal(t, c.mayLose, mayLose, "%+v", c)
+		require.False(t, slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool { return p.Class == checker.Stall }),
+			"a node must start again: %+v", c)
+	}
 }

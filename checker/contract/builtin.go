@@ -43,6 +43,11 @@ var (
 		Reason:      "no fault explains the loss, but a leader change would",
 		Unspecified: true,
 	})
+	noCleanShutdown = builtinLoss(Definition{
+		Name:      "generic/no-clean-shutdown",
+		Condition: "`Buffered`, or a target file's `-buffered`: nodes crash whose power loss would allow the loss",
+		Reason:    "messages survive only a clean shutdown, and a node crashed",
+	})
 	unreliableEnvironment = Definition{
 		Name:    "generic/unreliable-environment",
 		Classes: []checker.Class{checker.LostWrite, checker.Stall},
@@ -58,6 +63,6 @@ var (
 func Exemptions() []Definition {
 	return []Definition{
 		onlyReplicaDamaged, requiredReplicasDamaged, majorityDamaged, wipedVoter, failover, failoverWithoutFault,
-		unreliableEnvironment,
+		noCleanShutdown, unreliableEnvironment,
 	}
 }

@@ -14,12 +14,18 @@ import (
 // catch-up would allow is unspecified: a node that forgot its vote or its log can cause one at any time.
 func (p Promise) permitsFor(f Facts) []Permit {
 	neverCaughtUp := p.Permitted(f)
-	if len(f.Members) > 0 || !slices.ContainsFunc(f.Damages, Damage.awaitsCatchUp) {
+	isUnobserved := func(d Damage) bool {
+		if p.SingleNode { // a recorded catch-up is later than the restart, and adds nothing to it
+			return d.hasRestarted()
+		}
+		return d.hasRestarted() && d.Until == histories.Never && (len(f.Members) == 0 || d.isCrash)
+	}
+	if !slices.ContainsFunc(f.Damages, isUnobserved) {
 		return neverCaughtUp
 	}
 	f.Damages, f.singleNode = slices.Clone(f.Damages), p.SingleNode
 	for i, d := range f.Damages {
-		if d.awaitsCatchUp() {
+		if isUnobserved(d) {
 			f.Damages[i].Until = d.Over
 		}
 	}
@@ -39,9 +45,9 @@ func (p Promise) permitsFor(f Facts) []Permit {
 	return all
 }
 
-// awaitsCatchUp reports whether the node has restarted without some of its data, and has not been seen
-// to catch up. A corrupt disk is different, because it can lose data at any later restart.
-func (d Damage) awaitsCatchUp() bool {
+// hasRestarted reports whether the node has restarted without some of its data. A corrupt disk is
+// different, because it can lose data at any later restart.
+func (d Damage) hasRestarted() bool {
 	lostData := d.Harm == histories.HarmUnsynced || d.Harm == histories.HarmDisk
-	return lostData && d.Over != histories.Never && d.Until == histories.Never
+	return lostData && d.Over != histories.Never
 }

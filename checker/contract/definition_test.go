@@ -27,7 +27,10 @@ func TestBuiltinRulesGrantTheListedExemptions(t *testing.T) {
 	}
 	const s = contract.Flushed
 	all := contract.All(contract.OneCopy(s), contract.Copies(1, s), contract.Majority(s), contract.WipedVoters(s), contract.OnFailover(0))
-	require.Equal(t, want, permitNames(all, "syncfs is not intercepted"))
+	buffered, _ := contract.Promise{Permitted: contract.OneCopy(contract.Cached), Buffered: true}.After(contract.Facts{
+		Strikes: []contract.Strike{{Nodes: []string{"n1"}, Crashes: true}},
+	})
+	require.ElementsMatch(t, want, append(permitNames(all, "syncfs is not intercepted"), buffered.List()[0].Name))
 }
 
 func TestNamedRelabelsOnlyMatchingPermits(t *testing.T) {

@@ -101,6 +101,13 @@ func (p Promise) SurvivesFailedSync(group []string) bool {
 	return p.scenarioRisk(&s.Facts).Size == SizeNone
 }
 
+// SurvivesShutdown reports whether no message may be lost in a clean shutdown of a whole replication group.
+func (p Promise) SurvivesShutdown(group []string) bool {
+	s := newScenario(group).inject(histories.HarmNone, 10, 12, group)
+	s.Strikes[0].Crashes, s.Strikes[0].Clean = false, true
+	return p.scenarioRisk(&s.Facts).Size == SizeNone
+}
+
 // riskWithManualFailover evaluates both orders of events after a leader loses its disk: the
 // promotion first, or the old leader's restart first. A loss that needs the early restart is
 // unspecified, because the operator can prevent it.
@@ -155,7 +162,9 @@ func newScenario(group []string) *scenario {
 func (s *scenario) inject(harm histories.Harm, from, to time.Duration, nodes []string) *scenario {
 	from, to = from*time.Second, to*time.Second
 	leader := s.Members[0][0]
-	s.Strikes = append(s.Strikes, Strike{From: int64(from), Until: int64(to), Nodes: nodes, Led: slices.Contains(nodes, leader)})
+	s.Strikes = append(s.Strikes, Strike{
+		From: int64(from), Until: int64(to), Nodes: nodes, Crashes: true, Led: slices.Contains(nodes, leader),
+	})
 	for _, n := range nodes {
 		if harm != histories.HarmNone {
 			s.Damages = append(s.Damages, Damage{

@@ -83,7 +83,7 @@ func TestExemptionEndsWithoutARecordedCatchUp(t *testing.T) {
 
 	k, _ := single.After(contract.Facts{Damages: faults{power("n1", 10)}, Members: map[int][]string{0: {"n1"}}})
 	isAllowed, _ := k.Covers(checker.LostWrite, contract.Case{Began: 20 * s, Seen: 60 * s})
-	require.True(t, isAllowed, "a node that reports its state, and was never seen to catch up")
+	require.False(t, isAllowed, "a single node has nothing to catch up with, even if it is a known member")
 }
 
 func TestBuiltinRulesCoverOnlyWhatTheirFaultCanLose(t *testing.T) {

@@ -180,6 +180,10 @@ func (a *attack) testsCrash() bool {
 	return crashes(a.fault) && a.hitsLeader() && a.followsProtectedAck()
 }
 
+func (a *attack) testsShutdown() bool {
+	return a.hitsEveryReplica(timeline.With(histories.StopsCleanly))
+}
+
 // testsCommits requires that a coordinator crashed just after a commit. The disks cannot recognize
 // commits, so a promise to sync them needs a power loss of every replica.
 func (a *attack) testsCommits() bool {

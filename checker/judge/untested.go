@@ -23,7 +23,8 @@ const (
 	PromiseWrite       Promise = "write"        // replicas that need not sync it have written it to a file
 	PromiseReplication Promise = "replication"  // several nodes have it
 	PromiseCrash       Promise = "crash"        // it survives a crash of its leader
-	PromiseCommits     Promise = "commits"      // the same holds for the commit of an offset or a transaction
+	PromiseShutdown    Promise = "shutdown"     // it survives a clean shutdown of all nodes, although not their crash
+	PromiseCommits     Promise = "commits"      // the commit of an offset or a transaction survives a crash
 	PromiseFreshReads  Promise = "fresh-reads"  // a leader that has been replaced serves no stale reads
 	PromiseSnapshots   Promise = "snapshots"    // a node recovers from a snapshot that its client requested
 )
@@ -31,8 +32,8 @@ const (
 // Promises returns all promises, in the order in which a result lists them.
 func Promises() []Promise {
 	return []Promise{
-		PromiseFsync, PromiseGroupCommit, PromiseFailedSync, PromiseWrite, PromiseReplication, PromiseCrash, PromiseCommits, PromiseFreshReads,
-		PromiseSnapshots,
+		PromiseFsync, PromiseGroupCommit, PromiseFailedSync, PromiseWrite, PromiseReplication, PromiseCrash, PromiseShutdown,
+		PromiseCommits, PromiseFreshReads, PromiseSnapshots,
 	}
 }
 
@@ -93,6 +94,7 @@ func PromisesOf(p *contract.Promise, members []string, reads, commits bool) []Pr
 		PromiseWrite:       g.acked.Written > g.acked.Synced,
 		PromiseReplication: g.copies > 1,
 		PromiseCrash:       g.survives[contract.LeaderDies],
+		PromiseShutdown:    p.Buffered && p.SurvivesShutdown(members),
 		PromiseCommits:     logsCommits && g.survives[contract.LeaderDies],
 		PromiseFreshReads:  reads && promisesFreshReads(p, members),
 	}
@@ -121,6 +123,7 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		PromiseFsync: (*attack).testsFsync, PromiseGroupCommit: (*attack).testsGroupCommit, PromiseFailedSync: (*attack).testsFailedSync,
 		PromiseWrite: (*attack).testsWrite, PromiseReplication: (*attack).testsReplication, PromiseCrash: (*attack).testsCrash,
 		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads, PromiseSnapshots: (*attack).testsSnapshots,
+		PromiseShutdown: (*attack).testsShutdown,
 	}
 	run := j.facts.run
 	commits := len(run.GroupOffsets) > 0 || len(run.Txns) > 0

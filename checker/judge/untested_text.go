@@ -47,6 +47,7 @@ func describePromise(p Promise) string {
 		PromiseFailedSync:  "surviving a failed sync",
 		PromiseWrite:       "writing before the acknowledgement",
 		PromiseCrash:       "surviving a crash",
+		PromiseShutdown:    "surviving a clean shutdown",
 		PromiseCommits:     "durable commits",
 		PromiseFreshReads:  "fresh reads",
 		PromiseSnapshots:   "recovery from a snapshot",

@@ -255,6 +255,8 @@ func describeUnprotected(s *judge.Summary, took judge.EpisodeRecord) string {
 func (e *ListEntry) describeLimits(run *completedRun, took judge.EpisodeRecord) string {
 	var limits []string
 	switch {
+	case e.planned.StopsCleanly:
+		limits = append(limits, "its nodes were shut down cleanly, because with crashes "+e.planned.Weakened)
 	case e.planned.Weakened != "" && e.isCrash():
 		limits = append(limits, "at most one node lost power, because with more "+e.planned.Weakened)
 	case e.planned.Weakened != "":

@@ -3,6 +3,7 @@ package targetfile
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +26,7 @@ type file struct {
 	Version   scalar
 	Fetch     scalar
 	Election  scalar `yaml:"election-timeout"`
+	Queue     queueKeys
 	Options   map[string]scalar
 	Auxiliary map[string]node
 }
@@ -71,6 +73,14 @@ func (s *scalar) unknownValueError(key string, valid []string) error {
 		return s.errorf("%s is missing (want one of %s)", key, strings.Join(valid, ", "))
 	}
 	return s.errorf("%w", usage.Unknown(key, s.text, valid))
+}
+
+// checkOptional returns an error if the value is given, and is not among the valid ones.
+func (s *scalar) checkOptional(key string, valid ...string) error {
+	if s.text == "" || slices.Contains(valid, s.text) {
+		return nil
+	}
+	return s.unknownValueError(key, valid)
 }
 
 func (s *scalar) parseInt(name string, limit int) (int, error) {

@@ -18,10 +18,10 @@ import (
 )
 
 // A guarantee has a name such as "majority-flushed". The first half says which nodes have an
-// acknowledged message, and the second whether it is on disk, in a file, or perhaps only in memory. With
-// "leader" and "async", only the leader has it, but "async" also allows its loss in any failover.
-// A count, as in "2-flushed", includes the leader. An auxiliary node is one that is not a broker, such as
-// a database.
+// acknowledged message, and the second whether it is on disk, in a file, or perhaps only in memory.
+// With "buffered", it survives only a clean shutdown. With "leader" and "async", only the leader has
+// it, but "async" also allows its loss in any failover. A count, as in "2-flushed", includes the
+// leader. An auxiliary node is one that is not a broker, such as a database.
 const (
 	ackLeader    = "leader"
 	ackAsync     = "async"
@@ -33,16 +33,19 @@ const (
 const optReplicationFactor = "replication.factor"
 
 const (
-	storageFlushed = "flushed"
-	storageWritten = "written"
-	storageCached  = "cached"
+	storageFlushed  = "flushed"
+	storageWritten  = "written"
+	storageCached   = "cached"
+	storageBuffered = "buffered"
 )
 
 // guaranteeNames returns the valid guarantee names. Those with the count 2 stand for any count.
 func (d *definition) guaranteeNames() (names []string) {
 	for _, ackLevel := range []string{ackLeader, ackAsync, ackMajority, ackAll, "2", ackAuxiliary} {
 		if ackLevel != ackAuxiliary || len(d.Auxiliary) > 0 {
-			names = append(names, ackLevel+"-"+storageFlushed, ackLevel+"-"+storageCached, ackLevel+"-"+storageWritten)
+			for _, storage := range []string{storageFlushed, storageCached, storageWritten, storageBuffered} {
+				names = append(names, ackLevel+"-"+storage)
+			}
 		}
 	}
 	return names
@@ -129,7 +132,12 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	if p, err = d.protocol.Target.Promise(clients); err != nil {
 		return p, err
 	}
+	if p.Queue, err = d.Queue.parse(c.Options); err != nil {
+		return p, err
+	}
 	ackLevel, durability, _ := strings.Cut(name, "-")
+	isInFile := durability == storageFlushed || durability == storageWritten
+	p.Buffered = durability == storageBuffered
 	storage := contract.Flushed
 	if durability != storageFlushed {
 		storage = contract.Cached
@@ -141,7 +149,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	}
 	p.Copies, _ = d.requiredCopies(c)
 	p.Acked, p.Visible = &contract.Durability{}, contract.Durability{}
-	if durability != storageCached {
+	if isInFile {
 		*p.Acked = storage.On(p.Copies)
 	}
 	p.Acked.Auxiliary, p.Acked.OfVoters = ackLevel == ackAuxiliary, ackLevel == ackMajority
@@ -183,7 +191,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	// A built-in client may ask another node for the epoch, an auxiliary node may store it, and a single node needs none.
 	ownsEpoch := d.protocol.Custom && len(d.Auxiliary) == 0
 	hasTerms := ownsEpoch && ackLevel == ackMajority && replicas > 1
-	p.WritesEpoch, p.SyncsEpoch = hasTerms && durability != storageCached, hasTerms && durability == storageFlushed
+	p.WritesEpoch, p.SyncsEpoch = hasTerms && isInFile, hasTerms && durability == storageFlushed
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)
 	return p, nil
 }

@@ -201,7 +201,12 @@ func (d *definition) readOptions() error {
 		}
 		d.workloadOptions = append(d.workloadOptions, target.Setting{Name: name, Value: value.text, Line: value.line})
 	}
-	return nil
+	defaults := make(map[string]string)
+	for _, o := range d.options {
+		defaults[o.Name] = o.Default
+	}
+	_, err := d.Queue.parse(defaults)
+	return err
 }
 
 // configure validates the cluster size and options, and returns the options with their defaults
@@ -219,6 +224,9 @@ func (d *definition) configure(c target.Config) (_ map[string]string, err error)
 	}
 	if name := c.Options[optGuarantee]; !d.isGuarantee(name) {
 		return nil, harness.Option{Name: optGuarantee, Values: d.guaranteeNames()}.Check(name)
+	}
+	if _, err = d.Queue.parse(c.Options); err != nil {
+		return nil, fmt.Errorf("%s: %w", d.path, err)
 	}
 	_, err = d.clientConfig(c)
 	return c.Options, err
