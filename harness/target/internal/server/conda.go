@@ -39,7 +39,8 @@ func (c Conda) locate(ctx context.Context, w target.Wanted) (loc target.Location
 		return loc, "", err
 	}
 	if loc.Path != "" {
-		return c.locationIn(dir, version), dir, nil
+		loc, err = c.locationIn(dir, version)
+		return loc, dir, err
 	}
 	if _, err := exec.LookPath("micromamba"); err != nil {
 		return loc, "", fmt.Errorf("%s %s is not installed, and downloading it needs micromamba: "+
@@ -48,9 +49,13 @@ func (c Conda) locate(ctx context.Context, w target.Wanted) (loc target.Location
 	return loc, dir, nil
 }
 
-// locationIn returns the location of the program in a conda environment.
-func (c Conda) locationIn(dir, version string) target.Location {
-	return target.Location{Version: version, Path: filepath.Join(dir, "bin", c.Name), From: dir, Cached: true}
+// locationIn returns the location of the program in a conda environment. Servers are often in sbin.
+func (c Conda) locationIn(dir, version string) (target.Location, error) {
+	path, err := c.findExecutable(dir)
+	if err != nil {
+		return target.Location{}, fmt.Errorf("the conda-forge package %s has no program of that name: specify the executable with --program", c.Name)
+	}
+	return target.Location{Version: version, Path: path, From: dir, Cached: true}, nil
 }
 
 // Fetch is like Locate, but downloads a missing version into the cache.
@@ -70,5 +75,5 @@ func (c Conda) Fetch(ctx context.Context, w target.Wanted, progress io.Writer) (
 		return loc, fmt.Errorf("cannot fetch %s %s: check the version and the network, "+
 			"or specify the executable with --program (%w)", c.Name, loc.Version, err)
 	}
-	return c.locationIn(path, loc.Version), nil
+	return c.locationIn(path, loc.Version)
 }

@@ -27,7 +27,7 @@ func TestCondaFetchesOnlyAVersionThatIsNotInstalled(t *testing.T) {
 
 	installed := m.installTool("cached", "echo v=7.0.15")
 	m.installTool("micromamba", `for a; do :; done; [ $a = cached==7.4.0 ] || { echo "$a does not exist"; exit 1; }
-mkdir -p "$5/bin"; touch "$5/bin/cached"`)
+mkdir -p "$5/bin"; touch "$5/bin/cached"; chmod +x "$5/bin/cached"`)
 	require.Equal(t, installed, fetch(target.Wanted{}))
 	require.Equal(t, installed, fetch(target.Wanted{Version: "7.0"}))
 	require.Contains(t, fetch(target.Wanted{Version: "7.4.0", Program: installed}), "has version 7.0.15, not 7.4.0")
@@ -40,4 +40,17 @@ mkdir -p "$5/bin"; touch "$5/bin/cached"`)
 	require.FileExists(t, fetched)
 	require.NoError(t, os.Remove(filepath.Join(m.bin, "micromamba")))
 	require.Equal(t, fetched, fetch(target.Wanted{Version: "7.4.0"}))
+}
+
+func TestCondaFindsAServerInSbin(t *testing.T) {
+	m := newFakeMachine(t)
+	m.installTool("micromamba", `mkdir -p "$5/sbin"; touch "$5/sbin/daemon"; chmod +x "$5/sbin/daemon"`)
+	wanted := target.Wanted{Version: "2.0.20"}
+
+	loc, err := Conda{Name: "daemon"}.Fetch(t.Context(), wanted, io.Discard)
+	require.NoError(t, err)
+	require.FileExists(t, loc.Path)
+
+	_, err = Conda{Name: "library"}.Fetch(t.Context(), wanted, io.Discard)
+	require.ErrorContains(t, err, "package library has no program of that name")
 }
