@@ -58,11 +58,8 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.NonmonotonicSend},
-		"No final read covers both messages, and an offset between them was lost.",
-		func(a anomaly) ruling {
-			part := a.run.Part(a.Part)
-			return onlyIf(part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved), a.rulingFromLostOffsets())
-		},
+		"No final read covers both messages, and an offset between them was lost. Without event logs, it is at best unspecified.",
+		anomaly.ruleOnSendOrder,
 	},
 	{
 		[]checker.Class{checker.NonmonotonicKey},
@@ -172,6 +169,18 @@ func (a anomaly) rulingFromLoss() ruling {
 		return ruling{}
 	}
 	return losses.MostLenient(a.rulingFromLostOffsets(), a.impliedLosses.ExplainBySend(a.Anomaly))
+}
+
+// ruleOnSendOrder rules on two sends whose offsets are out of order. Clients saw neither message
+// lost, and the offsets themselves look like a truncation, so only event logs can prove the loss.
+func (a anomaly) ruleOnSendOrder() ruling {
+	part := a.run.Part(a.Part)
+	isUnread := part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved)
+	r := onlyIf(isUnread, a.rulingFromLostOffsets())
+	if a.nodeLogs() == nil {
+		return r.Unproven()
+	}
+	return r
 }
 
 // onlyIf returns r if the condition holds, and otherwise the zero ruling, which forbids the

@@ -93,3 +93,16 @@ func lostBelow(start int64, leader string, cluster *nodelogstest.Cluster) (lost 
 	}
 	return lost
 }
+
+// Retention has removed both messages, so no client can tell whether the allowed loss took one of them.
+func TestLossAllowsNoSendOrderWithoutEventLogs(t *testing.T) {
+	b := lostTailHistory()
+	final := &b.h[len(b.h)-1]
+	final.Start, final.Msgs = 5, final.Msgs[5:]
+	guarantee := asyncConfig().Promise()
+	guarantee.Retention = contract.Retention{Removes: true, Bytes: -1, Age: time.Nanosecond}
+	a := newAnomaly(checker.NonmonotonicSend, []int64{24, 23}, []int64{4, 3})
+	got := judgeWith(judge.Input{History: b.h, Promise: guarantee}, stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{a}})
+	require.True(t, got.Anomalies[0].Doubtful)
+	require.Equal(t, judge.ExitUnknown, got.Exit)
+}
