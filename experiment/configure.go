@@ -104,7 +104,9 @@ func (p *Prepared) checkProgram() error {
 // operations.
 func (p *Prepared) makeWorkload() (err error) {
 	supported := p.target.FunctionsIn(p.config.Mode)
-	config := WorkloadConfig{Options: p.catalog.revealOptions(p.options), NoScans: !p.target.Scans(p.config), Functions: supported}
+	config := WorkloadConfig{
+		Options: p.catalog.revealOptions(p.options), NoScans: !p.target.Scans(p.config), Functions: supported, Queue: p.guarantee.Queue,
+	}
 	if p.workload, err = p.workloadDef.New(config); err != nil {
 		return err
 	}

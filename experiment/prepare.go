@@ -90,6 +90,7 @@ func (p *Prepared) needsServer() bool {
 func (p *Prepared) newCluster(cfg ClusterConfig) (harness.Cluster, func() error, error) {
 	cfg.Target, cfg.Config, cfg.Options, cfg.Seed = p.target, p.config, p.envOptions, p.Seed
 	cfg.Config.Workload, cfg.Config.Secrets = p.Workload, cfg.secrets
+	cfg.Config.SingleConsumer = p.guarantee.Queue.SingleConsumer
 	cfg.Config.ProxyClients = p.planHasTrait(histories.SelectsClients)
 	cfg.shiftsClocks, cfg.faultTraits = p.shiftsClocks(), p.environmentTraits()
 	c, closeCluster, err := p.env.New(cfg)

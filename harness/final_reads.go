@@ -138,13 +138,13 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	got, harnessErr := invoke(actx, fr.client, f, invoked)
 	fr.noteWrite(&got)
 	fr.failures++
-	if got.Type == histories.OK {
+	if isFinalResponse(&got) {
 		fr.failures = 0
 	}
 	if got, err = fr.test.Recorder.Record(fr.rejectLaggingRead(f, invoked, got)); err != nil || harnessErr != nil {
 		return true, false, errors.Join(err, harnessErr)
 	}
-	if got.Type != histories.OK {
+	if !isFinalResponse(&got) {
 		waits.Explain(ctx, fmt.Sprintf("%s of partition %d: %s", got.F, got.Part, got.Err))
 		return !fr.maybeRestartProbe(f) && got.Type == histories.Info, false, nil
 	}
@@ -156,6 +156,12 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	progressed = !sameRequest(&next, &fr.Op)
 	fr.Op = next
 	return done, progressed, nil
+}
+
+// isFinalResponse reports whether a read can continue after a step. A weak dequeue has delivered its
+// message, and some protocols confirm no removal at all.
+func isFinalResponse(op *histories.Op) bool {
+	return op.Type == histories.OK || op.Type == histories.Weak && op.F == histories.Dequeue
 }
 
 // maybeRestartProbe starts a new probe under a new process, because a step with side effects cannot

@@ -11,3 +11,37 @@ const (
 
 // CodeAbandoned marks a delivery that the client has certainly not acknowledged.
 const CodeAbandoned Code = "abandoned"
+
+// CodeUnconfirmed marks a delivery that the client has acknowledged, in a protocol that has no
+// response to that. The op has the type Weak, but nothing went wrong.
+const CodeUnconfirmed Code = "unconfirmed"
+
+// The notes around a period in which the consumers of a queue are disconnected on purpose.
+const (
+	// NoteConsumersOffline records that every consumer has closed its connection. No dequeue is in
+	// progress, and none is invoked before the next NoteConsumersOnline.
+	NoteConsumersOffline = "consumers-offline"
+	// NoteConsumersOnline records that consumers may connect again.
+	NoteConsumersOnline = "consumers-online"
+)
+
+// OfflinePeriod is a period in which the consumers of a queue were disconnected on purpose.
+type OfflinePeriod struct {
+	From, To int64 // in ns; To is Never if the history ends first
+}
+
+// Contains reports whether a time, in ns, is within the period.
+func (p OfflinePeriod) Contains(time int64) bool { return p.From <= time && time <= p.To }
+
+// OfflinePeriods returns the periods in which the consumers were disconnected on purpose, in order.
+func (e *Events) OfflinePeriods() (periods []OfflinePeriod) {
+	for i := range e.Notes {
+		switch n := &e.Notes[i]; {
+		case n.Note == NoteConsumersOffline:
+			periods = append(periods, OfflinePeriod{From: n.Time, To: Never})
+		case n.Note == NoteConsumersOnline && len(periods) > 0:
+			periods[len(periods)-1].To = n.Time
+		}
+	}
+	return periods
+}

@@ -134,7 +134,7 @@ func adapt[C, M any](connect func(context.Context, string, DialFunc) (C, error),
 }
 
 // CatalogWith returns Catalog with one more protocol for target files, which select it by its name. It
-// replaces a built-in protocol of that name. The parts must include a log or a register.
+// replaces a built-in protocol of that name. The parts must include a log, a queue or a register.
 func CatalogWith(protocol string, parts ...ProtocolPart) experiment.Catalog {
 	var own ownclient.Protocol
 	for _, part := range parts {

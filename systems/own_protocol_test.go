@@ -77,7 +77,7 @@ func TestMistakesWithAnOwnProtocolAreNamed(t *testing.T) {
 	_, err := parseOwn(systems.CatalogWith("mine", systems.WithRegister(connectLeaderless)), ownTargetFile, true)
 	require.ErrorContains(t, err, "line 1: protocol mine has no default port")
 	_, err = parseOwn(systems.CatalogWith("mine"), ownTargetFile+port, true)
-	require.ErrorContains(t, err, "neither a log nor a register")
+	require.ErrorContains(t, err, "no log, queue or register")
 	_, err = parseOwn(systems.Catalog(), ownTargetFile+port, true)
 	require.ErrorContains(t, err, "a Go test or program can add its own")
 	require.NotContains(t, err.Error(), "*")

@@ -196,6 +196,8 @@ type Config struct {
 	ProxyClients bool `json:",omitempty"`
 	// Workload is the name of the run's workload, if there is one. Only New receives it.
 	Workload string `json:"-"`
+	// SingleConsumer means that at most one connection may consume a queue. Only New receives it.
+	SingleConsumer bool `json:"-"`
 	// Secrets, if set, are masked in the nodes' output. Add each password that New or a node's start
 	// reads or makes up.
 	Secrets *secret.Set `json:"-"`

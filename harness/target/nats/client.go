@@ -180,26 +180,19 @@ func (m *storedMsg) value() int64 {
 // dequeue pulls a message, acknowledges it, and waits for the server to confirm the acknowledgment.
 func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
 	start := time.Now()
-	got, err := c.conn.pull(ctx, c.streamName(op.Part), queueConsumer, 1)
-	if err != nil {
-		return wire.NotApplied(err) // an unacknowledged message is redelivered
-	}
-	if len(got) == 0 {
-		op.Value = histories.Unset
-		return nil
-	}
-	op.SetValue(payload.Decode(got[0].data), got[0].data)
-	if err := wire.HandleDelivery(ctx, op); err != nil {
-		return err
-	}
-	err = c.conn.request(ctx, request{subject: got[0].reply, data: []byte("+ACK")}, nil)
-	if err == nil && time.Since(start) >= ackWait {
-		err = errors.New("acknowledged after ack_wait, so it may have been redelivered to another client")
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", harness.ErrWeak, err)
-	}
-	return nil
+	return target.Dequeue(ctx, op, func() (*target.Delivery, error) {
+		got, err := c.conn.pull(ctx, c.streamName(op.Part), queueConsumer, 1)
+		if err != nil || len(got) == 0 {
+			return nil, err
+		}
+		return &target.Delivery{Payload: got[0].data, Ack: func() error {
+			err := c.conn.request(ctx, request{subject: got[0].reply, data: []byte("+ACK")}, nil)
+			if err == nil && time.Since(start) >= ackWait {
+				return errors.New("acknowledged after ack_wait, so it may have been redelivered to another client")
+			}
+			return err
+		}}, nil
+	})
 }
 
 // registerSubject returns the subject of a register. Its last message is the value, as in a KV

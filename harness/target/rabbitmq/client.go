@@ -148,25 +148,16 @@ func (c *client) publish(ctx context.Context, op *histories.Op) error {
 	return nil
 }
 
-// dequeue fetches a message with basic.get, and acknowledges it. A message is removed only by its
-// acknowledgment, so a get without a response has definitely failed. The acknowledgment has no
-// response, so the message may be redelivered.
+// dequeue fetches a message with basic.get, and acknowledges it. The acknowledgment has no response,
+// so the message may be redelivered.
 func (c *client) dequeue(ctx context.Context, op *histories.Op) error {
-	m, ok, err := c.ch.Get(queueName, false)
-	if err != nil {
-		return wire.NotApplied(err)
-	}
-	if ok {
-		op.SetValue(payload.Decode(m.Body), m.Body)
-		if m.Redelivered {
-			op.Seq = 2
+	return target.Dequeue(ctx, op, func() (*target.Delivery, error) {
+		m, ok, err := c.ch.Get(queueName, false)
+		if err != nil || !ok {
+			return nil, err
 		}
-		if err := wire.HandleDelivery(ctx, op); err != nil {
-			return err // closing the connection requeues the message
-		}
-		_ = m.Ack(false) // on an error, the next operation finds the connection closed
-	}
-	return nil
+		return &target.Delivery{Payload: m.Body, Redelivered: m.Redelivered, Ack: func() error { return m.Ack(false) }}, nil
+	})
 }
 
 // consume reads the connected node's replica of the stream. A final read or a scan continues to the

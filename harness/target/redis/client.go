@@ -121,28 +121,28 @@ func (c *client) execute(ctx context.Context, op *histories.Op) (err error) {
 // response is lost could have removed any message, which would mask that message's loss. With two
 // steps, the client sees every message before it is removed.
 func (c *client) dequeue(ctx context.Context, op *histories.Op, list string) error {
-	got, err := c.conn.do(ctx, "LMOVE", list, list, "LEFT", "RIGHT")
-	if err != nil {
-		return wire.NotApplied(err)
-	}
-	setValue(op, got)
-	if got.text == nil {
-		return nil
-	}
-	if err := wire.HandleDelivery(ctx, op); err != nil {
-		return err
-	}
-	removed, err := c.conn.do(ctx, "LREM", list, -1, got.text)
+	return target.Dequeue(ctx, op, func() (*target.Delivery, error) {
+		got, err := c.conn.do(ctx, "LMOVE", list, list, "LEFT", "RIGHT")
+		if err != nil || got.null {
+			return nil, err
+		}
+		return &target.Delivery{Payload: got.raw(), Ack: func() error { return c.remove(ctx, list, got.raw()) }}, nil
+	})
+}
+
+// remove removes a message from a list.
+func (c *client) remove(ctx context.Context, list string, message []byte) error {
+	removed, err := c.conn.do(ctx, "LREM", list, -1, message)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: LREM: %w", harness.ErrWeak, err)
+		return fmt.Errorf("LREM: %w", err)
 	case removed.number == 0:
 		return wire.NotApplied(errors.New("another client has taken the message"))
 	}
 	return c.awaitDurability(ctx)
 }
 
-// setValue records the result of a get or a dequeue.
+// setValue records the result of a get.
 func setValue(op *histories.Op, r reply) {
 	op.Value = histories.Unset
 	if !r.null {

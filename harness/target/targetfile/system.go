@@ -69,6 +69,7 @@ func (d *definition) newCluster(config target.Config, place target.Place) (*clus
 	if err != nil {
 		return nil, err
 	}
+	clients.SingleConsumer = config.SingleConsumer
 	// Restart stays nil, because the built-in admin client cannot reconfigure these nodes.
 	base, err := d.protocol.Target.System(clients, target.Place{Dial: place.Dial, Addr: func(n harness.NodeID, port string) string {
 		return place.Addr(n, d.portName(port))

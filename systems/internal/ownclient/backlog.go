@@ -25,6 +25,7 @@ var errWithheld = harness.WithCode(errors.New("not sent"), histories.CodeWithhel
 type writeTracker struct {
 	mu         sync.Mutex // guards the fields below
 	lastAcked  time.Time  // when the latest acknowledged write was sent
+	lastFailed time.Time  // when a write last ended with an error
 	unanswered int        // writes that timed out since the last acknowledgement
 	nextWrite  time.Time
 }
@@ -47,6 +48,9 @@ func (w *writeTracker) admit(now time.Time) error {
 func (w *writeTracker) complete(sent time.Time, err error, timedOut bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if err != nil {
+		w.lastFailed = time.Now()
+	}
 	switch {
 	case err == nil:
 		w.unanswered = 0
@@ -58,6 +62,12 @@ func (w *writeTracker) complete(sent time.Time, err error, timedOut bool) {
 	case !timedOut:
 		w.nextWrite = time.Time{} // the write holds no connection
 	}
+}
+
+func (w *writeTracker) lastFailure() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lastFailed
 }
 
 func (w *writeTracker) lastWrite() time.Time {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync"
 
 	"github.com/assay-project/assay/harness"
@@ -43,21 +44,29 @@ type connection[M any] struct {
 // call runs one request, and returns soon after ctx ends. Its error begins with name, which is the user's
 // method, and wraps harness.ErrNotApplied only if the request can have no effect.
 func (s *session[M]) call(ctx context.Context, name string, request func(M) error) error {
-	if s.current == nil {
-		c := &connection[M]{sockets: &sockets{addr: s.addr, anyHost: s.anyHost, dialNode: s.dial, open: make(map[*socket]bool)}}
-		s.current = c
-		connect, addr := s.connect, s.addr
-		err := s.run(ctx, "connect", func() (err error) {
-			c.methods, c.conn, err = connect(ctx, addr, c.sockets.dial)
-			return err
-		})
-		if err != nil {
-			s.close()
-			return fmt.Errorf("connect: %w", notApplied(err))
-		}
+	if err := s.ensureConnected(ctx); err != nil {
+		return err
 	}
 	if err := s.send(ctx, name, request); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (s *session[M]) ensureConnected(ctx context.Context) error {
+	if s.current != nil {
+		return nil
+	}
+	c := &connection[M]{sockets: &sockets{addr: s.addr, anyHost: s.anyHost, dialNode: s.dial, open: make(map[*socket]bool)}}
+	s.current = c
+	connect, addr := s.connect, s.addr
+	err := s.run(ctx, "connect", func() (err error) {
+		c.methods, c.conn, err = connect(ctx, addr, c.sockets.dial)
+		return err
+	})
+	if err != nil {
+		s.close()
+		return fmt.Errorf("connect: %w", notApplied(err))
 	}
 	return nil
 }
@@ -128,6 +137,8 @@ type sockets struct {
 
 	mu         sync.Mutex       // guards the fields below; not held during I/O
 	open       map[*socket]bool // nil after close
+	writes     int              // to all sockets so far
+	isLost     bool             // a socket has failed, or the node has closed it
 	wrote      bool             // since beginRequest, like the fields below
 	dialFailed bool
 	broke      bool // a socket failed between a request and its response
@@ -175,6 +186,23 @@ func (s *sockets) activity() (wrote, dialFailed bool) {
 	return s.wrote, s.dialFailed
 }
 
+// socketState describes all sockets of a connection.
+type socketState struct {
+	writes    int
+	isLost    bool
+	isWaiting bool // some open socket has read nothing since its last write
+}
+
+func (s *sockets) state() socketState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := socketState{writes: s.writes, isLost: s.isLost}
+	for socket := range s.open {
+		state.isWaiting = state.isWaiting || socket.isWaiting
+	}
+	return state
+}
+
 func (s *sockets) lostRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,6 +234,9 @@ func (s *socket) Read(p []byte) (int, error) {
 	defer s.owner.mu.Unlock()
 	s.isWaiting = s.isWaiting && n == 0
 	s.owner.broke = s.owner.broke || err != nil && s.isWaiting
+	if err != nil && s.owner.open[s] && !errors.Is(err, os.ErrDeadlineExceeded) {
+		s.owner.isLost = true
+	}
 	return n, err
 }
 
@@ -213,6 +244,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	s.owner.mu.Lock()
 	isOpen := s.owner.open[s]
 	s.owner.wrote, s.isWaiting = s.owner.wrote || isOpen, true
+	s.owner.writes++
 	s.owner.mu.Unlock()
 	if !isOpen {
 		return 0, net.ErrClosed
@@ -220,7 +252,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	n, err := s.Conn.Write(p)
 	if err != nil {
 		s.owner.mu.Lock()
-		s.owner.broke = true
+		s.owner.broke, s.owner.isLost = true, true
 		s.owner.mu.Unlock()
 	}
 	return n, err
