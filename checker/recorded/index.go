@@ -30,6 +30,7 @@ func (v indexer) addTopic(inv *histories.Op) {
 // never completed.
 func (v indexer) addPair(p opPair, inv, done *histories.Op) {
 	v.pairs = append(v.pairs, p)
+	v.invoked[inv.F]++
 	if inv.IsInterimScan() {
 		if v.succeeded(inv, done) {
 			part, r := v.ensurePart(inv.Part), readOf(inv, done)

@@ -51,7 +51,7 @@ type indexer struct{ *Run }
 // buildIndex fills in a Run that so far has only its ops.
 func (v indexer) buildIndex(scan prescan) *Run {
 	v.passes, v.Scanned = new(atomic.Int64), Never
-	v.derived = new(sync.Map)
+	v.derived, v.invoked = new(sync.Map), make(map[string]int)
 	v.Topics, v.Firsts, v.parts, v.incarnations = make(map[int32]string), make(map[string][]int32), make(map[int32]*Part), scan.incarnations
 	// The garbage collector may not scan these slices, so their strings and messages must point to
 	// memory that the ops keep alive.
@@ -68,6 +68,12 @@ func (v indexer) buildIndex(scan prescan) *Run {
 			v.FaultsOver = max(v.FaultsOver, s.Inject, s.Heal)
 		}
 	}
+	v.indexParts()
+	return v.Run
+}
+
+// indexParts derives the rest of a Run from its sends and reads.
+func (v indexer) indexParts() {
 	v.findWorkloadBounds()
 	v.initParts()
 	for _, p := range v.Parts {
@@ -75,7 +81,6 @@ func (v indexer) buildIndex(scan prescan) *Run {
 		v.findFinalLog(p)
 		v.findVisibility(p)
 	}
-	return v.Run
 }
 
 // indexOps indexes the sends, reads and lookups, and returns the nemesis events.

@@ -223,9 +223,10 @@ type Run struct {
 	ops          histories.History
 	packed       *packedOps // instead of ops
 	log          *NodeLog
-	passes       *atomic.Int64 // shared by the copies that WithNodes makes
-	derived      *sync.Map     // see Derived
-	pairs        []opPair      // in the order of Pairs
+	passes       *atomic.Int64  // shared by the copies that WithNodes makes
+	derived      *sync.Map      // see Derived
+	pairs        []opPair       // in the order of Pairs
+	invoked      map[string]int // the number of client operations, by function
 	incarnations incarnations
 	original     *Run        // nil unless the run is Retained or Compacted
 	byValue      Grid[int32] // value -> index of its Send + 1

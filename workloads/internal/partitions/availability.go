@@ -31,17 +31,8 @@ type stallChecker struct {
 
 // Check implements checker.Checker.
 func (s stallChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
-	var sends histories.History
-	for op := range recorded.Of(h).WalkOps() {
-		if op.F == s.writeFunction || op.Process == histories.NemesisProcess {
-			sends = append(sends, *op)
-		}
-		if op.F == s.writeFunction {
-			sends[len(sends)-1].F = histories.Send
-		}
-	}
-	res := s.Checker.Check(ctx, sends)
-	// The converted history has no polls, so the test writes made after the recovery always appear
+	res := s.Checker.Check(ctx, recorded.Of(h).WritesAsSends(s.writeFunction))
+	// The view has no polls, so the test writes made after the recovery always appear
 	// unread. The workload's own checker detects whether they were lost.
 	res.Anomalies = slices.DeleteFunc(res.Anomalies, func(a checker.Anomaly) bool { return a.Class == checker.Unseen })
 	delete(res.Figures, string(checker.Unseen))

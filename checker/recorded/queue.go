@@ -1,0 +1,121 @@
+package recorded
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/files/rows"
+)
+
+// Queue holds the operations of the workload queue.
+type Queue struct {
+	Enqueues []Send    // in order of completion; those without one are last
+	Dequeues []Dequeue // likewise
+	// Problem says why the history cannot be checked as that of a queue; empty if it can.
+	Problem string
+
+	enqueues *Run
+	first    Grid[int32] // value -> the index of its first delivery + 1
+}
+
+// Dequeue is one attempt to remove a message from a queue.
+type Dequeue struct {
+	Value  int64 // histories.Unset if it received no message
+	Invoke int64 // index of the invocation
+	Done   int64 // index of the completion, or histories.Unset
+	Call   int64 // ns
+	Return int64 // ns, or Never
+	Proc   int
+	Node   string         // the responding node, or else the request's target; may be empty
+	Type   histories.Type // Info if it never completed
+	// Abandoned means that the client certainly did not acknowledge the message, and Held that it was
+	// asked to wait before it did.
+	Abandoned, Held bool
+	Flagged         bool // the system marked the message as redelivered
+	HasError        bool // the client reported an error, so it may have closed its connection
+
+	next int32 // the index of the message's next delivery + 1
+}
+
+// Succeeded reports whether the system responded, with or without a message.
+func (d *Dequeue) Succeeded() bool { return d.Type == histories.OK || d.Type == histories.Weak }
+
+// IsDelivery reports whether the dequeue returned a message.
+func (d *Dequeue) IsDelivery() bool { return d.Succeeded() && d.Value != histories.Unset }
+
+type queueKey struct{}
+
+// Queue returns the enqueues and dequeues of the run. It is empty for other workloads.
+func (v *Run) Queue() *Queue {
+	if v.invoked[histories.Enqueue]+v.invoked[histories.Dequeue] == 0 {
+		return &Queue{enqueues: new(Run)}
+	}
+	return v.once(queueKey{}, func() any { return v.indexQueue() }).(*Queue)
+}
+
+func (v *Run) indexQueue() *Queue {
+	enqueues := v.WritesAsSends(histories.Enqueue)
+	q := &Queue{Enqueues: enqueues.Sends, Problem: enqueues.Problem, enqueues: enqueues}
+	q.Dequeues = rows.MakeNoScan[Dequeue](v.invoked[histories.Dequeue], v.packed)
+	for inv, done := range v.Walk() {
+		switch {
+		case inv.F == histories.Dequeue:
+			q.Dequeues = append(q.Dequeues, dequeueOf(inv, done))
+		case inv.F != histories.Enqueue && q.Problem == "":
+			q.Problem = fmt.Sprintf("op %d is a %s, which the queue workload does not support", inv.Index, inv.F)
+		}
+	}
+	var last Grid[int32] // like q.first
+	for i := range q.Dequeues {
+		d := &q.Dequeues[i]
+		if !d.IsDelivery() {
+			continue
+		}
+		if previous := last.Get(d.Value); previous > 0 {
+			q.Dequeues[previous-1].next = int32(i + 1)
+		} else {
+			*q.first.At(d.Value) = int32(i + 1)
+		}
+		*last.At(d.Value) = int32(i + 1)
+	}
+	return q
+}
+
+func dequeueOf(inv, done *histories.Op) Dequeue {
+	d := Dequeue{
+		Value: histories.Unset, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never,
+		Proc: inv.Process, Node: inv.Node, Type: histories.Info, Held: inv.Acks == histories.AcksHold,
+	}
+	if done != nil {
+		d.Value, d.Done, d.Return, d.Type, d.Node = done.Value, done.Index, done.Time, done.Type, cmp.Or(done.Node, inv.Node)
+		d.Abandoned, d.Flagged, d.HasError = done.Code == histories.CodeAbandoned, done.Seq > 1, done.Err != ""
+	}
+	return d
+}
+
+// Enqueue returns the enqueue of a value, or nil if there was none.
+func (q *Queue) Enqueue(value int64) *Send {
+	if i := q.enqueues.SendOf(value); i >= 0 {
+		return &q.Enqueues[i]
+	}
+	return nil
+}
+
+// FirstDelivery returns the first dequeue that returned a value, or nil.
+func (q *Queue) FirstDelivery(value int64) *Dequeue {
+	if i := q.first.Get(value); i > 0 {
+		return &q.Dequeues[i-1]
+	}
+	return nil
+}
+
+// Deliveries iterates over the dequeues that returned a value, in order of completion.
+func (q *Queue) Deliveries(value int64) iter.Seq[*Dequeue] {
+	return func(yield func(*Dequeue) bool) {
+		for i := q.first.Get(value); i > 0 && yield(&q.Dequeues[i-1]); {
+			i = q.Dequeues[i-1].next
+		}
+	}
+}
