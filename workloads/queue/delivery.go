@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -258,4 +260,11 @@ func (an *analysis) report(class checker.Class, m *message, explanation string, 
 	}
 	slices.Sort(a.Witnesses)
 	an.res.Anomalies = append(an.res.Anomalies, a)
+}
+
+// drainWait is how long the queue must stay empty before a missing message counts as lost. A system
+// needs time to notice that a consumer which holds a message is gone.
+func drainWait(q contract.Queue) time.Duration {
+	const defaultRedelivery, margin = 5 * time.Second, 3 * time.Second
+	return max(q.Redelivery, defaultRedelivery) + margin
 }
