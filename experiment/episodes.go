@@ -35,6 +35,9 @@ func (p *Prepared) episodePlan(swarm nemesis.SwarmConfig) (plan harness.Plan, er
 		cfg.Admits = func(steps []harness.Strike) bool { return !f.mayAllow(recentEpisodes(steps), isExcluded) }
 	}
 	plan, p.reachable, err = p.faults.EpisodePlan(cfg)
+	if p.workloadPerforms(histories.Dequeue) {
+		nemesis.AddOfflineConsumers(&plan)
+	}
 	return plan, err
 }
 

@@ -115,6 +115,9 @@ func (p *Prepared) standardPlan() (harness.Plan, error) {
 	for _, promise := range promises {
 		cfg.Selected = append(cfg.Selected, attacksOn(promise)...)
 	}
+	if cfg.HasQueue {
+		cfg.Selected = append(cfg.Selected, nemesis.OfflineConsumer)
+	}
 	cfg.Selected = append(slices.Compact(slices.Sorted(slices.Values(cfg.Selected))), p.repeated...)
 	var stated time.Duration
 	if p.IsPinned(settingTime) {

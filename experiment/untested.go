@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment/coverage"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/nemesis"
@@ -18,6 +19,7 @@ import (
 // waived makes it inconclusive.
 func (r *Result) reportUntested(m *harness.Manifest) {
 	s, isStandard := &r.Summary, slices.Contains(m.Nemesis, nemesis.Standard)
+	s.QueueStates = coverage.QueueStates(r.run)
 	var reasons []string
 	for i := range s.Untested {
 		u := &s.Untested[i]

@@ -17,7 +17,7 @@ func QueueWorkload() Workload {
 	return Workload{
 		Name: queue.Name, Options: queue.Options(), Judging: queue.Judging, Standard: true,
 		Doc: "enqueues and dequeues unique values, then drains the queue",
-		New: func(c WorkloadConfig) (harness.Workload, error) { return queue.FromOptions(c.Options) },
+		New: func(c WorkloadConfig) (harness.Workload, error) { return queue.FromOptions(c.Options, c.Queue) },
 	}
 }
 

@@ -83,7 +83,7 @@ type finalReader struct {
 
 // readOne runs one final read or probe to completion, with retries.
 func (r *run) readOne(ctx context.Context, read FinalRead, newProbe probeFactory) error {
-	ctx, cancel := context.WithTimeout(ctx, finalTimeout+2*r.test.Settle)
+	ctx, cancel := context.WithTimeout(ctx, finalTimeout+2*r.test.Settle+read.ExtraTime)
 	defer cancel()
 	fr := &finalReader{run: r, FinalRead: read, newProbe: newProbe}
 	defer fr.close()
@@ -146,6 +146,9 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	}
 	if !isFinalResponse(&got) {
 		waits.Explain(ctx, fmt.Sprintf("%s of partition %d: %s", got.F, got.Part, got.Err))
+		if fr.Failed != nil {
+			fr.Failed(got)
+		}
 		return !fr.maybeRestartProbe(f) && got.Type == histories.Info, false, nil
 	}
 	if fr.Next == nil {

@@ -50,8 +50,9 @@ type loadDriver struct {
 
 	lastResponse time.Duration // the time of the latest completion in the history
 
-	stage       Stage // what every nemesis of the run shares
-	hasDequeued bool  // since the closing crash became due
+	queue       *queueLoad // nil unless gen is a QueueGenerator
+	stage       Stage      // what every nemesis of the run shares
+	hasDequeued bool       // since the closing crash became due
 }
 
 // runLoad generates load and runs the nemesis for Test.Time. It then waits until the ops in flight
@@ -147,9 +148,7 @@ const maxBurstOps, firstBurstOp = 16, 1 << 50
 // issueBurst issues several ops at once, unless the current time is outside the load windows. It
 // keeps a third of the idle clients free for the time after the fault injection.
 func (l *loadDriver) issueBurst(seed uint64) {
-	now := time.Since(l.start)
-	if w := l.r.test.Windows; len(w) > 0 &&
-		!slices.ContainsFunc(w, func(w Window) bool { return w.At <= now && now < w.At+w.For }) {
+	if !l.isInWindow() {
 		return
 	}
 	defer func(saved rand.PCG) { l.rngSource = saved }(l.rngSource) // rng is already seeded for the next regular op
@@ -161,6 +160,12 @@ func (l *loadDriver) issueBurst(seed uint64) {
 			l.issue(number)
 		}
 	}
+}
+
+// isInWindow reports whether Test.Windows let an op start now.
+func (l *loadDriver) isInWindow() bool {
+	now, windows := time.Since(l.start), l.r.test.Windows
+	return len(windows) == 0 || slices.ContainsFunc(windows, func(w Window) bool { return w.At <= now && now < w.At+w.For })
 }
 
 // pollCompletions handles all queued completions without blocking.
@@ -197,7 +202,10 @@ func (l *loadDriver) issue(number int64) {
 }
 
 // issueTo generates an op for the process in an idle slot, and passes it to the slot's worker.
-func (l *loadDriver) issueTo(slot int, number int64) {
+func (l *loadDriver) issueTo(slot int, number int64) { l.offer(slot, number, false) }
+
+// offer is issueTo, also for an op that is not due: see QueueContext.IsExtra.
+func (l *loadDriver) offer(slot int, number int64, isExtra bool) {
 	if l.mustStayQuiet() {
 		return
 	}
@@ -205,12 +213,10 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 	isStandby := slot >= l.r.test.Clients
 	op, status := l.generate(Context{
 		Now: time.Since(l.start), Process: process, Clients: len(l.workers), Number: number, Standby: isStandby,
-		WritesSuspended: l.r.writeSuspensions.Load() > 0,
+		WritesSuspended: l.r.writeSuspensions.Load() > 0, Queue: l.queueContext(isExtra),
 	})
 	switch status {
 	case Ready:
-		idle := l.idleList(slot)
-		*idle = slices.DeleteFunc(*idle, func(s int) bool { return s == slot })
 		if _, ok := l.r.functions[op.F]; !ok {
 			l.fail(undeclaredFunctionError(l.r.test.Workload, op.F))
 			return
@@ -224,8 +230,8 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 		if op.F == histories.Send && op.Acks != histories.AcksNone && l.r.test.Owed != nil {
 			l.outages.onSend(op.Part)
 		}
-		l.inFlight[slot] = t
-		l.workers[slot].work <- t // does not block, because the slot is idle
+		l.queue.onIssued(slot, &op)
+		l.startTask(slot)
 	case Starved:
 		if !l.isClosedLoop() && !isStandby { // after a standby client, a regular one is tried
 			l.ops.Starved++
@@ -233,6 +239,14 @@ func (l *loadDriver) issueTo(slot int, number int64) {
 	case Done:
 		l.finished = true
 	}
+}
+
+// startTask passes the task of an idle slot to its worker.
+func (l *loadDriver) startTask(slot int) {
+	idle, w := l.idleList(slot), l.workers[slot]
+	*idle = slices.DeleteFunc(*idle, func(s int) bool { return s == slot })
+	l.inFlight[slot] = &w.task
+	w.work <- &w.task // does not block, because the slot is idle
 }
 
 func (l *loadDriver) generate(c Context) (histories.Op, Status) {

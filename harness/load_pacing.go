@@ -58,13 +58,20 @@ func (l *loadDriver) seedForOp(number int64) {
 // the load should continue. Completions stay in their buffered channel until they are needed,
 // because waking up for each one costs about 5% of a simulation's CPU time.
 func (l *loadDriver) waitUntil(ctx context.Context, until time.Duration) bool {
+	var completions <-chan completion
+	if l.queue != nil { // an extra op may follow each
+		completions = l.completions
+	}
 	for {
+		l.serveQueue()
 		now := time.Since(l.start)
 		next := min(until, now.Truncate(wakeInterval)+wakeInterval)
 		l.timer.Reset(next - now)
 		select {
 		case <-l.timer.C:
 			l.pollCompletions()
+		case c := <-completions:
+			l.handleCompletion(c)
 		case seed := <-l.bursts:
 			l.issueBurst(seed)
 		case err, ok := <-l.nemesisResult:

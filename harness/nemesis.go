@@ -62,6 +62,11 @@ type Stage struct {
 	SuspendWrites func() (resume func())
 	// PendingWrites returns the number of the load's writes that await a response. It is set with SuspendWrites.
 	PendingWrites func() int
+	// DisconnectConsumers closes the connections of a queue's consumers, and waits until the producers
+	// have built a backlog. The consumers return when reconnect is called once. HoldDelivery lets a
+	// consumer receive a message that it does not acknowledge yet. Both are nil for other workloads.
+	DisconnectConsumers func(ctx context.Context) (reconnect func())
+	HoldDelivery        func(ctx context.Context)
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64
 	// Burst starts a burst of ops derived from seed. It does not wait for them.

@@ -25,6 +25,7 @@ func (l *loadDriver) newStage() Stage {
 		}
 	}
 	l.allowOvertime(&stage)
+	l.enableQueue(&stage)
 	l.r.enableScans(&stage)
 	l.r.enableRereads(&stage)
 	if l.r.test.Owed != nil {

@@ -54,6 +54,9 @@ type Strike struct {
 	// ReadsFirst suspends the clients' writes from the injection until this long after the healed
 	// nodes have caught up. The first write could otherwise repair or overwrite what a read would show.
 	ReadsFirst time.Duration `json:"reads_first_ns,omitempty"`
+	// Offline disconnects the consumers of a queue, and delays the injection until a backlog of
+	// thousands has grown. They return once the healed cluster has acknowledged a few more messages.
+	Offline bool `json:"offline,omitempty"`
 }
 
 // When is a condition to wait for. Its Moment is either a trigger, which is an event on one node

@@ -15,11 +15,15 @@ const (
 	quietGap = 20 * time.Millisecond
 )
 
+// hasQuietPeriods reports whether every other second is a quiet period at present.
+func (l *loadDriver) hasQuietPeriods() bool {
+	return l.r.test.Quiet || time.Since(l.start) < l.r.test.Control
+}
+
 // mustStayQuiet reports whether a quiet period forbids starting an op now.
 func (l *loadDriver) mustStayQuiet() bool {
 	now := time.Since(l.start)
-	hasQuietPeriods := l.r.test.Quiet || now < l.r.test.Control
-	if !hasQuietPeriods || now/quietPeriod%2 == 0 {
+	if !l.hasQuietPeriods() || now/quietPeriod%2 == 0 {
 		return false
 	}
 	sinceResponse := time.Since(l.r.startTime) - l.lastResponse

@@ -29,6 +29,8 @@ type task struct {
 	op      histories.Op
 	timeout time.Duration
 	state   atomic.Int32
+	// closesClient marks a task without an op. The next op opens a new client.
+	closesClient bool
 }
 
 // completion is the outcome of a task.
@@ -68,6 +70,10 @@ func (w *worker) loop(ctx context.Context) {
 // execute invokes a task's op, and records its invocation and completion.
 func (w *worker) execute(ctx context.Context, t *task, timer *opTimer) (c completion) {
 	defer Guard("the client of process "+strconv.Itoa(t.op.Process), &c.err)
+	if t.closesClient {
+		w.close()
+		return completion{}
+	}
 	if !w.awaitTurn(ctx, t) || !w.ensureClient(ctx, t) || !t.state.CompareAndSwap(taskPending, taskInvoked) {
 		return completion{}
 	}

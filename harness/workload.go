@@ -20,6 +20,7 @@ type Context struct {
 	// WritesSuspended is true if an op that is not read-only would occupy its process until
 	// Stage.SuspendWrites is over. A generator should then prefer reads.
 	WritesSuspended bool
+	Queue           QueueContext
 }
 
 // Status is the result of a generator's Next.
@@ -34,8 +35,8 @@ const (
 )
 
 // Generator generates the load: the ops that clients perform while faults are injected. It is
-// called from one goroutine at a time, and must do no I/O. It may also implement Prober and
-// ClosedLoop.
+// called from one goroutine at a time, and must do no I/O. It may also implement Prober,
+// ClosedLoop and QueueGenerator.
 type Generator interface {
 	Next(c Context) (histories.Op, Status)
 	// Observe is called with every completion, for example to track consumer positions.
@@ -101,8 +102,12 @@ const (
 // tests availability and is then read back. It may take several steps, each of which is one op.
 type FinalRead struct {
 	Op histories.Op // the first step; the harness sets type and process
-	// Next returns the step that follows an ok response, or reports that the read is done. If Next
-	// is nil, there is only one step. The harness backs off before a step that has the same
-	// function, node, partition, key, value and position as the previous one.
+	// Next returns the step that follows an ok response or a weak dequeue, or reports that the read is
+	// done. If Next is nil, there is only one step. The harness backs off before a step that has
+	// the same function, node, partition, key, value and position as the previous one.
 	Next func(req, resp histories.Op) (next histories.Op, done bool)
+	// Failed takes every other completion. It may be nil.
+	Failed func(resp histories.Op)
+	// ExtraTime extends the time limit of a final read.
+	ExtraTime time.Duration
 }

@@ -38,6 +38,7 @@ type DecisiveConfig struct {
 	// Buffered means that messages survive only a clean shutdown, which then replaces a crash that the
 	// guarantee does not cover.
 	Buffered bool
+	HasQueue bool // the workload is a queue
 	// Covers reports whether the guarantee forbids losses under a plan's steps. With andDivergence,
 	// replicas must also stay identical.
 	Covers func(steps []harness.Strike, andDivergence bool) bool
@@ -54,6 +55,8 @@ type DecisiveEpisode struct {
 	Weakened string
 	// StopsCleanly means that it has clean shutdowns instead of even those kills.
 	StopsCleanly bool
+	// OnlyPauses means that it stops no node.
+	OnlyPauses bool
 	// Duration is an estimate. It excludes the time for Restarts, which follow one another.
 	Duration time.Duration
 	Restarts int
@@ -65,7 +68,7 @@ type DecisiveEpisode struct {
 // covers. It describes all selected episodes, the most important first.
 func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode, error) {
 	plan := harness.Plan{Seed: cfg.Seed, Strikes: []harness.Strike{}, Quiet: slices.Equal(cfg.Selected, []string{SwarmControl})}
-	selected, err := selectDecisive(cfg.Selected)
+	selected, err := selectDecisive(cfg.Selected, cfg.HasQueue)
 	if err != nil {
 		return plan, nil, err
 	}
@@ -84,7 +87,7 @@ func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode,
 }
 
 // selectDecisive returns the selected built-in episodes in their own order, and then those with disk steps.
-func selectDecisive(variants []string) ([]decisiveDefinition, error) {
+func selectDecisive(variants []string, hasQueue bool) ([]decisiveDefinition, error) {
 	all, valid := decisiveDefinitions(), []string{SwarmDecisive, SwarmControl, SwarmCrashSteps}
 	for _, d := range all {
 		valid = append(valid, Swarm+"/"+d.name)
@@ -102,6 +105,9 @@ func selectDecisive(variants []string) ([]decisiveDefinition, error) {
 	}
 	if !slices.Contains(variants, SwarmDecisive) {
 		all = slices.DeleteFunc(all, func(d decisiveDefinition) bool { return !slices.Contains(variants, Swarm+"/"+d.name) })
+	}
+	if !hasQueue && !slices.Contains(variants, Swarm+"/"+OfflineConsumer) {
+		all = slices.DeleteFunc(all, func(d decisiveDefinition) bool { return d.name == OfflineConsumer })
 	}
 	for _, name := range distinct(crashes) {
 		d, err := crashDefinition(name)
@@ -124,6 +130,9 @@ func (s *Set) addDecisive(plan *harness.Plan, cfg *DecisiveConfig, definition de
 	if cfg.Buffered {
 		crashes = append(crashes, "restart")
 	}
+	if definition.name == OfflineConsumer { // the backlog is worth testing even if no restart keeps it
+		crashes = append(crashes, "pause")
+	}
 	for _, crash := range crashes {
 		d := s.newDraft(plan, cfg, definition.name, crash)
 		definition.write(d)
@@ -137,6 +146,7 @@ func (s *Set) addDecisive(plan *harness.Plan, cfg *DecisiveConfig, definition de
 			described.Duration, described.Restarts = d.now+d.waits, d.restarts
 			if withPowerLoss != nil {
 				described.Weakened, described.StopsCleanly = withPowerLoss.Error(), crash == "restart"
+				described.OnlyPauses = crash == "pause"
 			}
 			return described
 		}
@@ -150,7 +160,7 @@ type episodeDraft struct {
 	*DecisiveConfig
 	set      *Set
 	rng      *rand.Rand
-	crash    string         // power, kill or restart
+	crash    string         // power, kill, restart or pause
 	template harness.Strike // has the fields that all steps share, and the ID before the first
 	size     int            // the voters of the largest replication group
 	steps    []*harness.Strike

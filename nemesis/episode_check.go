@@ -34,6 +34,8 @@ func (s *Set) checkStep(steps []harness.Strike, i int) error {
 		return fmt.Errorf("reads_first is %v (want at most %v)", planned.ReadsFirst, maxReadsFirst)
 	case planned.Episode == 0 && planned.ReadsFirst > 0:
 		return errors.New("reads_first needs an episode (add \"episode: 1\" to every strike)")
+	case planned.Episode == 0 && planned.Offline:
+		return errors.New("offline needs an episode (add \"episode: 1\" to every strike)")
 	case planned.Episode == 0:
 		if planned.NodesOf != 0 || len(planned.Except) > 0 || planned.HealWhen != nil || planned.SwapWhen != nil ||
 			slices.ContainsFunc(conditions(planned), isClusterState) {

@@ -209,6 +209,8 @@ type Summary struct {
 	// others. They are set only for a valid or permitted run.
 	Tested   []Promise  `json:"tested,omitempty"`
 	Untested []Untested `json:"untested,omitempty"`
+	// QueueStates says which of the states in which queues lose messages the run reached.
+	QueueStates map[string]bool `json:"queue_states,omitempty"`
 	// Attacked is like Tested, but an invalid run has it too, for a hunt that accepts its violations.
 	Attacked []Promise `json:"-"`
 	// OtherWorkloads lists the other runs of a standard test with several workloads. None has a worse verdict.

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 )
 
 // UntestedLines returns a line for each suggested change, with the promises that it would test. format
-// describes a change, as SpecChange.Flags does.
+// describes a change, as SpecChange.Flags does. A last line has the unreached states of a queue.
 func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string) {
 	var changes []SpecChange
 	promises := make(map[SpecChange][]string)
@@ -29,7 +30,18 @@ func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string)
 		}
 		lines = append(lines, line)
 	}
+	if states := s.unreachedStates(); len(states) > 0 {
+		lines = append(lines, "not reached: "+strings.Join(states, "; "))
+	}
 	return lines
+}
+
+// unreachedStates returns the states of a queue that a passing run did not reach.
+func (s *Summary) unreachedStates() []string {
+	if s.Exit != ExitValid && s.Exit != ExitPermitted {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.QueueStates)), func(state string) bool { return s.QueueStates[state] })
 }
 
 // UntestedNames lists the names of the untested promises, which --waive takes, including the waived ones.

@@ -18,7 +18,7 @@ type Coverage struct {
 	Settings     map[string]int `json:"settings"`
 	Faults       map[string]int `json:"faults"`
 	Scenarios    map[string]int `json:"scenarios"`
-	States       map[string]int `json:"states"`       // from event logs
+	States       map[string]int `json:"states"`       // from event logs, and those of a queue
 	Combinations map[string]int `json:"combinations"` // pairs of an observed state and a fault
 	Events       map[string]int `json:"events"`       // server events that the target declares
 }
@@ -56,6 +56,11 @@ func addCounts(counts map[string]int, n int, names ...string) {
 }
 
 func (c *Coverage) add(s *judge.Summary, eventLogs bool) {
+	for state, isReached := range s.QueueStates {
+		if addCounts(c.States, 0, state); isReached {
+			c.States[state]++
+		}
+	}
 	if s.Covered == nil {
 		return
 	}

@@ -149,6 +149,9 @@ func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 		if isStandard {
 			length = standardListLength
 		}
+		if slices.ContainsFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == nemesis.OfflineConsumer }) {
+			length++
+		}
 		episodes = slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted != "" })
 		episodes = episodes[:min(len(episodes), length)]
 	}

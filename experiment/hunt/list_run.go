@@ -255,6 +255,8 @@ func describeUnprotected(s *judge.Summary, took judge.EpisodeRecord) string {
 func (e *ListEntry) describeLimits(run *completedRun, took judge.EpisodeRecord) string {
 	var limits []string
 	switch {
+	case e.planned.OnlyPauses:
+		limits = append(limits, "its nodes were only paused, because with crashes "+e.planned.Weakened)
 	case e.planned.StopsCleanly:
 		limits = append(limits, "its nodes were shut down cleanly, because with crashes "+e.planned.Weakened)
 	case e.planned.Weakened != "" && e.isCrash():

@@ -26,3 +26,16 @@ func MergePromises(runs []judge.Summary) (tested []judge.Promise, untested []jud
 	}
 	return tested, untested
 }
+
+// MergeQueueStates returns which states of a queue any of several runs reached, or nil for other workloads.
+func MergeQueueStates(runs []judge.Summary) (merged map[string]bool) {
+	for i := range runs {
+		for state, isReached := range runs[i].QueueStates {
+			if merged == nil {
+				merged = make(map[string]bool)
+			}
+			merged[state] = merged[state] || isReached
+		}
+	}
+	return merged
+}

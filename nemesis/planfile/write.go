@@ -51,6 +51,7 @@ func injectionKeys(s *harness.Strike) (keys []string) {
 	add("swap_when", s.SwapWhen != nil, formatTrigger(s.SwapWhen))
 	add("heal_when", s.HealWhen != nil, formatTrigger(s.HealWhen))
 	add("reads_first", s.ReadsFirst != 0, s.ReadsFirst)
+	add("offline", s.Offline, true)
 	add("scenario", s.Scenario != "", inlineJSON(s.Scenario))
 	add("calm", s.Calm, true)
 	add("rush_ns", s.Burst != 0, int64(s.Burst))

@@ -3,6 +3,7 @@ package queue
 import (
 	"fmt"
 
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/workloads/internal/partitions"
 )
@@ -10,6 +11,7 @@ import (
 const (
 	optAbandon = "abandon"
 	optHold    = "hold"
+	optLarge   = "large"
 	// maxPercent keeps redeliveries well below a broker's delivery limit, at which it may discard a
 	// message.
 	maxPercent = 25
@@ -20,20 +22,26 @@ func Options() []harness.Option {
 	allowed := fmt.Sprintf("0 to %d", maxPercent)
 	return []harness.Option{
 		{
-			Name: optAbandon, Default: "0", Allowed: allowed, Swarm: []string{"0", "2", "5", "15"},
+			Name: optAbandon, Default: "2", Allowed: allowed, Swarm: []string{"0", "2", "5", "15"},
 			Doc: "percentage of deliveries that are never acknowledged, and must be delivered again",
 		},
 		{
-			Name: optHold, Default: "0", Allowed: allowed, Swarm: []string{"0", "1", "2", "5"},
+			Name: optHold, Default: "1", Allowed: allowed, Swarm: []string{"0", "1", "2", "5"},
 			Doc: "percentage of deliveries that are held for 2s before their acknowledgement, at most two at a time",
+		},
+		{
+			Name: optLarge, Default: "5", Allowed: allowed, Swarm: []string{"1", "5", "5", "25"},
+			Doc: "percentage of messages that have 16 to 48 KiB",
 		},
 	}
 }
 
-// FromOptions returns the workload with the given options. Missing ones have their defaults.
-func FromOptions(options map[string]string) (*Workload, error) {
+// FromOptions returns the workload for a queue that delivers as q says. Missing options have their
+// defaults.
+func FromOptions(options map[string]string, q contract.Queue) (*Workload, error) {
 	r := partitions.OptionReader{Declared: Options(), Given: options}
 	w := New()
 	w.abandonPercent, w.holdPercent = r.Number(optAbandon, 0, maxPercent), r.Number(optHold, 0, maxPercent)
+	w.largePercent, w.queue = r.Number(optLarge, 0, maxPercent), q
 	return w, r.Err()
 }
