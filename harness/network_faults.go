@@ -8,8 +8,12 @@ import (
 // Endpoint is one end of a link: a node, or a client process.
 type Endpoint struct {
 	Node    NodeID
-	Process int // the client's process number; used if Node is empty
+	Process int // the client's process number, or EveryClient; used if Node is empty
 }
+
+// EveryClient is the Endpoint.Process that matches all clients, even those that start later. The admin
+// client is not among them.
+const EveryClient = -1
 
 // Rule shapes the packets of one direction of one link.
 type Rule struct {

@@ -55,7 +55,7 @@ func (c *composer) addOutage(role string, filter func(*Kind) bool) *draftStep {
 			if !k.Downs {
 				weight = c.restartCost()
 			}
-			if k.Traits.Has(histories.CutsNetwork) { // only an isolated node keeps accepting requests
+			if k.Traits.Has(histories.CutsNetwork) && c.groupSize > 1 { // only an isolated node keeps accepting requests
 				weight *= 3
 			}
 			faults = append(faults, slices.Repeat([]string{fault}, weight)...)
@@ -146,7 +146,7 @@ func (c *composer) addStep(fault string, when *harness.When) *draftStep {
 	case spec.Role == RoleMajority:
 		d.nodeCount = majority(c.groupSize)
 	case spec.Role == RoleMinority || spec.Shape == variantHalves:
-		d.nodeCount = c.groupSize / 2
+		d.nodeCount = max(1, c.groupSize/2)
 	case spec.Shape == variantSwap:
 		d.nodeCount = 2
 	}

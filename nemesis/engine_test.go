@@ -216,7 +216,7 @@ func TestUnsupportedFaultIsRejectedBeforeRun(t *testing.T) {
 		"kill:minority":    {2},
 		"kill:follower":    {1, 1},
 		"partition":        {1, 1},
-		"slow":             {1},
+		"partition/bridge": {1},
 		"partition/ring":   {3},
 		"power:minority":   {1, 2},
 		"promote:follower": {1},

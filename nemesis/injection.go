@@ -257,6 +257,9 @@ func (inj *injection) injectOp() histories.Op {
 		Scenario: inj.planned.Scenario, Episode: inj.planned.Episode, Held: inj.replicaStates, Links: inj.links,
 		DiskStop: inj.diskStop,
 	}
+	if inj.kind.cutsLinks && isSingleNode(inj.stage.Cluster) {
+		event.Traits = event.Traits&^histories.CutsNetwork | histories.CutsClients
+	}
 	return histories.NewInject(inj.planned.Fault, event, inj.recordedNodes()...)
 }
 

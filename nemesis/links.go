@@ -48,8 +48,8 @@ func (f *linkFault) Supports(c harness.Cluster) error {
 	switch net, ok := harness.Can[harness.Network](c); {
 	case !ok:
 		return Unsupported(f.Spec, f.capability)
-	case len(c.Nodes()) < 2:
-		return noLinksError(f.Spec)
+	case isSingleNode(c) && !net.Granularity().Clients:
+		return Unsupported(f.Spec, "affect the links between a single node and its clients")
 	case f.Spec.Shape == variantConnections && !net.Granularity().Conns:
 		return Unsupported(f.Spec, "affect individual connections")
 	}
@@ -65,10 +65,7 @@ func newLinkFault(v Victims, rule func(planned harness.Strike) harness.Rule) har
 			for _, other := range s.Cluster.Nodes() {
 				links.addBothWays(harness.Endpoint{Node: n}, harness.Endpoint{Node: other})
 			}
-			if v.Spec.Shape == variantConnections {
-				continue // this variant affects only links between nodes
-			}
-			for _, c := range clientEndpoints(s) {
+			for _, c := range clientEndpoints(s, v.Spec) {
 				links.addBothWays(harness.Endpoint{Node: n}, c)
 			}
 		}
@@ -81,10 +78,14 @@ func newLinkFault(v Victims, rule func(planned harness.Strike) harness.Rule) har
 // which may happen while the fault is active.
 const clientGenerations = 8
 
-// clientEndpoints returns the current clients and those that may replace them during a fault.
-func clientEndpoints(s harness.Stage) []harness.Endpoint {
+// clientEndpoints returns the clients whose links a fault degrades: all those of a single node, or else
+// the current clients and those that may replace them meanwhile.
+func clientEndpoints(s harness.Stage, spec Spec) []harness.Endpoint {
+	if isSingleNode(s.Cluster) {
+		return []harness.Endpoint{{Process: harness.EveryClient}}
+	}
 	net, ok := harness.Can[harness.Network](s.Cluster)
-	if !ok || !net.Granularity().Clients || s.Processes == nil {
+	if !ok || !net.Granularity().Clients || s.Processes == nil || spec.Shape == variantConnections {
 		return nil
 	}
 	var all []harness.Endpoint

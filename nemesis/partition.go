@@ -12,7 +12,8 @@ import (
 
 // partitionFault cuts the links between two sides: the selected nodes, and those of Strike.To or else all
 // others. Nodes on neither side reach both. By default every client still reaches every node. With the
-// suffix with-clients, each client is placed on one side.
+// suffix with-clients, each client is placed on one side. A node without peers has only its clients to lose, so
+// it is cut off from all of them.
 type partitionFault struct {
 	Victims
 }
@@ -23,8 +24,17 @@ func newPartition(s Spec, n *Nodes) harness.Fault { return &partitionFault{Victi
 
 const partitionCapability = "partition the network"
 
-func noLinksError(s Spec) error {
-	return fmt.Errorf("fault %s: a single node has no links to other nodes (add nodes)", s)
+// isSingleNode reports whether the only links of a cluster are those to its clients.
+func isSingleNode(c harness.Cluster) bool { return len(c.Nodes()) == 1 }
+
+// cutsClients reports whether the fault affects the links to clients.
+func (f *partitionFault) cutsClients(c harness.Cluster) bool {
+	return f.Spec.WithClients || isSingleNode(c)
+}
+
+// lacksPeers reports whether no node replicates with another.
+func (f *partitionFault) lacksPeers(c harness.Cluster) bool {
+	return largestGroupSize(f.nodeSets(c)) < 2
 }
 
 // Supports implements harness.Fault.
@@ -33,13 +43,13 @@ func (f *partitionFault) Supports(c harness.Cluster) error {
 	if !ok {
 		return Unsupported(f.Spec, partitionCapability)
 	}
-	if f.Spec.WithClients && !net.Granularity().Clients {
+	if f.cutsClients(c) && !net.Granularity().Clients {
 		return Unsupported(f.Spec, "partition clients from nodes")
 	}
-	n := largestGroupSize(f.nodeSets(c))
-	if n < 2 {
-		return noLinksError(f.Spec)
+	if f.lacksPeers(c) && !f.cutsClients(c) {
+		return fmt.Errorf("fault %s: no replication group has two nodes (add nodes, or /%s to cut off the clients)", f.Spec, withClients)
 	}
+	n := largestGroupSize(f.nodeSets(c))
 	if n < f.minNodes() && f.Spec.Shape == variantBridge {
 		return fmt.Errorf("fault %s: it needs two sides and a node between them (want at least 3 nodes in a group)", f.Spec)
 	}
@@ -53,9 +63,12 @@ func (f *partitionFault) Supports(c harness.Cluster) error {
 // Draw implements harness.Fault by selecting one side of the network partition. For a ring, it
 // selects all nodes of the ring.
 func (f *partitionFault) Draw(ctx context.Context, c harness.Cluster, planned harness.Strike) ([]harness.NodeID, error) {
+	if f.lacksPeers(c) {
+		return f.Victims.Draw(ctx, c, planned)
+	}
 	sets := f.nodeSets(c)
 	nodes, err := f.Nodes.selectNodes(ctx, c, planned, f.Spec.Role, func(n harness.NodeID) bool {
-		return !f.Nodes.Down(n) && len(setContaining(sets, n)) >= f.minNodes() && !slices.Contains(planned.To, n)
+		return !f.Nodes.Down(n) && len(setContaining(sets, n)) >= max(2, f.minNodes()) && !slices.Contains(planned.To, n)
 	})
 	if err != nil {
 		return nil, err
@@ -89,7 +102,7 @@ func (f *partitionFault) minNodes() int {
 	case variantBridge:
 		return 3
 	}
-	return 2
+	return 1
 }
 
 // beyondBridge returns the other side of a bridge, as in jepsen.nemesis/bridge: the peers of the selected
@@ -156,6 +169,9 @@ func (f *partitionFault) Inject(ctx context.Context, s harness.Stage, planned ha
 		others = without(s.Cluster.Nodes(), nodes...)
 	}
 	sides := f.assignClients(s, rng, 2)
+	if f.lacksPeers(s.Cluster) {
+		sides = [][]harness.Endpoint{nil, {{Process: harness.EveryClient}}}
+	}
 	a, b := endpoints(nodes, sides[0]), endpoints(others, sides[1])
 	cut := links.addBothWays
 	if f.Spec.Shape == variantOneWay {

@@ -205,6 +205,24 @@ func TestPartitionPlacesClientsOnOneSide(t *testing.T) {
 	}
 }
 
+func TestNetworkFaultsOfASingleNodeAffectEveryClient(t *testing.T) {
+	everyClient := endpointName(harness.Endpoint{Process: harness.EveryClient})
+	for _, fault := range []string{"partition", "partition/with-clients", "partition:all/alone", "partition:leader", "loss", "slow"} {
+		got, affected := injectNetworkFault(t, fault, 1, 1)
+		require.Equal(t, []string{"n1"}, affected, fault)
+		require.Len(t, got, 2, fault)
+		require.True(t, got.hasBothWays("n1", everyClient), fault)
+	}
+	oneWay, _ := injectNetworkFault(t, "partition/oneway", 1, 1)
+	require.Len(t, oneWay, 1)
+
+	synctest.Test(t, func(t *testing.T) {
+		h, err := runFaults(t.Context(), t, startCluster(t, fakecluster.Options{}, 1), faultAt("partition", time.Second, time.Second))
+		require.NoError(t, err)
+		require.Equal(t, histories.CutsClients, injectionsOf(h)[0].Traits, "no link between nodes is cut")
+	})
+}
+
 func TestSlowAndLoss(t *testing.T) {
 	got, _ := injectNetworkFault(t, "slow:leader", 3, 1)
 	require.Len(t, got, 4+2*16, "two nodes, and two clients with their successors, both ways")

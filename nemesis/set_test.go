@@ -142,7 +142,7 @@ func TestExpandAllToSupportedFaults(t *testing.T) {
 	all, err = set.Expand([]string{"wipe:leader", nemesis.All, "kill"}, fakecluster.New(fakecluster.Options{}, 1))
 	require.NoError(t, err)
 	require.Equal(t, "wipe:leader", all[0])
-	require.Len(t, all, len(supported)+1-4, "one node has no links for loss, partition and slow, and no follower to transfer to")
+	require.Len(t, all, len(supported)+1-1, "one node has no follower to transfer to")
 	named, err := set.Expand([]string{"kill"}, bareCluster{fakecluster.New(fakecluster.Options{}, 3)})
 	require.NoError(t, err)
 	require.Equal(t, []string{"kill"}, named)

@@ -113,3 +113,14 @@ func TestEpisodesCoverOutagesInBothSwapReassignments(t *testing.T) {
 	}
 	t.Fatal("no seed reverts a swap while two nodes are down")
 }
+
+func TestSwarmCutsOffASingleNode(t *testing.T) {
+	faults := make(map[string]bool)
+	for seed := range uint64(5) {
+		plan, _ := episodePlan(t, seed, 1, nil)
+		for _, s := range plan.Strikes {
+			faults[strings.FieldsFunc(s.Fault, func(r rune) bool { return r == ':' || r == '/' })[0]] = true
+		}
+	}
+	require.Subset(t, faults, map[string]bool{"partition": true, "loss": true, "slow": true})
+}

@@ -124,7 +124,8 @@ func ruleMatches(r harness.Rule, lnk link, toNode bool) bool {
 	if toNode {
 		client, node = r.From, r.To
 	}
-	return client.Node == "" && client.Process == lnk.process && node.Node == lnk.node
+	matchesProcess := client.Process == lnk.process || client.Process == harness.EveryClient
+	return client.Node == "" && matchesProcess && node.Node == lnk.node
 }
 
 // waitAbort holds the channels that abort the wait for a delivery. A nil channel never aborts it.

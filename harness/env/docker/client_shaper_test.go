@@ -116,6 +116,18 @@ func TestLinkIgnoresUnrelatedRules(t *testing.T) {
 	})
 }
 
+func TestLinkObeysRuleForEveryClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shaper, _, c := newShapedTestConn()
+		rule := clientToNodeRule(drop)
+		rule.From.Process = harness.EveryClient
+		shaper.addRules("s1", []harness.Rule{rule})
+		require.NoError(t, c.SetDeadline(time.Now().Add(time.Second)))
+		_, err := c.Write([]byte("abc"))
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	})
+}
+
 func TestLinkPartitionBlocksUntilHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shaper, raw, c := newShapedTestConn()

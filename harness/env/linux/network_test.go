@@ -51,6 +51,21 @@ func TestOneWayPartitionAffectsOnlySelectedClients(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestRuleForEveryClientSparesTheAdminClient(t *testing.T) {
+	tc := startTestCluster(t, 1)
+	first, last := tc.connect(0, "n1"), tc.connect(31999, "n1")
+	rule := harness.Rule{From: harness.Endpoint{Process: harness.EveryClient}, To: nodeEndpoint("n1"), Drop: true}
+	heal := tc.requireInjected(tc.Shape(t.Context(), []harness.Rule{rule}))
+	_, err := roundTrip(first, noResponseTimeout, "ping")
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	_, err = roundTrip(last, noResponseTimeout, "ping")
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	admin, err := tc.dial(t.Context(), "tcp", tc.place.Addr("n1", "main"))
+	require.NoError(t, err)
+	require.NoError(t, admin.Close())
+	require.Contains(t, heal(), "packets dropped")
+}
+
 func TestInboundAndOutboundDelaysAddUp(t *testing.T) {
 	tc := startTestCluster(t, 1)
 	const delay = 100 * time.Millisecond

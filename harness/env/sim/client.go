@@ -12,7 +12,9 @@ import (
 	"github.com/assay-project/assay/internal/simulation/netsim"
 )
 
-func clientHost(process int) string { return fmt.Sprintf("c%d", process) }
+func clientHost(process int) string { return fmt.Sprint(clientHostPrefix, process) }
+
+const clientHostPrefix = "c"
 
 // client is the client of one workload process. As in Jepsen, a process is a numbered logical
 // client, not an OS process. Each has its own simulated host.

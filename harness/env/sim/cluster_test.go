@@ -511,6 +511,18 @@ func TestClientsCanBePartitionedFromNodes(t *testing.T) {
 	})
 }
 
+func TestRuleForEveryClientSparesTheAdminClient(t *testing.T) {
+	withCluster(t, 1, nil, func(tc testCluster) {
+		rule := harness.Rule{From: harness.Endpoint{Process: harness.EveryClient}, To: harness.Endpoint{Node: "n1"}, Drop: true}
+		_, err := tc.Shape(tc.Context(), []harness.Rule{rule})
+		require.NoError(tc, err)
+		cl, _ := tc.newKafkaClient("c70")
+		defer cl.Close()
+		require.Empty(tc, tc.send(cl, 0, 1, 3*time.Second))
+		tc.awaitState("n1", "leader", isLeader)
+	})
+}
+
 func TestSlowLinkDelaysReplication(t *testing.T) {
 	withCluster(t, 2, []string{"replication", "sync", "copies", "2"}, func(tc testCluster) {
 		cl, _ := tc.newKafkaClient("c1")

@@ -83,6 +83,9 @@ func (c *Cluster) Intercept(_ context.Context, rules []harness.MessageRule) (har
 }
 
 func (c *Cluster) hostOf(e harness.Endpoint) (string, error) {
+	if e == (harness.Endpoint{Process: harness.EveryClient}) {
+		return clientHostPrefix + netsim.AnyNumber, nil
+	}
 	if e.Node == "" {
 		return clientHost(e.Process), nil
 	}

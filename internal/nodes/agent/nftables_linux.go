@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -59,7 +60,8 @@ func installRulesWith(ns int, kind queueKind, set RuleSet, queues map[delay]*del
 	var distinct []Rule
 	peers := make(map[Rule][]nftables.SetElement)
 	for _, r := range set.Rules {
-		peer := nftables.SetElement{Key: r.Peer.AsSlice()}
+		subnet := netip.PrefixFrom(r.Peer, ipv4Bits-int(r.HostBits)).Masked()
+		peer := nftables.SetElement{Key: subnet.Addr().AsSlice()}
 		r.Peer = (netip.Addr{})
 		if peers[r] == nil {
 			distinct = append(distinct, r)
@@ -121,6 +123,10 @@ func (b *tableBuilder) addRule(r Rule, peers []nftables.SetElement, queues map[d
 	emit := func(chain *nftables.Chain, exprs ...[]expr.Any) {
 		match := []expr.Any{
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: 4},
+			&expr.Bitwise{
+				SourceRegister: 1, DestRegister: 1, Len: 4,
+				Mask: net.CIDRMask(ipv4Bits-int(r.HostBits), ipv4Bits), Xor: make([]byte, 4),
+			},
 			&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
 		}
 		b.conn.AddRule(&nftables.Rule{

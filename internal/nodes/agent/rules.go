@@ -19,6 +19,8 @@ const (
 	maxEncodedBytes = 1 << 20
 )
 
+const ipv4Bits = 32
+
 // Direction selects the inbound or outbound packets of a container.
 type Direction string
 
@@ -33,14 +35,15 @@ type RuleSet struct {
 	Rules []Rule `json:"rules"`
 }
 
-// Rule applies to the packets between the container and one peer, in one direction.
+// Rule applies to the packets between the container and one peer or subnet, in one direction.
 type Rule struct {
 	ID       string        `json:"id"` // packet counts are aggregated by ID
 	Dir      Direction     `json:"dir"`
-	Peer     netip.Addr    `json:"peer"`            // IPv4
-	Drop     bool          `json:"drop,omitempty"`  // drop every packet
-	Loss     float64       `json:"loss,omitempty"`  // the probability that a packet is lost, 0 to 1
-	Conns    float64       `json:"conns,omitempty"` // the fraction of connections that Loss affects; 0 means all
+	Peer     netip.Addr    `json:"peer"`                // IPv4
+	HostBits uint8         `json:"host_bits,omitempty"` // the low bits of Peer that may have any value
+	Drop     bool          `json:"drop,omitempty"`      // drop every packet
+	Loss     float64       `json:"loss,omitempty"`      // the probability that a packet is lost, 0 to 1
+	Conns    float64       `json:"conns,omitempty"`     // the fraction of connections that Loss affects; 0 means all
 	DelayMin time.Duration `json:"delay_min_ns,omitempty"`
 	DelayMax time.Duration `json:"delay_max_ns,omitempty"` // the delay is random in [DelayMin, DelayMax]
 }
@@ -113,6 +116,8 @@ func (r Rule) validate() error {
 		return fmt.Errorf("unknown direction %q (want %q or %q)", r.Dir, In, Out)
 	case !r.Peer.Is4():
 		return fmt.Errorf("bad peer %q (want an IPv4 address)", r.Peer)
+	case r.HostBits > ipv4Bits:
+		return fmt.Errorf("bad number %d of host bits (want at most %d)", r.HostBits, ipv4Bits)
 	case !(r.Loss >= 0 && r.Loss <= 1): // also rejects NaN
 		return fmt.Errorf("bad loss %v (want 0 to 1)", r.Loss)
 	case !(r.Conns >= 0 && r.Conns <= 1):

@@ -45,6 +45,9 @@ func NodeAddr(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 66, 0, byte
 // OperatorAddr returns the source address for admin connections. No packet rule applies to it.
 func OperatorAddr() netip.Addr { return netip.AddrFrom4([4]byte{10, 66, 0, 254}) }
 
+// ClientHostBits is the number of low bits in which the addresses of clients differ.
+const ClientHostBits = 15
+
 // ClientAddr returns the address of a client process. Addresses repeat after 32,000 processes.
 func ClientAddr(process int) netip.Addr {
 	n := 1 + uint(process)%32000

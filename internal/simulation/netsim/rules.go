@@ -3,6 +3,7 @@ package netsim
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -26,7 +27,17 @@ type Counts struct {
 }
 
 func (r *Rule) matches(from, to string) bool {
-	return (r.From == "" || r.From == from) && (r.To == "" || r.To == to)
+	return matchesHost(r.From, from) && matchesHost(r.To, to)
+}
+
+// AnyNumber at the end of a name in a Rule matches any number, so "c" + AnyNumber matches "c12".
+const AnyNumber = "#"
+
+func matchesHost(pattern, name string) bool {
+	if prefix, isNumbered := strings.CutSuffix(pattern, AnyNumber); isNumbered {
+		return strings.TrimRight(name, "0123456789") == prefix
+	}
+	return pattern == "" || pattern == name
 }
 
 // appliesToConn reports whether c is in the fraction of connections that r affects. c is nil for a

@@ -85,6 +85,8 @@ func plainFaultClause(fault *histories.Strike, nodes []string) clause {
 		return clausef(text.And(from), "lost the %s to %s", text.Plural(len(from)*len(to), "link", "links"), text.And(to))
 	case fault.Has(histories.CutsNetwork):
 		return passive("partitioned")
+	case fault.CutsClients() && len(nodes) == 1:
+		return passive("cut off from its clients")
 	case fault.Has(histories.RemovesMember):
 		return passive("removed")
 	case fault.Has(histories.Restarts):

@@ -14,6 +14,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/nodes/agent"
+	"github.com/assay-project/assay/internal/nodes/sandbox"
 )
 
 // NetworkRules holds the rules of all active network faults. The zero value is ready to use.
@@ -100,10 +101,12 @@ func (nr *NetworkRules) RulesFor(id harness.NodeID, nodeAddr func(harness.NodeID
 		switch {
 		case peer.Node != "":
 			rule.Peer = nodeAddr(peer.Node)
-		case clientAddr != nil:
-			rule.Peer = clientAddr(peer.Process)
-		default:
+		case clientAddr == nil:
 			return
+		case peer.Process == harness.EveryClient:
+			rule.Peer, rule.HostBits = clientAddr(0), sandbox.ClientHostBits
+		default:
+			rule.Peer = clientAddr(peer.Process)
 		}
 		if dir == agent.In || peer.Node == "" || fault.frozen[peer.Node] {
 			rule.Drop, rule.Loss = r.Drop, r.Loss
