@@ -20,6 +20,7 @@ const (
 	StateReassigned  Moment = "reassigned"  // all partitions have left the node
 	StateRareLog     Moment = "rare-log"    // a server logs a line that did not occur while the cluster was healthy
 	StateSoleISR     Moment = "sole-isr"    // a reachable leader is the only in-sync replica
+	StateRestarted   Moment = "restarted"   // the nodes are healed, and have finished starting
 	StateRecovered   Moment = "recovered"   // all earlier steps are healed, and the cluster is healthy
 )
 
@@ -27,7 +28,7 @@ const (
 func ObservedStates() []Moment {
 	return []Moment{
 		StateLeader, StateNewLeader, StateNoLeader, StateShrunkISR, StateCatchingUp, StateCaughtUp,
-		StateReassigning, StateReassigned, StateRareLog, StateSoleISR, StateRecovered,
+		StateReassigning, StateReassigned, StateRareLog, StateSoleISR, StateRestarted, StateRecovered,
 	}
 }
 

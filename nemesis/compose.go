@@ -111,7 +111,7 @@ func (c *composer) addGoal(g goal) {
 		return
 	case onAll:
 		c.healAll()
-		c.inject(g.kind, RoleAll, nil)
+		c.injectGoal(g.kind, RoleAll, nil)
 		return
 	}
 	cause := c.arrange(g.situation)
@@ -145,7 +145,7 @@ func (c *composer) addGoal(g goal) {
 	if len(roles) == 0 || g.kind.Traits.Has(histories.Promotes) {
 		roles = g.kind.Roles[:1]
 	}
-	c.inject(g.kind, randomChoice(c.rng, roles...), when)
+	c.injectGoal(g.kind, randomChoice(c.rng, roles...), when)
 }
 
 // canShareNode reports whether a fault can have an effect on the node of an earlier step.

@@ -62,6 +62,10 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "A leader crashes again just after it has recovered its log.",
 		},
 		{
+			name: "follower-first", write: (*episodeDraft).returnFollowerFirst,
+			why: "All nodes crash, and a follower returns alone for long enough to take over.",
+		},
+		{
 			name: "crash-after-truncation", write: (*episodeDraft).crashAfterTruncation,
 			needs: []harness.Moment{harness.StateNewLeader, harness.StateCaughtUp},
 			why:   "An old leader crashes just after it has discarded its unreplicated writes, and later serves clients.",

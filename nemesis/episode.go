@@ -210,7 +210,8 @@ func (e *episode) prepare(runCtx, ctx context.Context, a action, gap time.Durati
 			return err
 		}
 	}
-	if a.kind == actInject || a.when != nil {
+	awaitsClusterState := a.when != nil && a.when.Moment != harness.StateRestarted // that wait has its own limit
+	if a.kind == actInject || awaitsClusterState {
 		if err := e.awaitHeals(ctx, e.nemesis.servers.stateTimeout()+harness.StartTimeOf(e.stage.Cluster)); err != nil {
 			return err
 		}

@@ -38,7 +38,7 @@ func (s selectionConstraints) excludes(part int32) bool {
 // isObservable reports whether the cluster exposes enough information to detect a state.
 func isObservable(c harness.Cluster, state harness.Moment) bool {
 	switch state {
-	case harness.StateRareLog, harness.StateRecovered:
+	case harness.StateRareLog, harness.StateRestarted, harness.StateRecovered:
 		return true
 	case harness.StateShrunkISR, harness.StateSoleISR, harness.StateReassigning, harness.StateReassigned:
 		return hasCapability[harness.Partitioned](c)
@@ -96,6 +96,12 @@ func (e *episode) observe(ctx context.Context, w *harness.When) (found selection
 	notSeen := fmt.Errorf("%w: the state %s was not observed", harness.ErrNotNow, w.Moment)
 	if w.Moment == harness.StateRecovered {
 		return found, nil // prepare has waited for it
+	}
+	if w.Moment == harness.StateRestarted {
+		if slices.ContainsFunc(e.subjectsOf(w), e.nemesis.nodes.Down) {
+			return found, notSeen
+		}
+		return found, nil
 	}
 	if w.Moment == harness.StateRareLog {
 		node, line := e.logs.nextRare(func(n harness.NodeID) bool {

@@ -48,6 +48,12 @@ func runPlan(ctx context.Context, t *testing.T, set *nemesis.Set, c harness.Clus
 	for i := range plan.Strikes {
 		plan.Strikes[i].ID = 100 - i // arbitrary IDs, on which the engine must not depend
 	}
+	return runNumberedPlan(ctx, t, set, c, plan)
+}
+
+// runNumberedPlan keeps the IDs, to which the steps of an episode refer.
+func runNumberedPlan(ctx context.Context, t *testing.T, set *nemesis.Set, c harness.Cluster, plan harness.Plan) (histories.History, error) {
+	t.Helper()
 	n, err := set.New(plan)
 	require.NoError(t, err)
 	require.NoError(t, n.Supports(c))

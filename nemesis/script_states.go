@@ -19,7 +19,7 @@ import (
 
 // scriptStates returns the states that a script can wait for.
 func scriptStates() []harness.Moment {
-	return without(harness.ObservedStates(), harness.StateReassigning, harness.StateReassigned, harness.StateRareLog)
+	return without(harness.ObservedStates(), harness.StateReassigning, harness.StateReassigned, harness.StateRareLog, harness.StateRestarted)
 }
 
 // Retry calls try until its error does not wrap harness.ErrNotNow. After the time that the cluster gets
