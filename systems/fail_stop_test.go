@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
@@ -83,6 +85,25 @@ func TestNoCrashIsAnExitByDesign(t *testing.T) {
 		s := exitStory{newScenario(), how}
 		s.during(networkCut, "n1", func() { s.exit(6*time.Second, "", lastLine) })
 		require.Equal(t, judge.ExitInvalid, judgeOnTargetFile(t, s.scenario, "majority-flushed").Exit, lastLine)
+	}
+}
+
+func TestOnlyAChosenExitAfterAFaultIsDeliberate(t *testing.T) {
+	for _, c := range []struct {
+		how   histories.Exit
+		fault histories.Event
+		want  checker.Kind
+	}{
+		{histories.Exit{Status: 1}, networkCut, impossible.Deliberate},
+		{histories.Exit{Status: 134}, networkCut, ""},
+		{histories.Exit{Status: 1}, crash, ""},
+	} {
+		s := exitStory{newScenario(), c.how}
+		s.during(c.fault, "n1", s.stop)
+		j := judgeOnTargetFile(t, s.scenario, "majority-flushed")
+		found := slices.Collect(j.Report.All())
+		require.Len(t, found, 1, "%+v", c)
+		require.Equal(t, c.want, found[0].Kind, "%+v", c)
 	}
 }
 

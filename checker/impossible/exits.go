@@ -12,6 +12,9 @@ import (
 // exitStatement states the rule noPanic for a node that exited in another way.
 const exitStatement = "no node exits while its disk is healthy"
 
+// Deliberate is the Kind of an exit that a node chose when a fault may have isolated or deposed it.
+const Deliberate checker.Kind = "deliberate"
+
 // checkExits reports each exit that neither the node's disk nor the target's design explains.
 func (cs *checkState) checkExits(neverPanics bool) {
 	for _, e := range exits.Of(cs.run) {
@@ -47,6 +50,9 @@ func exitAnomaly(e exits.Exit) checker.Anomaly {
 		Part: -1, Node: e.Node(), At: e.Time, Witnesses: []int64{e.Index},
 		Rule: noPanic.id, Statement: exitStatement, Detail: detail,
 	})
+	if len(e.Situations()) > 0 {
+		a.Kind = Deliberate
+	}
 	if name := e.SignalName(); name != "" {
 		a.Explanation += fmt.Sprintf(" (%s is %s)", e.Status(), name)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/replay"
@@ -274,8 +275,7 @@ func symptomDetail(res *experiment.Result, a *report.Finding) string {
 	run := res.Recorded()
 	switch recovery := run.Events.Recovery(); {
 	case a.Rule == "no-panic":
-		event, line, _ := strings.Cut(a.Detail, " logged: ") // a template is short, so an exit's line gets its own
-		return strings.TrimSpace(a.Rule + ": " + serverlog.Template(event) + " " + lineTemplate(line))
+		return a.Rule + ": " + exitDetail(a)
 	case a.Rule != "":
 		return a.Rule
 	case a.Class == checker.Stall && recovery != nil && slices.Contains(a.Witnesses, recovery.Index):
@@ -288,6 +288,22 @@ func symptomDetail(res *experiment.Result, a *report.Finding) string {
 		return judge.FormOf(run, &a.Anomaly)
 	}
 	return cmp.Or(judge.FormOf(run, &a.Anomaly), string(a.Kind))
+}
+
+// fatalWord marks a line with which a server reports a failure of its own.
+var fatalWord = regexp.MustCompile(`(?i)\bfatal\b`)
+
+// exitDetail tells the kinds of panics and exits apart. A node that chooses to stop goes on logging, so its
+// last line is chance, and its exit code names it. A violation with a fatal error is named by that error, so
+// that an accepted exit does not accept it.
+func exitDetail(a *report.Finding) string {
+	event, line, _ := strings.Cut(a.Detail, " logged: ") // a template is short, so an exit's line gets its own
+	isFatalError := !a.Permitted && fatalWord.MatchString(line)
+	if a.Kind == impossible.Deliberate && !isFatalError {
+		event, _, _ = strings.Cut(strings.TrimPrefix(event, a.Node+" "), ")")
+		return event + ") when it was isolated or deposed"
+	}
+	return strings.TrimSpace(serverlog.Template(event) + " " + lineTemplate(line))
 }
 
 // settingValue returns the value that an option had in a run, or "".

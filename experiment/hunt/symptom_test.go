@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
@@ -368,6 +369,31 @@ func TestAnotherFailedStartIsAnotherSymptom(t *testing.T) {
 	withoutLine := independentFailures(stall(""))[0].id()
 	require.True(t, hasUnacceptedGroup(t, stall(manifest), withoutLine))
 	require.False(t, independentFailures(stall(manifest))[0].isRecurrenceOf(withoutLine))
+}
+
+func TestDeliberateExitsShareAnIDWhateverTheyLogged(t *testing.T) {
+	idOf := func(kind checker.Kind, isViolation bool, detail string) string {
+		res, a := killThenPowerLoss(), violation("no-panic")
+		a.Kind, a.Node, a.Detail = kind, detail[:2], detail
+		a.Permitted, a.Doubtful = !isViolation, !isViolation
+		addIncident(res, a)
+		f := newFailure(res, &res.Findings[0])
+		return f.withOwnCause(res).id()
+	}
+	const lostLock, fatal = "n1 exited (exit code 1) after it logged: WARN lost the lock", "n1 exited (exit code 1) after it logged: FATAL bad index"
+	for _, isViolation := range []bool{false, true} {
+		id := idOf(impossible.Deliberate, isViolation, lostLock)
+		for detail, isSame := range map[string]bool{
+			"n2 exited (exit code 1), and last logged: closing the acceptor": true,
+			"n3 exited (exit code 1)":                                     true,
+			"n1 exited (exit code 3) after it logged: WARN lost the lock": false,
+			fatal: !isViolation,
+		} {
+			require.Equal(t, isSame, id == idOf(impossible.Deliberate, isViolation, detail), detail)
+		}
+		require.NotEqual(t, id, idOf("", isViolation, lostLock), "no fault gave the node a reason")
+	}
+	require.NotEqual(t, idOf("", true, lostLock), idOf("", true, "n1 exited (exit code 1) after it logged: WARN bad index"))
 }
 
 func TestTitleOfAnExitGivesItsReason(t *testing.T) {
