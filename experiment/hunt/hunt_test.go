@@ -65,7 +65,8 @@ func (s *fakeSystem) withSnapshots(c fakeCluster) harness.Cluster {
 }
 
 func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, func() error, error) {
-	c := fakeCluster{Cluster: fakecluster.New(fakecluster.Options{Latency: time.Millisecond}, cfg.Config.Nodes)}
+	copies := min(2, cfg.Config.Nodes) // as the safest settings guarantee
+	c := fakeCluster{Cluster: fakecluster.New(fakecluster.Options{Latency: time.Millisecond, MinRunning: copies}, cfg.Config.Nodes)}
 	if cfg.Run == nil {
 		return s.withSnapshots(c), nil, nil
 	}
@@ -73,7 +74,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	c.faulty = number <= s.faulty
 	if s.options != nil {
 		o := s.options(number)
-		o.Latency = max(o.Latency, time.Millisecond)
+		o.Latency, o.MinRunning = max(o.Latency, time.Millisecond), copies
 		c.Cluster = fakecluster.New(o, cfg.Config.Nodes)
 	}
 	s.running.Add(1)
