@@ -248,7 +248,7 @@ func TestTargetFileMustBeUTF8UnlessStored(t *testing.T) {
 
 func TestTargetFileDescribesAQueue(t *testing.T) {
 	const file = "protocol: amqp\nguarantee: leader-flushed\ncommand: broker {{.data}}\noptions: {timeout: 60}\nqueue:\n"
-	const keys = "  redelivery_timeout: '{{.options.timeout}}s'\n  single_consumer: true\n  order: fifo\n"
+	const keys = "  redelivery-timeout: '{{.options.timeout}}s'\n  single-consumer: true\n  order: fifo\n"
 	for _, isNew := range []bool{true, false} { // a saved run's file is not verified
 		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(file + keys)}, isNew)
 		require.NoError(t, err)
@@ -264,11 +264,11 @@ func TestTargetFileDescribesAQueue(t *testing.T) {
 		require.ErrorContains(t, err, `line 6: invalid duration "soons"`)
 	}
 	for key, want := range map[string]string{
-		"redelivery_timeout: 60":               `line 6: invalid duration "60"`,
-		"redelivery_timeout: -1s":              `line 6: invalid duration "-1s"`,
-		"redelivery_timeout: '{{.options.x}}'": "line 6: invalid template",
+		"redelivery-timeout: 60":               `line 6: invalid duration "60"`,
+		"redelivery-timeout: -1s":              `line 6: invalid duration "-1s"`,
+		"redelivery-timeout: '{{.options.x}}'": "line 6: invalid template",
 		`order: '{{env "HOME"}}'`:              "line 6: invalid template",
-		"single_consumer: 1":                   `line 6: unknown single_consumer "1"`,
+		"single-consumer: 1":                   `line 6: unknown single-consumer "1"`,
 		"order: lifo":                          `line 6: unknown order "lifo"`,
 		"ordered: fifo":                        "ordered",
 	} {

@@ -2,7 +2,7 @@ protocol: amqp1
 guarantee: leader-flushed # a primary continues without its backup, but a stale backup never takes over
 election-timeout: 8s
 exits: [isolated, deposed] # a broker stops when it loses the lock
-queue: {redelivery_timeout: 60s} # the time to notice a dead connection
+queue: {redelivery-timeout: 60s} # the time to notice a dead connection
 nodes: 2
 ports: {client: 61616, jolokia: 8778}
 ready: {port: jolokia, timeout: 60s} # a backup does not listen for clients

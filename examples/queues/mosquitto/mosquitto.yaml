@@ -1,6 +1,6 @@
 protocol: mqtt
 guarantee: leader-buffered # it saves its sessions at a clean shutdown, and every 30 minutes
-queue: {single_consumer: true, order: fifo}
+queue: {single-consumer: true, order: fifo}
 nodes: 1
 version: 2.0.20
 fetch: conda-forge

@@ -8,8 +8,8 @@ import (
 
 // queueKeys holds the keys under "queue". Their values are templates that can use the options.
 type queueKeys struct {
-	Redelivery     scalar `yaml:"redelivery_timeout"`
-	SingleConsumer scalar `yaml:"single_consumer"`
+	Redelivery     scalar `yaml:"redelivery-timeout"`
+	SingleConsumer scalar `yaml:"single-consumer"`
 	Order          scalar
 }
 
@@ -29,6 +29,6 @@ func (k queueKeys) parse(options map[string]string) (q contract.Queue, err error
 		return q, err
 	}
 	q.SingleConsumer, q.FIFO = k.SingleConsumer.text == "true", k.Order.text == orderFIFO
-	return q, cmp.Or(k.SingleConsumer.checkOptional("single_consumer", "true", "false"),
+	return q, cmp.Or(k.SingleConsumer.checkOptional("single-consumer", "true", "false"),
 		k.Order.checkOptional("order", orderFIFO, orderAny))
 }
