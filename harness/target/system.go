@@ -141,6 +141,9 @@ type System struct {
 	// Ready returns an error while the cluster is not yet usable. It is polled after startup. If
 	// Ready is nil, the cluster is usable as soon as every node is up.
 	Ready func(ctx context.Context) error
+	// IsBackup reports whether a node that does not listen is a backup, which listens only once it
+	// takes over. It may be nil.
+	IsBackup func(ctx context.Context, n harness.NodeID) bool
 	// Operator is the admin client, with capabilities such as harness.Groups, Promoter or
 	// TopicMaker. It may be nil.
 	Operator any

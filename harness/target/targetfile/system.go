@@ -10,11 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/operator"
+	"github.com/assay-project/assay/histories"
 )
 
 // configDir holds the rendered files in a container.
@@ -36,6 +38,8 @@ type cluster struct {
 	hostCopies hostCopies
 	// listeningSince is when every node first passed the file's readiness check.
 	listeningSince time.Time
+	// hasSilentBackups means that the cluster became ready although some brokers did not listen.
+	hasSilentBackups atomic.Bool
 }
 
 // newSystem describes a cluster whose nodes run as processes or containers, depending on what the
@@ -82,6 +86,7 @@ func (d *definition) newCluster(config target.Config, place target.Place) (*clus
 		Nodes: slices.Clone(c.brokers), Open: base.Open, Requests: base.Requests, Observers: d.observers(config),
 		StartTime: cmp.Or(d.startTimeout, base.StartTime),
 		Isolated:  true, // the server may listen on any address
+		IsBackup:  c.isBackup,
 		Ready:     func(ctx context.Context) error { return c.ready(ctx, base) },
 	}
 	if d.startTimeout == 0 && len(d.Auxiliary) == 0 { // a retry would ignore the timeout and the start order
@@ -234,11 +239,17 @@ func (c *cluster) renderContainer(id harness.NodeID, start operator.Start) (targ
 
 // ready runs the file's readiness checks, the user's Setup, and then the protocol's own check.
 func (c *cluster) ready(ctx context.Context, base *target.System) error {
+	hasSilentBackups := false
 	for _, id := range c.system.Nodes {
-		if err := c.probe(ctx, id); err != nil {
+		switch err := c.probe(ctx, id); {
+		case err == nil:
+		case c.mayHaveSilentBackups() && c.hasListeningPeer(ctx, id):
+			hasSilentBackups = true
+		default:
 			return fmt.Errorf("%s: %w", id, err)
 		}
 	}
+	c.hasSilentBackups.Store(hasSilentBackups)
 	if c.listeningSince.IsZero() {
 		c.listeningSince = time.Now()
 	}
@@ -254,6 +265,25 @@ func (c *cluster) ready(ctx context.Context, base *target.System) error {
 		return fmt.Errorf("%w within %v of listening (ready.timeout allows more): %w", target.ErrNeverReady, timeout, err)
 	}
 	return err
+}
+
+// mayHaveSilentBackups reports whether a broker may run without listening, once its time to start is
+// over. The backup of a queue broker does, unless the file names a port that every node opens.
+func (c *cluster) mayHaveSilentBackups() bool {
+	isOwnQueue := c.protocol.Custom && slices.Contains(c.protocol.Target.Functions, histories.Dequeue)
+	return isOwnQueue && c.Broker.Ready.Port.text == "" && c.Broker.Ready.HTTP.text == ""
+}
+
+// hasListeningPeer reports whether a node is a broker, and another broker accepts connections.
+func (c *cluster) hasListeningPeer(ctx context.Context, id harness.NodeID) bool {
+	return slices.Contains(c.brokers, id) && slices.ContainsFunc(c.brokers, func(peer harness.NodeID) bool {
+		return peer != id && c.probe(ctx, peer) == nil
+	})
+}
+
+// isBackup implements target.System.IsBackup.
+func (c *cluster) isBackup(ctx context.Context, id harness.NodeID) bool {
+	return c.hasSilentBackups.Load() && c.hasListeningPeer(ctx, id)
 }
 
 func (c *cluster) probe(ctx context.Context, id harness.NodeID) error {

@@ -96,6 +96,9 @@ func (p *Process) unexpectedExitError(id harness.NodeID) error {
 // blockedPollInterval is how often the wait for a start checks for a stopped disk.
 const blockedPollInterval = 250 * time.Millisecond
 
+// backupStartTime is how long a backup gets to start, because nothing shows when it has.
+const backupStartTime = 2 * time.Second
+
 // AwaitListening waits until a node accepts a connection, its startup timeout expires, or a stopped disk
 // blocks it: see Disks.BlocksStart. disks may be nil. The timeout is not an error, because recovery may take
 // long. If ctx is canceled first, it returns the cause.
@@ -111,6 +114,9 @@ func AwaitListening(ctx context.Context, s *target.System, n harness.NodeID, dis
 		select {
 		case <-poll.C:
 			if disks != nil && disks.BlocksStart(dialCtx, n) {
+				return nil
+			}
+			if s.IsBackup != nil && time.Since(begin) >= backupStartTime && s.IsBackup(dialCtx, n) {
 				return nil
 			}
 		case <-time.After(2*time.Millisecond + time.Since(begin)/50): // back off to leave the CPU to a slow node
