@@ -104,6 +104,9 @@ const WithOffsets Kind = "with-offsets"
 // a direct read of one replica's log. That scan is the last op in Anomaly.Witnesses.
 const Interim Kind = "interim"
 
+// OfDelivery is the Kind of a Stall in which a queue delivered no message, although one was waiting.
+const OfDelivery Kind = "delivery"
+
 // Unlisted is the Kind of an anomaly that Run adds for a checker that failed without listing one. It
 // has no evidence, so no exemption can allow it.
 const Unlisted Kind = "unlisted"

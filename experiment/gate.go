@@ -11,6 +11,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/experiment/live"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
@@ -39,6 +40,8 @@ const LinearizabilityCondition = "fail-on " + FailOnNonlinearizable
 // noteOnlyNonlinearizable is the detail of a passed --fail-on any if the history is not linearizable.
 const noteOnlyNonlinearizable = "not linearizable; to fail on that, add --fail-on " + FailOnNonlinearizable
 
+const failOnReordered = "reordered"
+
 // anomalyKind is any other value of --fail-on.
 type anomalyKind struct {
 	classes []checker.Class // nil: all
@@ -55,8 +58,9 @@ func anomalyKinds() map[string]anomalyKind {
 			[]checker.Class{checker.Duplicate, checker.Reprocessed, checker.DuplicateProcessing},
 			[]string{histories.Send, histories.Enqueue},
 		},
-		"reordered": {
-			[]checker.Class{checker.NonmonotonicSend, checker.NonmonotonicKey, checker.NonmonotonicPoll}, []string{histories.Send},
+		failOnReordered: {
+			[]checker.Class{checker.NonmonotonicSend, checker.NonmonotonicKey, checker.NonmonotonicPoll},
+			[]string{histories.Send, histories.Enqueue},
 		},
 	}
 }
@@ -183,6 +187,11 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 	for class, n := range r.announced {
 		counts[class] = max(counts[class], n)
 	}
+	// A queue that guarantees no order has no such anomalies, but its checker still counts them.
+	ordered, isQueue := r.figure(order.FigureOrdered)
+	if late, _ := r.figure(order.FigureLate); name == failOnReordered {
+		counts[checker.NonmonotonicSend] = max(counts[checker.NonmonotonicSend], late)
+	}
 	var found []string
 	for _, class := range slices.Sorted(maps.Keys(counts)) {
 		if n := counts[class]; n > 0 && (Gate{FailOn: []string{name}}).FailsOn(class) {
@@ -200,6 +209,8 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 		c.Status, c.Detail = judge.GateUnknown, "no acknowledged message was read back"
 	case counts[checker.Unseen] > 0:
 		c.Status, c.Detail = judge.GateUnknown, "some acknowledged messages could not be read back"
+	case name == failOnReordered && isQueue && ordered == 0:
+		c.Status, c.Detail = judge.GateUnknown, "no delivery is known to be a message's first"
 	case kind.writes != nil && !slices.ContainsFunc(r.Stats.Functions, checked):
 		c.Status, c.Detail = judge.GateUnknown, "this workload does not check that"
 	default:
@@ -210,6 +221,16 @@ func (r *Result) checkFailOn(name string) judge.GateCondition {
 		c.Status, c.Detail = r.passIfConclusive(detail)
 	}
 	return c
+}
+
+// figure returns a metric of the first checker that has it.
+func (r *Result) figure(name string) (value int64, ok bool) {
+	for _, note := range r.Checkers {
+		if v, ok := note.Figures[name]; ok {
+			return int64(v), true
+		}
+	}
+	return 0, false
 }
 
 // checkLinearizable requires a linearizable history, whether or not that is guaranteed.

@@ -173,7 +173,7 @@ var commonDecisions = []decision{
 	{fields: "Retention.OffsetFetchesAppend", status: notApplicable, basis: "Only the reference broker writes read barriers to its message log."},
 	{fields: "SingleNode Unknown", status: notApplicable, basis: "They are set from a run's manifest, or the lack of one."},
 	{fields: "WritesEpoch SyncsEpoch", status: notObservable, basis: "Only a user's own client reports each node's own term."},
-	{fields: "Buffered Queue.Redelivery Queue.SingleConsumer Queue.FIFO", status: notApplicable,
+	{fields: "Buffered Queue.Redelivery Queue.SingleConsumer Queue.FIFO Queue.Subscribes Queue.DurableRemovals", status: notApplicable,
 		basis: "Only a target file or a Go target declares them."},
 	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
 }

@@ -26,7 +26,7 @@ func (p Promise) permitsFor(f Facts) []Permit {
 	f.Damages, f.singleNode = slices.Clone(f.Damages), p.SingleNode
 	for i, d := range f.Damages {
 		if isUnobserved(d) {
-			f.Damages[i].Until = d.Over
+			f.Damages[i].Until = f.restartTime(&d)
 		}
 	}
 	certain := slices.DeleteFunc(slices.Clone(p.Permitted(f)), func(permit Permit) bool { return !permit.Class.IsLoss() })
@@ -43,6 +43,17 @@ func (p Promise) permitsFor(f Facts) []Permit {
 		}
 	}
 	return all
+}
+
+// restartTime returns a time from which a damaged node's new process received every request. The heal is
+// recorded only once the node is ready, and it may have acknowledged messages before. A single node
+// needs nothing else to recover from a power loss, so its exemption ends when the restart begins.
+func (f *Facts) restartTime(d *Damage) int64 {
+	i := slices.IndexFunc(f.Strikes, func(s Strike) bool { return s.From == d.From && s.DownUntil > 0 })
+	if i >= 0 && f.singleNode && d.Harm == histories.HarmUnsynced {
+		return f.Strikes[i].DownUntil
+	}
+	return d.Over
 }
 
 // hasRestarted reports whether the node has restarted without some of its data. A corrupt disk is

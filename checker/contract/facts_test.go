@@ -66,9 +66,11 @@ func TestFactsOf(t *testing.T) {
 		{Leader: "n2", Epoch: 5, Forced: true, From: 1 * sec, Done: 7 * sec},
 	}, got.Promotions)
 	require.Equal(t, []contract.Strike{
-		{From: 1 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Spares: true}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Led: true},
-		{From: 6 * sec, Until: math.MaxInt64, Nodes: []string{"n1", "n2", "n3", "n4"}, Led: true}, {From: 8 * sec, Until: math.MaxInt64},
-		{From: 10 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Led: true},
+		{From: 1 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Spares: true},
+		{From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Crashes: true, Led: true},
+		{From: 6 * sec, Until: math.MaxInt64, Nodes: []string{"n1", "n2", "n3", "n4"}, Crashes: true, Led: true},
+		{From: 8 * sec, Until: math.MaxInt64},
+		{From: 10 * sec, Until: math.MaxInt64, Nodes: []string{"n2"}, Crashes: true, Led: true},
 	}, got.Strikes)
 }
 
@@ -116,8 +118,10 @@ func TestFactsOfOverlappingFaults(t *testing.T) {
 	}, got.Damages)
 	require.Empty(t, got.Promotions)
 	require.Equal(t, []contract.Strike{
-		{From: 1 * sec, Until: 3 * sec, Nodes: []string{"n1"}, Led: true}, {From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Led: true},
-		{From: 5 * sec, Until: 5 * sec, Nodes: []string{"n2"}}, {From: 8 * sec, Until: math.MaxInt64, Nodes: []string{"n1"}, Led: true},
+		{From: 1 * sec, Until: 3 * sec, Nodes: []string{"n1"}, Crashes: true, Led: true},
+		{From: 2 * sec, Until: 4 * sec, Nodes: []string{"n1"}, Crashes: true, Led: true},
+		{From: 5 * sec, Until: 5 * sec, Nodes: []string{"n2"}},
+		{From: 8 * sec, Until: math.MaxInt64, Nodes: []string{"n1"}, Crashes: true, Led: true},
 	}, got.Strikes)
 }
 

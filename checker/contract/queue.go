@@ -5,10 +5,20 @@ import "time"
 // Queue is what a guarantee says about the deliveries of a queue. The zero value is the default.
 type Queue struct {
 	// Redelivery is the longest that a broker may take to deliver a message again, after its
-	// consumer has gone without acknowledging it.
+	// consumer has gone without acknowledging it. See RedeliveryTimeout.
 	Redelivery time.Duration
 	// SingleConsumer means that only one consumer may be connected at a time, as for an MQTT session.
 	SingleConsumer bool
 	// FIFO means that messages are first delivered in the order in which they were enqueued.
 	FIFO bool
+	// Subscribes means that consumers have subscriptions, to which the broker may push messages before
+	// a dequeue asks for them. A crash that may lose messages may lose a subscription too.
+	Subscribes bool
+	// DurableRemovals means that the broker confirmed each ok dequeue, and that it must by then have
+	// synced the removal on as many nodes as an acknowledged message.
+	DurableRemovals bool
 }
+
+// RedeliveryTimeout returns Redelivery, but at least the time that any broker gets to notice that a
+// consumer has gone.
+func (q Queue) RedeliveryTimeout() time.Duration { return max(q.Redelivery, 5*time.Second) }

@@ -38,7 +38,7 @@ var consequences = []consequence{
 	{
 		[]checker.Class{checker.Duplicate},
 		"Producers retry, and all copies but one were lost. Two copies in one log are never allowed. They are unspecified " +
-			"if the partition lost acknowledged records during the send.",
+			"if the partition lost acknowledged records during the send. In a queue, an exemption for lost writes covers the removal.",
 		anomaly.ruleOnDuplicate,
 	},
 	{
@@ -174,6 +174,9 @@ func (a anomaly) rulingFromLoss() ruling {
 // ruleOnSendOrder rules on two sends whose offsets are out of order. Clients saw neither message
 // lost, and the offsets themselves look like a truncation, so only event logs can prove the loss.
 func (a anomaly) ruleOnSendOrder() ruling {
+	if a.guarantee.SingleNode && len(a.run.Queue().Dequeues) > 0 {
+		return ruling{} // no other replica can bring a lost message back
+	}
 	part := a.run.Part(a.Part)
 	isUnread := part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved)
 	r := onlyIf(isUnread, a.rulingFromLostOffsets())

@@ -33,6 +33,8 @@ func (in *Input) copiesChecker(run *recorded.Run, facts *contract.Facts) checker
 		MayRedirect:  in.Promise.Acked == nil,
 		Removals:     removalsFromQuorum(run.Events, facts, acked),
 		IgnoreFaults: in.UnverifiedFaults || len(facts.Assumed) > 0,
+
+		DurableDequeues: in.Promise.Queue.DurableRemovals,
 	}
 }
 

@@ -60,6 +60,9 @@ func collectEvidence(run *recorded.Run, required Evidence) evidence {
 		if done != nil {
 			t = done.Type
 		}
+		if t == histories.Weak && done.Code == histories.CodeUnconfirmed { // no protocol error, and no better outcome
+			t = histories.OK
+		}
 		if inv.F == histories.Send && !required.NoEnds {
 			ev.needsFinalLogs = true
 			if t == histories.OK || t == histories.Weak {

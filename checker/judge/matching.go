@@ -155,9 +155,14 @@ func (a anomaly) ruleOnConflictingResponses() ruling {
 	return losses.MostLenient(r, a.rulingFromLostOffsets())
 }
 
-// ruleOnDuplicate rules on a message with several copies. A retry explains it if all copies but one
-// were lost.
+// ruleOnDuplicate rules on a message with several copies. A retry may explain it, or a fault that
+// undid its removal from a queue.
 func (a anomaly) ruleOnDuplicate() ruling {
+	return losses.MostLenient(a.rulingFromUndoneRemoval(), a.rulingFromRetry())
+}
+
+// rulingFromRetry requires that all copies of a duplicate but one were lost.
+func (a anomaly) rulingFromRetry() ruling {
 	if !slices.ContainsFunc(a.Values, a.losses.MayRetry) {
 		return ruling{}
 	}

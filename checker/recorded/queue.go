@@ -34,7 +34,7 @@ type Dequeue struct {
 	// asked to wait before it did.
 	Abandoned, Held bool
 	Flagged         bool // the system marked the message as redelivered
-	HasError        bool // the client reported an error, so it may have closed its connection
+	Disconnects     bool // it had an error or was abandoned, so the client closed its connection
 
 	next int32 // the index of the message's next delivery + 1
 }
@@ -90,8 +90,9 @@ func dequeueOf(inv, done *histories.Op) Dequeue {
 	}
 	if done != nil {
 		d.Value, d.Done, d.Return, d.Type, d.Node = done.Value, done.Index, done.Time, done.Type, cmp.Or(done.Node, inv.Node)
-		d.Abandoned, d.Flagged, d.HasError = done.Code == histories.CodeAbandoned, done.Seq > 1, done.Err != ""
+		d.Abandoned, d.Flagged = done.Code == histories.CodeAbandoned, done.Seq > 1
 	}
+	d.Disconnects = d.Type != histories.OK && (done == nil || done.Code != histories.CodeUnconfirmed)
 	return d
 }
 

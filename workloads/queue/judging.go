@@ -4,6 +4,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/internal/partitions"
 )
@@ -11,7 +12,12 @@ import (
 // Judging returns the rules for checking a history of the workload.
 func Judging(t contract.Terms) judge.Rules {
 	return judge.Rules{
-		Checkers: []checker.Checker{deliveryChecker{}, partitions.AvailabilityChecker(t, histories.Enqueue)},
+		Checkers: []checker.Checker{
+			deliveryChecker{t.Queue},
+			partitions.AvailabilityChecker(t, histories.Enqueue),
+			partitions.DeliveryStallChecker(t),
+			order.QueueChecker{Guarantee: t.Queue},
+		},
 		Evidence: judge.Evidence{
 			Load:         []string{histories.Enqueue, histories.Dequeue},
 			Acknowledged: []string{histories.Enqueue}, Answered: []string{histories.Dequeue},

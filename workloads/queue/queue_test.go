@@ -246,8 +246,8 @@ func TestDuplicateOverlapsUnlessItFollowsAConfirmation(t *testing.T) {
 			held.Got(7)
 			drain(h, drained...)
 		})
-		require.Len(t, res.Anomalies, 1)
-		require.Equal(t, want, res.Anomalies[0].Kind)
+		require.Len(t, res.Anomalies, 1+len(drained))
+		require.Equal(t, want, res.Anomalies[len(drained)].Kind)
 	}
 }
 

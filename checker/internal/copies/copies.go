@@ -46,6 +46,8 @@ type Checker struct {
 	OnLeader bool
 	// MayRedirect means that an op may name the first node that its client tried, not the one that responded.
 	MayRedirect bool
+	// DurableDequeues requires that a removal from a queue is synced like a write when it is confirmed.
+	DurableDequeues bool
 	// IgnoreFaults disables the proof by isolation, for a run whose faults or settings are not certain.
 	IgnoreFaults bool
 }
@@ -78,6 +80,9 @@ func (c Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 		if !s.checkAck(&w) {
 			s.checkFirstRead(&w)
 		}
+	}
+	if c.DurableDequeues {
+		s.checkDequeues()
 	}
 	result := s.findings.Result()
 	result.Acknowledgements = s.tally.summary(s.disks.problem)

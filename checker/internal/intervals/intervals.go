@@ -29,6 +29,11 @@ func From(low int64) Interval { return Interval{low, math.MaxInt64} }
 // None returns an interval that no search finds.
 func None() Interval { return Interval{math.MaxInt64, math.MinInt64} }
 
+// Extended returns the interval with a later end, which does not overflow.
+func (a Interval) Extended(by int64) Interval {
+	return Interval{a.Low, min(a.High, math.MaxInt64-by) + by}
+}
+
 func (a Interval) overlaps(b Interval) bool { return a.Low <= b.High && a.High >= b.Low }
 
 // Within returns the items whose point lies in v. The items must be in order of their points.
@@ -177,6 +182,9 @@ func UnionOf[T any](items []T, interval func(T) Interval) (u Union) {
 	}
 	return u
 }
+
+// Merge is UnionOf for plain intervals.
+func Merge(all []Interval) Union { return UnionOf(all, func(v Interval) Interval { return v }) }
 
 // Overlapping returns the intervals of u that overlap v.
 func (u Union) Overlapping(v Interval) Union {

@@ -135,6 +135,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	if p.Queue, err = d.Queue.parse(c.Options); err != nil {
 		return p, err
 	}
+	p.Queue.Subscribes, p.Queue.DurableRemovals = d.protocol.Custom, d.protocol.Custom // see systems.QueueConn
 	ackLevel, durability, _ := strings.Cut(name, "-")
 	isInFile := durability == storageFlushed || durability == storageWritten
 	p.Buffered = durability == storageBuffered

@@ -23,6 +23,11 @@ func AvailabilityChecker(t contract.Terms, f string) checker.Checker {
 	return stallChecker{availability.New(cfg), f}
 }
 
+// DeliveryStallChecker returns a checker that detects long periods in which a queue delivers nothing.
+func DeliveryStallChecker(t contract.Terms) checker.Checker {
+	return availability.DeliveryChecker{Config: availabilityConfig(t), Guarantee: t.Queue}
+}
+
 // stallChecker adapts the availability checker by presenting a workload's writes as sends.
 type stallChecker struct {
 	checker.Checker

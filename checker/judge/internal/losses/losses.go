@@ -135,7 +135,7 @@ func Find(run *recorded.Run, guarantee *contract.Promise, resolved contract.Cont
 	if report.Verdict != checker.Invalid && len(run.Txns) == 0 {
 		return ls // nothing is missing, and nothing needs an explanation
 	}
-	ls.addUnobserved(report)
+	ls.addUnobserved()
 	ls.addPartitions(report)
 	return ls
 }

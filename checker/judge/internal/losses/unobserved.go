@@ -13,13 +13,12 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
-func (ls *List) addUnobserved(report *checker.Report) {
+func (ls *List) addUnobserved() {
 	if len(ls.run.Sends) == 0 { // queues, registers, and the operations of extensions
-		ls.addStateLosses(Partition, &ls.Messages, contract.AckNone, ls.lostDequeues(report))
+		ls.addStateLosses(Partition, &ls.Messages, contract.AckNone, nil)
 	}
 	if len(ls.run.Txns) > 0 {
 		ls.addStateLosses(TxnState, &ls.txnState, contract.AckAlone, ls.lifetimes.ForgottenEpochs())
@@ -83,23 +82,14 @@ func (ls *List) ExplainByTxnState(f txnlife.Forgotten) Ruling {
 	})
 }
 
-// lostDequeues finds the removals from a queue that were undone across a fault.
-func (ls *List) lostDequeues(report *checker.Report) (all []txnlife.Forgotten) {
-	for a := range report.All() {
-		var times []int64
-		for _, w := range a.Witnesses {
-			if op := ls.run.Op(w); a.Class == checker.Duplicate && op != nil && op.F == histories.Dequeue {
-				times = append(times, op.Time)
-			}
-		}
-		if len(times) > 1 && ls.run.Timeline.Any(timeline.Between(slices.Min(times), slices.Max(times))) {
-			all = append(all, txnlife.Forgotten{
-				Stored: txnlife.Lifetime{Began: slices.Min(times), Settled: slices.Min(times)},
-				By:     slices.Max(times),
-			})
-		}
-	}
-	return all
+// RulingOnUndone rules on a consequence of the loss of a write that is no message, such as a removal
+// from a queue. The times (ns) are those of its request, its acknowledgement and the proof of its loss.
+func (ls *List) RulingOnUndone(sent, acked, seen int64) Ruling {
+	return asConsequence(ls.decide(&lostWrite{
+		record: record{offset: histories.Unset, value: histories.Unset},
+		Case:   contract.Case{Group: ls.Group(0), Began: sent, Acked: acked, Seen: seen, Ack: contract.AckFull},
+		send:   noSend, sent: sent, presentAt: acked, acked: true, reported: true,
+	}).Ruling)
 }
 
 // lostOffsetCommits finds the committed offsets that a fetch lacked after the coordinator had

@@ -1,0 +1,52 @@
+package judge
+
+// This file has what is particular to the exemptions of a queue.
+
+import (
+	"sort"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// rulingFromUndoneRemoval rules on a message that was delivered after its confirmed removal. A removal
+// is a write, so a fault may undo it if it may lose a message that was acknowledged at the same time.
+func (a anomaly) rulingFromUndoneRemoval() ruling {
+	for _, witness := range a.Witnesses {
+		removal := a.run.Op(witness)
+		if removal == nil || removal.F != histories.Dequeue || removal.Type != histories.OK {
+			continue
+		}
+		requested := a.run.Invocation(witness).Time
+		r := a.losses.RulingOnUndone(requested, removal.Time, a.endTime)
+		if !a.run.Timeline.Any(timeline.Between(requested, a.endTime)) {
+			return r.Unproven() // an exemption outlasts its fault only because a deposed leader may still respond
+		}
+		return r
+	}
+	return ruling{}
+}
+
+// resubscribedAfter returns by when (ns) the consumers had subscribed again after a restart. Until then,
+// a broker that has lost their subscription drops new messages, as an MQTT broker does. The delivery of
+// a new message proves the subscription, and a consumer that has connected again must soon have one.
+func resubscribedAfter(q *recorded.Queue, restart int64) int64 {
+	latest := int64(histories.Never)
+	dequeues := q.Dequeues[sort.Search(len(q.Dequeues), func(i int) bool { return q.Dequeues[i].Return > restart }):]
+	for i := range dequeues {
+		if d := &dequeues[i]; d.Call > restart && d.Succeeded() {
+			latest = losses.SaturatingAdd(d.Return, checker.Fenced)
+			break
+		}
+	}
+	first := sort.Search(len(q.Enqueues), func(i int) bool { return q.Enqueues[i].Return > restart })
+	for i := first; i < len(q.Enqueues) && q.Enqueues[i].Return < latest; i++ {
+		if m := &q.Enqueues[i]; m.Call > restart && q.FirstDelivery(m.Value) != nil {
+			return m.Return
+		}
+	}
+	return latest
+}

@@ -1,0 +1,187 @@
+package order
+
+// This file checks that a queue is first in, first out. A message is late if another one was enqueued
+// after its acknowledgement, and yet delivered before its own dequeue began. Concurrent enqueues and
+// concurrent dequeues may therefore take effect in any order.
+//
+// Only a first delivery has a place in that order, and the history need not show it: a consumer can
+// receive a message and lose it with its connection. A message that may have met this fate is not late.
+
+import (
+	"context"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/finding"
+	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+)
+
+// The figures of QueueChecker.
+const (
+	FigureOrdered = "order_checked" // the messages whose first delivery is known
+	FigureLate    = "overtaken"     // those of them that were late
+)
+
+// closeTime is how long (ns) a broker may keep pushing messages to a consumer that has closed its
+// connection, unless a fault hides that.
+const closeTime = int64(time.Second)
+
+// QueueChecker finds nonmonotonic-send in a queue. If the guarantee has no order, it only sets its figures.
+type QueueChecker struct{ Guarantee contract.Queue }
+
+var _ checker.Checker = QueueChecker{}
+
+// Name implements checker.Checker.
+func (QueueChecker) Name() string { return "queue-order" }
+
+// Check implements checker.Checker.
+func (c QueueChecker) Check(ctx context.Context, h histories.Reader) checker.Result {
+	run, err := recorded.Validated(ctx, h)
+	if err != nil {
+		return finding.Unknown(err.Error())
+	}
+	o := queueOrder{Queue: run.Queue()}
+	if c.Guarantee.Subscribes {
+		o.compareWithinConsumers(c.requeuePeriods(run))
+	} else {
+		o.compareAcrossConsumers()
+	}
+	var findings finding.Set
+	findings.SetMetric(FigureOrdered, float64(o.checked))
+	findings.SetMetric(FigureLate, float64(len(o.late)))
+	if !c.Guarantee.FIFO {
+		return findings.Result()
+	}
+	if o.checked == 0 {
+		findings.AddInconclusive("no delivery is known to be a message's first, so the order was not checked")
+	}
+	for _, pair := range o.late {
+		o.report(&findings, pair)
+	}
+	return findings.Result()
+}
+
+// requeuePeriods returns when a broker may have pushed messages to a consumer that never reported them.
+func (c QueueChecker) requeuePeriods(run *recorded.Run) intervals.Union {
+	consumers := run.ConsumerPeriods()
+	periods := slices.Concat(consumers.Disconnects, consumers.Failures)
+	for i := range periods {
+		periods[i] = periods[i].Extended(closeTime)
+	}
+	offline := run.Events.OfflinePeriods()
+	for _, fault := range run.Events.Struck() {
+		hitsNoConsumer := slices.ContainsFunc(offline, func(p histories.OfflinePeriod) bool {
+			return p.Contains(fault.From-closeTime) && p.Contains(fault.To)
+		})
+		if !hitsNoConsumer {
+			periods = append(periods, recorded.SilencedConnections(&fault).Extended(int64(c.Guarantee.RedeliveryTimeout())))
+		}
+	}
+	return intervals.Merge(periods)
+}
+
+// queueOrder is the state of one check.
+type queueOrder struct {
+	*recorded.Queue
+	checked int
+	late    []overtaking
+}
+
+// overtaking holds the deliveries of a late message, and of a newer message that preceded it.
+type overtaking struct{ late, newer *recorded.Dequeue }
+
+// compareAcrossConsumers is for consumers that fetch one message at a time. Each dequeue that failed may
+// have hidden the first delivery of one message.
+func (o *queueOrder) compareAcrossConsumers() {
+	newest := make([]*recorded.Dequeue, 1, len(o.Dequeues)+1) // newest[n] is among the first n dequeues
+	var failures []int64                                      // the indexes of their invocations
+	for i := range o.Dequeues {
+		d := &o.Dequeues[i]
+		newest = append(newest, o.newerOf(newest[i], d))
+		if !d.Succeeded() {
+			failures = append(failures, d.Invoke)
+		}
+	}
+	slices.Sort(failures)
+	for i := range o.Dequeues {
+		d := &o.Dequeues[i]
+		enqueue := o.enqueueIfFirst(d)
+		if enqueue == nil {
+			continue
+		}
+		o.checked++
+		newer := newest[sort.Search(i, func(n int) bool { return o.Dequeues[n].Done > d.Invoke })]
+		switch {
+		case !o.isNewer(newer, enqueue):
+		case len(failures) > 0 && failures[0] < d.Done:
+			failures = failures[1:]
+		default:
+			o.late = append(o.late, overtaking{d, newer})
+		}
+	}
+}
+
+// compareWithinConsumers is for subscriptions. A message can wait in one consumer's buffer while another
+// consumer gets newer ones, and a consumer that disconnects can return any number of messages.
+func (o *queueOrder) compareWithinConsumers(requeues intervals.Union) {
+	newest := make(map[int]*recorded.Dequeue) // by process
+	for i := range o.Dequeues {
+		d := &o.Dequeues[i]
+		newer := newest[d.Proc]
+		newest[d.Proc] = o.newerOf(newer, d)
+		enqueue := o.enqueueIfFirst(d)
+		if enqueue == nil || len(requeues.Overlapping(intervals.Between(enqueue.Call, d.Return))) > 0 {
+			continue
+		}
+		o.checked++
+		if o.isNewer(newer, enqueue) {
+			o.late = append(o.late, overtaking{d, newer})
+		}
+	}
+}
+
+// enqueueIfFirst returns the acknowledged enqueue of a delivery's message, or nil if the history shows
+// that the message was redelivered. Concurrent deliveries leave open which of them was the first.
+func (o *queueOrder) enqueueIfFirst(d *recorded.Dequeue) *recorded.Send {
+	if !d.IsDelivery() || d.Flagged {
+		return nil
+	}
+	for other := range o.Deliveries(d.Value) {
+		if other != d {
+			return nil
+		}
+	}
+	if enqueue := o.Enqueue(d.Value); enqueue != nil && enqueue.Type == histories.OK {
+		return enqueue
+	}
+	return nil
+}
+
+// newerOf returns the delivery whose message was sent later. newest may be nil, and d need not be a delivery.
+func (o *queueOrder) newerOf(newest, d *recorded.Dequeue) *recorded.Dequeue {
+	enqueue := o.Enqueue(d.Value)
+	if !d.IsDelivery() || enqueue == nil || newest != nil && o.Enqueue(newest.Value).Invoke > enqueue.Invoke {
+		return newest
+	}
+	return d
+}
+
+// isNewer reports whether the message of a delivery was sent after an enqueue had completed. d may be nil.
+func (o *queueOrder) isNewer(d *recorded.Dequeue, than *recorded.Send) bool {
+	return d != nil && o.Enqueue(d.Value).Invoke > than.Done
+}
+
+func (o *queueOrder) report(findings *finding.Set, pair overtaking) {
+	late, newer := o.Enqueue(pair.late.Value), o.Enqueue(pair.newer.Value)
+	findings.Addf(checker.Anomaly{
+		Class: checker.NonmonotonicSend, Values: []int64{late.Value, newer.Value},
+		Witnesses: []int64{late.Invoke, late.Done, newer.Invoke, pair.newer.Done, pair.late.Done},
+	}, "message %d was acknowledged at %s, before message %d was enqueued at %s, but it was first delivered "+
+		"after that one, at %s, although the queue is first in, first out",
+		late.Value, histories.Seconds(late.Return), newer.Value, histories.Seconds(newer.Call), histories.Seconds(pair.late.Return))
+}

@@ -1,0 +1,78 @@
+package recorded
+
+// This file finds when the consumers of a queue may have held messages that no dequeue shows. A
+// broker pushes messages to a subscription in advance, and takes them back when its connection ends.
+// Each process has its own connection, and closes it after an error.
+
+import (
+	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/histories"
+)
+
+// ConsumerPeriods holds periods in ns, which are unordered and may overlap.
+type ConsumerPeriods struct {
+	// Disconnects has a period for each connection that may have ended. It does not include the
+	// failed attempts to connect again, which Failures lists.
+	Disconnects, Failures []intervals.Interval
+	// Idle has the periods in which a connected consumer asked for no message, unless it then found
+	// that it had none.
+	Idle []intervals.Interval
+}
+
+// ConsumerPeriods returns the periods of the run's consumers.
+func (v *Run) ConsumerPeriods() (c ConsumerPeriods) {
+	dequeues, offline := v.Queue().Dequeues, v.Events.OfflinePeriods()
+	for _, period := range offline {
+		c.Disconnects = append(c.Disconnects, intervals.At(period.From))
+	}
+	previous := make(map[int]*Dequeue) // by process
+	drainStart := int64(Never)
+	for i := range dequeues {
+		d, before := &dequeues[i], previous[dequeues[i].Proc]
+		previous[d.Proc] = d
+		if d.Invoke > v.LoadOver {
+			drainStart = min(drainStart, d.Call)
+		}
+		wasConnected := before != nil && !before.Disconnects
+		if isEmpty := d.Succeeded() && !d.IsDelivery(); wasConnected && !isEmpty {
+			c.Idle = append(c.Idle, intervals.Between(before.Return, d.Call))
+		}
+		if wasConnected && before.Node != d.Node {
+			c.Disconnects = append(c.Disconnects, intervals.Between(before.Return, d.Return))
+		}
+		failedAgain := before != nil && !before.Succeeded() && !d.Succeeded()
+		switch {
+		case failedAgain:
+			c.Failures = append(c.Failures, intervals.Between(d.Call, d.Return))
+		case d.Disconnects:
+			c.Disconnects = append(c.Disconnects, intervals.Between(d.Call, d.Return))
+		}
+	}
+	for _, last := range previous {
+		if !last.Disconnects && last.Invoke < v.LoadOver {
+			open := intervals.Between(last.Return, closedBy(last.Return, drainStart, offline))
+			c.Disconnects, c.Idle = append(c.Disconnects, open), append(c.Idle, open)
+		}
+	}
+	return c
+}
+
+// SilencedConnections returns the period in which a fault may have kept a consumer's connection silent.
+// TCP backs off while its packets are dropped, so that can continue for as long again after the heal.
+func SilencedConnections(fault *histories.Strike) intervals.Interval {
+	period := intervals.Between(fault.From, fault.To)
+	if fault.Has(histories.CutsClients | histories.DropsPackets) {
+		return period.Extended(fault.To - fault.From)
+	}
+	return period
+}
+
+// closedBy returns by when a connection was closed that was last used at a time.
+func closedBy(lastUse, drainStart int64, offline []histories.OfflinePeriod) int64 {
+	for _, period := range offline {
+		if period.From >= lastUse {
+			return period.From
+		}
+	}
+	return max(lastUse, drainStart)
+}

@@ -1,0 +1,195 @@
+package queue
+
+// This file decides which of the messages that no consumer took are lost.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// drainWait is how long the queue must stay empty before a missing message counts as lost.
+func drainWait(q contract.Queue) time.Duration {
+	const margin = 3 * time.Second
+	return q.RedeliveryTimeout() + margin
+}
+
+// emptyPeriod holds the first and the last of the empty responses at the end of a history. Both are nil
+// if the queue was not drained.
+type emptyPeriod struct {
+	from, to *recorded.Dequeue
+	waited   bool // any message that a consumer still held would have been redelivered between them
+}
+
+func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
+	var lastAck int64
+	for i := range an.Enqueues {
+		if m := &an.Enqueues[i]; m.Type == histories.OK {
+			lastAck = m.Done
+		}
+	}
+	for i := range an.Dequeues {
+		d := &an.Dequeues[i]
+		// A dequeue that failed may have received a message, whose redelivery timeout starts then.
+		mayHoldMessage := !d.Succeeded() && d.Done != histories.Unset && an.guarantee.Redelivery > 0
+		switch {
+		case d.IsDelivery() || mayHoldMessage:
+			empty = emptyPeriod{}
+		case d.Succeeded() && d.Invoke > an.run.FaultsOver && d.Done > lastAck:
+			empty.from, empty.to = cmp.Or(empty.from, d), d
+		}
+	}
+	empty.waited = empty.from != nil && empty.to.Return-empty.from.Return >= int64(drainWait(an.guarantee))
+	return empty
+}
+
+// covers reports whether the drain would have returned a message that was still in the queue. One that
+// is known to have been stored gets time for a redelivery.
+func (an *analysis) covers(empty emptyPeriod, m *recorded.Send) bool {
+	if empty.from == nil || m.Done > empty.from.Done {
+		return false
+	}
+	wasStored := m.Type == histories.OK || m.Type == histories.Weak || an.FirstDelivery(m.Value) != nil
+	return !wasStored || empty.waited
+}
+
+// checkMissing counts the fates of all messages, and reports the acknowledged ones that are lost.
+func (an *analysis) checkMissing() {
+	unconsumed := make(map[histories.Type][]*recorded.Send) // by the outcome of the enqueue
+	for i := range an.Enqueues {
+		if m := &an.Enqueues[i]; an.wasConsumed(m.Value) {
+			an.res.Messages.Count(m.Type, checker.Survived)
+		} else {
+			unconsumed[m.Type] = append(unconsumed[m.Type], m)
+		}
+	}
+	if n := len(unconsumed[histories.Weak]); n > 0 {
+		an.res.Figures["weak_lost"] = float64(n)
+	}
+	empty, deadlines := an.findEmptyPeriod(), an.indeterminateDeadlines()
+	var lost []*recorded.Send
+	for outcome, messages := range unconsumed { // an indeterminate dequeue may have taken one with any outcome
+		left, taken := withoutTaken(messages, deadlines)
+		for range taken {
+			an.res.Messages.Count(outcome, checker.Undetermined)
+		}
+		for _, m := range left {
+			fate := checker.Undetermined
+			if an.covers(empty, m) {
+				fate = checker.Missing
+			}
+			an.res.Messages.Count(outcome, fate)
+		}
+		if outcome == histories.OK {
+			lost = left
+		}
+	}
+	an.reportLost(lost, len(unconsumed[histories.OK])-len(lost), empty)
+}
+
+// wasConsumed reports whether a consumer received a message, and may have acknowledged it.
+func (an *analysis) wasConsumed(value int64) bool {
+	for d := range an.Deliveries(value) {
+		if !d.Abandoned {
+			return true
+		}
+	}
+	return false
+}
+
+func (an *analysis) lastDelivery(value int64) (last *recorded.Dequeue) {
+	for d := range an.Deliveries(value) {
+		last = d
+	}
+	return last
+}
+
+// indeterminateDeadlines returns until when (ns) each indeterminate dequeue may have taken effect, in
+// ascending order. Only a restart of every node ends a request that its client has given up.
+func (an *analysis) indeterminateDeadlines() (deadlines []int64) {
+	var restarts timeline.Timeline
+	for i := range an.Dequeues {
+		d := &an.Dequeues[i]
+		if d.Type != histories.Info {
+			continue
+		}
+		if deadlines == nil {
+			restarts = an.restartsOfAll()
+		}
+		deadline := int64(histories.Never)
+		if fault := restarts.First(timeline.Since(d.Return), func(s *histories.Strike) bool { return s.From > d.Return }); fault != nil {
+			deadline = fault.To
+		}
+		deadlines = append(deadlines, deadline)
+	}
+	slices.Sort(deadlines)
+	return deadlines
+}
+
+// restartsOfAll returns the healed faults that ended the process of every node.
+func (an *analysis) restartsOfAll() timeline.Timeline {
+	const endsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
+	members := an.run.Events.Groups()[0]
+	return an.run.Timeline.Where(timeline.With(endsProcess), (*histories.Strike).Felt, func(s *histories.Strike) bool {
+		sparesMember := slices.ContainsFunc(members, func(node string) bool { return !slices.Contains(s.Nodes, node) })
+		return s.Healed() && !sparesMember && (len(members) > 0 || s.Role == roleAll)
+	})
+}
+
+// roleAll is the histories.Strike.Role of a fault on every node.
+const roleAll = "all"
+
+// withoutTaken returns the messages, oldest first, that remain if each indeterminate dequeue took one
+// that was sent before its deadline. Exemptions cover the messages sent up to some time, so the latest
+// are taken. A loss is then a violation only if every other choice would also yield one.
+func withoutTaken(messages []*recorded.Send, deadlines []int64) (left []*recorded.Send, taken int) {
+	slices.SortFunc(messages, func(a, b *recorded.Send) int { return cmp.Compare(a.Invoke, b.Invoke) })
+	for _, m := range slices.Backward(messages) {
+		if taken < len(deadlines) && m.Call <= deadlines[len(deadlines)-1-taken] {
+			taken++
+		} else {
+			left = append(left, m)
+		}
+	}
+	slices.Reverse(left)
+	return left, taken
+}
+
+// reportLost reports acknowledged messages that were never consumed. Indeterminate dequeues account for
+// a number of others.
+func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeriod) {
+	an.res.Figures["taken_in_doubt"] = float64(taken)
+	switch {
+	case empty.from == nil:
+		an.res.Reason = "the queue was not drained at the end of the run"
+		return
+	case len(lost) > 0 && !empty.waited:
+		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
+			len(lost), drainWait(an.guarantee))
+		return
+	}
+	var caveat string
+	if taken > 0 {
+		caveat = fmt.Sprintf(" (%d messages are missing, and indeterminate dequeues can account for only %d)", len(lost)+taken, taken)
+	}
+	for _, m := range lost {
+		outcome, hint := "never dequeued", ""
+		if last := an.lastDelivery(m.Value); last != nil {
+			outcome = "never redelivered after a consumer abandoned it at " + histories.Seconds(last.Return)
+			if an.guarantee.Redelivery == 0 {
+				hint = "; a broker that takes longer must declare its redelivery timeout"
+			}
+		}
+		explanation := fmt.Sprintf("message %d was acknowledged at %s by %s to process %d but %s, although the queue was "+
+			"empty from %s to %s%s%s", m.Value, histories.Seconds(m.Return), recorded.OrSystem(m.Node), m.Proc, outcome,
+			histories.Seconds(empty.from.Return), histories.Seconds(empty.to.Return), caveat, hint)
+		an.report(checker.Anomaly{Class: checker.LostWrite, Explanation: explanation}, m.Value, empty.to.Done)
+	}
+}
