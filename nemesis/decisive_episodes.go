@@ -54,6 +54,10 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "All nodes lose power while only the first sectors of a write are durable.",
 		},
 		{
+			name: OfflineConsumer, write: (*episodeDraft).crashWithBacklog,
+			why: "A queue's consumers disconnect, thousands of messages wait, and all nodes crash.",
+		},
+		{
 			name: "paused-leader", write: func(d *episodeDraft) { d.deposeLeader("pause:%s", longOverlap) }, needs: failover,
 			why: "The old leader resumes after writes through a new one, and does not know that yet.",
 		},

@@ -180,6 +180,7 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 		e.logs.skipToEnd()
 		switch a.kind {
 		case actInject:
+			e.holdDelivery(ctx, a.step)
 			e.inject(ctx, a.step)
 			e.suspendWrites(a.step)
 		case actSwap:
@@ -226,6 +227,9 @@ func (e *episode) prepare(runCtx, ctx context.Context, a action, gap time.Durati
 	}
 	if !harness.Sleep(ctx, gap) {
 		return ctx.Err()
+	}
+	if a.kind == actInject {
+		e.disconnectConsumers(runCtx, ctx, a.step)
 	}
 	if a.kind == actInject && a.step.spec.diskStep != "" {
 		if err := e.watchDisksAt(ctx, a.at); err != nil {

@@ -99,7 +99,7 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 func (g *generator) extra(c harness.Context) (histories.Op, harness.Status) {
 	switch slot := g.slotOf(c.Process); {
 	case g.isOffline && !g.HasBacklog():
-		return g.enqueue(), harness.Ready
+		return g.enqueueAnySize(), harness.Ready
 	case g.isOffline:
 	case c.Queue.WantsHold && slot == g.lastSlot:
 		return g.heldDequeue(), harness.Ready

@@ -83,6 +83,7 @@ func (w *Workload) newDrain() harness.FinalRead {
 	defer w.mu.Unlock()
 	// A redelivery at the end of one wait starts another.
 	read := harness.FinalRead{Op: dequeue(), ExtraTime: 2*wait + time.Duration(w.missing)*slowDequeue}
+	read.Op.From = 0
 	read.Next = func(req, resp histories.Op) (histories.Op, bool) {
 		w.trackCompletion(&resp)
 		w.mu.Lock()

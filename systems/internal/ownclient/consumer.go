@@ -113,7 +113,7 @@ func (c *client) dequeue(ctx context.Context, node int, op *histories.Op) error 
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", "Receive", err)
 		}
-		if payload == "" {
+		if s.wasEmpty = payload == ""; s.wasEmpty {
 			return nil, nil //nolint:nilnil // the queue is empty
 		}
 		c.queue.delivered.Add(1)
@@ -162,9 +162,10 @@ func (c *client) subscribe(ctx context.Context, node int) (*subscription, error)
 }
 
 // chooseConsumerNode sets readNode. A new consumer starts at the node that last acknowledged a message.
-func (c *client) chooseConsumerNode(ctx context.Context) {
+// The drain moves on after each empty response, because every node may have messages of its own.
+func (c *client) chooseConsumerNode(ctx context.Context, op *histories.Op) {
 	if c.hasDequeued {
-		c.leaveIdleNode(ctx)
+		c.leaveIdleNode(ctx, op.From != histories.Unset)
 		return
 	}
 	c.hasDequeued, c.readNode = true, int(c.lastWriter.Load())
@@ -173,13 +174,16 @@ func (c *client) chooseConsumerNode(ctx context.Context) {
 // leaveIdleNode disconnects a consumer that gets no messages, if they may be elsewhere or if its node
 // may have crashed without closing the connection. It keeps any other, so that a stalled subscription
 // is noticed.
-func (c *client) leaveIdleNode(ctx context.Context) {
+func (c *client) leaveIdleNode(ctx context.Context, isDrain bool) {
 	if c.consumer.acquire(ctx, c) != nil {
 		return
 	}
 	defer c.consumer.release()
 	s := c.consumer.subscription
-	if s == nil || s.hasResult() || time.Since(s.idleSince) < idleTimeout {
+	if s == nil || !s.wasEmpty || s.hasMessage() {
+		return
+	}
+	if !isDrain && time.Since(s.idleSince) < idleTimeout {
 		return
 	}
 	for i := 1; i < len(c.nodes); i++ {

@@ -114,7 +114,10 @@ func (b *pushBroker) connect(ctx context.Context, addr string, dial target.DialF
 			return err
 		},
 		Receive: func(ctx context.Context) (string, error) { subscribe(); return next(ctx, messages) },
-		Ack:     func(context.Context) (confirmed bool, err error) { b.with(func() { err = b.ackErr }); return false, err },
+		Ack: func(context.Context) (confirmed bool, err error) {
+			b.with(func() { err = b.ackErr })
+			return false, err
+		},
 	}, nil, nil
 }
 
@@ -224,6 +227,21 @@ func TestSplitBrainGetsWritesAndConsumers(t *testing.T) {
 		both := map[string]bool{"n1": true, "n3": true}
 		require.Equal(t, both, ackers)
 		require.Equal(t, both, consumed)
+	})
+}
+
+func TestDrainReadsEveryNodeThatAcknowledged(t *testing.T) {
+	queueTest(t, false, func(t *testing.T, b *pushBroker, c *cluster) {
+		b.listening = map[string]bool{"n1": true, "n2": true, "n3": true}
+		c.node("n1").complete(time.Now(), nil, false)
+		c.node("n3").complete(time.Now(), nil, false)
+		drain, op := openQueue(t, c), newOp(histories.Dequeue)
+		op.From = 0
+		for _, want := range []string{"n1", "n3", "n1"} {
+			got, err := drain.Invoke(t.Context(), op)
+			require.NoError(t, err)
+			require.Equal(t, want, got.Node)
+		}
 	})
 }
 

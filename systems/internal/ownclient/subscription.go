@@ -32,6 +32,7 @@ type subscription struct {
 
 	writesAtConnect int       // the writes of connect, which precede the subscription
 	isSubscribed    bool      // the node has responded since the first call of Receive
+	wasEmpty        bool      // the last dequeue got no message
 	idleSince       time.Time // the last delivery, or else when it connected
 }
 
@@ -59,10 +60,12 @@ func (s *subscription) close() {
 // hasResult reports whether Receive has returned since the last dequeue.
 func (s *subscription) hasResult() bool { return s.pending != nil && s.pending.hasReturned() }
 
+func (s *subscription) hasMessage() bool { return s.hasResult() && s.pending.payload != "" }
+
 // receive returns the next payload, or "" if the queue is empty. Silence means that only on an intact
 // connection, and once the node has responded to the subscription, if needsResponse reports true.
 func (s *subscription) receive(ctx context.Context, needsResponse func() bool) (string, error) {
-	if s.hasResult() && s.pending.payload == "" && isEmptyResult(s.pending.err) {
+	if s.hasResult() && !s.hasMessage() && isEmptyResult(s.pending.err) {
 		s.pending = nil // it says nothing about the queue now
 	}
 	for wasAnswered := false; ; {
