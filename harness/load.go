@@ -300,8 +300,11 @@ func (l *loadDriver) handleCompletion(c completion) {
 	l.r.observeFirstWrite(&c.op)
 	l.lastResponse = max(l.lastResponse, time.Duration(c.op.Time))
 	if !l.r.functions[c.op.F].ReadOnly && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
-		l.writes.Add(1)
-		l.hasDequeued = l.hasDequeued || c.op.F == histories.Dequeue
+		if c.op.F == histories.Dequeue { // it may need no response, so it does not show a recovery
+			l.hasDequeued = true
+		} else {
+			l.writes.Add(1)
+		}
 	}
 	if c.op.F == histories.Send && c.op.Acks != histories.AcksNone && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.outages.onAck(c.op.Part)

@@ -54,11 +54,11 @@ const (
 const (
 	Enqueue = "enqueue" // add the message Op.Value
 	// Dequeue removes one message. The result is Op.Value, or Unset if the queue is empty. Op.From
-	// is reserved for the workload. The op is fail if any message that it received will be
-	// redelivered, and weak if it returns a message whose removal the system did not confirm. A
-	// system that never confirms a removal sets Op.Seq to 2 or more for a message that it marks as
-	// redelivered. A message that a consumer received but did not remove must be redelivered within
-	// 5 s of the recovery.
+	// is Unset under load, and counts the deliveries of the drain. The op is fail if any message that
+	// it received will be redelivered, and weak if it returns a message whose removal the system did
+	// not confirm. A system that never confirms a removal sets Op.Seq to 2 or more for a message that
+	// it marks as redelivered. A message that a consumer received but did not remove must be
+	// redelivered within 5 s of the recovery, unless the guarantee states a longer timeout.
 	Dequeue = "dequeue"
 )
 

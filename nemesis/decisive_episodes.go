@@ -190,7 +190,9 @@ func (d *episodeDraft) crashAll() {
 			slow.Pick++
 		}
 	}
-	crashed.ReadsFirst = time.Second
+	if !d.HasQueue { // a dequeue is a write
+		crashed.ReadsFirst = time.Second
+	}
 	d.now += briefDowntime
 	d.heal(crashed)
 	d.waits += d.electionTime() + crashed.ReadsFirst

@@ -163,6 +163,10 @@ func (c *statsCollector) add(inv, done *histories.Op) {
 		c.stats.probes++
 		return
 	}
+	if done.Code == histories.CodeUnconfirmed { // its protocol has no better outcome
+		done = new(*done)
+		done.Type, done.Code, done.Err = histories.OK, "", ""
+	}
 	f.Ops.Count(done.Type)
 	if code := done.ErrorCode(); code != "" {
 		f.countError(code, 1)

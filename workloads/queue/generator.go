@@ -81,7 +81,7 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 		return g.extra(c)
 	}
 	dequeueProbability := 0.3
-	if g.queued > targetBacklog {
+	if mayBeFull := g.rejections > 0 && g.queued > 0; g.queued > targetBacklog || mayBeFull {
 		dequeueProbability = 0.6
 	}
 	switch {

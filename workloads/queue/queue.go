@@ -134,15 +134,3 @@ func isEmpty(op *histories.Op) bool {
 func consumes(op *histories.Op) bool {
 	return op.F == histories.Dequeue && succeeded(op) && op.Value != histories.Unset && op.Code != histories.CodeAbandoned
 }
-
-// redeliveryWait is drainWait for a guarantee that states no timeout.
-const redeliveryWait = 8 * time.Second
-
-// isDequeueResponse reports whether op is a successful dequeue, with or without a message.
-func isDequeueResponse(op *histories.Op) bool { return op.F == histories.Dequeue && succeeded(op) }
-
-// isDelivery reports whether op is a dequeue that returned a message.
-func isDelivery(op *histories.Op) bool { return isDequeueResponse(op) && op.Value != histories.Unset }
-
-// mayConsume reports whether op is a delivery that its client may have acknowledged.
-func mayConsume(op *histories.Op) bool { return consumes(op) }

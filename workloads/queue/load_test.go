@@ -1,0 +1,198 @@
+package queue_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/assaytest"
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/harness/target"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/payload"
+	"github.com/assay-project/assay/workloads/queue"
+)
+
+// behaviour says how a broker differs from a plain one.
+type behaviour struct {
+	guarantee contract.Queue
+	// admit returns whether a message is stored, and the response to its enqueue. It may be nil.
+	admit        func(b *broker, op *histories.Op) (bool, error)
+	ackErr       error         // of every removal
+	dequeueTime  time.Duration // in addition to the latency
+	losesPending bool          // a restart loses the deliveries in flight
+}
+
+// broker is an in-memory queue that knows its consumers, and confirms removals unless ackErr is set.
+type broker struct {
+	*fakecluster.Cluster
+	behaviour
+
+	mu           sync.Mutex // guards the fields below
+	waiting      []int64
+	consumers    map[*connection]bool
+	maxConsumers int
+	boots        int
+}
+
+func (b *broker) locked(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+}
+
+func (b *broker) Open(context.Context, int) (harness.Client, error) { return &connection{b}, nil }
+
+func (b *broker) Boot(ctx context.Context, n harness.NodeID) error {
+	b.locked(func() { b.boots++ })
+	return b.Cluster.Boot(ctx, n)
+}
+
+type connection struct{ *broker }
+
+func (c *connection) Close() error {
+	c.locked(func() { delete(c.consumers, c) })
+	return nil
+}
+
+func (c *connection) Invoke(ctx context.Context, op histories.Op) (_ histories.Op, err error) {
+	time.Sleep(time.Millisecond)
+	if state, _ := c.State(ctx, 0, "n1"); !state.Up {
+		return op, harness.ErrNotApplied
+	}
+	if op.F == histories.Dequeue {
+		err = c.dequeue(ctx, &op)
+		return op, err
+	}
+	c.locked(func() {
+		isStored := true
+		if c.admit != nil {
+			isStored, err = c.admit(c.broker, &op)
+		}
+		if isStored {
+			c.waiting = append(c.waiting, op.Value)
+		}
+	})
+	return op, err
+}
+
+func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
+	time.Sleep(c.dequeueTime)
+	var boots int
+	var delivery *target.Delivery
+	c.locked(func() {
+		c.consumers[c], boots = true, c.boots
+		c.maxConsumers = max(c.maxConsumers, len(c.consumers))
+		if len(c.waiting) > 0 {
+			delivery, c.waiting = &target.Delivery{Payload: payload.Encode(c.waiting[0], 0)}, c.waiting[1:]
+		}
+	})
+	if delivery != nil {
+		delivery.Ack = func() (err error) {
+			c.locked(func() {
+				if err = c.ackErr; c.losesPending && c.boots != boots {
+					err = harness.ErrNotApplied
+				}
+			})
+			return err
+		}
+	}
+	err := target.Dequeue(ctx, op, func() (*target.Delivery, error) { return delivery, nil })
+	if harness.CodeOf(err) == histories.CodeAbandoned {
+		time.AfterFunc(c.guarantee.Redelivery, func() { c.locked(func() { c.waiting = slices.Insert(c.waiting, 0, op.Value) }) })
+	}
+	return err
+}
+
+// runStandardTest runs the standard test without options.
+func runStandardTest(t *testing.T, how behaviour, options ...assaytest.Option) (*judge.Summary, *broker) {
+	t.Helper()
+	var b *broker
+	catalog := experiment.Standard()
+	reference := catalog.Targets[0]
+	promise := reference.Promise
+	reference.Functions, reference.Promise = nil, func(c target.Config) (contract.Promise, error) {
+		p, err := promise(c)
+		p.Queue = how.guarantee
+		return p, err
+	}
+	catalog.Workloads = []experiment.Workload{experiment.QueueWorkload()}
+	catalog.Environments = []experiment.Environment{{Name: "fake", Virtual: true, New: func(experiment.ClusterConfig) (harness.Cluster, func() error, error) {
+		b = &broker{Cluster: fakecluster.New(fakecluster.Options{}, 3), behaviour: how, consumers: make(map[*connection]bool)}
+		return b, nil, nil
+	}}}
+	s := experiment.Default()
+	s.Env, s.Workload, s.Seed = "fake", queue.Name, 1
+	for _, p := range judge.Promises() {
+		if p != judge.PromiseFsync { // a crash of all nodes tests it, and this broker has no disks or replicas
+			s.Waive = append(s.Waive, string(p))
+		}
+	}
+	return &assaytest.Run(t, s, append(options, assaytest.With(catalog))...).Summary, b
+}
+
+func TestStandardTestFindsLossesInEachState(t *testing.T) {
+	dropsIf := func(drops func(*broker, *histories.Op) bool) behaviour {
+		return behaviour{admit: func(b *broker, op *histories.Op) (bool, error) { return !drops(b, op), nil }}
+	}
+	for name, how := range map[string]behaviour{
+		"at the length limit":     dropsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 2000 }),
+		"of large messages":       dropsIf(func(_ *broker, op *histories.Op) bool { return op.Bytes > 32<<10 }),
+		"offline after a restart": dropsIf(func(b *broker, _ *histories.Op) bool { return b.boots > 0 && len(b.consumers) == 0 }),
+		"of deliveries in flight": {losesPending: true, guarantee: contract.Queue{SingleConsumer: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _ := runStandardTest(t, how, assaytest.ExpectInvalid())
+			require.Len(t, s.Anomalies, 1)
+			require.Equal(t, checker.LostWrite, s.Anomalies[0].Class)
+		})
+	}
+}
+
+func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
+	rejectsIf := func(rejects func(*broker, *histories.Op) bool) behaviour {
+		return behaviour{admit: func(b *broker, op *histories.Op) (bool, error) {
+			if rejects(b, op) {
+				return false, harness.ErrNotApplied
+			}
+			return true, nil
+		}}
+	}
+	for name, c := range map[string]struct {
+		how       behaviour
+		unreached []string
+	}{
+		"plain":             {},
+		"unconfirmed":       {how: behaviour{ackErr: harness.WithCode(harness.ErrWeak, histories.CodeUnconfirmed)}},
+		"slow redelivery":   {how: behaviour{guarantee: contract.Queue{Redelivery: time.Minute}}},
+		"one slow consumer": {how: behaviour{guarantee: contract.Queue{SingleConsumer: true}, dequeueTime: 25 * time.Millisecond}},
+		"rejects when full": {
+			rejectsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 500 }),
+			[]string{"not reached: a backlog of thousands"},
+		},
+		"is always full": {
+			rejectsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 5 || len(b.consumers) == 0 && len(b.waiting) > 0 }),
+			[]string{"not reached: a backlog of thousands; a crash or restart with an offline consumer; an offline consumer"},
+		},
+		"rejects large messages": {
+			rejectsIf(func(_ *broker, op *histories.Op) bool { return op.Bytes > 1024 }),
+			[]string{"not reached: large messages"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, b := runStandardTest(t, c.how)
+			require.Equal(t, judge.ExitValid, s.Exit)
+			require.Equal(t, c.unreached, s.UntestedLines(judge.SpecChange.Flags))
+			require.Equal(t, c.how.guarantee.SingleConsumer, b.maxConsumers == 1)
+		})
+	}
+}
