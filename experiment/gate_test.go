@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
@@ -38,6 +39,7 @@ func TestGateOnAnomalies(t *testing.T) {
 		"harness error":       {"lost", "", "", 0, judge.ExitError, judge.ExitError, judge.GateUnknown},
 	} {
 		r := &Result{Stats: report.Stats{Functions: []report.FunctionStats{{F: histories.Enqueue}}}}
+		r.Checkers = []report.CheckerNote{{Figures: map[string]float64{order.FigureOrdered: 0}}}
 		s := &r.Summary
 		s.Exit, s.Verdict, s.Strength = c.before, judge.VerdictName(c.before), judge.Strength{Acknowledged: 10, Unread: c.unread}
 		if c.class != "" {
@@ -53,6 +55,16 @@ func TestGateOnAnomalies(t *testing.T) {
 		require.Equal(t, judge.VerdictName(c.before), s.Gate.Verdict, name)
 		require.Equal(t, c.status, mergeGates([]judge.Summary{*s}, 1).Status, name)
 		require.NotEqual(t, judge.GatePassed, mergeGates([]judge.Summary{*s}, 2).Status, "%s, with a missing seed", name)
+	}
+}
+
+func TestGateOnTheOrderOfAQueueThatGuaranteesNone(t *testing.T) {
+	for late, want := range map[float64]judge.GateStatus{0: judge.GatePassed, 3: judge.GateFailed} {
+		r := &Result{Stats: report.Stats{Functions: []report.FunctionStats{{F: histories.Enqueue}}}}
+		r.Checkers = []report.CheckerNote{{Figures: map[string]float64{order.FigureOrdered: 10, order.FigureLate: late}}}
+		r.Summary.Strength.Acknowledged = 10
+		require.Equal(t, want, r.checkFailOn("reordered").Status)
+		require.Equal(t, judge.GatePassed, r.checkFailOn("any").Status, "reordering is no anomaly here")
 	}
 }
 

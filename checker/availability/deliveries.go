@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -39,7 +40,11 @@ func (c DeliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 		return finding.Unknown(err.Error())
 	}
 	var findings finding.Set
-	q, exempt := run.Queue(), sync.OnceValue(func() intervals.Union { return c.exemptPeriods(run) })
+	q := run.Queue()
+	exempt := exemptions{
+		always:     sync.OnceValue(func() intervals.Union { return c.exemptPeriods(run, nil) }),
+		recovering: sync.OnceValue(func() intervals.Union { return c.exemptPeriods(run, c.Exempt) }),
+	}
 	var oldest *recorded.Send // among the messages that are first delivered from end on
 	for end := len(q.Dequeues); end > 0; {
 		start := end
@@ -49,7 +54,8 @@ func (c DeliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 		if oldest != nil {
 			gap := deliveryGap{attempts: q.Dequeues[start:end], waiting: oldest, from: oldest.Return}
 			if start > 0 {
-				gap.from = max(gap.from, q.Dequeues[start-1].Return)
+				gap.previous = &q.Dequeues[start-1]
+				gap.from = max(gap.from, gap.previous.Return)
 			}
 			c.checkGap(run, gap, exempt, &findings)
 		}
@@ -73,11 +79,32 @@ func olderOf(q *recorded.Queue, oldest *recorded.Send, d *recorded.Dequeue) *rec
 // deliveryGap holds the dequeues between two deliveries.
 type deliveryGap struct {
 	attempts []recorded.Dequeue
-	waiting  *recorded.Send // a message that was first delivered after them
-	from     int64          // ns, the later of its acknowledgement and the previous delivery
+	previous *recorded.Dequeue // the delivery before them, or nil
+	waiting  *recorded.Send    // a message that was first delivered after them
+	from     int64             // ns, the later of its acknowledgement and the previous delivery
 }
 
-func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exempt func() intervals.Union, findings *finding.Set) {
+// exemptions returns the periods in which a queue need not deliver. recovering adds those in which it
+// need not acknowledge writes either, such as the time that a node may take to start.
+type exemptions struct{ always, recovering func() intervals.Union }
+
+// followsRecovery reports whether the queue had delivered since the last fault, and kept acknowledging
+// messages until the end of the gap.
+func (gap *deliveryGap) followsRecovery(run *recorded.Run, until int64) bool {
+	if gap.previous == nil || run.Timeline.Any(timeline.Between(gap.previous.Call, until)) {
+		return false
+	}
+	var acks []int64
+	during := Span{gap.from, until}
+	for _, m := range intervals.Within(run.Queue().Enqueues, during.interval(), func(m recorded.Send) int64 { return m.Return }) {
+		if isAcknowledged(&m) {
+			acks = append(acks, m.Return)
+		}
+	}
+	return longestGap(acks, during) <= pollInterval
+}
+
+func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exemptions exemptions, findings *finding.Set) {
 	until := min(run.Queue().FirstDelivery(gap.waiting.Value).Call, run.LoadTo)
 	if until-gap.from <= int64(c.Budget) {
 		return
@@ -92,6 +119,10 @@ func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exempt fun
 	until = min(until, last.Return)
 	asking := func(d recorded.Dequeue) intervals.Interval {
 		return intervals.Between(d.Call, d.Return).Extended(pollInterval)
+	}
+	exempt := exemptions.recovering
+	if gap.followsRecovery(run, until) {
+		exempt = exemptions.always
 	}
 	var unexplained int64
 	for _, period := range intervals.UnionOf(attempts, asking) {
@@ -111,10 +142,10 @@ func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exempt fun
 
 // exemptPeriods returns when a queue need not deliver. Any fault counts while it is active, even one
 // that the writes must tolerate, because a consumer stays with its node.
-func (c DeliveryChecker) exemptPeriods(run *recorded.Run) intervals.Union {
+func (c DeliveryChecker) exemptPeriods(run *recorded.Run, writeOutages func(part int32) []Span) intervals.Union {
 	var periods []intervals.Interval
-	if c.Exempt != nil {
-		for _, outage := range c.Exempt(0) {
+	if writeOutages != nil {
+		for _, outage := range writeOutages(0) {
 			periods = append(periods, outage.interval())
 		}
 	}

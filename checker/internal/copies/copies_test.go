@@ -312,3 +312,38 @@ func requireRedirectNeedsAnotherLeader(t *testing.T, isolated histories.History)
 		require.Len(t, Checker{Acked: twoCopies.Acked, MayRedirect: true}.Check(t.Context(), run).Anomalies, early, leader)
 	}
 }
+
+func TestConfirmedRemovalMustBeSynced(t *testing.T) {
+	const stored = "1 write 1 7; 2 sync 1; "
+	for name, c := range map[string]struct {
+		n1        string // the message is dequeued from 10 s to 20 s
+		outcome   histories.Type
+		isDurable bool
+		early     int
+	}{
+		"synced":                 {stored + "11 write 1; 12 sync 1", histories.OK, true, 0},
+		"synced late":            {stored + "11 write 1; 22 sync 1", histories.OK, true, 1},
+		"never written":          {stored + "11 alive 0", histories.OK, true, 1},
+		"its file was deleted":   {stored + "11 delete 1; 12 sync-dir 0", histories.OK, true, 0},
+		"its file was truncated": {stored + "11 truncate 1 7; 12 sync 1", histories.OK, true, 0},
+		"not confirmed":          {stored + "11 write 1; 22 sync 1", histories.Weak, true, 0},
+		"not promised":           {stored + "11 write 1; 22 sync 1", histories.OK, false, 0},
+	} {
+		s := scene{Checker: Checker{Acked: Requirement{1, 1, 1}, DurableDequeues: c.isDurable}, n1: c.n1, n2: "11 alive 0"}
+		s.ops = func(b *histtest.Builder) {
+			enqueue := b.Enqueue(0, 7)
+			b.At(3 * sec)
+			enqueue.On("n1").Done()
+			dequeue := b.At(10 * sec).Dequeue(1)
+			b.At(20 * sec)
+			dequeue.On("n1").Got(7)
+			b.History()[b.Len()-1].Type = c.outcome
+		}
+		found := s.check(t).Anomalies
+		require.Len(t, found, c.early, name)
+		for _, a := range found {
+			require.Equal(t, checker.NotSynced, a.Kind)
+			require.Contains(t, a.Explanation, "the removal of message 7 was confirmed by n1 at 20.0s, when no node had synced it")
+		}
+	}
+}

@@ -1,0 +1,394 @@
+package queue_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/workloads/queue"
+)
+
+const sec = time.Second
+
+// rulings checks a history of one node. It returns entries such as "duplicate allowed".
+func rulings(t *testing.T, p contract.Promise, build func(builder)) (all []string) {
+	t.Helper()
+	h := histtest.New()
+	h.Did(histories.NewGroupNote(0, "n1"))
+	build(h)
+	p.SingleNode = true
+	j := judge.Judge(t.Context(), judge.Input{History: h.History(), Rules: queue.Judging, Promise: p, NoScans: true})
+	for _, a := range j.Anomalies {
+		status := "forbidden"
+		if a.Doubtful {
+			status = "unspecified"
+		} else if a.Permitted {
+			status = "allowed"
+		}
+		all = append(all, fmt.Sprint(a.Count, " ", a.Class, " ", status))
+	}
+	return all
+}
+
+// scenario is a history and the rulings on its anomalies.
+type scenario struct {
+	guarantee contract.Promise
+	build     func(builder)
+	want      []string
+}
+
+func runScenarios(t *testing.T, all map[string]scenario) {
+	t.Helper()
+	for name, s := range all {
+		require.Equal(t, s.want, rulings(t, s.guarantee, s.build), name)
+	}
+}
+
+func now(h builder) time.Duration { return time.Duration(h.History()[h.Len()-1].Time) }
+
+// stop records a fault that stops n1 for a second. The node is ready a second after its restart, and
+// whileStarting, which may be nil, adds the ops in between.
+func stop(h builder, harm histories.Harm, traits histories.Traits, whileStarting func()) {
+	from, number := now(h)+sec, h.Len()
+	h.At(from).Did(histories.NewInject("stop", histories.Event{Strike: number, Harm: harm, Traits: traits}, "n1"))
+	if h.At(from + sec + time.Millisecond); whileStarting != nil {
+		whileStarting()
+	}
+	heal := histories.NewHeal("stop", number, "n1")
+	heal.Effect, heal.Event.Outcome = "done", histories.OutcomeEffective
+	heal.Event.Apart = &histories.Apart{From: int64(from), To: int64(from + sec)}
+	h.At(from + 2*sec).Did(heal)
+}
+
+func losePower(h builder) { stop(h, histories.HarmUnsynced, histories.Crashes, nil) }
+func kill(h builder)      { stop(h, histories.HarmNone, histories.Crashes, nil) }
+func restart(h builder)   { stop(h, histories.HarmNone, histories.Restarts|histories.StopsCleanly, nil) }
+
+func enqueue(h builder, values ...int64) {
+	for _, v := range values {
+		h.Enqueue(1, v).Done()
+	}
+}
+
+func deliver(h builder, process int, values ...int64) {
+	for _, v := range values {
+		h.Dequeue(process).Got(v)
+	}
+}
+
+// deliverWeakly records a delivery without a confirmed removal.
+func deliverWeakly(h builder, process int, value int64, code histories.Code) {
+	deliver(h, process, value)
+	op := &h.History()[h.Len()-1]
+	op.Type, op.Code = histories.Weak, code
+}
+
+func cached(q contract.Queue) contract.Promise {
+	return contract.Promise{Permitted: contract.OneCopy(contract.Cached), Queue: q}
+}
+
+func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
+	plain, subscribed := cached(contract.Queue{}), cached(contract.Queue{Subscribes: true})
+	buffered := plain
+	buffered.Buffered = true
+	lostIn := func(fault func(builder)) func(builder) {
+		return func(h builder) { enqueue(h, 7); fault(h); drain(h) }
+	}
+	allowed, forbidden := []string{"1 lost-write allowed"}, []string{"1 lost-write forbidden"}
+	runScenarios(t, map[string]scenario{
+		"sent before the power loss": {plain, lostIn(losePower), allowed},
+		"sent after the restart":     {plain, func(h builder) { losePower(h); enqueue(h, 7); drain(h) }, forbidden},
+		"sent before the node was seen to be ready": {plain, func(h builder) {
+			stop(h, histories.HarmUnsynced, histories.Crashes, func() { enqueue(h, 7) })
+			drain(h)
+		}, forbidden},
+		"cached, and killed":              {plain, lostIn(kill), forbidden},
+		"buffered, and killed":            {buffered, lostIn(kill), allowed},
+		"buffered, and shut down":         {buffered, lostIn(restart), forbidden},
+		"buffered, and sent after a kill": {buffered, func(h builder) { kill(h); enqueue(h, 7); restart(h); drain(h) }, forbidden},
+		"sent before the consumer subscribed again": {subscribed, func(h builder) {
+			losePower(h)
+			enqueue(h, 7, 8)
+			deliver(h, 2, 8)
+			drain(h)
+		}, allowed},
+		"sent after a message that reached the new subscription": {subscribed, func(h builder) {
+			losePower(h)
+			enqueue(h, 8, 7)
+			deliver(h, 2, 8)
+			drain(h)
+		}, forbidden},
+		"sent long after the consumer returned": {subscribed, func(h builder) {
+			losePower(h)
+			deliver(h, 2, histories.Unset)
+			enqueue(h.At(now(h)+3*sec), 7)
+			drain(h)
+		}, forbidden},
+		"an indeterminate dequeue may take a later message": {plain, func(h builder) { h.Dequeue(2).Info(); enqueue(h, 7); drain(h) }, nil},
+		"but not across a restart":                          {plain, func(h builder) { h.Dequeue(2).Info(); kill(h); enqueue(h, 7); drain(h) }, forbidden},
+	})
+}
+
+func TestCrashThatMayLoseAMessageMayUndoItsRemoval(t *testing.T) {
+	plain, flushed := cached(contract.Queue{}), contract.Promise{Permitted: contract.OneCopy(contract.Flushed)}
+	undoneBy := func(fault func(builder), again ...int64) func(builder) {
+		return func(h builder) { enqueue(h, 7); deliver(h, 2, 7); fault(h); drain(h, again...) }
+	}
+	buffered := func(h builder) {
+		enqueue(h, 7)
+		deliver(h, 2, 7)
+		deliverWeakly(h, 3, 7, "")
+		drain(h)
+	}
+	held := func(h builder) {
+		enqueue(h, 7)
+		slow := h.Dequeue(2)
+		deliver(h.At(2*sec), 3, 7)
+		slow.Got(7)
+		drain(h)
+	}
+	allowed, forbidden := []string{"1 duplicate allowed"}, []string{"1 duplicate forbidden"}
+	runScenarios(t, map[string]scenario{
+		"cached":                  {plain, undoneBy(losePower, 7), allowed},
+		"flushed":                 {flushed, undoneBy(losePower, 7), forbidden},
+		"cached, and killed":      {plain, undoneBy(kill, 7), forbidden},
+		"undone twice by one":     {plain, undoneBy(losePower, 7, 7), slices.Concat(forbidden, allowed)},
+		"removed after the crash": {plain, func(h builder) { enqueue(h, 7); losePower(h); drain(h, 7, 7) }, forbidden},
+		"repeated before it":      {plain, func(h builder) { enqueue(h, 7); deliver(h, 2, 7, 7); losePower(h); drain(h) }, forbidden},
+		"fetched after a removal": {plain, buffered, forbidden},
+		"pushed before a removal": {cached(contract.Queue{Subscribes: true}), buffered, nil},
+		"held without a timeout":  {plain, held, forbidden},
+		"held beyond the timeout": {cached(contract.Queue{Redelivery: sec}), held, nil},
+		"held within the timeout": {cached(contract.Queue{Redelivery: 5 * sec}), held, forbidden},
+	})
+}
+
+func TestMessageIsNotLostWhileItMayBeRedelivered(t *testing.T) {
+	for _, c := range []struct {
+		timeout, emptyFor time.Duration
+		failsLate         bool
+		want              checker.Verdict
+	}{
+		{0, 9 * sec, false, checker.Invalid},
+		{60 * sec, 60 * sec, false, checker.Unknown},
+		{60 * sec, 64 * sec, false, checker.Invalid},
+		{60 * sec, 64 * sec, true, checker.Unknown},
+	} {
+		h := histtest.New()
+		enqueue(h, 7)
+		deliverWeakly(h, 2, 7, histories.CodeAbandoned)
+		h.Recovered("")
+		deliver(h, 9, histories.Unset)
+		if c.failsLate {
+			h.At(10 * sec).Dequeue(9).Fail()
+			deliver(h, 9, histories.Unset)
+		}
+		deliver(h.At(c.emptyFor), 9, histories.Unset)
+		j := judge.Judge(t.Context(), judge.Input{History: h.History(), Rules: queue.Judging, Promise: cached(contract.Queue{Redelivery: c.timeout})})
+		require.Equal(t, c.want, j.Report.Results[0].Result.Verdict, "%+v", c)
+		require.Equal(t, checker.Unchecked, j.Linearizability.Result, "nothing guarantees or checks it")
+		require.False(t, j.Linearizability.Guaranteed)
+	}
+}
+
+func TestFirstInFirstOut(t *testing.T) {
+	fetched, pushed := cached(contract.Queue{FIFO: true}), cached(contract.Queue{FIFO: true, Subscribes: true})
+	// swapped delivers 8 to process 2, and then 7.
+	swapped := func(second int, before func(builder)) func(builder) {
+		return func(h builder) {
+			enqueue(h, 7, 8)
+			before(h)
+			deliver(h, 2, 8)
+			deliver(h, second, 7)
+			deliver(h.At(30*sec), 2, histories.Unset)
+			deliver(h, second, histories.Unset)
+			drain(h)
+		}
+	}
+	nothing, failure := func(builder) {}, func(h builder) { h.Dequeue(4).Fail() }
+	reversedAfterFailure := func(h builder) { enqueue(h, 7, 8, 9); failure(h); deliver(h, 2, 9, 8, 7); drain(h) }
+	late := []string{"1 nonmonotonic-send forbidden"}
+	runScenarios(t, map[string]scenario{
+		"no order is guaranteed":                 {cached(contract.Queue{}), swapped(2, nothing), nil},
+		"one consumer":                           {fetched, swapped(2, nothing), late},
+		"two consumers":                          {fetched, swapped(3, nothing), late},
+		"one subscription":                       {pushed, swapped(2, nothing), late},
+		"two subscriptions":                      {pushed, swapped(3, nothing), nil},
+		"a failed dequeue":                       {fetched, swapped(2, failure), nil},
+		"an indeterminate dequeue":               {fetched, swapped(2, func(h builder) { h.Dequeue(4).Info() }), nil},
+		"a failed dequeue hides one message":     {fetched, reversedAfterFailure, late},
+		"a closed subscription hides any number": {pushed, reversedAfterFailure, nil},
+		"a power loss reorders nothing":          {fetched, swapped(2, losePower), late},
+		"a crash ends subscriptions":             {pushed, swapped(2, kill), nil},
+		"a redelivery":                           {fetched, swapped(2, func(h builder) { deliverWeakly(h, 4, 7, histories.CodeAbandoned) }), nil},
+		"an unconfirmed removal keeps the subscription": {pushed, func(h builder) {
+			enqueue(h, 7, 8)
+			deliverWeakly(h, 2, 8, histories.CodeUnconfirmed)
+			deliverWeakly(h, 2, 7, histories.CodeUnconfirmed)
+			deliver(h.At(30*sec), 2, histories.Unset)
+			drain(h)
+		}, late},
+		"concurrent enqueues": {fetched, func(h builder) {
+			slow := h.Enqueue(5, 7)
+			enqueue(h, 8)
+			slow.Done()
+			drain(h, 8, 7)
+		}, nil},
+		"an indeterminate enqueue": {fetched, func(h builder) { h.Enqueue(5, 7).Info(); enqueue(h, 8); drain(h, 8, 7) }, nil},
+		"concurrent dequeues": {fetched, func(h builder) {
+			enqueue(h, 7, 8)
+			slow := h.Dequeue(3)
+			deliver(h, 2, 8)
+			slow.Got(7)
+			drain(h)
+		}, nil},
+		"an allowed loss": {fetched, func(h builder) { enqueue(h, 7, 8); losePower(h); drain(h, 8) }, []string{"1 lost-write allowed"}},
+	})
+}
+
+func TestOrderThatWasNeverCheckedIsInconclusive(t *testing.T) {
+	h := histtest.New()
+	enqueue(h, 7)
+	deliverWeakly(h, 2, 7, histories.CodeAbandoned)
+	drain(h, 7)
+	report := checker.Run(t.Context(), h.History(), queue.Judging(contract.Terms{Queue: contract.Queue{FIFO: true}}).Checkers...)
+	require.Contains(t, report.Reasons(), "queue-order: no delivery is known to be a message's first, so the order was not checked")
+}
+
+// The broker returns the messages of a closed subscription at the back of its queue, and notices the
+// close late.
+func TestCorrectQueueWithSubscriptionsIsNeverOutOfOrder(t *testing.T) {
+	for seed := range uint64(50) {
+		rng, checked := rand.New(rand.NewPCG(seed, 0)), 0.0
+		got := rulings(t, cached(contract.Queue{FIFO: true, Subscribes: true}), func(h builder) {
+			var ready []int64
+			var buffers [3][]int64
+			for value := range int64(400) {
+				h.At(time.Duration(value+1) * 100 * time.Millisecond)
+				enqueue(h, value)
+				ready = append(ready, value)
+				for c := rng.IntN(3); len(ready) > 0 && len(buffers[c]) < 4; c = rng.IntN(3) {
+					buffers[c], ready = append(buffers[c], ready[0]), ready[1:]
+				}
+				for range 2 {
+					switch c := rng.IntN(3); {
+					case rng.IntN(100) == 0:
+						h.Dequeue(10 + c).Fail()
+						ready, buffers[c] = append(ready, buffers[c]...), nil
+					case len(buffers[c]) > 0:
+						deliver(h, 10+c, buffers[c][0])
+						buffers[c] = buffers[c][1:]
+					default:
+						deliver(h, 10+c, histories.Unset)
+					}
+				}
+			}
+			drain(h, slices.Concat(ready, buffers[2], buffers[1], buffers[0])...)
+			order := queue.Judging(contract.Terms{Queue: contract.Queue{Subscribes: true}}).Checkers[3]
+			checked = order.Check(t.Context(), h.History()).Figures["order_checked"]
+		})
+		require.Empty(t, got, "seed %d", seed)
+		require.Greater(t, checked, 100.0, "seed %d", seed)
+	}
+}
+
+func TestStallOfDelivery(t *testing.T) {
+	plain, slowStart := cached(contract.Queue{}), cached(contract.Queue{})
+	slowStart.Restarts = 30 * sec
+	// starve lets process 2 find the queue empty for some seconds, while messages from 100 on are added.
+	starve := func(h builder, seconds int64) (added []int64) {
+		for value := range seconds {
+			enqueue(h.At(now(h)+sec), 100+value)
+			deliver(h, 2, histories.Unset)
+			added = append(added, 100+value)
+		}
+		return added
+	}
+	after := func(first func(builder), seconds int64) func(builder) {
+		return func(h builder) { first(h); drain(h, starve(h, seconds)...) }
+	}
+	pass := func(process int) func(builder) { return func(h builder) { enqueue(h, 7); deliver(h, process, 7) } }
+	abandon := func(h builder) {
+		enqueue(h, 7)
+		deliverWeakly(h, 3, 7, histories.CodeAbandoned)
+		deliver(h, 2, 7)
+	}
+	stall := []string{"1 stall forbidden"}
+	runScenarios(t, map[string]scenario{
+		"27 s":                   {plain, after(pass(2), 27), stall},
+		"9 s":                    {plain, after(pass(2), 9), nil},
+		"the messages were lost": {plain, func(h builder) { starve(h, 27); drain(h) }, []string{"27 lost-write forbidden"}},
+		"no message was waiting": {plain, func(h builder) {
+			for range 27 {
+				deliver(h.At(now(h)+sec), 2, histories.Unset)
+			}
+			after(pass(2), 1)(h)
+		}, nil},
+		"no consumer asked": {plain, func(h builder) {
+			enqueue(h, 7)
+			deliver(h, 2, histories.Unset)
+			after(func(h builder) { h.At(27*sec).Enqueue(1, 8).Fail() }, 0)(h)
+			drain(h, 7)
+		}, nil},
+		"the consumers were offline": {plain, func(h builder) {
+			added := starve(h, 5)
+			h.Did(histories.NewNote(histories.NoteConsumersOffline))
+			h.At(30 * sec).Did(histories.NewNote(histories.NoteConsumersOnline))
+			deliver(h, 2, histories.Unset)
+			drain(h, added...)
+		}, nil},
+		"the node may still be starting":     {slowStart, after(kill, 27), nil},
+		"it has delivered since its restart": {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
+		"a timeout may hold a message back":  {cached(contract.Queue{Redelivery: 20 * sec}), after(abandon, 27), nil},
+		"the timeout has passed":             {cached(contract.Queue{Redelivery: 10 * sec}), after(abandon, 27), stall},
+		"no consumer has gone":               {cached(contract.Queue{Redelivery: 60 * sec}), after(pass(2), 27), stall},
+		"an idle subscription may hold them": {cached(contract.Queue{Subscribes: true}), after(pass(3), 27), nil},
+		"the only subscription is asking":    {cached(contract.Queue{Subscribes: true}), after(pass(2), 27), stall},
+	})
+}
+
+// BenchmarkMillion checks a million operations. One message in a hundred is lost, and another is
+// delivered 100,000 times. live-MB is the heap that the run and its result keep.
+func BenchmarkMillion(b *testing.B) {
+	h := histtest.New()
+	enqueue(h, 0)
+	for value := int64(1); h.Len() < 2_000_000; value++ {
+		enqueue(h, value)
+		if value%100 != 0 {
+			deliver(h, 2, value)
+		}
+		if value%5 == 0 {
+			deliverWeakly(h, 3, 0, histories.CodeAbandoned)
+		}
+	}
+	h.Recovered("")
+	deliver(h, 9, 0, histories.Unset)
+	deliver(h.At(now(h)+time.Minute), 9, histories.Unset)
+	var file bytes.Buffer
+	require.NoError(b, histories.Write(&file, h.History()))
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	for b.Loop() {
+		run, _, err := recorded.ReadPacked(bytes.NewReader(file.Bytes()))
+		require.NoError(b, err)
+		j := judge.Judge(b.Context(), judge.Input{History: run, Rules: queue.Judging, Promise: cached(contract.Queue{FIFO: true})})
+		require.Greater(b, j.Report.Count(checker.LostWrite), 4000)
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		runtime.KeepAlive(j)
+	}
+	b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/1e6, "live-MB")
+}
