@@ -33,7 +33,7 @@ func connect(ctx context.Context, addr string, dial systems.DialFunc) (conn, err
 
 type request struct {
 	Op              string
-	Partition       int    `json:",omitempty"`
+	Partition, ID   int    `json:",omitempty"`
 	From            int64  `json:",omitempty"`
 	Key, Old, Value string `json:",omitempty"`
 }
@@ -54,13 +54,17 @@ func (c conn) do(r request) (out response, err error) {
 	if err := c.in.Decode(&out); err != nil {
 		return out, err
 	}
-	switch out.Error {
+	return out, serverError(out.Error)
+}
+
+func serverError(text string) error {
+	switch text {
 	case "":
-		return out, nil
+		return nil
 	case "rejected":
-		return out, systems.ErrNotApplied
+		return systems.ErrNotApplied
 	}
-	return out, errors.New(out.Error)
+	return errors.New(text)
 }
 
 func (c conn) Append(_ context.Context, partition int, payload string) (int64, error) {

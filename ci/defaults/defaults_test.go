@@ -58,6 +58,9 @@ func (r row) run(t *testing.T, env string) {
 		Env: env, Target: filepath.Join("testdata", r.target+".yaml"), Options: map[string]string{"variant": r.variant},
 	}
 	catalog := assaytest.With(newCatalog(!r.withoutStatus))
+	if strings.HasPrefix(r.target, queue) {
+		catalog = assaytest.With(newQueueCatalog())
+	}
 	if r.classes == nil {
 		assaytest.Run(t, spec, catalog)
 		return

@@ -11,6 +11,12 @@ const (
 	oneNode      = "one-node"
 	threeNodes   = "three-nodes"
 	declaresExit = "three-nodes-exits"
+
+	queue          = "queue" // the prefix of the following
+	fifoQueue      = "queue-fifo"
+	singleConsumer = "queue-single-consumer"
+	slowRedelivery = "queue-slow-redelivery"
+	bufferedQueue  = "queue-buffered"
 )
 
 // row is one test. testdata/server/variants.go describes the variants.
@@ -33,6 +39,15 @@ func correctRows() []row {
 		{target: threeNodes, variant: "forwards"},
 		{target: threeNodes, variant: "stays-leader"},
 		{target: declaresExit, variant: "exits-when-deposed"},
+
+		{target: queue, variant: "plain"},
+		{target: queue, variant: "lifo"}, // this file promises no order
+		{target: queue, variant: "rejects-at-limit"},
+		{target: queue, variant: "unconfirmed-acks"},
+		{target: fifoQueue, variant: "plain"},
+		{target: singleConsumer, variant: "displaces-consumer"},
+		{target: slowRedelivery, variant: "slow-redelivery"},
+		{target: bufferedQueue, variant: "flushes-at-shutdown"},
 	}
 	for _, target := range []string{oneNode, threeNodes} {
 		rows = append(rows, row{target: target, variant: "plain", withoutStatus: true})
@@ -55,6 +70,7 @@ func bugRows() []row {
 		wrongValue = slices.Concat(stale, lost)
 		rolledBack = slices.Concat(wrongValue, []checker.Class{checker.RolledBackRead, checker.InconsistentOffsets})
 		diverged   = slices.Concat(rolledBack, []checker.Class{checker.Invariant})
+		reordered  = []checker.Class{checker.NonmonotonicSend}
 		crashed    = []checker.Class{checker.Invariant}
 		down       = []checker.Class{checker.Invariant, checker.Stall}
 	)
@@ -102,5 +118,20 @@ func bugRows() []row {
 		{target: oneNode, variant: "deadlock", classes: []checker.Class{checker.Stall}},
 		{target: oneNode, variant: "segfault-on-disk-error", classes: crashed},
 		{target: declaresExit, variant: "panics-when-deposed", classes: crashed},
+
+		// Queues.
+		{target: queue, variant: "ack-before-sync", classes: unsafeAck},
+		{target: queue, variant: "drops-at-limit", classes: lost, inDocker: true},
+		{target: queue, variant: "drops-while-offline", classes: lost},
+		{target: singleConsumer, variant: "drops-while-offline", classes: lost},
+		{target: queue, variant: "removes-on-delivery", classes: lost},
+		{target: queue, variant: "never-requeues", classes: lost},
+		{target: queue, variant: "truncates-large", classes: []checker.Class{checker.LostWrite, checker.Phantom}},
+		{target: queue, variant: "loses-large", classes: lost},
+		{target: queue, variant: "confirms-before-sync", classes: []checker.Class{checker.Duplicate, checker.EarlyAck}},
+		{target: queue, variant: "stalls-delivery", classes: []checker.Class{checker.Stall}},
+		{target: fifoQueue, variant: "lifo", classes: reordered},
+		{target: singleConsumer, variant: "lifo", classes: reordered},
+		{target: bufferedQueue, variant: "no-flush", classes: lost},
 	}
 }

@@ -68,6 +68,7 @@ func openNode(dir string, self int, peers []string) (*node, error) {
 		if *replaysTwice {
 			n.store.apply(e.Command)
 		}
+		e.Command = recoverMessage(e.Command)
 		if *skipsCAS && e.Command.Op == opCAS {
 			e.Command = command{}
 		}

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// serve answers the requests on an address for ever.
-func serve[Request, Response any](addr string, handle func(Request) Response) {
+// accept passes each connection on an address to a goroutine of its own, for ever.
+func accept(addr string, handle func(net.Conn)) {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		log.Fatal(err)
@@ -20,17 +20,22 @@ func serve[Request, Response any](addr string, handle func(Request) Response) {
 		if err != nil {
 			log.Fatal(err)
 		}
-		go func() {
-			defer conn.Close()
-			in, out := json.NewDecoder(conn), json.NewEncoder(conn)
-			for {
-				var request Request
-				if in.Decode(&request) != nil || out.Encode(handle(request)) != nil {
-					return
-				}
-			}
-		}()
+		go handle(conn)
 	}
+}
+
+// serve answers the requests on an address for ever.
+func serve[Request, Response any](addr string, handle func(Request) Response) {
+	accept(addr, func(conn net.Conn) {
+		defer conn.Close()
+		in, out := json.NewDecoder(conn), json.NewEncoder(conn)
+		for {
+			var request Request
+			if in.Decode(&request) != nil || out.Encode(handle(request)) != nil {
+				return
+			}
+		}
+	})
 }
 
 // peerRequest has exactly one field set.

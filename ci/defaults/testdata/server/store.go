@@ -1,5 +1,7 @@
 package main
 
+import "slices"
+
 // The values of command.Op.
 const (
 	opStatus = "status"
@@ -8,12 +10,17 @@ const (
 	opGet    = "get"
 	opPut    = "put"
 	opCAS    = "cas"
+
+	opPublish   = "publish"
+	opSubscribe = "subscribe"
+	opRemove    = "remove"
 )
 
 // command is a client's request. The zero value does nothing.
 type command struct {
 	Op              string
 	Partition, From int    `json:",omitempty"`
+	ID              int    `json:",omitempty"` // of a message in the queue
 	Key, Old, Value string `json:",omitempty"`
 }
 
@@ -34,6 +41,7 @@ type store struct {
 	partitions map[int][]string
 	registers  map[string]string
 	cache      map[string]string // the registers that were read since their last change
+	queue      []message         // oldest first
 }
 
 func newStore() *store {
@@ -45,6 +53,10 @@ func (s *store) apply(c command) response {
 	case opAppend:
 		s.partitions[c.Partition] = append(s.partitions[c.Partition], c.Value)
 		return response{End: len(s.partitions[c.Partition])}
+	case opPublish:
+		s.queue = append(s.queue, message{c.ID, c.Value})
+	case opRemove:
+		s.queue = slices.DeleteFunc(s.queue, func(m message) bool { return m.ID == c.ID })
 	case opPut:
 		s.registers[c.Key] = c.Value
 		delete(s.cache, c.Key)

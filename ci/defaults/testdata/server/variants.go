@@ -20,6 +20,28 @@ var (
 	exitsDeposed = flag.Bool("exits-when-deposed", false, "a leader exits instead of stepping down")
 )
 
+// Correct behaviours of a queue, if its target file says so.
+var (
+	rejectsAtLimit  = flag.Bool("rejects-at-limit", false, "rejects a publish while 1,000 messages are waiting")
+	unconfirmedAcks = flag.Bool("unconfirmed-acks", false, "does not respond to an ack, so a crash may undo it")
+	displaces       = flag.Bool("displaces-consumer", false, "a new consumer disconnects the previous one")
+	slowRedelivery  = flag.Bool("slow-redelivery", false, "requeues a delivery 15 s after its consumer has gone")
+	finalFlush      = flag.Bool("flushes-at-shutdown", false, "like -no-flush, until it gets SIGTERM")
+	lifo            = flag.Bool("lifo", false, "delivers the newest message first")
+)
+
+// Bugs of a queue, which can also have those of syncs.
+var (
+	dropsAtLimit      = flag.Bool("drops-at-limit", false, "acknowledges and drops a publish while 1,000 messages are waiting")
+	dropsOffline      = flag.Bool("drops-while-offline", false, "acknowledges and drops a publish after its last consumer has gone")
+	removesOnDelivery = flag.Bool("removes-on-delivery", false, "keeps a delivery only in memory, and publishes it again after a disconnect")
+	neverRequeues     = flag.Bool("never-requeues", false, "removes the deliveries of a consumer that has gone")
+	truncatesLarge    = flag.Bool("truncates-large", false, "recovers only the first 4 KiB of a message")
+	losesLarge        = flag.Bool("loses-large", false, "does not recover a message of 32 KiB or more")
+	earlyConfirms     = flag.Bool("confirms-before-sync", false, "confirms a removal, and then syncs it")
+	stallsDelivery    = flag.Bool("stalls-delivery", false, "delivers nothing for 30 s after its 50th delivery")
+)
+
 // Bugs that one node can have.
 var (
 	noSync           = flag.Bool("no-sync", false, "never syncs an append")

@@ -21,6 +21,7 @@ type wal struct {
 	file      *os.File
 	cipher    cipher.AEAD
 	isLeading atomic.Bool
+	isClosing atomic.Bool
 
 	mu      sync.Mutex // guards the two fields below
 	queue   []*entry
@@ -132,7 +133,8 @@ func (w *wal) writeLoop() (err error) {
 		if buffer, err = w.encode(buffer, batch); err != nil {
 			return err
 		}
-		if !*noFlush || len(buffer) >= pageSize {
+		buffers := *noFlush || *finalFlush && !w.isClosing.Load()
+		if !buffers || len(buffer) >= pageSize {
 			if err := w.write(buffer); err != nil {
 				return err
 			}
