@@ -222,6 +222,7 @@ func (g *generator) Probe(int32) harness.FinalRead {
 		switch dequeued++; {
 		case resp.F == histories.Enqueue:
 			g.probeWasRejected = false
+			g.w.trackProbe(resp.Value)
 			return req, true
 		case isEmpty(&resp) || dequeued == targetBacklog:
 			return write, false

@@ -29,6 +29,7 @@ type behaviour struct {
 	admit        func(b *broker, op *histories.Op) (bool, error)
 	ackErr       error         // of every removal
 	dequeueTime  time.Duration // in addition to the latency
+	pause        time.Duration // of all deliveries, from the start of the drain
 	losesPending bool          // a restart loses the deliveries in flight
 }
 
@@ -42,6 +43,7 @@ type broker struct {
 	consumers    map[*connection]bool
 	maxConsumers int
 	boots        int
+	drainStart   time.Time
 }
 
 func (b *broker) locked(f func()) {
@@ -92,7 +94,10 @@ func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 	c.locked(func() {
 		c.consumers[c], boots = true, c.boots
 		c.maxConsumers = max(c.maxConsumers, len(c.consumers))
-		if len(c.waiting) > 0 {
+		if op.From == 0 && c.drainStart.IsZero() {
+			c.drainStart = time.Now()
+		}
+		if len(c.waiting) > 0 && time.Since(c.drainStart) >= c.pause {
 			delivery, c.waiting = &target.Delivery{Payload: payload.Encode(c.waiting[0], 0)}, c.waiting[1:]
 		}
 	})
@@ -180,7 +185,9 @@ func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
 			[]string{"not reached: a backlog of thousands"},
 		},
 		"is always full": {
-			rejectsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 5 || len(b.consumers) == 0 && len(b.waiting) > 0 }),
+			rejectsIf(func(b *broker, _ *histories.Op) bool {
+				return len(b.waiting) >= 5 || len(b.consumers) == 0 && len(b.waiting) > 0
+			}),
 			[]string{"not reached: a backlog of thousands; a crash or restart with an offline consumer; an offline consumer"},
 		},
 		"rejects large messages": {
@@ -195,4 +202,9 @@ func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
 			require.Equal(t, c.how.guarantee.SingleConsumer, b.maxConsumers == 1)
 		})
 	}
+}
+
+func TestPausedDeliveryIsNoLoss(t *testing.T) {
+	s, _ := runStandardTest(t, behaviour{pause: 9 * time.Second})
+	require.Empty(t, s.Anomalies)
 }

@@ -22,6 +22,9 @@ const (
 	// drainAttempts is how many clients drain the queue, one after another. A client stops after an
 	// indeterminate dequeue.
 	drainAttempts = 5
+	// stallWait is how long the drain waits for the probe. While that has not been delivered either,
+	// the broker may have stopped delivering, and need not have lost anything.
+	stallWait = time.Minute
 	// slowDequeue is the time that the drain allows for each message.
 	slowDequeue = 10 * time.Millisecond
 )
@@ -36,14 +39,15 @@ type Workload struct {
 	// outstanding has an entry for each acknowledged or consumed message. The entry is true until
 	// the message is consumed.
 	outstanding map[int64]bool
-	missing     int  // the number of true entries in outstanding
-	drained     bool // a drain has completed
+	missing     int   // the number of true entries in outstanding
+	probe       int64 // the value of the last acknowledged probe, or histories.Unset
+	drained     bool  // a drain has completed
 }
 
 var _ harness.Workload = (*Workload)(nil)
 
 // New returns the workload.
-func New() *Workload { return &Workload{outstanding: make(map[int64]bool)} }
+func New() *Workload { return &Workload{outstanding: make(map[int64]bool), probe: histories.Unset} }
 
 // hasSingleConsumer reports whether only one process dequeues. Several would receive the messages of a
 // FIFO queue in no defined order.
@@ -82,7 +86,7 @@ func (w *Workload) newDrain() harness.FinalRead {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A redelivery at the end of one wait starts another.
-	read := harness.FinalRead{Op: dequeue(), ExtraTime: 2*wait + time.Duration(w.missing)*slowDequeue}
+	read := harness.FinalRead{Op: dequeue(), ExtraTime: 2*wait + stallWait + time.Duration(w.missing)*slowDequeue}
 	read.Op.From = 0
 	read.Next = func(req, resp histories.Op) (histories.Op, bool) {
 		w.trackCompletion(&resp)
@@ -94,7 +98,9 @@ func (w *Workload) newDrain() harness.FinalRead {
 			return req, false
 		}
 		emptySince = min(emptySince, resp.Time)
-		w.drained = w.drained || w.missing == 0 || resp.Time-emptySince >= int64(wait)
+		emptyFor, mayBeStalled := time.Duration(resp.Time-emptySince), w.outstanding[w.probe]
+		hasWaited := emptyFor >= wait && (!mayBeStalled || emptyFor >= stallWait)
+		w.drained = w.drained || w.missing == 0 || hasWaited
 		return req, w.drained
 	}
 	read.Failed = func(histories.Op) {
@@ -121,6 +127,12 @@ func (w *Workload) trackCompletion(op *histories.Op) {
 			w.missing--
 		}
 	}
+}
+
+func (w *Workload) trackProbe(value int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.probe = value
 }
 
 func succeeded(op *histories.Op) bool { return op.Type == histories.OK || op.Type == histories.Weak }
