@@ -135,6 +135,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	if m := in.manifest; m != nil && m.Plan.Episodic() {
 		res.reportEpisodes(&m.Plan, j.EpisodeWrites, slices.Contains(m.Nemesis, nemesis.Swarm))
 	}
+	res.Warnings = append(res.Warnings, splitBrainWarnings(run)...)
 	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)
 	res.Warnings = append(res.Warnings, exitWarnings(run.Events.Notes)...)

@@ -151,6 +151,8 @@ func diagnoseGroup(states []NodeState, mayDiverge bool) (problems []healthProble
 				detail:   s.Detail,
 			})
 		case ok && s.Node == leader.Node:
+		case s.Role == RoleLeader && s.Epoch == 0:
+			problems = append(problems, groupProblem("%s is also leader", s.Node))
 		case s.Role == RoleLeader:
 			problems = append(problems, groupProblem("%s is also leader, at epoch %d", s.Node, s.Epoch))
 		case s.Refused != "" && mayDiverge:

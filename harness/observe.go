@@ -53,7 +53,8 @@ func (o leaderObserver) ObservePartitions(ctx context.Context) (all []histories.
 }
 
 // observationOf lists deposed leaders in Logs, with an unknown log end. It names no leader if two share an
-// epoch, unless the system has no epochs and one of them acknowledged a later write.
+// epoch, unless the system has no epochs and one of them acknowledged a later write. Without epochs, it then
+// lists them all.
 func observationOf(states []NodeState) (o histories.Observation) {
 	leader, _ := LeaderOf(states)
 	isAmbiguous := leader.Superseded // its successor does not respond
@@ -63,6 +64,10 @@ func observationOf(states []NodeState) (o histories.Observation) {
 			isDeposed := s.Epoch < leader.Epoch || s.Epoch == 0 && s.LastWrite.Before(leader.LastWrite)
 			isAmbiguous = isAmbiguous || !isDeposed
 		}
+	}
+	if isAmbiguous && leader.Epoch == 0 && len(o.Logs) > 0 {
+		o.Logs = append(o.Logs, histories.ReplicaLog{Node: string(leader.Node), AtLeast: true, Leads: true})
+		return o
 	}
 	if isAmbiguous {
 		return histories.Observation{}

@@ -61,6 +61,22 @@ func (o *Observation) Log(node string) *ReplicaLog {
 	return nil
 }
 
+// Leaders returns the node that the sample names as the leader, and the others that claimed to lead.
+func (o *Observation) Leaders() (nodes []string) {
+	if o.Leader != "" {
+		nodes = append(nodes, o.Leader)
+	}
+	for _, l := range o.Logs {
+		if l.Leads && l.Node != o.Leader {
+			nodes = append(nodes, l.Node)
+		}
+	}
+	return nodes
+}
+
+// IsOnlyClaim reports whether nothing is known of the node's log, except that the node claimed to lead.
+func (l *ReplicaLog) IsOnlyClaim() bool { return l.Leads && l.AtLeast && l.End == 0 }
+
 // Source says how the value of a setting is known.
 type Source string
 

@@ -57,6 +57,7 @@ func (c Checker) Check(_ context.Context, h histories.Reader) checker.Result {
 		}
 	}
 	cs.checkExits(c.NeverPanics)
+	cs.checkSplitBrainsEnd()
 	if c.WritesEpoch {
 		cs.checkEpochsMonotonic(c.SyncsEpoch)
 	}

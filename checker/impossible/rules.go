@@ -22,6 +22,7 @@ var (
 	offsetInRange         = rule{"offset-in-range", "an offset that exists is not out of range"}
 	logStartMonotonic     = rule{"log-start-monotonic", "the log start offset never decreases"}
 	epochMonotonic        = rule{"leader-term-monotonic", "a node's term never decreases"}
+	splitBrainEnds        = rule{"split-brain-ends", "only one leader acknowledges writes once the faults are over"}
 )
 
 // violation says which rule was violated, and where.

@@ -22,8 +22,8 @@ func removesLeader(s *histories.Strike) bool {
 }
 
 // failoverOf reports whether another node took over from the leader that the i-th fault injection
-// made unavailable. It uses the sampled terms of each partition. It returns nil if
-// the fault did not target a leader, was not healed, or affected no observed leader.
+// made unavailable. It uses the sampled terms of each partition, and without epochs the acknowledgements.
+// It returns nil if the fault did not target a leader, was not healed, or affected no observed leader.
 func failoverOf(run *recorded.Run, i int) (failover *bool) {
 	s := &run.Events.Strikes[i]
 	if !removesLeader(s) || !s.Healed() {
@@ -34,6 +34,9 @@ func failoverOf(run *recorded.Run, i int) (failover *bool) {
 		if s.To <= next.From && next.From < until && !next.Missed {
 			until = next.From
 		}
+	}
+	if tookOverWithoutTerm(run, s, until) {
+		return new(true)
 	}
 	hasOtherLeader := func(t *epochs.Term) bool { return !slices.Contains(s.Nodes, t.Leader) }
 	for part := range run.Events.Observations {
@@ -48,6 +51,24 @@ func failoverOf(run *recorded.Run, i int) (failover *bool) {
 		failover = new(false)
 	}
 	return failover
+}
+
+// tookOverWithoutTerm reports whether a node that a fault spared began to act as a
+// leader before a time, in a run without terms.
+func tookOverWithoutTerm(run *recorded.Run, s *histories.Strike, until int64) bool {
+	if run.HasTerms() {
+		return false
+	}
+	for part := range run.Topics {
+		periods := run.ActingLeaders(part).Periods
+		for i := 1; i < len(periods); i++ {
+			replacesAffected := slices.Contains(s.Nodes, periods[i-1].Node) && !slices.Contains(s.Nodes, periods[i].Node)
+			if replacesAffected && s.From <= periods[i].From && periods[i].From <= until {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // untestedFailover returns a caveat if there were leader faults, but none caused a failover.

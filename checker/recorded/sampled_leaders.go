@@ -7,12 +7,13 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// completeSampledLeaders names the leader in the empty samples of a system without epochs. Older versions
-// recorded such a sample whenever two nodes claimed to lead. A follower may forward writes, so an
+// completeSampledLeaders names the leader in the samples of a system without epochs in which two nodes
+// claimed to lead. Older versions left such a sample empty. A follower may forward writes, so an
 // acknowledgement counts only if it came from the node that the samples show as the next leader.
 func (v indexer) completeSampledLeaders() {
-	isEmpty := func(o histories.Observation) bool { return o.Leader == "" && !o.Leaderless && len(o.Logs) == 0 }
-	hasEpoch := func(o histories.Observation) bool { return o.Epoch != nil }
+	isEmpty := func(o histories.Observation) bool {
+		return o.Leader == "" && !o.Leaderless && len(o.Logs) == len(o.Leaders())
+	}
 	for part, samples := range v.Events.Observations {
 		if slices.ContainsFunc(samples, hasEpoch) || !slices.ContainsFunc(samples, isEmpty) {
 			continue
@@ -41,8 +42,7 @@ type acknowledgement struct {
 // acknowledgedWrites returns a partition's acknowledgements in order of time.
 func (v indexer) acknowledgedWrites(part int32) (all []acknowledgement) {
 	for op := range v.WalkOps() {
-		isWrite := op.F == histories.Send || op.F == histories.Put || op.F == histories.CAS
-		if isWrite && op.Type == histories.OK && op.Part == part {
+		if isWrite(op) && op.Type == histories.OK && op.Part == part {
 			all = append(all, acknowledgement{op.Time, op.Node})
 		}
 	}

@@ -83,7 +83,8 @@ func (t *Topology) Changes() []Change {
 		for j, l := range p.Leaders {
 			c := Change{Leadership: l, Parts: []int32{p.Number}}
 			if j > 0 {
-				c.Before, c.Vacant = p.Leaders[j-1].Node, l.From-p.Leaders[j-1].To
+				previous := slices.MaxFunc(p.Leaders[:j], func(a, b Leadership) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
+				c.Before, c.Vacant = previous.Node, max(0, l.From-previous.To)
 			}
 			all = append(all, c)
 		}

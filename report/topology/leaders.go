@@ -9,10 +9,14 @@ import (
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // injectionDelay is how long a node may still log events after a fault was recorded, in ns.
 const injectionDelay = int64(100 * time.Millisecond)
+
+// lastWrites is the end of the load, in ns. A leader that acknowledged a write in it still leads.
+const lastWrites = int64(time.Second)
 
 // replayLeadership replays the node events up to the last operation. Later events belong to the
 // shutdown.
@@ -75,6 +79,37 @@ func leaderships(run *recorded.Run, state *replay.State, logs []*replay.Group) (
 		all[i-1].To = min(all[i-1].To, all[i].From)
 	}
 	return slices.DeleteFunc(all, func(l Leadership) bool { return l.From > l.To })
+}
+
+// actingLeaderships returns the periods in which nodes acknowledged writes as leaders. It returns nil
+// if the run has terms, or if they add nothing to the recorded leaders.
+func actingLeaderships(run *recorded.Run, part int32, known []Leadership) (all []Leadership) {
+	if run.HasTerms() {
+		return nil
+	}
+	acting := run.ActingLeaders(part)
+	if len(acting.SplitBrains) == 0 && len(known) > 0 {
+		return nil
+	}
+	samples := run.Events.Observations[part]
+	for i, p := range acting.Periods {
+		l := Leadership{Node: p.Node, From: p.From, To: p.To}
+		var rivals []string
+		for _, earlier := range acting.Periods[:i] {
+			if earlier.To > p.From {
+				rivals = append(rivals, earlier.Node)
+			}
+		}
+		l.Rivals = text.And(rivals)
+		isLastOfNode := !slices.ContainsFunc(acting.Periods[i+1:], func(later recorded.Leadership) bool { return later.Node == p.Node })
+		wasReplaced := slices.ContainsFunc(acting.Periods, func(other recorded.Leadership) bool { return other.To > p.To })
+		stillClaims := len(samples) > 0 && slices.Contains(samples[len(samples)-1].Leaders(), p.Node)
+		if isLastOfNode && (stillClaims || len(samples) == 0 && (!wasReplaced || p.To >= run.LoadTo-lastWrites)) {
+			l.To = run.End()
+		}
+		all = append(all, l)
+	}
+	return all
 }
 
 // termEnd returns when the leader stepped down, the controller declared the partition leaderless,

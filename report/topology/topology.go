@@ -18,7 +18,8 @@ import (
 //
 // The leaders come from the best available source: the nodes' own event logs, or else samples
 // (partition states that the harness polled during the run), or else the notes that the harness
-// wrote to the history at the start, at manual failovers and after the recovery.
+// wrote to the history at the start, at manual failovers and after the recovery. In a run without
+// terms, acknowledgements replace both of the latter if they show more.
 type Topology struct {
 	Nodes      []string    // sorted by node number
 	Groups     int         // replication groups; partition p is in group p mod Groups
@@ -26,6 +27,8 @@ type Topology struct {
 	End        int64       // time of the last operation, in ns
 	ByNodes    bool        // the leaders come from the nodes' event logs
 	Sampled    bool        // the leaders come from samples; if neither flag is set, from the harness's notes
+	ByAcks     bool        // the leaders of some partitions are the nodes that acknowledged writes
+	IsQueue    bool        // the only partition is a queue
 	ISRChanges []ISRChange // only the changes seen in samples
 }
 
@@ -45,6 +48,8 @@ type Leadership struct {
 	From  int64  // ns
 	To    int64  // ns; when the leader stepped down, was replaced or exited, or the run ended
 	After string // the fault or promotion that preceded this leadership, if any
+	// Rivals are the earlier leaders that went on acknowledging writes, in a split brain.
+	Rivals string
 }
 
 // Role is the role of a node for a partition at the end of the run.
@@ -69,7 +74,7 @@ type Replica struct {
 // Of returns the topology of a run.
 func Of(run *recorded.Run) *Topology {
 	state := replayLeadership(run)
-	t := &Topology{Groups: max(len(run.Events.Groups()), 1), End: run.End()}
+	t := &Topology{Groups: max(len(run.Events.Groups()), 1), End: run.End(), IsQueue: run.IsQueue()}
 	for _, g := range state.Groups {
 		t.ByNodes = t.ByNodes || hasLeadership(g)
 		if g.ID.Topic == 0 {
@@ -99,6 +104,9 @@ func (t *Topology) fill(run *recorded.Run, state *replay.State) {
 		p := Partition{Number: part, Topic: run.Topics[part], Group: histories.GroupOf(part, t.Groups)}
 		logs := partitionLogs(run, state, &p)
 		p.Leaders, isr[part] = leaderships(run, state, logs), finalISR(logs)
+		if acting := actingLeaderships(run, part, p.Leaders); acting != nil {
+			p.Leaders, t.ByAcks = acting, true
+		}
 		attributeLeaderChanges(p.Leaders, run, p.Group)
 		t.Partitions = append(t.Partitions, p)
 	}
@@ -106,9 +114,12 @@ func (t *Topology) fill(run *recorded.Run, state *replay.State) {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		leader := cmp.Or(ev.Leader(p.Number), p.finalLeader(t.End))
+		last := lastSample(ev, p.Number)
 		for _, n := range t.Nodes {
 			replica := Replica{Role: replicaRole(n, leader, members[p.Group], isr[p.Number]), End: histories.Unset}
-			if assigned := lastSample(ev, p.Number).Replicas; assigned != nil && !slices.Contains(assigned, n) && n != leader {
+			if log := last.Log(n); log != nil && log.Leads && last.Epoch == nil || t.ByAcks && p.leadsAt(n, t.End) {
+				replica.Role = Leader // a split brain has several
+			} else if assigned := last.Replicas; assigned != nil && !slices.Contains(assigned, n) && n != leader {
 				replica.Role = None
 			}
 			if end, ok := ends[replicaKey{p.Number, n}]; ok {
@@ -134,7 +145,9 @@ func logEndOffsets(run *recorded.Run) map[replicaKey]int64 {
 	ends := make(map[replicaKey]int64)
 	for part := range run.Events.Observations {
 		for _, l := range lastSample(run.Events, part).Logs {
-			ends[replicaKey{part, l.Node}] = l.End
+			if !l.IsOnlyClaim() {
+				ends[replicaKey{part, l.Node}] = l.End
+			}
 		}
 	}
 	for i := range run.Reads {
@@ -168,6 +181,10 @@ func (p *Partition) finalLeader(end int64) string {
 		return p.Leaders[n-1].Node
 	}
 	return ""
+}
+
+func (p *Partition) leadsAt(node string, end int64) bool {
+	return slices.ContainsFunc(p.Leaders, func(l Leadership) bool { return l.Node == node && l.To == end })
 }
 
 // replicaRole returns a node's role in a partition with the given leader. isr may be nil.
