@@ -16,7 +16,10 @@ func (c Catalog) describeSystem(in *checkInput, guarantee *contract.Promise) cau
 	if m == nil {
 		return cause.System{Options: in.Assume}
 	}
-	system := cause.System{Options: m.Options, Copies: guarantee.Copies}
+	system := cause.System{Options: m.Options, Copies: guarantee.Copies, Buffered: guarantee.Buffered}
+	for _, node := range target.NodeNames(m.Nodes) {
+		system.Nodes = append(system.Nodes, string(node))
+	}
 	if in.dir != nil && m.Env != EnvSim { // a simulation's clock does not begin at m.Start
 		system.Logs, system.PartitionNames = serverLogs(in.dir, m.Start), partitionNames(in.run, m.Workload)
 	}

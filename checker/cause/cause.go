@@ -33,6 +33,8 @@ import (
 type System struct {
 	Options  map[string]string // the effective settings
 	Copies   int               // the minimum number of replicas that a full acknowledgement waits for
+	Buffered bool              // see contract.Promise.Buffered
+	Nodes    []string          // the brokers, which stand in for the replicas of a queue if the history names none
 	Remedies contract.Remedies
 	// Quote returns the line of a server's log that shows a new leader's state, or "".
 	Quote func(LogSpan) string
@@ -60,8 +62,8 @@ type Analysis struct {
 	Causes []judge.Cause
 	// ByEvent is the analysis from which hunts derive group IDs. It leaves out the proofs that only some
 	// runs of a bug have. Early acknowledgements explain nothing else in it: each lost message has the
-	// incident and the cause of the event that destroyed it. Lost register writes have no cause, and stale
-	// reads have one only from event logs. It is nil if the run has none of these.
+	// incident and the cause of the event that destroyed it. Lost register writes have no cause, nor has what a
+	// takeover did to a queue, and stale reads have one only from event logs. It is nil if the run has none of these.
 	ByEvent *Analysis
 
 	diagnoses []grouping.Member          // in the order of checker.Report.All
@@ -96,6 +98,7 @@ func Analyze(ctx context.Context, run *recorded.Run, j *judge.Judgement, system 
 
 func newAnalyzer(ctx context.Context, run *recorded.Run, j *judge.Judgement, system System) *analyzer {
 	failovers := failover.NewFinder(records.NewIndex(ctx, run, j, system.Logs, system.PartitionNames))
+	failovers.Buffered, failovers.Brokers = system.Buffered, system.Nodes
 	onsets := onset.NewFinder(failovers)
 	return &analyzer{failovers.Index, system, failovers, onsets, steps.NewSource(onsets)}
 }

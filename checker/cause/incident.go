@@ -107,7 +107,9 @@ func (an *analyzer) describeIncident(g *grouping.Grouping, inc *grouping.Inciden
 	inc.Namesake = an.earliestViolation(inc)
 	cause := an.causeOfIncident(inc, candidates)
 	cause.Fates = an.fatesIn(inc, &cause)
-	cause.Text = wording.WithDiskSteps(cause.Text, diskStepsBefore(an.Run, &cause))
+	if l := an.failovers.QueueLossOf(inc.Namesake.Anomaly); cause.Name != RemovalUndone && (l == nil || l.MayFollowFault) {
+		cause.Text = wording.WithDiskSteps(cause.Text, diskStepsBefore(an.Run, &cause))
+	}
 	if l := cause.Location; l != nil && inc.Namesake.IsLiveness() {
 		// A replica that has diverged is not intact, even while its log end offset keeps up.
 		if d := g.DivergenceBefore(inc.Namesake); d != nil && d.From/1e6 < l.Intact.AtMS {

@@ -10,6 +10,9 @@ const (
 	CutOff                = diagnosis.CutOff
 	AllCopiesDestroyed    = diagnosis.AllCopiesDestroyed
 	RemovedReplicaElected = diagnosis.RemovedReplicaElected
+	SplitBrain            = diagnosis.SplitBrain
+	ConsumerOffline       = diagnosis.ConsumerOffline
+	RemovalUndone         = diagnosis.RemovalUndone
 	Overwritten           = diagnosis.Overwritten
 	TopicGone             = diagnosis.TopicGone
 	RemovedByRetention    = diagnosis.RemovedByRetention
@@ -38,14 +41,17 @@ func Meanings() []Meaning {
 		{NeverFlushed, "A node lost unflushed records, and the log continued without them."},
 		{CutOff, "A node without the messages became leader while another still had them."},
 		{AllCopiesDestroyed, "Several nodes had the messages, and faults destroyed every copy."},
+		{SplitBrain, "Two nodes without terms acted as the leader at the same time."},
 		{RemovedReplicaElected, "A replica lost its log in a reassignment, was added again, and became leader before it had caught up."},
 		{Overwritten, "The messages were overwritten, or their topic replaced, without an election."},
 		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
+		{ConsumerOffline, "A queue lost messages that waited for a disconnected consumer, without a restart or failover."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
 		{EarlyAck, "A node acknowledged or served messages before they had the guaranteed copies."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},
 		{SentAgain, "A producer retried a send, and both attempts were stored."},
+		{RemovalUndone, "A queue confirmed the removal of messages, and delivered them again after a restart or failover."},
 		{FormerLeader, "A former leader served a consumer after a new leader had taken over."},
 		{LaggingReplica, "A follower, or a node that had just restarted or been elected, served a read before it had caught up."},
 		{WrongComparison, "A compare-and-set failed although the register had the expected value, or succeeded although it did not."},

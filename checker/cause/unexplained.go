@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/onset"
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/cause/internal/wording"
+	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 )
@@ -45,6 +46,10 @@ func (an *analyzer) unexplainedCause(list []*grouping.Member, subject wording.An
 			u.Holders, u.Scanned, u.Replicas = an.FinalHoldersOf(s), p.CompleteScans(), len(an.Run.Members(p))
 			ex.AddNodes(u.Holders...)
 		}
+		u.SentOffline = search.Count(list, func(d *grouping.Member) bool {
+			s := an.EnqueueOf(d.Anomaly)
+			return s != nil && an.WasSentOffline(s)
+		})
 		c = causeAbout(ex, a, subject.Count, u.LossSentence())
 		c.Values = exampleValues(list[i:])
 	} else {
@@ -56,6 +61,8 @@ func (an *analyzer) unexplainedCause(list []*grouping.Member, subject wording.An
 			u.TopicDenied = new(ex.AttributeToTopicGone(note))
 		} else if o != nil && o.Stop != nil {
 			ex.Cause, u.Stop = NodeDown, o.Stop
+		} else if o != nil && o.IsSplitBrain {
+			ex.Cause, u.IsSplitBrain = SplitBrain, true
 		}
 		c = causeAbout(ex, a, subject.Count, u.Sentence())
 		if u.Stop != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/replay"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
 	"github.com/assay-project/assay/internal/records/earlyack"
 	"github.com/assay-project/assay/internal/records/serverlog"
@@ -113,7 +114,9 @@ func allFailures(full *experiment.Result) (all []failure) {
 		f.LastLine = f.lastLineIn(full)
 		if k := (key{f.Symptom, a.Incident, a.Part, a.CauseName, a.IsConsequence, a.EarlyAck}); !seen[k] {
 			seen[k] = true
-			all = append(all, f.withOwnCause(res))
+			explained := f.withOwnCause(res)
+			explained.After = cmp.Or(explained.undoingFaultTypeIn(full), explained.After)
+			all = append(all, explained)
 		}
 	}
 	for i := range res.Summary.Incidents { // the anomaly that names an incident is its best example
@@ -228,12 +231,32 @@ func (f *failure) explainedBy(res *experiment.Result, c *judge.Cause) failure {
 		out.Cause = c.Name
 	}
 	out.Fate = out.fateIn(res)
+	if out.Cause == cause.ConsumerOffline { // it needs no fault
+		return out
+	}
 	if s.Env != experiment.EnvSim { // in a simulation, faults of all types precede every failure
 		run, isPOSIX := res.Recorded(), settingValue(res, "disk") == "posix"
 		out.faultType = worstFaultType(precedingFaults(res, &out), isPOSIX)
 		out.After = faultTypeForGrouping(&out.Symptom, worstFaultType(out.ownPeriod(run).faults(run), isPOSIX))
 	}
 	return out
+}
+
+// undoingFaultTypeIn returns Symptom.After for a duplicate whose removal is known to have been undone, or "".
+// Only the faults that undid it count, so that others of the same period do not change its ID.
+func (f *failure) undoingFaultTypeIn(full *experiment.Result) string {
+	if f.Class != checker.Duplicate || f.After == "" {
+		return ""
+	}
+	own := f.inFullAnalysis(full)
+	if own == nil || own.CauseName != cause.RemovalUndone {
+		return ""
+	}
+	var faults []histories.Strike
+	for _, i := range full.Summary.Incidents[own.Incident-1].Cause.Faults {
+		faults = append(faults, full.Recorded().Events.Strikes[i])
+	}
+	return faultTypeForGrouping(&f.Symptom, worstFaultType(faults, false))
 }
 
 // fateIn returns Symptom.Fate. A loss has one wherever another loss can, so the ID of a run without

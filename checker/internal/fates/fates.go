@@ -60,6 +60,20 @@ func Of(run *recorded.Run, message *recorded.Send, at int64) map[string]Copy {
 	return copies
 }
 
+// NeverStored reports whether the trace proves that no node had written a message by a time in ns. Each
+// disk would show the message, or else got no write at all since its request.
+func NeverStored(run *recorded.Run, message *recorded.Send, at int64) bool {
+	trace := disktrace.Of(run.Whole())
+	period := timeline.Between(message.Call-trace.ClockError, at)
+	mayHaveIt := func(d *disktrace.Disk) bool {
+		q := query{run: run, disk: d, message: message, period: period}
+		wasIdle := d.Covers(period.From, period.To) && len(d.WritesBetween(period.From, period.To)) == 0
+		hasMappedFile := slices.ContainsFunc(d.Files, func(f disktrace.File) bool { return f.Mapped }) // its writes are seen late
+		return len(d.Sightings(message.Value)) > 0 || !q.wouldShowIt() && (!wasIdle || hasMappedFile)
+	}
+	return len(trace.Disks) > 0 && !slices.ContainsFunc(trace.Disks, mayHaveIt)
+}
+
 // query asks about one message on one disk, from its request until some time.
 type query struct {
 	run     *recorded.Run
@@ -149,7 +163,25 @@ func (q *query) wouldShowIt() bool {
 				return false
 			}
 		}
-		return q.disk.HasMessages()
+		return q.disk.HasMessages() && q.showsRecoveredMessages()
 	}).(bool)
 	return showsAll && q.disk.Covers(q.period.From, q.period.To)
+}
+
+// showsRecoveredMessages reports whether the disk shows every message of a queue that its node delivered after a
+// crash that followed the acknowledgement. A queue need not write a message that is consumed in time.
+func (q *query) showsRecoveredMessages() bool {
+	queue, node := q.run.Queue(), q.disk.Node
+	for i := range queue.Enqueues {
+		s := &queue.Enqueues[i]
+		d := queue.FirstDelivery(s.Value)
+		if d == nil || d.Node != node || s.Type != histories.OK || len(q.disk.Sightings(s.Value)) > 0 {
+			continue
+		}
+		isBetween := func(fault *histories.Strike) bool { return s.Return < fault.From && fault.To < d.Call }
+		if q.run.Timeline.Any(timeline.Between(s.Return, d.Call), timeline.On(node), timeline.With(histories.Crashes), isBetween) {
+			return false
+		}
+	}
+	return true
 }

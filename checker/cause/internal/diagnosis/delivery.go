@@ -100,11 +100,11 @@ func (dg *diagnoser) wasInLogWhenSkipped(a *checker.Anomaly, s *recorded.Send) b
 	return !mayHaveRolledBack || !dg.MayUseProof() // released group IDs have the cause, which may be right
 }
 
-// explainDuplicate explains a message that is in the log twice, or returns nil.
+// explainDuplicate explains a message that is in the log twice, or that a queue delivered twice, or returns nil.
 func (dg *diagnoser) explainDuplicate(a *checker.Anomaly) *Explanation {
 	s := dg.SendOf(a)
 	if s == nil {
-		return nil
+		return dg.explainRedelivery(a)
 	}
 	if len(a.Values) > 1 { // the workload itself retried the send, with a new value
 		return explained(SentAgain, fact.Fact{Kind: fact.SentTwice}, s.Call)

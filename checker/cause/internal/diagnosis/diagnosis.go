@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -50,6 +51,11 @@ type diagnoser struct {
 	// toleratedLosses has the messages whose loss is not forbidden. It is nil unless an invariant was
 	// violated.
 	toleratedLosses map[int64]bool
+
+	// These are filled on demand.
+	lastSurvivors            map[*recorded.Leadership]int64 // see lastSurvivorOf
+	drained                  map[string]bool                // see wasDrained
+	hasSpontaneousRedelivery *bool                          // see redeliversWithoutFault
 }
 
 // Category identifies the anomalies that one judge.AnomalySummary covers.
@@ -69,12 +75,14 @@ func CategoryOf(s *judge.AnomalySummary) Category {
 // Origin identifies what happened by the record that proves it. At most one record is set, and none if
 // the event is unknown.
 type Origin struct {
-	Term        *replay.Term     // began without the message, or deposed the node that responded
-	Rollback    *evidence.LogEnd // a leader was observed to continue the log without the message
-	replacement *replay.Entry    // deleted the topic, or created it again
-	fault       *histories.Strike
-	TopicGone   *histories.Noted
-	takeover    *epochs.Term // deposed the node that served a stale read
+	Term            *replay.Term     // began without the message, or deposed the node that responded
+	Rollback        *evidence.LogEnd // a leader was observed to continue the log without the message
+	replacement     *replay.Entry    // deleted the topic, or created it again
+	fault           *histories.Strike
+	TopicGone       *histories.Noted
+	takeover        *epochs.Term       // deposed the node that served a stale read
+	takeoverOfQueue *failover.Takeover // undid a removal
+	splitBrain      *recorded.SplitBrain
 
 	InDoubt bool // another failover than that of the rollback may have lost the message
 }
@@ -99,6 +107,7 @@ func Of(onsets *onset.Finder, config Configuration) []Diagnosis {
 		Index: onsets.Index, failovers: onsets.Failovers, onsets: onsets, toleratedLosses: toleratedLosses(all),
 		settings: &settings{config, run, settingChanges(run.Events.Notes)}, promotions: promotionsOf(run.Events.Notes),
 		txnLifetimes: txnlife.New(run), attemptedFaults: timeline.Attempts(run.Events), costlyFaults: run.Timeline.Where(records.MayCostCopy),
+		lastSurvivors: make(map[*recorded.Leadership]int64), drained: make(map[string]bool),
 	}
 	var accounts AccountTree
 	for i := range all {
@@ -116,6 +125,7 @@ func Of(onsets *onset.Finder, config Configuration) []Diagnosis {
 		}
 	}
 	dg.shareCauseOfRollback(all)
+	dg.explainOfflineLosses(all, &accounts)
 	return all
 }
 
@@ -196,6 +206,12 @@ func (dg *diagnoser) explainLoss(d *Diagnosis) (ex *Explanation) {
 	case sampled != nil && sampled.Cause == ex.Cause:
 		ex.Remedy, ex.LogSpan = sampled.Remedy, sampled.LogSpan
 	}
+	if ex == nil || ex.Cause == CutOff {
+		ex = cmp.Or(dg.explainSplitBrainLoss(d.Anomaly), ex)
+	}
+	if s := dg.EnqueueOf(d.Anomaly); ex != nil && s != nil {
+		ex.Opening.Offline = dg.WasSentOffline(s)
+	}
 	if ex != nil && d.Ruling == judge.Forbidden {
 		ex.Remedy = "" // the effective settings should have prevented the loss
 	}
@@ -230,6 +246,9 @@ func FollowsLoss(c checker.Class) bool {
 func (dg *diagnoser) rollbackEvent(a *checker.Anomaly) Origin {
 	if l := dg.failovers.RegisterLossOf(a); l != nil {
 		return Origin{Rollback: l.Rollback()}
+	}
+	if l := dg.failovers.QueueLossOf(a); l != nil && l.Rollback != nil {
+		return Origin{Rollback: &l.Rollback.LogEnd}
 	}
 	s := dg.SendOf(a)
 	end := dg.failovers.RollbackOf(s)

@@ -31,7 +31,7 @@ import (
 type observedLoss struct {
 	claimedLoss
 	send        *recorded.Send
-	register    *failover.RegisterLoss // nil for a message
+	hasOffset   bool // the write was to a log, and not to a register or a queue
 	view        *failover.View
 	rollback    *evidence.LogEnd  // the log end of the new leader, which lacks the message
 	writerCrash *histories.Strike // the fault that crashed the writer before the rollback, or nil
@@ -55,6 +55,9 @@ func (dg *diagnoser) explainLossFromSamples(a *checker.Anomaly) *Explanation {
 	}
 	if l := dg.failovers.RegisterLossOf(a); l != nil {
 		return dg.explainRegisterLoss(l)
+	}
+	if l := dg.failovers.QueueLossOf(a); l != nil {
+		return dg.explainQueueLoss(a, l)
 	}
 	s := dg.SendOf(a)
 	if s == nil {
@@ -93,7 +96,7 @@ func (dg *diagnoser) wasReplicated(s *recorded.Send) bool { return s.Full() && d
 // explainRollback explains a lost message, given the log end of the first leader without it. It
 // returns nil if the evidence proves no cause.
 func (dg *diagnoser) explainRollback(a *checker.Anomaly, s *recorded.Send, end *evidence.LogEnd) *Explanation {
-	l := &observedLoss{send: s, register: dg.failovers.RegisterLossOf(a), view: dg.failovers.ViewOf(s.Part), rollback: end}
+	l := &observedLoss{send: s, hasOffset: s.Offset != records.UnknownPosition, view: dg.failovers.ViewOf(s.Part), rollback: end}
 	l.claimedLoss = dg.lossOf(offsetClaim{replay.AckOf(s), s, histories.Send})
 	l.majorityAcks = dg.settings.Options["min.insync.replicas"] == ""
 	if dg.Run.Timeline.Any(l.window(), timeline.On(l.rollback.Leader), records.HasUnknownEffects, records.StartedSince(s)) {
@@ -157,10 +160,13 @@ func (l *observedLoss) gatherEvidence() {
 
 // lastAckBy returns the time of the writer's last acknowledgement up to a time, or else that of the lost one.
 func (l *observedLoss) lastAckBy(at int64) int64 {
-	if l.register == nil {
+	if l.hasOffset {
 		return l.view.LastAck(l.send, at).Return
 	}
 	acks := l.AcksBy(l.send.Part, l.send.Node, max(at, l.send.Return))
+	if len(acks) == 0 { // followers forwarded all writes
+		return l.send.Return
+	}
 	return acks[len(acks)-1].Return
 }
 
@@ -222,7 +228,7 @@ func (l *observedLoss) causeOf(combination outcomeCombination, unclean bool) str
 		return NeverFlushed
 	case copies == 1 && survivors == 0:
 		return NeverCopied
-	case copies == 1 && l.register == nil && l.damagedBeforeTruncation(): // no sample shows a register's truncation
+	case copies == 1 && l.hasOffset && l.damagedBeforeTruncation(): // only a log's truncation is sampled
 		return NotKnown
 	case combination.count[dropped] > 0 && l.ackSetting() == "" && !bypassedSurvivor:
 		return NeverFlushed
@@ -263,7 +269,7 @@ func (l *observedLoss) provenUnflushed() bool {
 		}
 		fate := l.provenFates[r.node].Fate
 		lostUnsynced := fate == fates.NotSynced || l.droppedTail(r.damage, r.node, false)
-		return fate == fates.NameLost || l.flushSetting(r.node) != "" || lostUnsynced && !flushes
+		return fate == fates.NameLost || l.WasOnlyInMemory(l.send, r.damage) || l.flushSetting(r.node) != "" || lostUnsynced && !flushes
 	})
 }
 
@@ -300,8 +306,14 @@ func (l *observedLoss) recordFacts() {
 		election.Election, election.Reason = fact.Unclean, fact.Because(l.uncleanSetting())
 	}
 	mayBeAbsent := disktrace.Of(l.Run.Whole()).Problem != "" || l.fates[leader.node].Fate == fates.NeverWritten
+	if l.Run.IsQueue() { // no log end shows that it did not discard the message
+		mayBeAbsent = leader.neverReceived
+	}
 	if leader.node == s.Node && !l.promotedByForce() {
 		election = fact.Fact{Kind: fact.LedAgainWithout, Nodes: election.Nodes, At: election.At, Sampled: election.Sampled}
+		if l.Run.IsQueue() && len(l.replicas) == 1 { // it has no leader
+			election.Kind = fact.RestartedWithout
+		}
 	} else if slices.Equal(leader.possible, []outcome{neverHad}) && mayBeAbsent {
 		election.Kind = fact.LeaderNeverHad
 	}
@@ -361,9 +373,8 @@ func refineByFates(damage fact.Fact, copies map[string]fates.Copy) (facts []fact
 
 // discardOf states how the new leader gave up its copy. If the trace lacks that event, its last restart stands for it.
 func (l *observedLoss) discardOf(node string, c fates.Copy) fact.Fact {
-	kinds := map[fates.Fate]fact.Kind{fates.Truncated: fact.Truncated, fates.Deleted: fact.DeletedFile, fates.Overwritten: fact.Overwrote}
-	if kind, ok := kinds[c.Fate]; ok {
-		return fact.Fact{Kind: kind, Nodes: fact.On(node), At: c.At}
+	if removal, ok := removalOf(node, c); ok {
+		return removal
 	}
 	if crash := l.Run.Timeline.Last(l.window(), timeline.On(node), records.EndsProcess); crash != nil && crash.To <= l.rollback.To {
 		return fact.Fact{Kind: fact.RestartedWith, Nodes: fact.On(node), At: crash.To}
@@ -371,10 +382,16 @@ func (l *observedLoss) discardOf(node string, c fates.Copy) fact.Fact {
 	return fact.Fact{Kind: fact.HadWritten, Nodes: fact.On(node), At: l.rollback.To}
 }
 
+// removalOf states how a node itself removed its copy, if it did.
+func removalOf(node string, c fates.Copy) (_ fact.Fact, ok bool) {
+	kind, ok := map[fates.Fate]fact.Kind{fates.Truncated: fact.Truncated, fates.Deleted: fact.DeletedFile, fates.Overwritten: fact.Overwrote}[c.Fate]
+	return fact.Fact{Kind: kind, Nodes: fact.On(node), At: c.At}, ok
+}
+
 // earlierTakeover returns the new leader's term, if a sample showed it before the rollback did. It
 // returns nil if that leader may have had the message when its term began.
 func (l *observedLoss) earlierTakeover() *epochs.Term {
-	if l.register != nil || l.promotion != nil || l.replicas[0].damage != nil {
+	if !l.hasOffset || l.promotion != nil || l.replicas[0].damage != nil {
 		return nil
 	}
 	term := l.failovers.SuccessorTerm(l.send, l.rollback)
@@ -403,6 +420,9 @@ func (l *observedLoss) recordFaults(takeover *epochs.Term) {
 		effect, _ := l.effectOf(fault, nodes[0])
 		if l.Cause == NeverFlushed && (effect == dropped || l.fates[nodes[0]].Fate.LackedSync()) {
 			damage.Kind, damage.Reason = fact.LostUnflushed, fact.Because(l.flushSetting(nodes[0]))
+		}
+		if l.WasOnlyInMemory(l.send, fault) {
+			damage.Kind = fact.LostUnwritten
 		}
 		l.Events = append(l.Events, refineByFates(damage, l.fates)...)
 	}

@@ -101,8 +101,8 @@ func (l *observedLoss) evidenceFor(node string) replicaEvidence {
 	switch c := l.provenFates[node]; {
 	case c.Fate.WasWritten():
 		r, had = l.afterFate(node, c), true
-	case l.register != nil:
-		lacked = l.register.NeverReached(node, l.window())
+	case !l.hasOffset:
+		lacked = l.failovers.NeverReached(l.send, node, l.window())
 	default:
 		had, lacked = l.sampledPresence(&r)
 		lacked = lacked || records.ProvesAbsence(c, l.Run.Timeline, node, l.window())
@@ -138,6 +138,8 @@ func (l *observedLoss) effectOf(fault *histories.Strike, node string) (_ outcome
 	switch {
 	case records.HasUnknownEffects(fault):
 		return kept, false
+	case l.WasOnlyInMemory(l.send, fault):
+		return dropped, true
 	case !records.MayCostCopy(fault):
 		if l.settings.Remedies.InMemory && fault.Has(histories.Crashes|histories.Restarts) {
 			return dropped, true
@@ -157,7 +159,7 @@ func (l *observedLoss) effectOf(fault *histories.Strike, node string) (_ outcome
 }
 
 func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool {
-	return l.register == nil && slices.ContainsFunc(fault.Held, func(h histories.Held) bool {
+	return l.hasOffset && slices.ContainsFunc(fault.Held, func(h histories.Held) bool {
 		return h.Node == node && h.Part == l.send.Part && h.Flushed > l.send.Offset
 	})
 }
@@ -165,7 +167,7 @@ func (l *observedLoss) flushedBefore(fault *histories.Strike, node string) bool 
 // droppedTail reports whether a node lost enough bytes to cover the message and all later ones.
 // With exclusive, it counts only the files that belong to the message's partition alone.
 func (l *observedLoss) droppedTail(fault *histories.Strike, node string, exclusive bool) bool {
-	if l.register != nil { // its position in the file is unknown
+	if !l.hasOffset && !l.Run.IsQueue() { // a register's position in the file is unknown
 		return false
 	}
 	files, _ := fault.Dropped.Of(node, l.send.Part)
@@ -175,9 +177,7 @@ func (l *observedLoss) droppedTail(fault *histories.Strike, node string, exclusi
 			bytes += f.Bytes
 		}
 	}
-	earlier, until := l.view.AcksUntil(l.send.Node, l.send.Return-1), l.view.AcksUntil(l.send.Node, max(fault.From, l.send.Return))
-	totals := l.view.BytesAcked(l.Run, l.send.Node)
-	return bytes > totals[len(until)]-totals[len(earlier)]
+	return bytes > l.failovers.BytesAckedSince(l.send, fault.From)
 }
 
 // sampledPresence reports whether a replica was seen with the message, and whether it was seen

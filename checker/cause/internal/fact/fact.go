@@ -33,6 +33,7 @@ type Fact struct {
 	Deposed  bool         // another node already led
 	Sampled  bool         // At is the time of a sample, and so only an upper bound
 	Retried  bool         // a disk had stored an earlier attempt, and the account is about the retry alone
+	Offline  bool         // the consumers of a queue were disconnected
 	Early    checker.Kind // how a response was proven to be an early-ack, if it is one
 	At       int64
 	Nodes    Nodes
@@ -50,9 +51,10 @@ type Kind uint8
 
 // The kinds of Account.Opening.
 const (
-	Acknowledged      Kind = iota // Nodes, OneCopy, Deposed, Early, Reason
-	AcknowledgedByAll             // by the leaders of several terms
+	Acknowledged      Kind = iota // Nodes, OneCopy, Deposed, Offline, Early, Reason
+	AcknowledgedByAll             // Offline: by the leaders of several terms, or by their followers
 	Stored                        // Nodes
+	Removed                       // Nodes: confirmed a consumer's removal of the messages from a queue
 	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
 	ServedWhenDeposed             // Nodes, Reason
 	ServedAsFollower              // Nodes: stale reads
@@ -76,6 +78,9 @@ const (
 	Injected           Kind = iota + SawTxnEnd + 1 // Fault, Nodes
 	Destroyed                                      // Fault, Nodes: the fault destroyed their copies
 	LostUnflushed                                  // Fault, Nodes, Reason
+	LostUnwritten                                  // Fault, Nodes: no disk had the messages yet
+	AlsoLed                                        // Nodes: in a split brain
+	TookOver                                       // Nodes, Sampled
 	LostFileName                                   // Fault, Nodes: they had synced the messages, but not their file's directory entry
 	Kept                                           // Nodes: their logs still have the messages
 	Truncated                                      // Nodes
@@ -124,6 +129,12 @@ const (
 	NoFaultActive                                          // At: when the last one was healed, or 0
 	TopicDenied                                            // Nodes, At
 	SuccessorLacked                                        // Nodes: the leader that had already taken over
+	RivalLacked                                            // Nodes: the other leaders of a split brain
+	Stranded                                               // Nodes: a queue's drain did not read them
+	DeliveredAgain                                         // Nodes
+	DeliveredToo                                           // Nodes: another leader of a split brain
+	DroppedOffline                                         // At: the consumers disconnected; Count: the backlog at the first loss
+	WaitedOffline                                          // At: the consumers disconnected
 	DestructionUnseen                                      // no record shows how the copies were lost
 )
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
@@ -18,12 +19,14 @@ import (
 // Finder has the partitions of one run.
 type Finder struct {
 	*records.Index
-	views map[int32]*View
+	views       map[int32]*View
+	takeovers   []*Takeover // see Takeovers
+	queueLosses map[*checker.Anomaly]*QueueLoss
 }
 
 // NewFinder returns the Finder of an indexed run.
 func NewFinder(ix *records.Index) *Finder {
-	return &Finder{ix, make(map[int32]*View)}
+	return &Finder{Index: ix, views: make(map[int32]*View), queueLosses: make(map[*checker.Anomaly]*QueueLoss)}
 }
 
 // View is the state of one partition as clients and samples observed it.
@@ -37,7 +40,7 @@ type View struct {
 	mayUseProof func() bool // see records.Index
 
 	// These are filled on demand.
-	ackedBytes  map[string][]int64 // see BytesAcked
+	ackedBytes  map[string][]ackedSize // see BytesAckedSince
 	sampledEnds map[ReplicaQuery]sampledEnds
 	acksAt      map[int64][]*recorded.Send        // see AcksAtOffset
 	takeovers   map[*epochs.Term]*evidence.LogEnd // see TakeoverIn
@@ -50,7 +53,7 @@ func (f *Finder) ViewOf(part int32) *View {
 	}
 	v := &View{
 		Partition: evidence.Of(f.Run, part), isrSamples: make(map[string][]*histories.Observation),
-		ackedBytes: make(map[string][]int64), sampledEnds: make(map[ReplicaQuery]sampledEnds), mayUseProof: f.MayUseProof,
+		ackedBytes: make(map[string][]ackedSize), sampledEnds: make(map[ReplicaQuery]sampledEnds), mayUseProof: f.MayUseProof,
 		takeovers: make(map[*epochs.Term]*evidence.LogEnd), faults: f.Run.Timeline,
 	}
 	for i := range v.Samples {
@@ -60,6 +63,9 @@ func (f *Finder) ViewOf(part int32) *View {
 	}
 	if v.Replicas = v.LastReplicas; v.Replicas == nil {
 		v.Replicas = f.Run.Members(cmp.Or(f.Run.Part(part), &recorded.Part{ID: part})) // registers have no Part
+	}
+	if len(v.Replicas) == 0 && f.Run.IsQueue() {
+		v.Replicas = f.MembersOf(part)
 	}
 	for _, t := range v.Partition.Terms {
 		if t.HasLateEpoch && !f.MayUseProof() { // released group IDs were derived without that epoch
@@ -85,17 +91,32 @@ func (f *Finder) LeaderWasSampledWith(s *recorded.Send, end *evidence.LogEnd) bo
 	})
 }
 
-// BytesAcked returns the total size of the first 0, 1, 2, ... messages that a leader acknowledged.
-func (v *View) BytesAcked(run *recorded.Run, node string) []int64 {
-	totals := v.ackedBytes[node]
+// ackedSize is the total size of the messages that a leader had acknowledged by a time.
+type ackedSize struct{ at, bytes int64 }
+
+// BytesAckedSince returns the size of a message, and of those that its leader acknowledged after it until a time.
+func (f *Finder) BytesAckedSince(s *recorded.Send, until int64) int64 {
+	v := f.ViewOf(s.Part)
+	totals := v.ackedBytes[s.Node]
 	if totals == nil {
-		totals = []int64{0}
-		for i, a := range v.AcksUntil(node, histories.Never) {
-			totals = append(totals, totals[i]+run.Op(a.Invoke).Bytes)
+		totals = []ackedSize{{at: -1}}
+		add := func(ack *recorded.Send) {
+			totals = append(totals, ackedSize{ack.Return, totals[len(totals)-1].bytes + f.Run.Op(ack.Invoke).Bytes})
 		}
-		v.ackedBytes[node] = totals
+		for _, ack := range v.AcksUntil(s.Node, histories.Never) {
+			add(ack.Send)
+		}
+		if f.Run.IsQueue() {
+			for _, ack := range f.AcksBy(s.Part, s.Node, histories.Never) {
+				add(ack)
+			}
+		}
+		v.ackedBytes[s.Node] = totals
 	}
-	return totals
+	by := func(at int64) int64 {
+		return totals[sort.Search(len(totals), func(i int) bool { return totals[i].at > at })-1].bytes
+	}
+	return by(max(until, s.Return)) - by(s.Return-1)
 }
 
 // ReplicaQuery selects the samples of a replica while one node was the leader. Times are in ns.

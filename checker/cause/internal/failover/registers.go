@@ -55,7 +55,7 @@ func (l *RegisterLoss) Rollback() *evidence.LogEnd {
 	_, ended := l.ViewOf(l.Write.Part).boundsOf(own + 1)
 	// An acknowledgement shows that the sampled leader really took over.
 	tookOver := l.AcknowledgedWithin(l.Write.Part, next.Leader, max(next.From, l.LastCrashOf(next.Leader, next.To)), ended)
-	lackedWrite := l.wasRevealedInTerm(next, ended) || tookOver && l.wasMissingAt(next)
+	lackedWrite := l.wasRevealedInTerm(next, ended) || tookOver && l.wasMissingAt(l.Write, next)
 	if !lackedWrite || l.tailOutlived(next, terms[own+1:]) {
 		return nil
 	}
@@ -72,13 +72,13 @@ func (l *RegisterLoss) wasRevealedInTerm(takeover *evidence.LogEnd, ended int64)
 	return read.Node == takeover.Leader && isInTerm && !mayHaveLostIt
 }
 
-// wasMissingAt reports whether a new leader never received the write, or had it only in a form that a
+// wasMissingAt reports whether a new leader never received a write, or had it only in a form that a
 // fault before its takeover destroyed.
-func (l *RegisterLoss) wasMissingAt(takeover *evidence.LogEnd) bool {
-	node, window := takeover.Leader, timeline.Between(l.Write.Call, max(takeover.To, l.Write.Return))
-	fate := fates.Of(l.Run, l.Write, window.To)[node].Fate
-	wasWiped := l.Run.Timeline.Any(window, timeline.On(node), records.StartedSince(l.Write), timeline.Damaging(histories.HarmDisk))
-	return wasWiped || fate.LackedSync() || l.NeverReached(node, window)
+func (f *Finder) wasMissingAt(w *recorded.Send, takeover *evidence.LogEnd) bool {
+	node, window := takeover.Leader, timeline.Between(w.Call, max(takeover.To, w.Return))
+	fate := fates.Of(f.Run, w, window.To)[node].Fate
+	wasWiped := f.Run.Timeline.Any(window, timeline.On(node), records.StartedSince(w), timeline.Damaging(histories.HarmDisk))
+	return wasWiped || fate.LackedSync() || f.NeverReached(w, node, window)
 }
 
 // tailOutlived reports whether the write, or a later one of its term, was read after a takeover, which
@@ -105,13 +105,13 @@ func (l *RegisterLoss) tailOutlived(takeover *evidence.LogEnd, following []*epoc
 	return false
 }
 
-// NeverReached reports whether a node is known not to have received the write in a period that starts with its request.
-func (l *RegisterLoss) NeverReached(node string, period timeline.Interval) bool {
-	c := fates.Of(l.Run, l.Write, period.To)[node]
-	if c.Fate.WasWritten() || node == l.Write.Node {
+// NeverReached reports whether a node is known not to have received a write in a period that starts with its request.
+func (f *Finder) NeverReached(w *recorded.Send, node string, period timeline.Interval) bool {
+	c := fates.Of(f.Run, w, period.To)[node]
+	if c.Fate.WasWritten() || node == w.Node {
 		return false
 	}
-	return l.Run.Timeline.Separated(l.Write.Node, node, period) || records.ProvesAbsence(c, l.Run.Timeline, node, period)
+	return f.Run.Timeline.Separated(w.Node, node, period) || records.ProvesAbsence(c, f.Run.Timeline, node, period)
 }
 
 // IsolationOfWriter returns the network partition that left the writer without a majority from the request

@@ -286,6 +286,12 @@ func (g *Grouping) stalledBy(d *Member) *Incident {
 	if stall == nil {
 		return nil
 	}
+	isSplitBrain := func(inc *Incident) bool {
+		return inc.Members[0].Cause == diagnosis.SplitBrain && inc.To >= stall.LastGood.At
+	}
+	if inc := search.Last(g.Incidents, isSplitBrain); stall.IsSplitBrain && inc != nil && inc.Ruling.Compare(d.Ruling) <= 0 {
+		return inc
+	}
 	if anchor := g.DivergenceBefore(d); mayExplain(anchor, d) {
 		return anchor.Incident
 	}
@@ -331,7 +337,7 @@ func (g *Grouping) recurring(d *Member) *Incident {
 		return g.lostRuns[run]
 	}
 	previous := g.recurrences[g.recurrenceOf(d)]
-	if previous != nil && (d.From-previous.From <= maxRecurrenceGap || d.Cause == diagnosis.WrongComparison) {
+	if previous != nil && (d.From-previous.From <= maxRecurrenceGap || d.Cause == diagnosis.WrongComparison || g.isLostWithoutFault(d)) {
 		return previous.Incident
 	}
 	return nil
@@ -343,12 +349,18 @@ func (g *Grouping) recurrenceOf(d *Member) recurrence {
 	switch {
 	case d.Cause == diagnosis.WrongComparison: // one bug, whatever the expected value, the node and the faults
 		r.Class, r.node, r.period = checker.Nonlinearizable, "", 0
+	case g.isLostWithoutFault(d): // as at a length limit
+		r.node, r.period = "", 0
 	case d.Class.IsLoss():
 		r.node = g.writerOf(d)
 	case d.Class == checker.ReplicaDivergence && g.onsets.Of(d.Anomaly) != nil:
 		r.variant, r.node = "", g.onsets.Of(d.Anomaly).FirstBad.Node // its kind only says which scan saw it
 	}
 	return r
+}
+
+func (g *Grouping) isLostWithoutFault(d *Member) bool {
+	return g.failovers.IsLostWithoutFault(d.Anomaly) && g.MayUseProof()
 }
 
 func (g *Grouping) lostRunOf(d *Member) (_ lostRun, ok bool) {

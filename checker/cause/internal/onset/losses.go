@@ -46,7 +46,9 @@ func (f *Finder) narrowLoss(a *checker.Anomaly, o *Onset) {
 	} else {
 		return
 	}
-	f.narrowToDeletions(w, ack.Part, o)
+	if !f.Run.IsQueue() || !f.MayUseProof() { // a queue deletes consumed messages all the time
+		f.narrowToDeletions(w, ack.Part, o)
+	}
 	if o.FirstBad != noticed {
 		o.Part, o.ActiveFault = ack.Part, nil
 		o.Related = slices.DeleteFunc(o.Related, func(s Sighting) bool { return s.At > o.FirstBad.At })
@@ -110,6 +112,9 @@ func (f *Finder) narrowToLeaderWithoutWrite(w *lostWrite, o *Onset) {
 		if elected && (!log.AtLeast || f.lastWriteBefore(&s) > firstShort[*s.Epoch]) || shrank && (elected || log.Leads) {
 			o.FirstBad = Sightingf(s.Answered, log.Node, "%s led partition %d with a log end of %d, although value %d had been written at offset %d or later",
 				log.Node, s.Part, log.End, w.value, w.offset)
+			if f.Run.IsQueue() {
+				o.FirstBad.Text = fmt.Sprintf("%s led with a log that was no longer than before message %d", log.Node, w.value)
+			}
 			return
 		}
 	}

@@ -42,6 +42,7 @@ type Onset struct {
 	Related            []Sighting        // other observations of the same data
 	ActiveFault        *histories.Strike // the fault that FirstBad.Text mentions, or nil
 	OnlyCitedFaults    bool              // the cause cites every fault that matters
+	IsSplitBrain       bool              // Nodes all claimed to lead until the end
 	Stop               *exits.Stop       // the stop that the anomaly reports or results from, or nil
 	Summary            string            // extra text for the anomaly's explanation
 }
@@ -85,6 +86,12 @@ func (f *Finder) Of(a *checker.Anomaly) *Onset {
 
 // Find is like Of, but keeps no result.
 func (f *Finder) Find(a *checker.Anomaly) (o *Onset) {
+	if o = f.queueOnset(a); o != nil {
+		if a.Class == checker.LostWrite {
+			f.narrowLoss(a, o)
+		}
+		return o
+	}
 	switch a.Class {
 	case checker.LostWrite, checker.RolledBackRead, checker.Unseen, checker.WeakAckLie, checker.PollSkip,
 		checker.LostTransaction, checker.TornTransaction:

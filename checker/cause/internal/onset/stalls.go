@@ -150,6 +150,10 @@ func (f *Finder) lastAppendOf(node string) (last, overtaken Sighting) {
 // all its replicas count as lagging.
 func (f *Finder) sampledStallOnset() (first *Onset) {
 	for _, part := range slices.Sorted(maps.Keys(f.Run.Events.Observations)) {
+		if split := f.splitBrainOnset(part); split != nil && f.MayUseProof() {
+			first = split
+			break
+		}
 		first = Earlier(first, f.leaderlessOnset(part))
 		for _, n := range f.Run.Events.Unwell() {
 			if n.Note == histories.NoteUnwell { // it concerns the group, even if it names the leader
@@ -192,8 +196,8 @@ func (f *Finder) laggingOnset(part int32, node string) *Onset {
 			continue
 		}
 		if !slices.ContainsFunc(s.Logs, func(l histories.ReplicaLog) bool { return l.End > replica.End }) {
-			o.LastGood = Sightingf(s.Asked, node, "%s was level with the other replicas of partition %d, at offset %d",
-				node, part, replica.End)
+			o.LastGood = Sightingf(s.Asked, node, "%s was level with the other replicas of %s%s",
+				node, f.NameOf(part), f.atOffset(replica.End))
 			o.FirstBad, highest = Sighting{}, -1
 			continue
 		}
@@ -203,6 +207,9 @@ func (f *Finder) laggingOnset(part int32, node string) *Onset {
 		if !o.FirstBad.Seen() && replica.End < leader.End && f.isFaultFree(s.Answered, timeline.On(node)) {
 			o.FirstBad = Sightingf(s.Answered, node, "%s had stopped advancing at offset %d of partition %d, while the leader %s was at %d",
 				node, highest, part, s.Leader, leader.End)
+			if f.Run.IsQueue() {
+				o.FirstBad.Text = fmt.Sprintf("%s had stopped advancing, behind the leader %s", node, s.Leader)
+			}
 		}
 	}
 	return o
@@ -215,16 +222,24 @@ func (f *Finder) unresponsiveOnset(part int32, node string) *Onset {
 		switch log := s.Log(node); {
 		case log != nil:
 			o.LastGood, o.FirstBad =
-				Sightingf(s.Asked, node, "%s reported its replica of partition %d, at offset %d", node, part, log.End),
+				Sightingf(s.Asked, node, "%s reported its replica of %s%s", node, f.NameOf(part), f.atOffset(log.End)),
 				Sighting{}
 		case s.Replicas != nil && !slices.Contains(s.Replicas, node):
 			o.FirstBad = Sighting{}
 		case o.LastGood.Seen() && !o.FirstBad.Seen() && f.isFaultFree(s.Answered-StuckThreshold, timeline.On(node)):
 			o.FirstBad = Sightingf(s.Answered, node,
-				"%s's replica of partition %d was no longer in the samples, with no fault active on it", node, part)
+				"%s's replica of %s was no longer in the samples, with no fault active on it", node, f.NameOf(part))
 		}
 	}
 	return o
+}
+
+// atOffset continues a sentence with a log end offset, unless the log is that of a queue.
+func (f *Finder) atOffset(end int64) string {
+	if f.Run.IsQueue() {
+		return ""
+	}
+	return fmt.Sprint(", at offset ", end)
 }
 
 // leaderlessOnset locates the point from which a partition had no leader, if there is one.
@@ -234,10 +249,16 @@ func (f *Finder) leaderlessOnset(part int32) *Onset {
 		switch {
 		case s.Leader != "":
 			o.LastGood, o.FirstBad =
-				Sightingf(s.Asked, s.Leader, "%s was listed as the leader of partition %d", s.Leader, part), Sighting{}
+				Sightingf(s.Asked, s.Leader, "%s was listed as the leader of %s", s.Leader, f.NameOf(part)), Sighting{}
 		case o.LastGood.Seen() && !o.FirstBad.Seen() && f.isFaultFree(s.Answered):
-			o.FirstBad = Sightingf(s.Answered, "", "partition %d had no leader, and none was seen again", part)
+			o.FirstBad = Sightingf(s.Answered, "", "%s had no leader, and none was seen again", f.NameOf(part))
 		}
+	}
+	isWrite := func(op *histories.Op) bool {
+		return op.Part == part && (op.F == histories.Send || op.F == histories.Enqueue)
+	}
+	if o.FirstBad.Seen() && !f.Run.HasTerms() && f.lastSuccess(f.Run.End(), isWrite).At > o.FirstBad.At && f.MayUseProof() {
+		return &Onset{Part: part} // a node acted as the leader, although no sample names it
 	}
 	return o
 }

@@ -5,9 +5,11 @@ package records
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/internal/evidence"
@@ -33,6 +35,11 @@ type Index struct {
 	Logs           serverlog.Logs
 	PartitionNames map[string][]int32
 
+	Brokers  []string // see cause.System.Nodes
+	Buffered bool     // see contract.Promise.Buffered
+	// SplitBrains returns those of the run.
+	SplitBrains func() []*recorded.SplitBrain
+
 	// ForGroupIDs restricts the analysis to what cause.Analysis.ByEvent has. OmittedProofs records that this
 	// made a difference.
 	ForGroupIDs, OmittedProofs bool
@@ -40,12 +47,15 @@ type Index struct {
 	ctx    context.Context //nolint:containedctx // an analysis lasts for one call
 	GaveUp bool            // ctx ended, and some work was skipped
 
+	offline []histories.OfflinePeriod
+
 	// These are built on demand.
-	reads     map[int32][]*recorded.Read
-	writes    *writeIndex
-	registers *registerIndex
-	nodeAcks  map[replicaID][]*recorded.Send // see AcksBy
-	servedAt  map[int64]int64                // see LastServed
+	deliveries *deliveryOrder
+	reads      map[int32][]*recorded.Read
+	writes     *writeIndex
+	registers  *registerIndex
+	nodeAcks   map[replicaID][]*recorded.Send // see AcksBy
+	servedAt   map[int64]int64                // see LastServed
 }
 
 // NewIndex indexes a run. The analysis gives up when ctx ends.
@@ -53,13 +63,24 @@ func NewIndex(ctx context.Context, run *recorded.Run, j *judge.Judgement, logs s
 	return &Index{
 		ctx: ctx, Run: run, Judgement: j, Logs: logs, PartitionNames: partitionNames,
 		Groups: run.Events.Groups(), Trace: replay.TraceOf(run), Stops: exits.StopsOf(run, logs), ByRetention: foundBy(&j.Report, "retention"),
-		reads: make(map[int32][]*recorded.Read),
+		reads: make(map[int32][]*recorded.Read), offline: run.Events.OfflinePeriods(), SplitBrains: sync.OnceValue(run.SplitBrains),
 	}
 }
 
 // MembersOf returns the members of a partition's replication group.
 func (ix *Index) MembersOf(part int32) []string {
+	if len(ix.Groups) == 0 && ix.Run.IsQueue() && ix.MayUseProof() {
+		return ix.Brokers
+	}
 	return ix.Groups[histories.GroupOf(part, len(ix.Groups))]
+}
+
+// NameOf returns "partition 3", or "the queue".
+func (ix *Index) NameOf(part int32) string {
+	if ix.Run.IsQueue() {
+		return "the queue"
+	}
+	return fmt.Sprint("partition ", part)
 }
 
 // AllMembers returns a new list of the members of all replication groups, in any order.
@@ -187,10 +208,13 @@ func (ix *Index) SendOf(a *checker.Anomaly) *recorded.Send {
 	return &ix.Run.Sends[ix.Run.SendOf(a.Values[0])]
 }
 
-// LostWriteOf returns the send of an anomaly's first message, the write that a register has lost, or nil.
+// LostWriteOf returns the send of an anomaly's first message, the write that a register or a queue has lost, or nil.
 func (ix *Index) LostWriteOf(a *checker.Anomaly) *recorded.Send {
 	if a.Response > 0 && a.Class == checker.LostWrite && len(a.Values) > 0 {
 		return ix.indexRegisters().writes[a.Values[0]]
+	}
+	if s := ix.EnqueueOf(a); s != nil && ix.MayUseProof() {
+		return s
 	}
 	return ix.SendOf(a)
 }

@@ -22,7 +22,6 @@ type survivor struct {
 
 // writeIndex indexes the acknowledged writes.
 type writeIndex struct {
-	enqueues  map[int64]*recorded.Send // by value
 	compacted map[int64]*recorded.Send // by value: the puts and tombstones that were acknowledged with an offset
 	survivors map[int32][]survivor     // by partition, in order of sentAt
 }
@@ -39,14 +38,20 @@ func (ix *Index) indexWrites() *writeIndex {
 	if ix.writes != nil {
 		return ix.writes
 	}
-	x := &writeIndex{make(map[int64]*recorded.Send), make(map[int64]*recorded.Send), make(map[int32][]survivor)}
+	x := &writeIndex{make(map[int64]*recorded.Send), make(map[int32][]survivor)}
 	for i := range ix.Run.Sends {
 		if s := &ix.Run.Sends[i]; s.Type == histories.OK && ix.Run.InFinalLog(int32(i)) {
 			x.survivors[s.Part] = append(x.survivors[s.Part], survivor{s.Call, s.Return})
 		}
 	}
-	if len(ix.Run.Sends) == 0 {
-		x.addOtherWrites(ix.Run)
+	q := ix.Run.Queue()
+	for i := range q.Enqueues {
+		if s := &q.Enqueues[i]; s.Type == histories.OK && q.FirstDelivery(s.Value) != nil {
+			x.survivors[s.Part] = append(x.survivors[s.Part], survivor{s.Call, s.Return})
+		}
+	}
+	if len(ix.Run.Sends) == 0 && !ix.Run.IsQueue() {
+		x.addCompactedWrites(ix.Run)
 		x.addFinalValues(ix.indexRegisters(), ix.Run.FaultsOver)
 	}
 	for _, list := range x.survivors {
@@ -59,22 +64,11 @@ func (ix *Index) indexWrites() *writeIndex {
 	return x
 }
 
-func (x *writeIndex) addOtherWrites(run *recorded.Run) {
+func (x *writeIndex) addCompactedWrites(run *recorded.Run) {
 	for inv, done := range run.Walk() {
-		if done == nil || done.Type != histories.OK {
-			continue
-		}
-		switch inv.F {
-		case histories.Put, histories.Tombstone:
-			if done.Offset != histories.Unset {
-				x.compacted[inv.Value] = asSend(inv, done)
-			}
-		case histories.Enqueue:
-			x.enqueues[inv.Value] = asSend(inv, done)
-		case histories.Dequeue:
-			if w := x.enqueues[done.Value]; w != nil {
-				x.survivors[w.Part] = append(x.survivors[w.Part], survivor{w.Call, w.Return})
-			}
+		isWrite := inv.F == histories.Put || inv.F == histories.Tombstone
+		if isWrite && done != nil && done.Type == histories.OK && done.Offset != histories.Unset {
+			x.compacted[inv.Value] = asSend(inv, done)
 		}
 	}
 }
@@ -90,10 +84,7 @@ func (x *writeIndex) addFinalValues(registers *registerIndex, loadOver int64) {
 
 // WriteOf returns the acknowledged send, enqueue or register write of an anomaly's first value, or nil.
 func (ix *Index) WriteOf(a *checker.Anomaly) *recorded.Send {
-	switch s := ix.LostWriteOf(a); {
-	case s == nil && len(a.Values) > 0:
-		return ix.indexWrites().enqueues[a.Values[0]]
-	case s != nil && s.Type == histories.OK:
+	if s := cmp.Or(ix.LostWriteOf(a), ix.EnqueueOf(a)); s != nil && s.Type == histories.OK {
 		return s
 	}
 	return nil
@@ -133,9 +124,11 @@ func (ix *Index) AcksBy(part int32, node string, at int64) []*recorded.Send {
 		for _, w := range ix.indexRegisters().all {
 			add(w)
 		}
-		for i := range ix.Run.Sends {
-			if s := &ix.Run.Sends[i]; s.Type == histories.OK {
-				add(s)
+		for _, sends := range [][]recorded.Send{ix.Run.Sends, ix.Run.Queue().Enqueues} {
+			for i := range sends {
+				if s := &sends[i]; s.Type == histories.OK {
+					add(s)
+				}
 			}
 		}
 	}
@@ -161,7 +154,7 @@ func (ix *Index) LaterWriteSurvived(w *recorded.Send, before int64) bool {
 	return len(later) > 0 && later[0].earliestAck < before
 }
 
-// UnknownPosition is the offset of a register write. No sampled log reaches it, so no log end offset
+// UnknownPosition is the offset of a write to a register or a queue. No sampled log reaches it, so no log end offset
 // counts as a copy of the write.
 const UnknownPosition = math.MaxInt64 - 1
 

@@ -14,6 +14,7 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/wording"
 	"github.com/assay-project/assay/checker/internal/epochs"
 	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
@@ -136,7 +137,7 @@ func (b *timelineBuilder) suspectedFaults() []int {
 // addClusterChanges adds the partition's elections, and its other changes of state.
 func (b *timelineBuilder) addClusterChanges() {
 	part := b.subject.part
-	changes := slices.Concat(sampledChanges(evidence.Of(b.Run, part)), b.harnessNoteEvents(part), b.loggedElections(part))
+	changes := slices.Concat(b.leaderChanges(part), b.harnessNoteEvents(part), b.loggedElections(part))
 	slices.SortStableFunc(changes, func(x, y step) int { return onset.CompareByTime(x.Sighting, y.Sighting) })
 	changes = slices.CompactFunc(changes, func(x, y step) bool { return x.Text == y.Text && (x.At < b.from) == (y.At < b.from) })
 	room := maxChanges
@@ -149,13 +150,52 @@ func (b *timelineBuilder) addClusterChanges() {
 	b.steps = slices.Concat(b.steps, changes, b.sampledRecoveries(part))
 }
 
+// leaderChanges returns the sampled changes of a partition. Without terms, the acknowledgements show
+// its leaders instead, if there are no samples or if they alternate in a split brain.
+func (src *Source) leaderChanges(part int32) []step {
+	all := sampledChanges(evidence.Of(src.Run, part), src.Run.IsQueue())
+	if src.Run.HasTerms() {
+		return all
+	}
+	acting := src.Run.ActingLeaders(part)
+	if len(all) > 0 && len(acting.SplitBrains) == 0 || len(acting.Periods) < 2 {
+		return all
+	}
+	all = slices.DeleteFunc(all, func(s step) bool { return s.change == onset.NewTerm })
+	for i, p := range acting.Periods {
+		text := p.Node + " began to acknowledge writes"
+		if slices.ContainsFunc(acting.Periods[:i], func(earlier recorded.Leadership) bool { return earlier.To > p.From }) {
+			text = p.Node + " became a second leader (a split brain)"
+		}
+		all = append(all, termStep(p.From, p.Node, text))
+	}
+	return all
+}
+
+// addOfflinePeriods adds when a queue's consumers disconnected and returned.
+func (b *timelineBuilder) addOfflinePeriods() {
+	for _, p := range b.Run.Events.OfflinePeriods() {
+		s := step{Sighting: onset.Sighting{At: p.From, Text: "all consumers had disconnected"}, Kind: seenKind}
+		if p.From <= b.onset.FirstBad.At && b.onset.LastGood.At <= p.To && p == *b.OfflinePeriodAt(b.onset.LastGood.At) {
+			s.Relevance = Decisive
+		}
+		b.add(s)
+		if p.To != histories.Never {
+			s.At, s.Text = p.To, "the consumers could connect again"
+			b.add(s)
+		}
+	}
+}
+
 // sampledRecoveries returns the first log end that a replica reported after each of its restarts.
 func (src *Source) sampledRecoveries(part int32) (all []step) {
 	view := evidence.Of(src.Run, part)
 	for fault := range src.Run.Timeline.All(timeline.Ever(), timeline.With(histories.Crashes|histories.Restarts|histories.StopsCleanly)) {
 		for _, node := range fault.Nodes {
 			samples := view.SamplesFrom(fault.To)
-			i := slices.IndexFunc(samples, func(o histories.Observation) bool { return o.Asked >= fault.To && o.Log(node) != nil })
+			i := slices.IndexFunc(samples, func(o histories.Observation) bool {
+				return o.Asked >= fault.To && o.Log(node) != nil && !o.Log(node).IsOnlyClaim()
+			})
 			if i < 0 || src.LastCrashOf(node, samples[i].Asked) > fault.To {
 				continue
 			}
@@ -205,7 +245,7 @@ func (b *timelineBuilder) subjectFiles() (paths []string) {
 
 // sampledChanges returns the changes between consecutive samples, the harness's periodic snapshots
 // of a partition's leader, ISR and log end offsets.
-func sampledChanges(view *evidence.Partition) (all []step) {
+func sampledChanges(view *evidence.Partition, isQueue bool) (all []step) {
 	var term *epochs.Term
 	var last histories.Observation // the latest value of each field
 	ends := make(map[string]int64)
@@ -232,7 +272,7 @@ func sampledChanges(view *evidence.Partition) (all []step) {
 		}
 		switch {
 		case o.Leaderless && !last.Leaderless:
-			add("", "the partition had no leader")
+			add("", "the %s had no leader", map[bool]string{false: "partition", true: "queue"}[isQueue])
 			term, last.Leaderless = nil, true
 		case o.Leader != "" && view.TermOfSample(i) != term:
 			all = append(all, termStep(o.Answered, o.Leader, wording.Leader(o.Leader, view.TermOfSample(i).Epoch)))

@@ -121,6 +121,7 @@ func (src *Source) buildTimeline(a *checker.Anomaly, o *onset.Onset, c *judge.Ca
 	b.addResponses()
 	b.addWitnesses()
 	b.addClusterChanges()
+	b.addOfflinePeriods()
 	b.addDiskWrites()
 	b.addNodeEvents()
 	b.addLogLines(c.Name == diagnosis.NotKnown)

@@ -33,6 +33,9 @@ func (src *Source) subjectOf(a *checker.Anomaly, o *onset.Onset) subject {
 	if send != nil {
 		s.writer = send.Node
 	}
+	if l := src.onsets.Failovers.QueueLossOf(a); l != nil {
+		s.writer = l.Write.Node
+	}
 	isAboutKey := send == nil || a.Class == checker.NonmonotonicKey
 	if isAboutKey && !a.Class.IsLiveness() { // a stall's witnesses have arbitrary keys
 		s.key = src.keyOf(a)
@@ -54,7 +57,7 @@ func (src *Source) subjectOf(a *checker.Anomaly, o *onset.Onset) subject {
 	if len(a.Txns) > 0 {
 		s.txn = a.Txns[0]
 	}
-	s.name = s.describe(o.FirstBad.Node)
+	s.name = s.describe(o.FirstBad.Node, src.NameOf(s.part))
 	return s
 }
 
@@ -68,7 +71,7 @@ func (src *Source) keyOf(a *checker.Anomaly) int64 {
 	return 0
 }
 
-func (s *subject) describe(node string) string {
+func (s *subject) describe(node, partition string) string {
 	switch {
 	case s.txn > 0:
 		return fmt.Sprint("transaction ", s.txn)
@@ -83,7 +86,7 @@ func (s *subject) describe(node string) string {
 	case len(s.values) > 0:
 		return recorded.DescribeValue("message", s.values[0])
 	case s.part >= 0:
-		return fmt.Sprint("partition ", s.part)
+		return partition
 	case node != "":
 		return node
 	}

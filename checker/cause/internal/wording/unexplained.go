@@ -27,12 +27,14 @@ type Unexplained struct {
 	// were then read directly, out of Replicas.
 	Holders           []string
 	Scanned, Replicas int
+	SentOffline       int // counts the lost messages that were sent while a queue's consumers were disconnected
 
 	// For a stall: the most frequent error of its sends, and a fact.TopicDenied or a stop that explains it.
-	Error       histories.Code
-	FailedSends int
-	TopicDenied *fact.Fact
-	Stop        *exits.Stop
+	Error        histories.Code
+	FailedSends  int
+	TopicDenied  *fact.Fact
+	Stop         *exits.Stop
+	IsSplitBrain bool // Evidence shows one
 }
 
 // LossSentence describes lost messages.
@@ -45,6 +47,12 @@ func (u *Unexplained) LossSentence() string {
 	case u.Scanned > 0:
 		s += "; after the run no replica" + onlyIf(u.Scanned < u.Replicas, " that responded") + " has the message"
 	}
+	switch {
+	case u.SentOffline > 0 && u.Count == 1:
+		s += "; it was sent with no consumer connected"
+	case u.SentOffline > 0:
+		s += fmt.Sprintf("; %d of them %s sent with no consumer connected", u.SentOffline, text.Plural(u.SentOffline, "was", "were"))
+	}
 	return s + unknownCause
 }
 
@@ -56,6 +64,9 @@ func (u *Unexplained) Sentence() string {
 	}
 	if u.TopicDenied != nil {
 		return s + "; " + pronouns{}.fill(topicDenied, u.TopicDenied).String()
+	}
+	if u.IsSplitBrain {
+		return s + "; a split brain: " + u.Evidence
 	}
 	if u.Stop != nil {
 		return s + "; at " + Seconds(u.Stop.At) + " " + Stop(u.Stop) + DamagedFiles(u.Stop)

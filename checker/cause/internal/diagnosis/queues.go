@@ -1,0 +1,149 @@
+// This file explains what only a queue can do: undo the removal of a message, and drop messages while
+// its consumers are disconnected. Its other losses have the causes of observed.go.
+
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/cause/internal/failover"
+	"github.com/assay-project/assay/checker/cause/internal/records"
+	"github.com/assay-project/assay/checker/internal/search"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+)
+
+// explainQueueLoss returns nil if the evidence proves no cause.
+func (dg *diagnoser) explainQueueLoss(a *checker.Anomaly, l *failover.QueueLoss) (ex *Explanation) {
+	if l.Rollback != nil {
+		if ex = dg.explainRollback(a, l.Write, &l.Rollback.LogEnd); ex != nil {
+			ex.Origin = Origin{Rollback: &l.Rollback.LogEnd}
+		}
+	}
+	if ex == nil && (l.MayFollowFault || l.WasForwarded) {
+		ex = dg.explainLossOnAllReplicas(a, l.GoneBy)
+	}
+	if ex != nil && l.WasForwarded {
+		ex.Opening = fact.Fact{Kind: fact.AcknowledgedByAll}
+	}
+	return ex
+}
+
+// offlineLossFactor is how many times more often a queue must lose the messages that waited for a
+// disconnected consumer than others.
+const offlineLossFactor = 10
+
+// explainOfflineLosses gives a cause to the unexplained losses of messages that waited while the consumers
+// were disconnected, unless the queue lost others at a similar rate.
+func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree) {
+	var offline []*Diagnosis
+	lostOnline := 0
+	for i := range all {
+		d := &all[i]
+		switch s := dg.EnqueueOf(d.Anomaly); {
+		case d.IsExplained() || !dg.failovers.IsLostWithoutFault(d.Anomaly):
+		case dg.offlinePeriodOf(s) == nil:
+			lostOnline++
+		default:
+			offline = append(offline, d)
+		}
+	}
+	if len(offline) == 0 {
+		return
+	}
+	enqueues := dg.Run.Queue().Enqueues
+	sentOffline := search.Count(enqueues, func(s recorded.Send) bool { return dg.WasSentOffline(&s) })
+	if len(offline)*(len(enqueues)-sentOffline) < offlineLossFactor*lostOnline*sentOffline {
+		return
+	}
+	slices.SortStableFunc(offline, func(a, b *Diagnosis) int { return cmp.Compare(a.From, b.From) })
+	backlogs := make(map[*histories.OfflinePeriod]int64) // when the first lost message was sent
+	for _, d := range offline {
+		s := dg.EnqueueOf(d.Anomaly)
+		period, ex := dg.offlinePeriodOf(s), LossOf(ConsumerOffline, acknowledgedBy(s.Node), s.Return)
+		outcome := fact.Fact{Kind: fact.WaitedOffline, At: period.From}
+		if ex.Opening.Offline = dg.WasSentOffline(s); ex.Opening.Offline {
+			if _, known := backlogs[period]; !known {
+				backlogs[period] = dg.backlogAt(s.Call)
+			}
+			outcome.Kind, outcome.Count = fact.DroppedOffline, backlogs[period]
+		}
+		ex.Outcome, ex.Until = []fact.Fact{outcome}, min(period.To, dg.Run.End())
+		d.Account, d.Particulars, d.Cause = accounts.Shared(ex), ex.Particulars, ex.Cause
+	}
+}
+
+// offlinePeriodOf returns the first period without consumers in which a lost message was sent, or was still
+// waiting. It returns nil if there is none.
+func (dg *diagnoser) offlinePeriodOf(s *recorded.Send) *histories.OfflinePeriod {
+	period, other := dg.OfflinePeriodAt(s.Call), dg.Overtaking(s)
+	if period == nil || other != nil && other.Return < period.From {
+		return nil
+	}
+	return period
+}
+
+// backlogAt counts the messages that were acknowledged by a time, and first delivered after it.
+func (dg *diagnoser) backlogAt(at int64) int64 {
+	q := dg.Run.Queue()
+	return int64(search.Count(q.Enqueues, func(s recorded.Send) bool {
+		first := q.FirstDelivery(s.Value)
+		return s.Return <= at && first != nil && first.Return > at
+	}))
+}
+
+// explainRedelivery explains a message that a queue delivered again after it had confirmed its removal.
+// It returns nil if no restart or failover came in between, or if the run has such duplicates without one.
+func (dg *diagnoser) explainRedelivery(a *checker.Anomaly) *Explanation {
+	if !dg.Run.IsQueue() || !dg.MayUseProof() {
+		return nil
+	}
+	if ex := dg.explainDeliveryByRival(a); ex != nil {
+		return ex
+	}
+	removal, again := dg.UndoneRemovalOf(a)
+	if removal == nil {
+		return nil
+	}
+	takeovers := dg.failovers.TakeoversBetween(removal, again)
+	if len(takeovers) == 0 || dg.redeliversWithoutFault() {
+		return nil
+	}
+	ex := explained(RemovalUndone, fact.Fact{Kind: fact.Removed, Nodes: fact.On(removal.Node)}, removal.Return)
+	for _, t := range takeovers {
+		if t.Restart != nil {
+			since := timeline.Between(t.StoppedAt, t.To)
+			for fault := range dg.Run.Timeline.All(since, timeline.On(t.Leader), records.EndsProcess) {
+				ex.Events = append(ex.Events, ex.Cite(dg.Run, fact.Injected, fault))
+			}
+			continue
+		}
+		if fault := dg.Run.Timeline.Last(timeline.Between(removal.Call, t.To), timeline.On(t.Previous), records.MayDepose); fault != nil {
+			ex.Events = append(ex.Events, ex.Cite(dg.Run, fact.Injected, fault))
+		}
+		ex.Events = append(ex.Events, fact.Fact{Kind: fact.TookOver, Nodes: fact.On(t.Leader), At: t.To, Sampled: true})
+	}
+	ex.Events, ex.Outcome = slices.Compact(ex.Events), []fact.Fact{{Kind: fact.DeliveredAgain, Nodes: fact.On(again.Node)}}
+	ex.AddNodes(again.Node)
+	ex.Origin.takeoverOfQueue = takeovers[len(takeovers)-1]
+	return ex
+}
+
+// redeliversWithoutFault reports whether the queue undid a removal although no fault came in between. A
+// crash between another removal and its redelivery may then be a coincidence.
+func (dg *diagnoser) redeliversWithoutFault() bool {
+	if dg.hasSpontaneousRedelivery == nil {
+		dg.hasSpontaneousRedelivery = new(false)
+		for a := range dg.Judgement.Report.All() {
+			removal, again := dg.UndoneRemovalOf(a)
+			if removal != nil && removal.Node == again.Node && !dg.Run.Timeline.Any(timeline.Between(removal.Call, again.Return)) {
+				*dg.hasSpontaneousRedelivery = true
+			}
+		}
+	}
+	return *dg.hasSpontaneousRedelivery
+}

@@ -1,0 +1,274 @@
+// This file finds the rollback of a message that a queue has lost: the restart or failover after which
+// the queue went on without it. Given that, package diagnosis derives the cause as it does for a log.
+
+package failover
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause/internal/records"
+	"github.com/assay-project/assay/checker/internal/evidence"
+	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/internal/search"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
+)
+
+// Takeover is the point at which a node served a queue after its own restart, or in place of another.
+type Takeover struct {
+	evidence.LogEnd
+	Previous  string            // the node that served before
+	Restart   *histories.Strike // the first fault that had stopped the node; nil for a failover
+	StoppedAt int64             // when Previous was stopped or replaced, in ns
+	// lastKept is when the last message was sent that Previous acknowledged before StoppedAt, and that
+	// was delivered after the takeover. It is -1 until it is needed.
+	lastKept int64
+}
+
+// QueueLoss is the evidence about one message that a queue has lost.
+type QueueLoss struct {
+	// Write is its enqueue. If a follower forwarded it, Node is the leader and WasForwarded is set.
+	Write        *recorded.Send
+	WasForwarded bool
+	GoneBy       int64 // see records.Index.GoneBy
+	// Rollback is the takeover that lost it, or nil. MayFollowFault means that one may have.
+	Rollback       *Takeover
+	MayFollowFault bool
+}
+
+// QueueLossOf returns nil for any other anomaly, and in the analysis of group IDs.
+func (f *Finder) QueueLossOf(a *checker.Anomaly) *QueueLoss {
+	if l := f.queueLossOf(a); l != nil && f.MayUseProof() {
+		return l
+	}
+	return nil
+}
+
+// IsLostWithoutFault reports whether a queue lost a message that no restart or failover can have taken.
+func (f *Finder) IsLostWithoutFault(a *checker.Anomaly) bool {
+	l := f.queueLossOf(a)
+	return l != nil && !l.MayFollowFault
+}
+
+func (f *Finder) queueLossOf(a *checker.Anomaly) *QueueLoss {
+	if l, known := f.queueLosses[a]; known {
+		return l
+	}
+	w := f.EnqueueOf(a)
+	if w == nil {
+		return nil
+	}
+	l := &QueueLoss{Write: w, GoneBy: f.GoneBy(w)}
+	if leader := f.leaderBehind(w); leader != w.Node {
+		w.Node, l.WasForwarded = leader, w.Node != ""
+	}
+	suspects := f.suspectedTakeovers(l)
+	l.Rollback, l.MayFollowFault = f.chooseRollback(l, suspects), len(suspects) > 0
+	f.queueLosses[a] = l
+	return l
+}
+
+// leaderBehind returns the sampled leader to which a node forwarded a write, or else that node.
+func (f *Finder) leaderBehind(w *recorded.Send) string {
+	before, after := f.ViewOf(w.Part).SamplesAround(w.Call, w.Return)
+	mayHaveLed := slices.Contains(before.Leaders(), w.Node) || slices.Contains(after.Leaders(), w.Node)
+	if before.Leader == "" || mayHaveLed || f.Run.Timeline.Separated(w.Node, before.Leader, timeline.Between(w.Call, w.Return)) {
+		return w.Node
+	}
+	return before.Leader
+}
+
+// suspectedTakeovers follows a message from leader to leader. It returns the takeovers before the queue
+// passed over it, since the last one that it must have survived.
+func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
+	holder := l.Write.Node
+	for _, t := range f.Takeovers() {
+		if t.Previous != holder || t.StoppedAt > l.GoneBy || !f.follows(t, l.Write) {
+			continue
+		}
+		holder = t.Leader
+		lackedSync := fates.Of(f.Run, l.Write, t.To)[t.Leader].Fate.LackedSync() // a later write may survive by chance
+		if (f.lastKept(t) > l.Write.Return || f.wasDelivered(l.Write, t.From)) && !lackedSync {
+			suspects = nil
+		} else if !f.wasSkippedOnDisk(l.Write, t.StoppedAt) {
+			suspects = append(suspects, t)
+		}
+	}
+	return suspects
+}
+
+// follows reports whether a takeover came after a write, or had deposed the node that acknowledged it.
+func (f *Finder) follows(t *Takeover, w *recorded.Send) bool {
+	if t.Restart == nil {
+		return t.To > w.Return || f.Run.Timeline.Separated(t.Previous, t.Leader, timeline.Between(t.To, w.Return))
+	}
+	if t.Restart.To < w.Return {
+		return false
+	}
+	return records.StartedSince(w)(t.Restart) || fates.Of(f.Run, w, t.To)[t.Leader].Fault == t.Restart
+}
+
+// chooseRollback returns the first takeover whose leader provably lacked the message. Otherwise it
+// returns the first whose leader may have lacked it, unless a later one can have destroyed it.
+func (f *Finder) chooseRollback(l *QueueLoss, suspects []*Takeover) *Takeover {
+	var possible []*Takeover
+	for _, t := range suspects {
+		inMemory := t.Restart != nil && f.WasOnlyInMemory(l.Write, t.Restart)
+		if inMemory || f.wasMissingAt(l.Write, &t.LogEnd) {
+			return t
+		}
+		window := timeline.Between(l.Write.Call, t.To)
+		wasDamaged := f.Run.Timeline.Any(window, timeline.On(t.Leader), records.MayCostCopy, records.StartedSince(l.Write))
+		hasCopy := fates.Of(f.Run, l.Write, t.To)[t.Leader].Fate == fates.Intact
+		if !hasCopy && (t.Restart == nil || wasDamaged) {
+			possible = append(possible, t)
+		}
+	}
+	switch {
+	case len(suspects) == 1:
+		return suspects[0]
+	case len(possible) == 1, len(possible) > 1 && possible[0].Restart != nil: // the bytes that it dropped decide
+		return possible[0]
+	}
+	return nil
+}
+
+func (f *Finder) wasDelivered(w *recorded.Send, since int64) bool {
+	for d := range f.Run.Queue().Deliveries(w.Value) {
+		if d.Call >= since {
+			return true
+		}
+	}
+	return false
+}
+
+// lastKept returns the value of Takeover.lastKept.
+func (f *Finder) lastKept(t *Takeover) int64 {
+	if t.lastKept >= 0 {
+		return t.lastKept
+	}
+	t.lastKept = 0
+	for _, w := range slices.Backward(f.AcksBy(0, t.Previous, t.StoppedAt)) {
+		if w.Return < t.lastKept {
+			break
+		}
+		if f.wasDelivered(w, t.From) {
+			t.lastKept = max(t.lastKept, w.Call)
+		}
+	}
+	return t.lastKept
+}
+
+// wasSkippedOnDisk reports whether no disk shows a message, although its node had written its next one by
+// some time. The node had then dropped it already.
+func (f *Finder) wasSkippedOnDisk(w *recorded.Send, until int64) bool {
+	trace, acks := disktrace.Of(f.Run.Whole()), f.AcksBy(w.Part, w.Node, until)
+	later := acks[sort.Search(len(acks), func(i int) bool { return acks[i].Return > w.Return }):]
+	next := slices.IndexFunc(later, func(s *recorded.Send) bool { return s.Call > w.Return })
+	if next < 0 || len(trace.Copies(w.Value, w.Call)) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(trace.Copies(later[next].Value, later[next].Call), func(c disktrace.Copy) bool {
+		return c.Node == w.Node && c.Written <= until
+	})
+}
+
+// Takeovers returns those of a queue, in order of time.
+func (f *Finder) Takeovers() []*Takeover {
+	if f.takeovers != nil {
+		return f.takeovers
+	}
+	all := f.failovers()
+	for fault := range f.Run.Timeline.All(timeline.Ever(), records.EndsProcess) {
+		for _, node := range fault.Nodes {
+			at := f.firstResponse(node, fault.To)
+			isKnown := slices.ContainsFunc(all, func(t *Takeover) bool { return t.Restart != nil && t.Leader == node && t.To == at })
+			_, after := f.ViewOf(0).SamplesAround(at, at)
+			isFollower := after.Leader != "" && !slices.Contains(after.Leaders(), node)
+			if at != histories.Never && !isKnown && !isFollower {
+				end := evidence.LogEnd{Leader: node, Offset: histories.Unset, From: fault.To, To: at}
+				all = append(all, &Takeover{LogEnd: end, Previous: node, Restart: fault, StoppedAt: fault.From, lastKept: -1})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *Takeover) int { return cmp.Compare(a.To, b.To) })
+	f.takeovers = all
+	return all
+}
+
+// failovers returns the changes of a queue's leader. The start of a split brain is none, nor is an
+// election after which the queue served no consumer.
+func (f *Finder) failovers() []*Takeover {
+	all := []*Takeover{}
+	lastServed := search.Last(f.Run.Queue().Dequeues, func(d recorded.Dequeue) bool { return d.Succeeded() }).Return
+	add := func(previous string, end evidence.LogEnd) {
+		if end.Leader != previous && end.From < lastServed {
+			all = append(all, &Takeover{LogEnd: end, Previous: previous, StoppedAt: end.From, lastKept: -1})
+		}
+	}
+	if terms := f.ViewOf(0).Terms; len(terms) > 0 && len(f.SplitBrains()) == 0 {
+		for i := 1; i < len(terms); i++ {
+			add(terms[i-1].Leader, *f.TakeoverIn(0, i))
+		}
+		return all
+	}
+	var last recorded.Leadership
+	for i, p := range f.Run.ActingLeaders(0).Periods {
+		if i > 0 && last.To <= p.From {
+			add(last.Node, evidence.LogEnd{Leader: p.Node, Offset: histories.Unset, From: min(p.Since, last.To+1), To: p.From})
+		}
+		if p.To > last.To {
+			last = p
+		}
+	}
+	return all
+}
+
+// firstResponse returns when a node first served a request that was sent after a time, or histories.Never.
+func (f *Finder) firstResponse(node string, since int64) int64 {
+	first, acks, dequeues := int64(histories.Never), f.AcksBy(0, node, histories.Never), f.Run.Queue().Dequeues
+	acks = acks[len(f.AcksBy(0, node, since)):]
+	if i := slices.IndexFunc(acks, func(s *recorded.Send) bool { return s.Call >= since }); i >= 0 {
+		first = acks[i].Return
+	}
+	for i := sort.Search(len(dequeues), func(i int) bool { return dequeues[i].Return > since }); i < len(dequeues) && dequeues[i].Return < first; i++ {
+		if d := &dequeues[i]; d.Node == node && d.Succeeded() && d.Call >= since {
+			return d.Return
+		}
+	}
+	return first
+}
+
+// TakeoversBetween returns the takeovers that can have undone a removal before a redelivery. A restored
+// message is the oldest in the queue, so a takeover after which the queue served others for longer than
+// messages stay overtaken does not count, unless it is the last.
+func (f *Finder) TakeoversBetween(removal, again *recorded.Dequeue) (between []*Takeover) {
+	for _, t := range f.Takeovers() {
+		followsRemoval := t.To > removal.Return && (t.Restart == nil || t.Restart.To >= removal.Return)
+		isInvolved := t.Restart == nil || t.Leader == removal.Node || t.Leader == again.Node
+		if !followsRemoval || t.From > again.Return || !isInvolved {
+			continue
+		}
+		if n := len(between); n > 0 && f.deliveredWithin(between[n-1].To, t.StoppedAt-f.OvertakingTolerance()) {
+			between = nil
+		}
+		between = append(between, t)
+	}
+	return between
+}
+
+// deliveredWithin reports whether a queue delivered a message for the first time in a period.
+func (f *Finder) deliveredWithin(from, to int64) bool {
+	q := f.Run.Queue()
+	for i := sort.Search(len(q.Dequeues), func(i int) bool { return q.Dequeues[i].Return >= from }); i < len(q.Dequeues) && q.Dequeues[i].Return <= to; i++ {
+		if d := &q.Dequeues[i]; d.IsDelivery() && q.FirstDelivery(d.Value) == d {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,300 @@
+package cause_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
+	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
+	"github.com/assay-project/assay/internal/records/disktrace"
+	"github.com/assay-project/assay/workloads/queue"
+)
+
+// queueRun is a run of a queue without samples. Its messages count from 1, and times are in seconds.
+type queueRun struct {
+	raftRun
+	system cause.System
+	last   int64
+}
+
+func newQueueRun(nodes ...string) *queueRun {
+	return &queueRun{raftRun: raftRun{Builder: histtest.New()}, system: cause.System{Nodes: nodes}}
+}
+
+// enqueue has a node acknowledge n messages of several clients, and returns them.
+func (r *queueRun) enqueue(at float64, node string, n int) (values []int64) {
+	r.At(seconds(at))
+	for range n {
+		r.last++
+		r.Enqueue(int(r.last%3), r.last).On(node).Done()
+		values = append(values, r.last)
+	}
+	return values
+}
+
+// enqueueStored is like enqueue, and adds the messages to the trace of the node's disk.
+func (r *queueRun) enqueueStored(at float64, node string, n int, syncs bool) []int64 {
+	values := r.enqueue(at, node, n)
+	for _, value := range values {
+		r.store(at+0.01, value, syncs, node)
+	}
+	return values
+}
+
+func (r *queueRun) dequeue(at float64, node string, values ...int64) {
+	r.At(seconds(at))
+	for _, value := range values {
+		r.Dequeue(5).On(node).Got(value)
+	}
+}
+
+// serve has a node acknowledge and deliver one message.
+func (r *queueRun) serve(at float64, node string) {
+	r.dequeue(at+0.1, node, r.enqueue(at, node, 1)...)
+}
+
+// splitBrain has n1 and n2 acknowledge messages in turn, during a partition from 2 s to 5 s.
+func (r *queueRun) splitBrain() (onFirst, onSecond []int64) {
+	heal := r.inject(2, "partition", "n1")
+	for at := 3.0; at < 4; at += 0.25 {
+		onFirst, onSecond = append(onFirst, r.enqueue(at, "n1", 1)...), append(onSecond, r.enqueue(at+0.1, "n2", 1)...)
+	}
+	heal(5)
+	return onFirst, onSecond
+}
+
+// incidents ends the run with a drain of a node, which is empty.
+func (r *queueRun) incidents(t *testing.T, drained string) []judge.Incident {
+	r.At(20 * time.Second).Recovered("")
+	for _, at := range []float64{21, 90} {
+		r.dequeue(at, drained, histories.Unset)
+	}
+	run := recorded.Of(r.History())
+	if r.disk != nil {
+		disktrace.Attach(run, r.trace(t))
+	}
+	j := judge.Judge(t.Context(), judge.Input{History: run, Rules: queue.Judging})
+	analysis := cause.Analyze(t.Context(), run, &j, r.system)
+	requireCompleteIncidents(t, j.Anomalies, analysis.Incidents)
+	for i := range analysis.Incidents {
+		c := &analysis.Incidents[i].Cause
+		require.False(t, analysis.Incidents[i].Unanalyzed, c.Text)
+		require.Empty(t, contradictions(run, anomaliesOf(&j), c), c.Text)
+		require.NotRegexp(t, `offset|partition \d`, c.Text)
+	}
+	return slices.DeleteFunc(analysis.Incidents, func(inc judge.Incident) bool { return inc.Class == checker.Stall })
+}
+
+type queueCase struct {
+	build       func(*queueRun)
+	cause, text string
+}
+
+func (c queueCase) check(t *testing.T, r *queueRun, drained string) {
+	r.dequeue(0.6, "n1", r.enqueue(0.5, "n1", 3)...)
+	c.build(r)
+	incidents := r.incidents(t, drained)
+	require.Len(t, incidents, 1)
+	require.Equal(t, c.cause, incidents[0].Cause.Name, incidents[0].Cause.Text)
+	require.Contains(t, incidents[0].Cause.Text, c.text)
+}
+
+func TestLossesOfAQueueOnOneNode(t *testing.T) {
+	crash := func(r *queueRun, fault string) {
+		r.inject(2, fault, "n1")(3)
+		r.serve(4, "n1")
+	}
+	const unflushed = "2 messages were lost: n1 acknowledged them at 1.0 s, lost power at 2.0 s before they were flushed, and restarted without them by 4.0 s."
+	for name, c := range map[string]queueCase{
+		"unsynced writes": {func(r *queueRun) {
+			r.enqueueStored(1, "n1", 2, false)
+			crash(r, "power")
+		}, cause.NeverFlushed, unflushed},
+		"unrecognized writes": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			crash(r, "power")
+		}, cause.NeverFlushed, unflushed},
+		"synced writes": {func(r *queueRun) {
+			r.enqueueStored(1, "n1", 2, true)
+			crash(r, "power")
+		}, cause.NotKnown, "n1 served the queue without message 4"},
+		"a wipe": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			crash(r, "wipe")
+		}, cause.NeverCopied, "its disk was wiped at 2.0 s"},
+		"a kill before the write": {func(r *queueRun) {
+			r.store(0.5, 1, true, "n1")
+			r.enqueue(1, "n1", 2)
+			crash(r, "kill")
+		}, cause.NeverFlushed, "was killed at 2.0 s while they were only in memory"},
+		"a kill after the write": {func(r *queueRun) {
+			r.enqueueStored(1, "n1", 2, false)
+			crash(r, "kill")
+		}, cause.NotKnown, ""},
+		"a kill without a trace": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			crash(r, "kill")
+		}, cause.NotKnown, ""},
+		"a kill of a broker that needs a clean shutdown": {func(r *queueRun) {
+			r.system.Buffered = true
+			r.enqueue(1, "n1", 2)
+			crash(r, "kill")
+		}, cause.NeverFlushed, "only in memory"},
+		"a power loss after a kill that they survived": {func(r *queueRun) {
+			r.enqueueStored(1, "n1", 2, false)
+			r.inject(1.3, "kill", "n1")(1.4)
+			r.enqueueStored(1.5, "n1", 1, false)
+			crash(r, "power")
+		}, cause.NeverFlushed, "lost power at 2.0 s"},
+		"a wipe after the queue had passed over them": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			r.serve(1.2, "n1")
+			crash(r, "wipe")
+		}, cause.NotKnown, "n1 delivered the later message 6, and never message 4"},
+		"a power loss that a later message survived": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			later := r.enqueue(1.2, "n1", 1)
+			r.inject(2, "power", "n1")(3)
+			r.dequeue(4, "n1", later...)
+		}, cause.NotKnown, ""},
+		"a length limit, with faults in between": {func(r *queueRun) {
+			for at := 1.0; at < 15; at += 7 {
+				r.enqueue(at, "n1", 100)
+				r.serve(at+1, "n1")
+				r.inject(at+2, "kill", "n1")(at + 3)
+			}
+		}, cause.NotKnown, "200 messages were lost"},
+	} {
+		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1"), "n1") })
+	}
+}
+
+func TestLossesWhileConsumersAreOffline(t *testing.T) {
+	offline := func(r *queueRun, from float64, during func()) {
+		r.At(seconds(from)).Did(histories.NewNote(histories.NoteConsumersOffline))
+		during()
+		r.At(seconds(from + 3)).Did(histories.NewNote(histories.NoteConsumersOnline))
+	}
+	for name, c := range map[string]queueCase{
+		"a length limit, twice": {func(r *queueRun) {
+			for _, at := range []float64{1, 11} {
+				var kept []int64
+				offline(r, at, func() { kept = r.enqueue(at+0.5, "n1", 10); r.enqueue(at+1, "n1", 20) })
+				r.dequeue(at+4, "n1", kept...)
+				r.serve(at+5, "n1")
+			}
+		}, cause.ConsumerOffline, "40 messages were lost, 20 of them as follows: n1 acknowledged them, with no consumer connected, at 2.0 s, " +
+			"and never delivered them; the consumers had disconnected at 1.0 s, and the queue kept 10 messages"},
+		"as many losses with a consumer": {func(r *queueRun) {
+			offline(r, 1, func() { r.enqueue(2, "n1", 2) })
+			r.serve(5, "n1")
+			r.enqueue(6, "n1", 5)
+			r.serve(7, "n1")
+		}, cause.NotKnown, "2 of them were sent with no consumer connected"},
+		"a power loss": {func(r *queueRun) {
+			offline(r, 1, func() { r.enqueue(1.5, "n1", 2); r.inject(2, "power", "n1")(3) })
+			r.serve(5, "n1")
+		}, cause.NeverFlushed, "n1 acknowledged them, with no consumer connected, at 1.5 s, lost power at 2.0 s"},
+	} {
+		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1"), "n1") })
+	}
+}
+
+func TestLossesOfAReplicatedQueue(t *testing.T) {
+	failOver := func(r *queueRun, fault string, nodes ...string) {
+		r.inject(2, fault, nodes...)(3)
+		r.serve(4, "n2")
+	}
+	for name, c := range map[string]queueCase{
+		"a failover": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			failOver(r, "kill", "n1")
+		}, cause.CutOff, "n1 acknowledged them at 1.0 s, was killed at 2.0 s, and n2 was elected without them by 4.0 s"},
+		"a sampled failover of forwarded messages": {func(r *queueRun) {
+			r.sample(0.7, "n1", 1)
+			r.enqueue(1, "n2", 2)
+			r.sample(1.5, "n1", 1)
+			r.inject(2, "kill", "n1")(3)
+			r.sample(3.5, "n2", 2)
+			r.serve(4, "n2")
+		}, cause.CutOff, "they were acknowledged at 1.0 s, n1 was killed at 2.0 s"},
+		"a wipe of the leader": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			failOver(r, "wipe", "n1")
+		}, cause.NeverCopied, "its disk was wiped at 2.0 s"},
+		"a wipe of both": {func(r *queueRun) {
+			r.store(1.1, r.enqueueStored(1, "n1", 1, true)[0], true, "n2")
+			failOver(r, "wipe", "n1", "n2")
+		}, cause.AllCopiesDestroyed, "the disks of n1 and n2 were wiped"},
+		"a power loss of both": {func(r *queueRun) {
+			r.store(1.1, r.enqueueStored(1, "n1", 1, false)[0], false, "n2")
+			failOver(r, "power", "n1", "n2")
+		}, cause.NeverFlushed, "n1 and n2 lost power at 2.0 s before it was flushed"},
+		"a split brain that strands messages": {func(r *queueRun) {
+			_, onSecond := r.splitBrain()
+			r.dequeue(6, "n2", onSecond...)
+		}, cause.SplitBrain, "4 messages were lost: after n1 was partitioned at 2.0 s, n1 acknowledged them from 3.0 s to 3.8 s, " +
+			"and n2 also acted as the leader from 3.1 s on; the drain did not reach n1, which may still have them."},
+		"a split brain whose loser deletes its messages": {func(r *queueRun) {
+			onFirst, onSecond := r.splitBrain()
+			for _, value := range onFirst {
+				r.store(4, value, true, "n1")
+			}
+			r.disk = append(r.disk, disktrace.Record{Time: 55e8, Node: "n1", Kind: disktrace.KindTruncate, File: 1, Numbers: onFirst})
+			r.dequeue(6, "n2", onSecond...)
+		}, cause.SplitBrain, "n1 truncated them at 5.5 s; n2 went on without them"},
+		"a split brain whose winner drops a message": {func(r *queueRun) {
+			onFirst, onSecond := r.splitBrain()
+			r.dequeue(6, "n2", slices.Concat(onFirst, onSecond[1:])...)
+		}, cause.NotKnown, ""},
+		"a split brain in which both deliver": {func(r *queueRun) {
+			waiting := r.enqueue(1, "n1", 1)
+			onFirst, onSecond := r.splitBrain()
+			r.dequeue(5.1, "n1", slices.Concat(waiting, onFirst)...)
+			r.dequeue(6, "n2", slices.Concat(waiting, onSecond)...)
+		}, cause.SplitBrain, "n2 delivered it too"},
+	} {
+		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1", "n2"), "n2") })
+	}
+}
+
+func TestUndoneRemovalsNameTheirCrash(t *testing.T) {
+	remove := func(r *queueRun, at float64) []int64 {
+		values := r.enqueue(at, "n1", 2)
+		r.dequeue(at+0.5, "n1", values...)
+		return values
+	}
+	for name, c := range map[string]queueCase{
+		"not the latest crash": {func(r *queueRun) {
+			removed := remove(r, 1)
+			r.inject(2, "power", "n1")(3)
+			r.dequeue(4, "n1", removed...)
+			r.inject(5, "kill", "n1")(6)
+		}, cause.RemovalUndone, "2 messages were duplicated: n1 confirmed their removal at 1.5 s, and lost power at 2.0 s; n1 then delivered them again."},
+		"not a crash that the removal survived": {func(r *queueRun) {
+			removed := remove(r, 1)
+			r.inject(2, "kill", "n1")(3)
+			r.serve(4, "n1")
+			r.inject(5, "power", "n1")(6)
+			r.dequeue(7, "n1", removed...)
+		}, cause.RemovalUndone, "at 1.5 s, and lost power at 5.0 s; n1 then"},
+		"a failover": {func(r *queueRun) {
+			removed := remove(r, 1)
+			r.inject(2, "kill", "n1")(3)
+			r.dequeue(4.5, "n2", append(removed, r.enqueue(4, "n2", 1)...)...)
+		}, cause.RemovalUndone, "was killed at 2.0 s, and n2 took over by 4.0 s; n2 then delivered them again"},
+		"no crash in between": {func(r *queueRun) {
+			r.inject(0.8, "kill", "n1")(0.9)
+			r.dequeue(2, "n1", remove(r, 1)...)
+		}, cause.NotKnown, ""},
+	} {
+		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1", "n2"), "n1") })
+	}
+}
