@@ -23,7 +23,8 @@ build test: export GOGC ?= 400
 
 # The passes of `make integration`. Real systems run in real time, so they come last, when the machine is quiet.
 PASSES = integration-race integration-harness integration-broker integration-clients integration-packaging \
-	integration-browser integration-real integration-service integration-own-server integration-databases integration-defaults
+	integration-browser integration-real integration-service integration-own-server integration-databases \
+	integration-mosquitto integration-queues integration-defaults
 
 .NOTPARALLEL:
 .PHONY: all build install demo check test example integration $(PASSES) systems race linter lint matrix table findings findings-sample
@@ -122,6 +123,15 @@ integration-databases:
 	cd examples/databases && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && ./images.sh && $(TEST) -count=1 -p 1 ./... && \
 		PATH="$$(pg_config --bindir):$$PATH" $(TEST) -count=1 -run FailoverLosesNothing ./postgres -env linux
 
+# Mosquitto from conda-forge, in a container and in namespaces.
+integration-mosquitto:
+	cd examples/queues && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && mosquitto/image.sh && \
+		$(TEST) -count=1 -run '^TestMosquitto$$' ./mosquitto && $(TEST) -count=1 -skip '^TestMosquitto$$' ./mosquitto -env linux
+
+# Mosquitto, and a pair of Artemis brokers from Maven Central.
+integration-queues: integration-mosquitto
+	cd examples/queues && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && mvn -q -B -f artemis package && $(TEST) -count=1 ./artemis
+
 # The table that defines what a test without options detects. Each row starts two clusters, which mostly wait.
 integration-defaults:
 	$(TEST) -timeout 50m -count=1 -parallel 3 -v ./ci/defaults
@@ -145,7 +155,7 @@ linter:
 	$(GO) build -modfile=ci/tools/go.mod '-gcflags=github.com/...=-N -l -dwarf=false' '-ldflags=-s -w' -o $(LINT) \
 		github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv examples/databases
+MODULES = . ci/e2e ci/kubernetes ci/browser examples/kfake examples/raftkv examples/databases examples/queues
 lint: linter
 	status=0; for module in $(MODULES); do (cd $$module && $(LINT) run ./...) || status=1; done; \
 		GOOS=linux $(LINT) run ./ci/defaults/testdata/server || status=1; exit $$status

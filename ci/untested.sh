@@ -21,7 +21,7 @@ fi
 
 if [ "${1-}" = commit ]; then
 	untested "the reduced sizes of the fast suite outside the broker: plain make test does that"
-	untested "the broker's long sweeps, Kafka clients, packaging, the table of defaults, the matrix and the mutants: the workflows do that (see ci/README.md)"
+	untested "the broker's long sweeps, Kafka clients, packaging, Artemis, the table of defaults, the matrix and the mutants: the workflows do that (see ci/README.md)"
 fi
 
 # With CI=true, a test whose tool is missing has already failed.

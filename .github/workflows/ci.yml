@@ -23,7 +23,7 @@ jobs:
           - { targets: integration-harness, cache: plain }
           - { targets: integration-broker, cache: plain }
           - { targets: integration-clients integration-service integration-databases, cache: plain }
-          - { targets: integration-packaging integration-browser, cache: plain }
+          - { targets: integration-packaging integration-browser integration-queues, cache: plain }
           - { targets: integration-real integration-own-server findings-sample, cache: plain }
           - { targets: integration-defaults, cache: plain }
           - { targets: matrix mutants-sample example, cache: plain }
@@ -39,7 +39,7 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
-      - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
+      - uses: mamba-org/setup-micromamba@v2 # for Valkey and Mosquitto
       # One cache a day: one for each commit would evict the nightly run's failure history.
       - id: today
         run: date -u +date=%F >> "$GITHUB_OUTPUT"

@@ -100,7 +100,7 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
-      - uses: mamba-org/setup-micromamba@v2 # for the Valkey target file
+      - uses: mamba-org/setup-micromamba@v2 # for Valkey and Mosquitto
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" "RAPID_SEED=$SEED" .ci/run ${{ matrix.targets }} # it installs packages
         env:
           SEED: ${{ github.run_number }}000000

@@ -1,12 +1,14 @@
 protocol: amqp1
 guarantee: leader-flushed # a primary continues without its backup, but a stale backup never takes over
-election-timeout: 8s
+election-timeout: 10s
 exits: [isolated, deposed] # a broker stops when it loses the lock
 queue: {redelivery-timeout: 60s} # the time to notice a dead connection
 nodes: 2
 ports: {client: 61616, jolokia: 8778}
 ready: {port: jolokia, timeout: 60s} # a backup does not listen for clients
-options: {arbiter: LOCK_MANAGER} # with QUORUM_VOTING, a pair has no protection from a split brain
+options:
+  arbiter: LOCK_MANAGER # with QUORUM_VOTING, a pair has no protection from a split brain
+  connection_ttl: 8000 # longer than the ZooKeeper session, as by default
 command: >-
   java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp {{.dir}}/lib/* -Dorg.slf4j.simpleLogger.log.org.apache.activemq.audit=off
   -javaagent:{{.dir}}/lib/jolokia-agent-jvm-javaagent.jar=host={{.host}},discoveryEnabled=false
@@ -27,7 +29,7 @@ files:
     connectorConfigurations.{{.name}}.params.host={{.host}}
     {{end}}clusterConfigurations.pair.connectorName={{.name}}
     clusterConfigurations.pair.staticConnectors={{if .index}}n1{{else}}n2{{end}}
-    clusterConfigurations.pair.connectionTTL=3000
+    clusterConfigurations.pair.connectionTTL={{.options.connection_ttl}}
     clusterConfigurations.pair.clientFailureCheckPeriod=500
     addressConfigurations.assay.routingTypes=ANYCAST
     addressConfigurations.assay.queueConfigs.assay.routingType=ANYCAST
@@ -37,7 +39,7 @@ files:
     {{if eq .options.arbiter "LOCK_MANAGER"}}
     HAPolicyConfiguration.distributedManagerConfiguration.className=org.apache.activemq.artemis.lockmanager.zookeeper.CuratorDistributedLockManager
     HAPolicyConfiguration.distributedManagerConfiguration.properties.connect-string={{.auxiliary.zookeeper.host}}:2181
-    HAPolicyConfiguration.distributedManagerConfiguration.properties.session-ms=6000
+    HAPolicyConfiguration.distributedManagerConfiguration.properties.session-ms=5000
     {{else if not .index}}HAPolicyConfiguration.checkForActiveServer=true{{end}}
 auxiliary:
   zookeeper:

@@ -7,22 +7,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/assaytest"
+	"github.com/assay-project/assay/experiment"
 )
 
-func spec(arbiter string) assaytest.Spec {
-	return assaytest.Spec{Env: "linux", Target: "artemis.yaml", Rate: 50, Options: map[string]string{"arbiter": arbiter}}
+func partition(arbiter string) assaytest.Spec {
+	return assaytest.Spec{
+		Env: "linux", Target: "artemis.yaml", Options: map[string]string{"arbiter": arbiter},
+		Plan: experiment.PlanFile{File: "partition.yaml"}, Time: 28 * time.Second, Rate: 50,
+	}
 }
 
-func TestLockManager(t *testing.T) {
-	s := spec("LOCK_MANAGER")
-	s.Time, s.Nemesis = 60*time.Second, []string{"kill:leader", "partition:leader", "power:all"}
-	assaytest.Run(t, s, assaytest.With(Catalog))
+// The isolated primary loses its lock and exits, and the backup has all its messages.
+func TestLockManagerFailsOver(t *testing.T) {
+	assaytest.Run(t, partition("LOCK_MANAGER"), assaytest.With(Catalog))
 }
 
 // The backup of a single pair has no other broker to ask, so it activates beside the primary.
 func TestQuorumVotingHasSplitBrain(t *testing.T) {
-	s := spec("QUORUM_VOTING")
-	s.Time, s.Plan.File = 28*time.Second, "partition.yaml"
-	res := assaytest.Run(t, s, assaytest.With(Catalog), assaytest.ExpectInvalid())
-	require.EqualValues(t, "split-brain", res.Summary.Incidents[0].Cause.Name)
+	res := assaytest.Run(t, partition("QUORUM_VOTING"), assaytest.With(Catalog), assaytest.ExpectInvalid())
+	require.Equal(t, "split-brain", res.Summary.Incidents[0].Cause.Name)
 }

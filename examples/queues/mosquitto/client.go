@@ -4,8 +4,6 @@ package mosquitto
 
 import (
 	"context"
-	"io"
-	"math"
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
@@ -19,11 +17,12 @@ var Catalog = systems.CatalogWith("mqtt", systems.WithQueue(connect))
 
 const topic = "assay"
 
+// conn sends CONNECT in its first call, because only a consumer has a session.
 type conn struct {
-	client   *paho.Client
-	started  bool // the first call sends CONNECT, because only the consumer has a session
-	messages chan *paho.Publish
-	last     *paho.Publish
+	client     *paho.Client
+	canPublish bool
+	messages   chan *paho.Publish
+	last       *paho.Publish
 }
 
 func connect(ctx context.Context, addr string, dial systems.DialFunc) (*conn, error) {
@@ -33,11 +32,11 @@ func connect(ctx context.Context, addr string, dial systems.DialFunc) (*conn, er
 }
 
 func (c *conn) Publish(ctx context.Context, payload string) error {
-	if !c.started {
+	if !c.canPublish {
 		if _, err := c.client.Connect(ctx, &paho.Connect{CleanStart: true}); err != nil {
 			return err
 		}
-		c.started = true
+		c.canPublish = true
 	}
 	ack, err := c.client.Publish(ctx, &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(payload)})
 	if err == nil && ack.ReasonCode == packets.PubackNoMatchingSubscribers { // a crash has destroyed the session
@@ -46,24 +45,18 @@ func (c *conn) Publish(ctx context.Context, payload string) error {
 	return err
 }
 
-func (c *conn) subscribe(ctx context.Context) error {
-	const window = 20 // Mosquitto's default for MQTT 3
-	c.messages = make(chan *paho.Publish, window)
-	c.client.AddOnPublishReceived(func(r paho.PublishReceived) (bool, error) {
-		c.messages <- r.Packet
-		return true, nil
-	})
-	session := &paho.ConnectProperties{SessionExpiryInterval: new(uint32(math.MaxUint32)), ReceiveMaximum: new(uint16(window))}
-	if _, err := c.client.Connect(ctx, &paho.Connect{ClientID: "consumer", Properties: session}); err != nil {
-		return err
-	}
-	_, err := c.client.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic, QoS: 1}}})
-	return err
-}
-
 func (c *conn) Receive(ctx context.Context) (string, error) {
 	if c.messages == nil {
-		if err := c.subscribe(ctx); err != nil {
+		c.messages = make(chan *paho.Publish, 1<<16) // each unacknowledged message has a 16-bit ID
+		c.client.AddOnPublishReceived(func(r paho.PublishReceived) (bool, error) {
+			c.messages <- r.Packet
+			return true, nil
+		})
+		session := &paho.ConnectProperties{SessionExpiryInterval: new(uint32(24 * 60 * 60))}
+		if _, err := c.client.Connect(ctx, &paho.Connect{ClientID: "consumer", Properties: session}); err != nil {
+			return "", err
+		}
+		if _, err := c.client.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic, QoS: 1}}}); err != nil {
 			return "", err
 		}
 	}
@@ -71,7 +64,7 @@ func (c *conn) Receive(ctx context.Context) (string, error) {
 	case c.last = <-c.messages:
 		return string(c.last.Payload), nil
 	case <-c.client.Done():
-		return "", io.EOF
+		return "", paho.ErrConnectionLost
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}

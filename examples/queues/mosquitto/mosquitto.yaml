@@ -6,9 +6,7 @@ version: 2.0.20
 fetch: conda-forge
 image: assay-mosquitto:{{.version}}
 ports: {client: 1883}
-options:
-  max_queued_messages: 0 # no limit; Mosquitto's default is 1000
-  per_listener_settings: false
+options: {per_listener_settings: false, max_queued_messages: 0} # 0 is no limit; the default is 1000
 command: mosquitto -c {{.config}}/mosquitto.conf
 files:
   mosquitto.conf: |
