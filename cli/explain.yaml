@@ -6,7 +6,7 @@ classes:
   phantom: A consumer read a message that was never sent, or a corrupt message.
   aborted-read: A consumer read a message whose send was rejected, or whose transaction was aborted.
   inconsistent-offsets: Two different messages were seen at the same offset. After data loss, a new leader reuses the lost offsets.
-  nonmonotonic-send: Two messages from one producer were stored out of order.
+  nonmonotonic-send: Two messages from one producer were stored out of order, or a FIFO queue delivered two out of order.
   nonmonotonic-key: Two messages with the same key were stored or read out of order.
   nonmonotonic-poll: The offsets in a fetch response go backwards or repeat.
   poll-skip: A fetch response skips a message.

@@ -309,6 +309,7 @@ func (l *loadDriver) handleCompletion(c completion) {
 	if c.op.F == histories.Send && c.op.Acks != histories.AcksNone && (c.op.Type == histories.OK || c.op.Type == histories.Weak) {
 		l.outages.onAck(c.op.Part)
 	}
+	l.queue.onCompleted(&c.op)
 	l.observe(c.op)
 	l.r.sampler.trackPartition(c.op.Part)
 }

@@ -67,6 +67,9 @@ type Stage struct {
 	// consumer receive a message that it does not acknowledge yet. Both are nil for other workloads.
 	DisconnectConsumers func(ctx context.Context) (reconnect func())
 	HoldDelivery        func(ctx context.Context)
+	// AwaitDelivery waits while a queue has stopped delivering, until that has lasted for limit. It is
+	// nil for other workloads.
+	AwaitDelivery func(ctx context.Context, limit time.Duration)
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64
 	// Burst starts a burst of ops derived from seed. It does not wait for them.

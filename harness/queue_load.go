@@ -21,6 +21,8 @@ const (
 	deliveryTime = 50 * time.Millisecond
 	// holdTimeout limits the wait for a consumer that is free to do so.
 	holdTimeout = 500 * time.Millisecond
+	// ordinaryDeliveryGap is how long a queue may deliver nothing before faults wait for it.
+	ordinaryDeliveryGap = time.Second
 	// queuePollInterval is how often the nemesis checks for those states.
 	queuePollInterval = 10 * time.Millisecond
 )
@@ -64,6 +66,9 @@ type queueLoad struct {
 
 	wantsHold  atomic.Bool
 	hasBacklog atomic.Bool
+	// undeliveredSince is when the first message was acknowledged that followed the last delivery, or nil.
+	undeliveredSince atomic.Pointer[time.Time]
+	hasStalled       atomic.Bool // a wait for a delivery has expired
 
 	mu        sync.Mutex // guards the fields below, and keeps the notes in the order of the states
 	state     consumerState
@@ -78,7 +83,7 @@ func (l *loadDriver) enableQueue(stage *Stage) {
 		return
 	}
 	l.queue = &queueLoad{gen: gen, consumers: make(map[int]bool)}
-	stage.DisconnectConsumers = l.disconnectConsumers
+	stage.DisconnectConsumers, stage.AwaitDelivery = l.disconnectConsumers, l.queue.awaitDelivery
 	if gen.HoldsDeliveries() {
 		stage.HoldDelivery = l.queue.holdDelivery
 	}
@@ -127,6 +132,30 @@ func (q *queueLoad) holdDelivery(ctx context.Context) {
 	defer q.wantsHold.Store(false)
 	awaitCondition(ctx, holdTimeout, func() bool { return !q.wantsHold.Load() })
 	Sleep(ctx, deliveryTime)
+}
+
+// awaitDelivery implements Stage.AwaitDelivery. One stall is enough evidence, so it awaits no second one.
+func (q *queueLoad) awaitDelivery(ctx context.Context, limit time.Duration) {
+	since := q.undeliveredSince.Load()
+	if since == nil || time.Since(*since) < ordinaryDeliveryGap || q.hasStalled.Load() {
+		return
+	}
+	ctx, end := waits.Begin(ctx, "the queue to deliver a message")
+	defer end()
+	hasResumed := func() bool { return q.undeliveredSince.Load() != since }
+	awaitCondition(ctx, limit-time.Since(*since), hasResumed)
+	q.hasStalled.Store(!hasResumed())
+}
+
+// onCompleted takes each op of the load after its completion. q may be nil.
+func (q *queueLoad) onCompleted(op *histories.Op) {
+	switch {
+	case q == nil || op.Type != histories.OK && op.Type != histories.Weak:
+	case op.F == histories.Dequeue && op.Value != histories.Unset, q.currentState() != consumersOnline:
+		q.undeliveredSince.Store(nil)
+	case op.F == histories.Enqueue:
+		q.undeliveredSince.CompareAndSwap(nil, new(time.Now()))
+	}
 }
 
 func awaitCondition(ctx context.Context, limit time.Duration, holds func() bool) {

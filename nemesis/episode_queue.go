@@ -68,6 +68,14 @@ func (e *episode) awaitWrites(ctx context.Context, count int64) {
 	}
 }
 
+// awaitDelivery lets a stall of a queue's deliveries last long enough to be proven. The next fault, or the
+// end of the load, would hide it.
+func (r *runner) awaitDelivery(ctx context.Context) {
+	if r.stage.AwaitDelivery != nil {
+		r.stage.AwaitDelivery(ctx, r.nemesis.servers.recoveryTimeout())
+	}
+}
+
 // holdDelivery precedes an injection that stops nodes at once.
 func (e *episode) holdDelivery(ctx context.Context, s *episodeStep) {
 	if s.kind.Downs && s.spec.diskStep == "" && e.stage.HoldDelivery != nil {

@@ -60,6 +60,7 @@ func (r *runner) runEpisodes(ctx context.Context) (err error) {
 	logs := newLogWatcher(r.nemesis.servers.LogFile, r.stage.Cluster.Nodes())
 	episodes := r.newEpisodes(logs)
 	for i, e := range episodes {
+		r.awaitDelivery(deadlineCtx)
 		if i > 0 && limit > 0 && time.Since(r.stage.Start)+min(e.length(), maxOverrun) > limit {
 			return nil
 		}
@@ -87,6 +88,7 @@ func (r *runner) runEpisodes(ctx context.Context) (err error) {
 		}
 	}
 	if limit == 0 && harness.Sleep(ctx, finalLoadDuration) && !r.nemesis.keepLoad {
+		r.awaitDelivery(ctx)
 		r.endLoad()
 	}
 	return nil

@@ -17,7 +17,10 @@ import (
 //   - redelivered: repeated deliveries that are no anomaly.
 //   - taken_in_doubt: missing messages that indeterminate dequeues may have consumed.
 //   - weak_lost: missing messages whose enqueue had only a weak acknowledgement.
-type deliveryChecker struct{ guarantee contract.Queue }
+type deliveryChecker struct {
+	guarantee contract.Queue
+	stalls    checker.Checker // of deliveries
+}
 
 // Name implements checker.Checker.
 func (deliveryChecker) Name() string { return "queue" }
@@ -25,9 +28,10 @@ func (deliveryChecker) Name() string { return "queue" }
 // analysis is the state of one check.
 type analysis struct {
 	*recorded.Queue
-	run       *recorded.Run
-	guarantee contract.Queue
-	res       checker.Result
+	run        *recorded.Run
+	guarantee  contract.Queue
+	hasStalled func() bool
+	res        checker.Result
 }
 
 // Check implements checker.Checker.
@@ -46,6 +50,7 @@ func (c deliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 			an.checkDelivered(d)
 		}
 	}
+	an.hasStalled = func() bool { return len(c.stalls.Check(ctx, run).Anomalies) > 0 }
 	an.checkMissing()
 	if an.res.Reason != "" {
 		an.res.Verdict = checker.Unknown

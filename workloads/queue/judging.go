@@ -11,11 +11,12 @@ import (
 
 // Judging returns the rules for checking a history of the workload.
 func Judging(t contract.Terms) judge.Rules {
+	stalls := partitions.DeliveryStallChecker(t)
 	return judge.Rules{
 		Checkers: []checker.Checker{
-			deliveryChecker{t.Queue},
+			deliveryChecker{t.Queue, stalls},
 			partitions.AvailabilityChecker(t, histories.Enqueue),
-			partitions.DeliveryStallChecker(t),
+			stalls,
 			order.QueueChecker{Guarantee: t.Queue},
 		},
 		Evidence: judge.Evidence{

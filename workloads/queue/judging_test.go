@@ -327,9 +327,10 @@ func TestStallOfDelivery(t *testing.T) {
 	}
 	stall := []string{"1 stall forbidden"}
 	runScenarios(t, map[string]scenario{
-		"27 s":                   {plain, after(pass(2), 27), stall},
-		"9 s":                    {plain, after(pass(2), 9), nil},
-		"the messages were lost": {plain, func(h builder) { starve(h, 27); drain(h) }, []string{"27 lost-write forbidden"}},
+		"27 s":                             {plain, after(pass(2), 27), stall},
+		"9 s":                              {plain, after(pass(2), 9), nil},
+		"the messages were lost":           {plain, func(h builder) { starve(h, 27); drain(h) }, []string{"27 lost-write forbidden"}},
+		"the drain may meet another stall": {plain, func(h builder) { drain(h, starve(h, 27)[:5]...) }, stall},
 		"no message was waiting": {plain, func(h builder) {
 			for range 27 {
 				deliver(h.At(now(h)+sec), 2, histories.Unset)

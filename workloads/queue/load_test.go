@@ -30,6 +30,7 @@ type behaviour struct {
 	ackErr       error         // of every removal
 	dequeueTime  time.Duration // in addition to the latency
 	pause        time.Duration // of all deliveries, from the start of the drain
+	stallsAt     int           // the number of deliveries after which it makes none until it restarts; 0: no limit
 	losesPending bool          // a restart loses the deliveries in flight
 }
 
@@ -44,6 +45,7 @@ type broker struct {
 	maxConsumers int
 	boots        int
 	drainStart   time.Time
+	taken        int
 }
 
 func (b *broker) locked(f func()) {
@@ -97,7 +99,9 @@ func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 		if op.From == 0 && c.drainStart.IsZero() {
 			c.drainStart = time.Now()
 		}
-		if len(c.waiting) > 0 && time.Since(c.drainStart) >= c.pause {
+		isStalled := c.stallsAt > 0 && c.taken >= c.stallsAt && boots == 0
+		if len(c.waiting) > 0 && !isStalled && time.Since(c.drainStart) >= c.pause {
+			c.taken++
 			delivery, c.waiting = &target.Delivery{Payload: payload.Encode(c.waiting[0], 0)}, c.waiting[1:]
 		}
 	})
@@ -161,6 +165,13 @@ func TestStandardTestFindsLossesInEachState(t *testing.T) {
 			require.Equal(t, checker.LostWrite, s.Anomalies[0].Class)
 		})
 	}
+}
+
+// The first crash would end the stall long before it is one, so the faults must wait.
+func TestStandardTestFindsAStallOfDelivery(t *testing.T) {
+	s, _ := runStandardTest(t, behaviour{stallsAt: 10}, assaytest.ExpectInvalid())
+	require.Len(t, s.Anomalies, 1)
+	require.Equal(t, checker.Stall, s.Anomalies[0].Class)
 }
 
 func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {

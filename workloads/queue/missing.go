@@ -174,6 +174,9 @@ func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeri
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
 			len(lost), drainWait(an.guarantee))
 		return
+	case len(lost) > 0 && an.hasStalled():
+		an.res.Reason = fmt.Sprintf("%d messages are missing, but the queue has stalled before, and may still have them", len(lost))
+		return
 	}
 	var caveat string
 	if taken > 0 {
