@@ -105,7 +105,7 @@ func (gap *deliveryGap) followsRecovery(run *recorded.Run, until int64) bool {
 }
 
 func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exemptions exemptions, findings *finding.Set) {
-	until := min(run.Queue().FirstDelivery(gap.waiting.Value).Call, run.LoadTo)
+	until := run.Queue().FirstDelivery(gap.waiting.Value).Call
 	if until-gap.from <= int64(c.Budget) {
 		return
 	}

@@ -11,8 +11,8 @@ import (
 
 // ConsumerPeriods holds periods in ns, which are unordered and may overlap.
 type ConsumerPeriods struct {
-	// Disconnects has a period for each connection that may have ended. It does not include the
-	// failed attempts to connect again, which Failures lists.
+	// Disconnects has a period for each connection that may have ended. Of a consumer's consecutive
+	// failures, it has only the first and the last, and Failures has all but the first.
 	Disconnects, Failures []intervals.Interval
 	// Idle has the periods in which a connected consumer asked for no message, unless it then found
 	// that it had none.
@@ -40,22 +40,28 @@ func (v *Run) ConsumerPeriods() (c ConsumerPeriods) {
 		if wasConnected && before.Node != d.Node {
 			c.Disconnects = append(c.Disconnects, intervals.Between(before.Return, d.Return))
 		}
-		failedAgain := before != nil && !before.Succeeded() && !d.Succeeded()
-		switch {
-		case failedAgain:
-			c.Failures = append(c.Failures, intervals.Between(d.Call, d.Return))
-		case d.Disconnects:
-			c.Disconnects = append(c.Disconnects, intervals.Between(d.Call, d.Return))
+		hasFailed := before != nil && !before.Succeeded()
+		if hasFailed && d.Succeeded() {
+			c.Disconnects = append(c.Disconnects, before.period())
+		}
+		if hasFailed && !d.Succeeded() {
+			c.Failures = append(c.Failures, d.period())
+		} else if d.Disconnects {
+			c.Disconnects = append(c.Disconnects, d.period())
 		}
 	}
 	for _, last := range previous {
-		if !last.Disconnects && last.Invoke < v.LoadOver {
-			open := intervals.Between(last.Return, closedBy(last.Return, drainStart, offline))
-			c.Disconnects, c.Idle = append(c.Disconnects, open), append(c.Idle, open)
+		if last.Disconnects {
+			c.Disconnects = append(c.Disconnects, last.period())
+			continue
 		}
+		open := intervals.Between(last.Return, closedBy(last.Return, drainStart, offline))
+		c.Disconnects, c.Idle = append(c.Disconnects, open), append(c.Idle, open)
 	}
 	return c
 }
+
+func (d *Dequeue) period() intervals.Interval { return intervals.Between(d.Call, d.Return) }
 
 // SilencedConnections returns the period in which a fault may have kept a consumer's connection silent.
 // TCP backs off while its packets are dropped, so that can continue for as long again after the heal.

@@ -331,6 +331,15 @@ func TestStallOfDelivery(t *testing.T) {
 		"9 s":                              {plain, after(pass(2), 9), nil},
 		"the messages were lost":           {plain, func(h builder) { starve(h, 27); drain(h) }, []string{"27 lost-write forbidden"}},
 		"the drain may meet another stall": {plain, func(h builder) { drain(h, starve(h, 27)[:5]...) }, stall},
+		"a loss besides it":                {plain, func(h builder) { drain(h, starve(h, 27)[1:]...) }, slices.Concat([]string{"1 lost-write forbidden"}, stall)},
+		"during the drain": {plain, func(h builder) {
+			h.Recovered("")
+			enqueue(h, 7)
+			for range 27 {
+				deliver(h.At(now(h)+sec), 9, histories.Unset)
+			}
+			deliver(h, 9, 7, histories.Unset)
+		}, stall},
 		"no message was waiting": {plain, func(h builder) {
 			for range 27 {
 				deliver(h.At(now(h)+sec), 2, histories.Unset)

@@ -25,14 +25,14 @@ func drainWait(q contract.Queue) time.Duration {
 // if the queue was not drained.
 type emptyPeriod struct {
 	from, to *recorded.Dequeue
-	waited   bool // any message that a consumer still held would have been redelivered between them
+	lastAck  int64 // the op index of the last acknowledged enqueue, which precedes them
+	waited   bool  // any message that a consumer still held would have been redelivered between them
 }
 
 func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
-	var lastAck int64
 	for i := range an.Enqueues {
 		if m := &an.Enqueues[i]; m.Type == histories.OK {
-			lastAck = m.Done
+			empty.lastAck = m.Done
 		}
 	}
 	for i := range an.Dequeues {
@@ -41,8 +41,8 @@ func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
 		mayHoldMessage := !d.Succeeded() && d.Done != histories.Unset && an.guarantee.Redelivery > 0
 		switch {
 		case d.IsDelivery() || mayHoldMessage:
-			empty = emptyPeriod{}
-		case d.Succeeded() && d.Invoke > an.run.FaultsOver && d.Done > lastAck:
+			empty.from, empty.to = nil, nil
+		case d.Succeeded() && d.Invoke > an.run.FaultsOver && d.Done > empty.lastAck:
 			empty.from, empty.to = cmp.Or(empty.from, d), d
 		}
 	}
@@ -166,6 +166,7 @@ func withoutTaken(messages []*recorded.Send, deadlines []int64) (left []*recorde
 // a number of others.
 func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeriod) {
 	an.res.Figures["taken_in_doubt"] = float64(taken)
+	isLast := func(m *recorded.Send) bool { return m.Done == empty.lastAck } // its delivery would show that any stall had ended
 	switch {
 	case empty.from == nil:
 		an.res.Reason = "the queue was not drained at the end of the run"
@@ -174,7 +175,7 @@ func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeri
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
 			len(lost), drainWait(an.guarantee))
 		return
-	case len(lost) > 0 && an.hasStalled():
+	case slices.ContainsFunc(lost, isLast) && an.hasStalled():
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the queue has stalled before, and may still have them", len(lost))
 		return
 	}
