@@ -16,9 +16,12 @@ func describeEarlyAcks(list []*grouping.Member) (_ *wording.EarlyAcks, first *gr
 	e := &wording.EarlyAcks{First: first.Anomaly, Account: &first.Account.Account}
 	for _, d := range list {
 		e.Until = max(e.Until, d.From)
-		if d.Early.Form == earlyack.Read {
+		switch d.Early.Form {
+		case earlyack.Read:
 			e.Reads++
-		} else {
+		case earlyack.Removal:
+			e.Removals++
+		default:
 			e.Acks++
 		}
 	}

@@ -46,7 +46,7 @@ func Meanings() []Meaning {
 		{Overwritten, "The messages were overwritten, or their topic replaced, without an election."},
 		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
-		{ConsumerOffline, "A queue lost messages that waited for a disconnected consumer, without a restart or failover."},
+		{ConsumerOffline, "A queue lost messages that waited for a disconnected consumer, and no restart or failover explains that."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
 		{EarlyAck, "A node acknowledged or served messages before they had the guaranteed copies."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},

@@ -198,6 +198,32 @@ func TestLossesWhileConsumersAreOffline(t *testing.T) {
 			r.enqueue(6, "n1", 5)
 			r.serve(7, "n1")
 		}, cause.NotKnown, "2 of them were sent with no consumer connected"},
+		"a length limit before a clean shutdown": {func(r *queueRun) {
+			var kept []int64
+			offline(r, 1, func() {
+				kept = r.enqueue(1.2, "n1", 2)
+				r.enqueue(1.5, "n1", 20)
+				r.inject(2, "restart", "n1")(3)
+				r.store(2.5, kept[0], true, "n1")
+				r.store(2.5, kept[1], true, "n1")
+			})
+			r.dequeue(5, "n1", kept...)
+		}, cause.ConsumerOffline, "20 messages were lost"},
+		"a length limit before and after a kill": {func(r *queueRun) {
+			var kept []int64
+			offline(r, 1, func() {
+				kept = r.enqueueStored(1.2, "n1", 2, true)
+				r.enqueue(1.5, "n1", 20)
+				r.inject(2, "kill", "n1")(3)
+				r.enqueue(3.5, "n1", 20)
+			})
+			r.dequeue(5, "n1", kept...)
+		}, cause.ConsumerOffline, "40 messages were lost"},
+		"a recovery that skips stored messages": {func(r *queueRun) {
+			var stored []int64
+			offline(r, 1, func() { stored = r.enqueueStored(1.2, "n1", 20, true); r.inject(2, "kill", "n1")(3) })
+			r.dequeue(5, "n1", stored[19])
+		}, cause.NotKnown, "19 of them were sent with no consumer connected"},
 		"a power loss": {func(r *queueRun) {
 			offline(r, 1, func() { r.enqueue(1.5, "n1", 2); r.inject(2, "power", "n1")(3) })
 			r.serve(5, "n1")

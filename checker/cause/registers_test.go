@@ -83,6 +83,7 @@ func (r *raftRun) inject(at float64, fault string, nodes ...string) (heal func(a
 		"partition": {Harm: histories.HarmNone, Traits: histories.CutsNetwork},
 		"pause":     {Harm: histories.HarmNone, Traits: histories.Freezes},
 		"kill":      {Harm: histories.HarmNone, Traits: histories.Crashes},
+		"restart":   {Harm: histories.HarmNone, Traits: histories.Restarts | histories.StopsCleanly},
 		"power":     {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
 		"wipe":      {Harm: histories.HarmDisk, Traits: histories.Crashes},
 	}[fault]

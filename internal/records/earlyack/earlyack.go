@@ -11,6 +11,7 @@ const (
 	TooFewCopies Form = "too-few-copies" // too few nodes had received or written the message
 	Unsynced     Form = "unsynced"       // too few nodes had synced it
 	Read         Form = "read"           // a consumer got it in one of those states
+	Removal      Form = "removal"        // a queue confirmed its removal before that was synced
 )
 
 // IsSeenAs reports whether event logs show a response of this form as a violation of an invariant.

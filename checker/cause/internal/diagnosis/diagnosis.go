@@ -53,9 +53,10 @@ type diagnoser struct {
 	toleratedLosses map[int64]bool
 
 	// These are filled on demand.
-	lastSurvivors            map[*recorded.Leadership]int64 // see lastSurvivorOf
-	drained                  map[string]bool                // see wasDrained
-	hasSpontaneousRedelivery *bool                          // see redeliversWithoutFault
+	lastSurvivors            map[*recorded.Leadership]int64     // see lastSurvivorOf
+	drained                  map[string]bool                    // see wasDrained
+	caughtUp                 map[*histories.OfflinePeriod]int64 // see caughtUpAfter
+	hasSpontaneousRedelivery *bool                              // see redeliversWithoutFault
 }
 
 // Category identifies the anomalies that one judge.AnomalySummary covers.
@@ -107,7 +108,7 @@ func Of(onsets *onset.Finder, config Configuration) []Diagnosis {
 		Index: onsets.Index, failovers: onsets.Failovers, onsets: onsets, toleratedLosses: toleratedLosses(all),
 		settings: &settings{config, run, settingChanges(run.Events.Notes)}, promotions: promotionsOf(run.Events.Notes),
 		txnLifetimes: txnlife.New(run), attemptedFaults: timeline.Attempts(run.Events), costlyFaults: run.Timeline.Where(records.MayCostCopy),
-		lastSurvivors: make(map[*recorded.Leadership]int64), drained: make(map[string]bool),
+		lastSurvivors: make(map[*recorded.Leadership]int64), drained: make(map[string]bool), caughtUp: make(map[*histories.OfflinePeriod]int64),
 	}
 	var accounts AccountTree
 	for i := range all {

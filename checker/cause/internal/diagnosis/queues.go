@@ -6,6 +6,7 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
@@ -33,9 +34,13 @@ func (dg *diagnoser) explainQueueLoss(a *checker.Anomaly, l *failover.QueueLoss)
 	return ex
 }
 
-// offlineLossFactor is how many times more often a queue must lose the messages that waited for a
-// disconnected consumer than others.
-const offlineLossFactor = 10
+const (
+	// offlineLossFactor is how many times more often a queue must lose the messages that waited for a
+	// disconnected consumer than others.
+	offlineLossFactor = 3
+	// minSample is the number of other messages that is assumed in a run with fewer.
+	minSample = 20
+)
 
 // explainOfflineLosses gives a cause to the unexplained losses of messages that waited while the consumers
 // were disconnected, unless the queue lost others at a similar rate.
@@ -45,7 +50,7 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 	for i := range all {
 		d := &all[i]
 		switch s := dg.EnqueueOf(d.Anomaly); {
-		case d.IsExplained() || !dg.failovers.IsLostWithoutFault(d.Anomaly):
+		case d.IsExplained() || !dg.failovers.IsLostWhileRunning(d.Anomaly):
 		case dg.offlinePeriodOf(s) == nil:
 			lostOnline++
 		default:
@@ -56,8 +61,9 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 		return
 	}
 	enqueues := dg.Run.Queue().Enqueues
-	sentOffline := search.Count(enqueues, func(s recorded.Send) bool { return dg.WasSentOffline(&s) })
-	if len(offline)*(len(enqueues)-sentOffline) < offlineLossFactor*lostOnline*sentOffline {
+	exposed := search.Count(enqueues, func(s recorded.Send) bool { return s.Type == histories.OK && dg.offlinePeriodOf(&s) != nil })
+	// One more loss is assumed for the others, so that a few losses in a large backlog prove nothing.
+	if len(offline)*max(len(enqueues)-exposed, minSample) < offlineLossFactor*(lostOnline+1)*exposed {
 		return
 	}
 	slices.SortStableFunc(offline, func(a, b *Diagnosis) int { return cmp.Compare(a.From, b.From) })
@@ -71,20 +77,56 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 				backlogs[period] = dg.backlogAt(s.Call)
 			}
 			outcome.Kind, outcome.Count = fact.DroppedOffline, backlogs[period]
+		} else if s.Call > period.To {
+			outcome = fact.Fact{Kind: fact.FollowedOffline, At: period.To}
 		}
 		ex.Outcome, ex.Until = []fact.Fact{outcome}, min(period.To, dg.Run.End())
 		d.Account, d.Particulars, d.Cause = accounts.Shared(ex), ex.Particulars, ex.Cause
 	}
 }
 
-// offlinePeriodOf returns the first period without consumers in which a lost message was sent, or was still
-// waiting. It returns nil if there is none.
+// offlinePeriodOf returns the period without consumers in which a lost message was sent, whose backlog the
+// consumers were still working off, or in which the message was still waiting. It returns nil if there is none.
 func (dg *diagnoser) offlinePeriodOf(s *recorded.Send) *histories.OfflinePeriod {
-	period, other := dg.OfflinePeriodAt(s.Call), dg.Overtaking(s)
-	if period == nil || other != nil && other.Return < period.From {
-		return nil
+	if dg.WasSentOffline(s) {
+		return dg.OfflinePeriodAt(s.Call)
 	}
-	return period
+	periods := dg.OfflinePeriods()
+	for i := range periods {
+		p := &periods[i]
+		if p.To > s.Call {
+			if other := dg.Overtaking(s); other == nil || other.Return >= p.From {
+				return p
+			}
+			return nil
+		}
+		if s.Call <= dg.caughtUpAfter(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// caughtUpAfter returns when the consumers had returned from a period, and had received its backlog or a newer
+// message.
+func (dg *diagnoser) caughtUpAfter(p *histories.OfflinePeriod) int64 {
+	at, known := dg.caughtUp[p]
+	if known {
+		return at
+	}
+	q := dg.Run.Queue()
+	for _, d := range q.Dequeues[sort.Search(len(q.Dequeues), func(i int) bool { return q.Dequeues[i].Return >= p.To }):] {
+		if !d.Succeeded() {
+			continue
+		}
+		if s := q.Enqueue(d.Value); s == nil || s.Call > p.To {
+			at = cmp.Or(at, d.Return)
+			break
+		}
+		at = d.Return
+	}
+	dg.caughtUp[p] = at
+	return at
 }
 
 // backlogAt counts the messages that were acknowledged by a time, and first delivered after it.

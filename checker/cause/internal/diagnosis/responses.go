@@ -29,6 +29,9 @@ func (dg *diagnoser) explainEarlyAck(d *Diagnosis) *Explanation {
 			ex.Opening.Kind, d.Early.Form = fact.Served, earlyack.Read
 		}
 	}
+	if dg.IsEarlyRemoval(d.Anomaly) {
+		ex.Opening.Kind, d.Early.Form = fact.Removed, earlyack.Removal
+	}
 	if d.Kind == checker.NotReplicated {
 		ex.addContext(dg.Run, dg.isolatingFaults(d.Anomaly)...)
 	}

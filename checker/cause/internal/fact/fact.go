@@ -134,6 +134,7 @@ const (
 	DeliveredAgain                                         // Nodes
 	DeliveredToo                                           // Nodes: another leader of a split brain
 	DroppedOffline                                         // At: the consumers disconnected; Count: the backlog at the first loss
+	FollowedOffline                                        // At: the consumers returned, to a backlog
 	WaitedOffline                                          // At: the consumers disconnected
 	DestructionUnseen                                      // no record shows how the copies were lost
 )

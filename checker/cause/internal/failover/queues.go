@@ -39,6 +39,8 @@ type QueueLoss struct {
 	// Rollback is the takeover that lost it, or nil. MayFollowFault means that one may have.
 	Rollback       *Takeover
 	MayFollowFault bool
+	// WasOutlived means that a node may have had it at a takeover which a later message survived.
+	WasOutlived bool
 }
 
 // QueueLossOf returns nil for any other anomaly, and in the analysis of group IDs.
@@ -49,7 +51,12 @@ func (f *Finder) QueueLossOf(a *checker.Anomaly) *QueueLoss {
 	return nil
 }
 
-// IsLostWithoutFault reports whether a queue lost a message that no restart or failover can have taken.
+// IsLostWhileRunning reports whether a node dropped a queue's message before any takeover.
+func (f *Finder) IsLostWhileRunning(a *checker.Anomaly) bool {
+	return f.IsLostWithoutFault(a) && !f.queueLossOf(a).WasOutlived
+}
+
+// IsLostWithoutFault reports whether no takeover is suspected of the loss of a queue's message.
 func (f *Finder) IsLostWithoutFault(a *checker.Anomaly) bool {
 	l := f.queueLossOf(a)
 	return l != nil && !l.MayFollowFault
@@ -93,9 +100,12 @@ func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
 		}
 		holder = t.Leader
 		lackedSync := fates.Of(f.Run, l.Write, t.To)[t.Leader].Fate.LackedSync() // a later write may survive by chance
-		if (f.lastKept(t) > l.Write.Return || f.wasDelivered(l.Write, t.From)) && !lackedSync {
-			suspects = nil
-		} else if !f.wasSkippedOnDisk(l.Write, t.StoppedAt) {
+		switch {
+		case f.wasSkippedOnDisk(l.Write, t.StoppedAt), f.wasDroppedBefore(l.Write, t):
+			return suspects
+		case (f.lastKept(t) > l.Write.Return || f.wasDelivered(l.Write, t.From)) && !lackedSync:
+			suspects, l.WasOutlived = nil, true
+		default:
 			suspects = append(suspects, t)
 		}
 	}
@@ -176,6 +186,29 @@ func (f *Finder) wasSkippedOnDisk(w *recorded.Send, until int64) bool {
 	return slices.ContainsFunc(trace.Copies(later[next].Value, later[next].Call), func(c disktrace.Copy) bool {
 		return c.Node == w.Node && c.Written <= until
 	})
+}
+
+// wasDroppedBefore reports whether a node had dropped a message, which no disk shows, before a restart. Either
+// it saved its state in a clean shutdown, or it kept older messages and went on dropping new ones for the same
+// disconnected consumer.
+func (f *Finder) wasDroppedBefore(w *recorded.Send, t *Takeover) bool {
+	trace := disktrace.Of(f.Run.Whole())
+	if t.Restart == nil || len(trace.Copies(w.Value, w.Call)) > 0 {
+		return false
+	}
+	savedState := func(d *disktrace.Disk) bool {
+		return d.Node == t.Leader && d.HasMessages() && len(d.WritesBetween(t.Restart.From, t.Restart.To)) > 0
+	}
+	if t.Restart.Has(histories.StopsCleanly) && slices.ContainsFunc(trace.Disks, savedState) {
+		return true
+	}
+	acks := f.AcksBy(0, t.Leader, histories.Never)[len(f.AcksBy(0, t.Leader, t.From)):]
+	if len(acks) == 0 || f.lastKept(t) == 0 || !f.WasSentOffline(w) {
+		return false
+	}
+	next, period := acks[0], f.OfflinePeriodAt(w.Call)
+	crashedAgain := f.Run.Timeline.Any(timeline.Between(next.Return, period.To), records.EndsProcess)
+	return period.Contains(next.Call) && !crashedAgain && f.Run.Queue().FirstDelivery(next.Value) == nil
 }
 
 // Takeovers returns those of a queue, in order of time.

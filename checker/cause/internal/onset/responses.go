@@ -93,9 +93,13 @@ func (f *Finder) earlyAckOnset(a *checker.Anomaly) *Onset {
 	if !records.IsEarlyAck(a) {
 		return nil
 	}
+	request, response := "message %d was sent", "responded"
+	if f.IsEarlyRemoval(a) {
+		request, response = "a consumer asked for a message, and got message %d", "confirmed its removal"
+	}
 	return &Onset{
 		Part: a.Part, OnlyCitedFaults: true,
-		LastGood: Sightingf(f.WitnessSpan(a).From, a.Node, "message %d was sent", a.Values[0]),
-		FirstBad: Sightingf(a.At, a.Node, "%s responded (op %d), when %s", recorded.OrSystem(a.Node), slices.Max(a.Witnesses), a.Detail),
+		LastGood: Sightingf(f.WitnessSpan(a).From, a.Node, request, a.Values[0]),
+		FirstBad: Sightingf(a.At, a.Node, "%s %s (op %d), when %s", recorded.OrSystem(a.Node), response, slices.Max(a.Witnesses), a.Detail),
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
+const stopsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
+
 // EnqueueOf returns the acknowledged enqueue of a lost message, or nil for any other anomaly. Its
 // offset is UnknownPosition.
 func (ix *Index) EnqueueOf(a *checker.Anomaly) *recorded.Send {
@@ -132,19 +134,61 @@ func (ix *Index) SplitBrainOf(s *recorded.Send) (*recorded.SplitBrain, *recorded
 
 // WasOnlyInMemory reports whether a fault ended a process before any disk had a message.
 func (ix *Index) WasOnlyInMemory(s *recorded.Send, fault *histories.Strike) bool {
-	if !fault.Has(histories.Crashes|histories.Restarts|histories.StopsCleanly) || fault.Harm.DestroysFlushedData() {
+	if !fault.Has(stopsProcess) || fault.Harm.DestroysFlushedData() {
 		return false
 	}
-	if ix.Buffered && !fault.Has(histories.StopsCleanly) {
-		return len(disktrace.Of(ix.Run.Whole()).Copies(s.Value, s.Call)) == 0
+	trace := disktrace.Of(ix.Run.Whole())
+	switch {
+	case fault.Has(histories.StopsCleanly): // a broker that stores other messages may have dropped this one before
+		wasUsed := func(d *disktrace.Disk) bool { return len(d.WritesBetween(ix.Run.LoadFrom, fault.To)) > 0 }
+		if slices.ContainsFunc(trace.Disks, wasUsed) {
+			return false
+		}
+	case ix.Buffered:
+		return len(trace.Copies(s.Value, s.Call)) == 0
 	}
 	return ix.Run.IsQueue() && fates.NeverStored(ix.Run, s, max(fault.From, s.Return))
+}
+
+// OfflinePeriods returns the periods in which a queue had no consumer. Each begins with a deliberate
+// disconnection, or with a crash of every node that ever served one. It ends with the request of the next
+// dequeue that succeeded.
+func (ix *Index) OfflinePeriods() []histories.OfflinePeriod {
+	if ix.offline != nil || !ix.Run.IsQueue() {
+		return ix.offline
+	}
+	periods, dequeues := ix.Run.Events.OfflinePeriods(), ix.Run.Queue().Dequeues
+	var nodes []string
+	for i := range dequeues {
+		if dequeues[i].Succeeded() {
+			nodes = AppendNew(nodes, dequeues[i].Node)
+		}
+	}
+	for fault := range ix.Run.Timeline.All(timeline.Ever(), timeline.With(stopsProcess)) {
+		if !slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(fault.Nodes, node) }) {
+			periods = append(periods, histories.OfflinePeriod{From: fault.From + evidence.InjectionDelay, To: fault.To})
+		}
+	}
+	sort.Slice(periods, func(i, j int) bool { return periods[i].From < periods[j].From })
+	ix.offline = []histories.OfflinePeriod{}
+	for _, p := range periods {
+		later := dequeues[sort.Search(len(dequeues), func(i int) bool { return dequeues[i].Return >= p.From }):]
+		if i := slices.IndexFunc(later, func(d recorded.Dequeue) bool { return d.Succeeded() && d.Call >= p.From }); i >= 0 {
+			p.To = later[i].Call
+		}
+		if n := len(ix.offline); n > 0 && p.From <= ix.offline[n-1].To {
+			ix.offline[n-1].To = max(ix.offline[n-1].To, p.To)
+		} else {
+			ix.offline = append(ix.offline, p)
+		}
+	}
+	return ix.offline
 }
 
 // OfflinePeriodAt returns the period in which a queue's consumers were disconnected at a time, or else
 // the next one. It returns nil if there is none.
 func (ix *Index) OfflinePeriodAt(at int64) *histories.OfflinePeriod {
-	if i := slices.IndexFunc(ix.offline, func(p histories.OfflinePeriod) bool { return at <= p.To }); i >= 0 {
+	if i := slices.IndexFunc(ix.OfflinePeriods(), func(p histories.OfflinePeriod) bool { return at <= p.To }); i >= 0 {
 		return &ix.offline[i]
 	}
 	return nil

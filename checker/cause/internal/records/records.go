@@ -47,9 +47,8 @@ type Index struct {
 	ctx    context.Context //nolint:containedctx // an analysis lasts for one call
 	GaveUp bool            // ctx ended, and some work was skipped
 
-	offline []histories.OfflinePeriod
-
 	// These are built on demand.
+	offline    []histories.OfflinePeriod
 	deliveries *deliveryOrder
 	reads      map[int32][]*recorded.Read
 	writes     *writeIndex
@@ -63,7 +62,7 @@ func NewIndex(ctx context.Context, run *recorded.Run, j *judge.Judgement, logs s
 	return &Index{
 		ctx: ctx, Run: run, Judgement: j, Logs: logs, PartitionNames: partitionNames,
 		Groups: run.Events.Groups(), Trace: replay.TraceOf(run), Stops: exits.StopsOf(run, logs), ByRetention: foundBy(&j.Report, "retention"),
-		reads: make(map[int32][]*recorded.Read), offline: run.Events.OfflinePeriods(), SplitBrains: sync.OnceValue(run.SplitBrains),
+		reads: make(map[int32][]*recorded.Read), SplitBrains: sync.OnceValue(run.SplitBrains),
 	}
 }
 
@@ -217,6 +216,15 @@ func (ix *Index) LostWriteOf(a *checker.Anomaly) *recorded.Send {
 		return s
 	}
 	return ix.SendOf(a)
+}
+
+// IsEarlyRemoval reports whether an anomaly is the early confirmation of a message's removal from a queue.
+func (ix *Index) IsEarlyRemoval(a *checker.Anomaly) bool {
+	if !IsEarlyAck(a) {
+		return false
+	}
+	request := ix.Run.Op(slices.Min(a.Witnesses))
+	return request != nil && request.F == histories.Dequeue
 }
 
 // IsEarlyAck is false for an extension's anomaly of that class that lacks the message or its response.

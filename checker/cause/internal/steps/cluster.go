@@ -174,14 +174,14 @@ func (src *Source) leaderChanges(part int32) []step {
 
 // addOfflinePeriods adds when a queue's consumers disconnected and returned.
 func (b *timelineBuilder) addOfflinePeriods() {
-	for _, p := range b.Run.Events.OfflinePeriods() {
-		s := step{Sighting: onset.Sighting{At: p.From, Text: "all consumers had disconnected"}, Kind: seenKind}
+	for _, p := range b.OfflinePeriods() {
+		s := step{Sighting: onset.Sighting{At: p.From, Text: "no consumer was connected any more"}, Kind: seenKind}
 		if p.From <= b.onset.FirstBad.At && b.onset.LastGood.At <= p.To && p == *b.OfflinePeriodAt(b.onset.LastGood.At) {
 			s.Relevance = Decisive
 		}
 		b.add(s)
 		if p.To != histories.Never {
-			s.At, s.Text = p.To, "the consumers could connect again"
+			s.At, s.Text = p.To, "a consumer returned"
 			b.add(s)
 		}
 	}

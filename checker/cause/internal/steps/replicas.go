@@ -35,7 +35,7 @@ func (b *timelineBuilder) addDiskWrites() {
 				written.Text = fmt.Sprintf("%s had written %d to the mapped file %s", c.Node, value, c.Path)
 			}
 			isLostCopy := b.anomaly.Class == checker.LostWrite && slices.Contains(b.affected, c.Node)
-			if i == 0 && (isLostCopy || b.anomaly.Class == checker.EarlyAck) {
+			if i == 0 && (isLostCopy || b.anomaly.Class == checker.EarlyAck && !b.IsEarlyRemoval(b.anomaly)) {
 				written.Relevance = Decisive
 			}
 			if c.Synced <= b.Run.End() { // the cluster's shutdown syncs everything

@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/assay-project/assay/checker"
@@ -10,10 +11,10 @@ import (
 
 // EarlyAcks describes the responses that came before their messages had the guaranteed copies.
 type EarlyAcks struct {
-	Acks, Reads int64
-	Until       int64 // the time of the last one, in ns
-	First       *checker.Anomaly
-	Account     *fact.Account // of First
+	Acks, Reads, Removals int64
+	Until                 int64 // the time of the last one, in ns
+	First                 *checker.Anomaly
+	Account               *fact.Account // of First
 }
 
 // Sentence counts the responses, and gives the proof for the first one.
@@ -30,13 +31,13 @@ func (e *EarlyAcks) Sentence() string {
 	if e.Reads > 0 {
 		counts = append(counts, count(e.Reads)+" read")
 	}
-	s := text.And(counts) + " too early" + onlyIf(e.Acks+e.Reads > 1, ", "+Interval(e.First.At, e.Until)+". The first")
+	if e.Removals > 0 {
+		counts = append(counts, fmt.Sprintf("%d %s confirmed", e.Removals, text.Plural(e.Removals, "removal was", "removals were")))
+	}
+	s := text.And(counts) + " too early" + onlyIf(e.Acks+e.Reads+e.Removals > 1, ", "+Interval(e.First.At, e.Until)+". The first")
 	first := Explained{Account: e.Account, From: e.First.At}
 	faults, _ := first.splitAtOpening(pronounsFor(true))
-	verb := "acknowledged"
-	if e.Account.Opening.Kind == fact.Served {
-		verb = "served"
-	}
+	verb := cmp.Or(map[fact.Kind]string{fact.Served: "served", fact.Removed: "confirmed the removal of"}[e.Account.Opening.Kind], "acknowledged")
 	return fmt.Sprintf("%s: %s%s %s %s %d at %s, when %s",
 		s, faults, subjectOf(&e.Account.Opening), verb, noun, e.First.Values[0], Seconds(e.First.At), e.First.Detail)
 }

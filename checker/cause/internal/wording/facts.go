@@ -143,6 +143,7 @@ func (p pronouns) template(f *fact.Fact) string {
 		fact.DeliveredToo:     "; {nodes} delivered {them} too",
 		fact.DroppedOffline: ", and never delivered {them}; the consumers had disconnected {at}, and the queue kept " +
 			text.Count(f.Count, "message") + " that waited before the first lost one",
+		fact.FollowedOffline:   ", and never delivered {them}; the consumers had returned only {at}",
 		fact.WaitedOffline:     ", and never delivered {them}; {they were} still waiting when the consumers disconnected {at}",
 		fact.DestructionUnseen: "; the event that destroyed {them} was not observed",
 		fact.TopicDenied:       ", and " + topicDenied,
