@@ -248,7 +248,7 @@ func TestTargetFileMustBeUTF8UnlessStored(t *testing.T) {
 
 func TestTargetFileDescribesAQueue(t *testing.T) {
 	const file = "protocol: amqp\nguarantee: leader-flushed\ncommand: broker {{.data}}\noptions: {timeout: 60}\nqueue:\n"
-	const keys = "  redelivery-timeout: '{{.options.timeout}}s'\n  single-consumer: true\n  order: fifo\n"
+	const keys = "  redelivery-timeout: '{{.options.timeout}}s'\n  single-consumer: True\n  order: FIFO\n"
 	for _, isNew := range []bool{true, false} { // a saved run's file is not verified
 		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(file + keys)}, isNew)
 		require.NoError(t, err)

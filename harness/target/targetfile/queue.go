@@ -2,6 +2,7 @@ package targetfile
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/assay-project/assay/checker/contract"
 )
@@ -20,7 +21,7 @@ func (k queueKeys) parse(options map[string]string) (q contract.Queue, err error
 	r := renderer{values: map[string]any{"options": options}, expander: newExpander()}
 	delete(r.expander.Funcs, "env") // a saved run must get the same verdict on any machine
 	for _, s := range []*scalar{&k.Redelivery, &k.SingleConsumer, &k.Order} {
-		s.text = r.render(*s)
+		s.text = strings.ToLower(r.render(*s)) // YAML also spells True and TRUE
 	}
 	if r.err != nil {
 		return q, r.err
