@@ -38,6 +38,7 @@ const (
 	// offlineLossFactor is how many times more often a queue must lose the messages that waited for a
 	// disconnected consumer than others.
 	offlineLossFactor = 3
+	minOfflineLosses  = 5 // fewer may be a coincidence
 	// minSample is the number of other messages that is assumed in a run with fewer.
 	minSample = 20
 )
@@ -57,7 +58,7 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 			offline = append(offline, d)
 		}
 	}
-	if len(offline) == 0 {
+	if len(offline) < minOfflineLosses || len(dg.Run.Events.OfflinePeriods()) == 0 && !dg.MayUseProof() {
 		return
 	}
 	enqueues := dg.Run.Queue().Enqueues
@@ -92,17 +93,12 @@ func (dg *diagnoser) offlinePeriodOf(s *recorded.Send) *histories.OfflinePeriod 
 		return dg.OfflinePeriodAt(s.Call)
 	}
 	periods := dg.OfflinePeriods()
-	for i := range periods {
-		p := &periods[i]
-		if p.To > s.Call {
-			if other := dg.Overtaking(s); other == nil || other.Return >= p.From {
-				return p
-			}
-			return nil
-		}
-		if s.Call <= dg.caughtUpAfter(p) {
-			return p
-		}
+	next := sort.Search(len(periods), func(i int) bool { return periods[i].To > s.Call })
+	if next > 0 && s.Call <= dg.caughtUpAfter(&periods[next-1]) {
+		return &periods[next-1]
+	}
+	if other := dg.Overtaking(s); next < len(periods) && (other == nil || other.Return >= periods[next].From) {
+		return &periods[next]
 	}
 	return nil
 }

@@ -150,56 +150,6 @@ func (ix *Index) WasOnlyInMemory(s *recorded.Send, fault *histories.Strike) bool
 	return ix.Run.IsQueue() && fates.NeverStored(ix.Run, s, max(fault.From, s.Return))
 }
 
-// OfflinePeriods returns the periods in which a queue had no consumer. Each begins with a deliberate
-// disconnection, or with a crash of every node that ever served one. It ends with the request of the next
-// dequeue that succeeded.
-func (ix *Index) OfflinePeriods() []histories.OfflinePeriod {
-	if ix.offline != nil || !ix.Run.IsQueue() {
-		return ix.offline
-	}
-	periods, dequeues := ix.Run.Events.OfflinePeriods(), ix.Run.Queue().Dequeues
-	var nodes []string
-	for i := range dequeues {
-		if dequeues[i].Succeeded() {
-			nodes = AppendNew(nodes, dequeues[i].Node)
-		}
-	}
-	for fault := range ix.Run.Timeline.All(timeline.Ever(), timeline.With(stopsProcess)) {
-		if !slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(fault.Nodes, node) }) {
-			periods = append(periods, histories.OfflinePeriod{From: fault.From + evidence.InjectionDelay, To: fault.To})
-		}
-	}
-	sort.Slice(periods, func(i, j int) bool { return periods[i].From < periods[j].From })
-	ix.offline = []histories.OfflinePeriod{}
-	for _, p := range periods {
-		later := dequeues[sort.Search(len(dequeues), func(i int) bool { return dequeues[i].Return >= p.From }):]
-		if i := slices.IndexFunc(later, func(d recorded.Dequeue) bool { return d.Succeeded() && d.Call >= p.From }); i >= 0 {
-			p.To = later[i].Call
-		}
-		if n := len(ix.offline); n > 0 && p.From <= ix.offline[n-1].To {
-			ix.offline[n-1].To = max(ix.offline[n-1].To, p.To)
-		} else {
-			ix.offline = append(ix.offline, p)
-		}
-	}
-	return ix.offline
-}
-
-// OfflinePeriodAt returns the period in which a queue's consumers were disconnected at a time, or else
-// the next one. It returns nil if there is none.
-func (ix *Index) OfflinePeriodAt(at int64) *histories.OfflinePeriod {
-	if i := slices.IndexFunc(ix.OfflinePeriods(), func(p histories.OfflinePeriod) bool { return at <= p.To }); i >= 0 {
-		return &ix.offline[i]
-	}
-	return nil
-}
-
-// WasSentOffline reports whether a message was sent while a queue's consumers were disconnected.
-func (ix *Index) WasSentOffline(s *recorded.Send) bool {
-	p := ix.OfflinePeriodAt(s.Call)
-	return p != nil && p.Contains(s.Call)
-}
-
 // UndoneRemovalOf returns the first confirmed dequeue of a queue's duplicate, and the first delivery that
 // was requested after it. Both are nil if there is no such pair.
 func (ix *Index) UndoneRemovalOf(a *checker.Anomaly) (removal, again *recorded.Dequeue) {

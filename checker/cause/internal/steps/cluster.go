@@ -175,8 +175,11 @@ func (src *Source) leaderChanges(part int32) []step {
 // addOfflinePeriods adds when a queue's consumers disconnected and returned.
 func (b *timelineBuilder) addOfflinePeriods() {
 	for _, p := range b.OfflinePeriods() {
+		if p.To < b.onset.LastGood.At || p.From > b.onset.FirstBad.At {
+			continue
+		}
 		s := step{Sighting: onset.Sighting{At: p.From, Text: "no consumer was connected any more"}, Kind: seenKind}
-		if p.From <= b.onset.FirstBad.At && b.onset.LastGood.At <= p.To && p == *b.OfflinePeriodAt(b.onset.LastGood.At) {
+		if b.anomaly.Class == checker.LostWrite && p.Contains(b.onset.LastGood.At) {
 			s.Relevance = Decisive
 		}
 		b.add(s)
