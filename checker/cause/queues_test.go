@@ -251,6 +251,13 @@ func TestLossesOfAReplicatedQueue(t *testing.T) {
 			r.sample(3.5, "n2", 2)
 			r.serve(4, "n2")
 		}, cause.CutOff, "they were acknowledged at 1.0 s, n1 was killed at 2.0 s"},
+		"a failover before another that keeps later messages": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			r.inject(2, "kill", "n1")(3)
+			waiting := r.enqueue(4, "n2", 2)
+			r.inject(5, "kill", "n2")(6)
+			r.dequeue(8, "n1", append(waiting, r.enqueue(7, "n1", 1)...)...)
+		}, cause.CutOff, "n2 was elected without them by 4.0 s"},
 		"a wipe of the leader": {func(r *queueRun) {
 			r.enqueue(1, "n1", 2)
 			failOver(r, "wipe", "n1")

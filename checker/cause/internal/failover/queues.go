@@ -91,7 +91,8 @@ func (f *Finder) leaderBehind(w *recorded.Send) string {
 }
 
 // suspectedTakeovers follows a message from leader to leader. It returns the takeovers before the queue
-// passed over it, since the last one that it must have survived.
+// passed over it, since its last delivery. A takeover loses the newest messages, so one that kept a later
+// message does not count.
 func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
 	holder := l.Write.Node
 	for _, t := range f.Takeovers() {
@@ -103,8 +104,10 @@ func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
 		switch {
 		case f.wasSkippedOnDisk(l.Write, t.StoppedAt), f.wasDroppedBefore(l.Write, t):
 			return suspects
-		case (f.lastKept(t) > l.Write.Return || f.wasDelivered(l.Write, t.From)) && !lackedSync:
+		case f.wasDelivered(l.Write, t.From):
 			suspects, l.WasOutlived = nil, true
+		case f.lastKept(t) > l.Write.Return && !lackedSync:
+			l.WasOutlived = true
 		default:
 			suspects = append(suspects, t)
 		}
@@ -123,19 +126,20 @@ func (f *Finder) follows(t *Takeover, w *recorded.Send) bool {
 	return records.StartedSince(w)(t.Restart) || fates.Of(f.Run, w, t.To)[t.Leader].Fault == t.Restart
 }
 
-// chooseRollback returns the first takeover whose leader provably lacked the message. Otherwise it
-// returns the first whose leader may have lacked it, unless a later one can have destroyed it.
+// chooseRollback returns the first takeover whose leader may have lacked the message. If that is an unproven
+// failover, no later one may be plausible.
 func (f *Finder) chooseRollback(l *QueueLoss, suspects []*Takeover) *Takeover {
 	var possible []*Takeover
 	for _, t := range suspects {
 		inMemory := t.Restart != nil && f.WasOnlyInMemory(l.Write, t.Restart)
-		if inMemory || f.wasMissingAt(l.Write, &t.LogEnd) {
+		isProven := inMemory || f.wasMissingAt(l.Write, &t.LogEnd)
+		if isProven && len(possible) == 0 {
 			return t
 		}
 		window := timeline.Between(l.Write.Call, t.To)
 		wasDamaged := f.Run.Timeline.Any(window, timeline.On(t.Leader), records.MayCostCopy, records.StartedSince(l.Write))
 		hasCopy := fates.Of(f.Run, l.Write, t.To)[t.Leader].Fate == fates.Intact
-		if !hasCopy && (t.Restart == nil || wasDamaged) {
+		if isProven || !hasCopy && (t.Restart == nil || wasDamaged) {
 			possible = append(possible, t)
 		}
 	}
@@ -244,9 +248,16 @@ func (f *Finder) failovers() []*Takeover {
 			all = append(all, &Takeover{LogEnd: end, Previous: previous, StoppedAt: end.From, lastKept: -1})
 		}
 	}
-	if terms := f.ViewOf(0).Terms; len(terms) > 0 && len(f.SplitBrains()) == 0 {
+	if terms := f.ViewOf(0).Terms; len(terms) > 0 {
+		previous := terms[0].Leader
 		for i := 1; i < len(terms); i++ {
-			add(terms[i-1].Leader, *f.TakeoverIn(0, i))
+			isInSplit := func(s *recorded.SplitBrain) bool {
+				return s.From-records.SettleTime <= terms[i].FirstSeen && (s.IsUnresolved || i+1 < len(terms) && terms[i+1].NotBefore <= s.To)
+			}
+			if !slices.ContainsFunc(f.SplitBrains(), isInSplit) { // there, the samples alternate between the leaders
+				add(previous, *f.TakeoverIn(0, i))
+				previous = terms[i].Leader
+			}
 		}
 		return all
 	}

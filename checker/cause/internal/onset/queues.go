@@ -39,12 +39,16 @@ func (f *Finder) queueOnset(a *checker.Anomaly) *Onset {
 	if last := f.Run.Op(o.FirstBad.Op); o.FirstBad.Op != 0 && last.F == histories.Dequeue {
 		o.FirstBad = Sightingf(last.Time, last.Node, "the drain ended on %s without message %d", recorded.OrSystem(last.Node), s.Value)
 	}
+	drainEnd := o.FirstBad
 	switch other := f.Overtaking(s); {
 	case l.Rollback != nil && l.Rollback.To > s.Return:
 		o.FirstBad = Sightingf(l.Rollback.To, l.Rollback.Leader, "%s served the queue without message %d", l.Rollback.Leader, s.Value)
 	case l.GoneBy < o.FirstBad.At:
 		o.FirstBad = Sightingf(other.Return, other.Node, "%s delivered the later message %d, and never message %d",
 			recorded.OrSystem(other.Node), other.Value, s.Value)
+	}
+	if o.FirstBad != drainEnd {
+		o.Related = append(o.Related, drainEnd)
 	}
 	o.Summary = fmt.Sprintf("at %s %s; at %s %s", wording.Seconds(o.LastGood.ShownAt()), o.LastGood.Text, wording.Seconds(o.FirstBad.At), o.FirstBad.Text)
 	return o
