@@ -331,3 +331,20 @@ func TestUndoneRemovalsNameTheirCrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1", "n2"), "n1") })
 	}
 }
+
+func TestASplitBrainExplainsTheLossesOfALog(t *testing.T) {
+	r := &raftRun{Builder: histtest.New(), isLog: true}
+	r.Send(1, 0, 1).On("n1").OK(0)
+	r.Send(2, 0, 2).On("n1").OK(1)
+	heal := r.inject(2, "partition", "n1")
+	for i := range int64(3) {
+		r.At(seconds(3+0.2*float64(i))).Send(1, 0, 10+i).On("n1").OK(2 + i)
+		r.At(seconds(3.1+0.2*float64(i))).Send(2, 0, 20+i).On("n2").OK(2 + i)
+	}
+	heal(5)
+	r.written = []int64{1, 2, 20, 21, 22}
+	analysis := r.analyze(t, 22)
+	require.Equal(t, cause.SplitBrain, analysis.Incidents[0].Cause.Name, analysis.Incidents[0].Cause.Text)
+	require.Contains(t, analysis.Incidents[0].Cause.Text, "3 messages were lost: after n1 was partitioned at 2.0 s, n1 acknowledged them")
+	require.NotEqual(t, cause.SplitBrain, analysis.ByEvent.Incidents[0].Cause.Name, "released group IDs lack it")
+}

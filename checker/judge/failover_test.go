@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 func TestLeaderFaultWithoutFailoverIsReported(t *testing.T) {
@@ -45,4 +46,15 @@ func TestLeaderFaultWithoutFailoverIsReported(t *testing.T) {
 		reported := slices.Contains(j.Incomplete, "1 leader fault caused no failover, so a change of leader was not tested")
 		require.Equal(t, c.want != nil && !*c.want, reported, name)
 	}
+}
+
+func TestASecondLeaderWithoutTermsIsAFailover(t *testing.T) {
+	b := histtest.New()
+	b.Put(1, 1, 1).On("n1").Done()
+	b.Put(2, 1, 2).On("n1").Done()
+	b.At(time.Second).Did(histories.NewInject("partition:leader", histories.Event{Strike: 1, Traits: histories.CutsNetwork | histories.TargetsLeader}, "n1"))
+	b.At(2*time.Second).Put(1, 1, 3).On("n2").Done()
+	b.At(3 * time.Second).Did(histories.NewHeal("partition:leader", 1, "n1"))
+	j := judge.Judge(t.Context(), judge.Input{History: b.History(), Rules: registerRules})
+	require.Equal(t, new(true), j.Faults[0].Failover)
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
 )
@@ -26,4 +28,22 @@ func TestReportGivesACauseThatTheGroupIDOmits(t *testing.T) {
 		}
 	}
 	require.Regexp(t, `Summary:\*\* \d+ writes were lost.*n3 acknowledged them .* n2, promoted at 5.6 s, never had them`, describe())
+}
+
+func TestTheIDOfAnUndoneRemovalFollowsFromItsCrash(t *testing.T) {
+	h, check := storedRun(t, "5185948e-hunt-queue-register", "lost-write-70fad795/run")
+	duplicate := func() *failure {
+		return findValue(allFailures(check(h)), func(f *failure) bool { return f.Class == checker.Duplicate })
+	}
+	f := duplicate()
+	require.Equal(t, cause.RemovalUndone, f.inFullAnalysis(check(h)).CauseName)
+	require.Equal(t, disksAffected, f.After)
+
+	// The same crashes as kills.
+	for i := range h {
+		if op := &h[i]; op.F == histories.Inject && op.Event.Traits.Has(histories.Crashes) {
+			op.Event.Harm = histories.HarmNone
+		}
+	}
+	require.Equal(t, disksIntact, duplicate().After)
 }

@@ -229,3 +229,23 @@ func TestRespondingNodeIsNotTheLeader(t *testing.T) {
 	require.Equal(t, []Replica{{InSync, -1}, {NotInSync, -1}, {Leader, 9}, {None, -1}}, topo.Partitions[0].Replicas)
 	require.Equal(t, []ISRChange{{1, []int32{0}, []string{"n1", "n2", "n3"}}, {3, []int32{0}, nodes[1:]}}, topo.ISRChanges)
 }
+
+func TestBothNodesOfASplitBrainLead(t *testing.T) {
+	b := histtest.New()
+	sample := func(at time.Duration, leader string, rivals ...histories.ReplicaLog) {
+		o := histories.Observation{Asked: int64(at), Answered: int64(at), Leader: leader, Logs: rivals}
+		b.At(at).Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+	}
+	b.Did(histories.NewGroupNote(0, "n1", "n2"))
+	sample(sec, "n1")
+	b.Enqueue(1, 1).On("n1").Done()
+	sample(2*sec, "n1")
+	sample(3*sec, "", histories.ReplicaLog{Node: "n1", AtLeast: true, Leads: true}, histories.ReplicaLog{Node: "n2", AtLeast: true, Leads: true})
+	b.At(9 * sec).Recovered("n2 is also leader")
+	topology := Of(recorded.Of(b.History()))
+	leader := Replica{Role: Leader, End: histories.Unset}
+	require.Equal(t, []Replica{leader, leader}, topology.Partitions[0].Replicas)
+	changes := topology.Changes()
+	require.Len(t, changes, 2)
+	require.Equal(t, []any{"n2", "n1", int64(0)}, []any{changes[1].Node, changes[1].Rivals, changes[1].Vacant})
+}
