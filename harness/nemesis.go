@@ -67,8 +67,8 @@ type Stage struct {
 	// consumer receive a message that it does not acknowledge yet. Both are nil for other workloads.
 	DisconnectConsumers func(ctx context.Context) (reconnect func())
 	HoldDelivery        func(ctx context.Context)
-	// AwaitDelivery waits while a queue has stopped delivering, until that has lasted for limit. It is
-	// nil for other workloads.
+	// AwaitDelivery waits for a queue's next delivery, if a message was acknowledged after the last one.
+	// It gives up when that message has waited for limit. It is nil for other workloads.
 	AwaitDelivery func(ctx context.Context, limit time.Duration)
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64

@@ -21,8 +21,6 @@ const (
 	deliveryTime = 50 * time.Millisecond
 	// holdTimeout limits the wait for a consumer that is free to do so.
 	holdTimeout = 500 * time.Millisecond
-	// ordinaryDeliveryGap is how long a queue may deliver nothing before faults wait for it.
-	ordinaryDeliveryGap = time.Second
 	// queuePollInterval is how often the nemesis checks for those states.
 	queuePollInterval = 10 * time.Millisecond
 )
@@ -137,7 +135,7 @@ func (q *queueLoad) holdDelivery(ctx context.Context) {
 // awaitDelivery implements Stage.AwaitDelivery. One stall is enough evidence, so it awaits no second one.
 func (q *queueLoad) awaitDelivery(ctx context.Context, limit time.Duration) {
 	since := q.undeliveredSince.Load()
-	if since == nil || time.Since(*since) < ordinaryDeliveryGap || q.hasStalled.Load() {
+	if since == nil || q.hasStalled.Load() {
 		return
 	}
 	ctx, end := waits.Begin(ctx, "the queue to deliver a message")
