@@ -151,14 +151,15 @@ func (b *timelineBuilder) addClusterChanges() {
 }
 
 // leaderChanges returns the sampled changes of a partition. Without terms, the acknowledgements show
-// its leaders instead, if there are no samples or if they alternate in a split brain.
+// its leaders instead, in a split brain or for a queue without samples. A log shows them by its offsets.
 func (src *Source) leaderChanges(part int32) []step {
 	all := sampledChanges(evidence.Of(src.Run, part), src.Run.IsQueue())
 	if src.Run.HasTerms() {
 		return all
 	}
 	acting := src.Run.ActingLeaders(part)
-	if len(all) > 0 && len(acting.SplitBrains) == 0 || len(acting.Periods) < 2 {
+	isUnsampledQueue := len(all) == 0 && src.Run.IsQueue()
+	if len(acting.SplitBrains) == 0 && !isUnsampledQueue || len(acting.Periods) < 2 {
 		return all
 	}
 	all = slices.DeleteFunc(all, func(s step) bool { return s.change == onset.NewTerm })
