@@ -48,6 +48,18 @@ func TestDeliberateExitNeedsItsSituationDeclared(t *testing.T) {
 			s.serveUntil(20 * time.Second)
 			s.exit(20*time.Second, "", "giving up")
 		}},
+		{"a slow shutdown", "n1", []histories.Situation{isolated, deposed}, func(s exitStory) {
+			s.during(networkCut, "n1")
+			s.At(30 * time.Second)
+			s.exit(30*time.Second, "", "giving up")
+		}},
+		{"long after it has caught up", "n1", nil, func(s exitStory) {
+			s.during(networkCut, "n1")
+			s.At(8 * time.Second)
+			s.Did(histories.NewNote(histories.NoteCaughtUp, "n1"))
+			s.At(30 * time.Second)
+			s.exit(30*time.Second, "", "giving up")
+		}},
 		{"no start after the partition either", "n2", nil, func(s exitStory) {
 			s.during(networkCut, "n1", s.stop)
 			s.At(7 * time.Second)

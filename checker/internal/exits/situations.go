@@ -5,6 +5,7 @@ package exits
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -12,6 +13,9 @@ import (
 
 // electionTime is how long after a heal a returning node may force an election, or a leader may learn of one.
 const electionTime = timeline.CatchUpGrace
+
+// maxShutdownTime is how long an orderly shutdown may take, as when it waits for its threads in turn.
+const maxShutdownTime = int64(time.Minute)
 
 // cutsLinks are the traits of the faults that keep a running node from hearing its peers.
 const cutsLinks = histories.CutsNetwork | histories.DropsPackets | histories.DelaysNetwork | histories.Freezes
@@ -44,9 +48,32 @@ func (e Exit) isDeliberate() bool {
 	return e.Signal() == 0 && e.Exit.Panic == "" && !crashed
 }
 
-// lastMoments returns the end of the process's life, which is at most length long.
+// lastMoments returns the end of the process's life, from length before it stopped working.
 func (e Exit) lastMoments(length int64) timeline.Interval {
-	return timeline.Between(max(e.started, e.Time-length), e.Time)
+	return timeline.Between(max(e.started, e.shutdownStart()-length), e.Time)
+}
+
+// shutdownStart returns when the process was last seen working, if it may have been shutting down ever since.
+// Otherwise it returns the time of the exit.
+func (e Exit) shutdownStart() int64 {
+	seen := int64(0)
+	for _, done := range e.run.Walk() {
+		if done != nil && done.Type == histories.OK && done.Node == e.Node() && done.Time <= e.Time {
+			seen = max(seen, done.Time)
+		}
+	}
+	for _, samples := range e.run.Events.Observations {
+		for _, o := range samples {
+			if o.Answered <= e.Time && (o.Leader == e.Node() || o.Log(e.Node()) != nil) {
+				seen = max(seen, o.Answered)
+			}
+		}
+	}
+	isRecent := seen > e.started && e.Time-seen <= maxShutdownTime
+	if !isRecent || nextResponse(e.run, e.Node(), seen) <= e.Time {
+		return e.Time
+	}
+	return seen
 }
 
 // mayBeIsolated reports whether the node may have lost contact with a majority of a group, or with an auxiliary
