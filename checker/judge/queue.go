@@ -3,6 +3,7 @@ package judge
 // This file has what is particular to the exemptions of a queue.
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/assay-project/assay/checker"
@@ -28,6 +29,15 @@ func (a anomaly) rulingFromUndoneRemoval() ruling {
 		return r
 	}
 	return ruling{}
+}
+
+// deliveredSinceDiskErrors reports whether the queue had resumed after the last fault that failed writes: before
+// a stall of delivery, a consumer received and acknowledged a message.
+func (a anomaly) deliveredSinceDiskErrors() bool {
+	fault := a.run.Timeline.Last(timeline.Until(a.endTime), timeline.Harming(histories.HarmWrites))
+	return fault != nil && slices.ContainsFunc(a.run.Queue().Dequeues, func(d recorded.Dequeue) bool {
+		return d.IsDelivery() && !d.Abandoned && fault.To < d.Call && d.Return < a.endTime
+	})
 }
 
 // resubscribedAfter returns by when (ns) the consumers had subscribed again after a restart. Until then,

@@ -325,6 +325,13 @@ func TestStallOfDelivery(t *testing.T) {
 		deliverWeakly(h, 3, 7, histories.CodeAbandoned)
 		deliver(h, 2, 7)
 	}
+	mayStayDown := plain
+	mayStayDown.Permitted = func(f contract.Facts) []contract.Permit {
+		every := func(*contract.Damage) bool { return true }
+		reason := contract.StallReason{Cause: histories.CauseDisk, Lasts: true}
+		return contract.Permits(checker.Stall, "its disk failed", f.Stalls(every, reason, every))
+	}
+	failDisk := func(h builder) { stop(h, histories.HarmWrites, histories.FailsSyncs, nil) }
 	stall := []string{"1 stall forbidden"}
 	runScenarios(t, map[string]scenario{
 		"27 s":                             {plain, after(pass(2), 27), stall},
@@ -359,13 +366,15 @@ func TestStallOfDelivery(t *testing.T) {
 			deliver(h, 2, histories.Unset)
 			drain(h, added...)
 		}, nil},
-		"the node may still be starting":     {slowStart, after(kill, 27), nil},
-		"it has delivered since its restart": {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
-		"a timeout may hold a message back":  {cached(contract.Queue{Redelivery: 20 * sec}), after(abandon, 27), nil},
-		"the timeout has passed":             {cached(contract.Queue{Redelivery: 10 * sec}), after(abandon, 27), stall},
-		"no consumer has gone":               {cached(contract.Queue{Redelivery: 60 * sec}), after(pass(2), 27), stall},
-		"an idle subscription may hold them": {cached(contract.Queue{Subscribes: true}), after(pass(3), 27), nil},
-		"the only subscription is asking":    {cached(contract.Queue{Subscribes: true}), after(pass(2), 27), stall},
+		"the node may still be starting":      {slowStart, after(kill, 27), nil},
+		"it has delivered since its restart":  {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
+		"its disk has returned errors":        {mayStayDown, after(failDisk, 27), []string{"1 stall allowed"}},
+		"it has delivered since those errors": {mayStayDown, after(func(h builder) { failDisk(h); pass(2)(h) }, 27), stall},
+		"a timeout may hold a message back":   {cached(contract.Queue{Redelivery: 20 * sec}), after(abandon, 27), nil},
+		"the timeout has passed":              {cached(contract.Queue{Redelivery: 10 * sec}), after(abandon, 27), stall},
+		"no consumer has gone":                {cached(contract.Queue{Redelivery: 60 * sec}), after(pass(2), 27), stall},
+		"an idle subscription may hold them":  {cached(contract.Queue{Subscribes: true}), after(pass(3), 27), nil},
+		"the only subscription is asking":     {cached(contract.Queue{Subscribes: true}), after(pass(2), 27), stall},
 	})
 }
 
