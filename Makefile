@@ -126,10 +126,13 @@ integration-databases:
 # Mosquitto from conda-forge, in a container and in namespaces.
 integration-mosquitto:
 	cd examples/queues && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && mosquitto/image.sh && \
-		$(TEST) -count=1 -run '^TestMosquitto$$' ./mosquitto && $(TEST) -count=1 -skip '^TestMosquitto$$' ./mosquitto -env linux
+		$(TEST) -count=1 -run '^TestMosquitto$$' ./mosquitto && $(TEST) -count=1 -run QueueLimit ./mosquitto -env linux
 
-# Mosquitto, and a pair of Artemis brokers from Maven Central.
+# Also a hunt, which must find Mosquitto's issue 3202 and so exit 3, and a pair of Artemis brokers from Maven Central.
 integration-queues: integration-mosquitto
+	cd examples/queues && GOWORK="$$PWD/test.work" $(GO) build -o bin/ ./cmd/... && rm -rf bin/hunt && \
+		{ bin/mqttassay hunt --env linux --target mosquitto/mosquitto.yaml --set per_listener_settings=true \
+			--seed 1 --budget 2m --out bin/hunt; [ $$? = 3 ]; } && grep -l 'no consumer connected' bin/hunt/lost-write-*/report.md
 	cd examples/queues && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && mvn -q -B -f artemis package && $(TEST) -count=1 ./artemis
 
 # The table that defines what a test without options detects. Each row starts two clusters, which mostly wait.

@@ -1,5 +1,5 @@
 protocol: amqp1
-guarantee: leader-flushed # a primary continues without its backup, but a stale backup never takes over
+guarantee: leader-written # a failover loses nothing, but the backup does not sync, and may be absent
 election-timeout: 10s
 exits: [isolated, deposed] # a broker stops when it loses the lock
 queue: {redelivery-timeout: 60s} # the time to notice a dead connection
