@@ -16,8 +16,9 @@ func spec(options map[string]string) assaytest.Spec {
 // No consumer disconnects on purpose, because that can deadlock the broker while its backup returns.
 func TestFailoverLosesNothing(t *testing.T) {
 	failOver := assaytest.Script(func(s *assaytest.Stage) {
-		heal := s.Inject("kill", s.Leader())
-		s.Await("new-leader")
+		old := s.Leader()
+		heal := s.Inject("kill", old)
+		s.Await("new-leader", old)
 		heal()
 		s.Await("recovered")
 	})
