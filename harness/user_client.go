@@ -5,7 +5,10 @@ package harness
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/histories"
 )
@@ -16,6 +19,9 @@ type UserClient interface {
 	Panicked() context.Context
 	// HungCalls names the methods of the calls that have not returned, although their sockets were closed.
 	HungCalls() []string
+	// Rejections returns when each node first rejected a write that another then acknowledged. Without
+	// Groups, only that shows that followers do not forward writes.
+	Rejections() map[NodeID]time.Time
 }
 
 // withClientWatch returns a context that is canceled as soon as the user's client panics.
@@ -41,6 +47,12 @@ func (r *run) checkUserClient(runErr error) error {
 		note := histories.NewNote(histories.NoteBroken)
 		note.Err, _, _ = strings.Cut(panicErr.Error(), "\n")
 		return errors.Join(panicErr, r.recordNote(note))
+	}
+	rejections := client.Rejections()
+	for _, node := range slices.Sorted(maps.Keys(rejections)) {
+		note := histories.NewNote(histories.NoteRejectedWrite, string(node))
+		note.Event = &histories.Event{Age: int64(time.Since(rejections[node]))}
+		runErr = errors.Join(runErr, r.recordNote(note))
 	}
 	if hung := client.HungCalls(); len(hung) > 0 {
 		note := histories.NewNote(histories.NoteHungCall)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/fakecluster"
 	"github.com/assay-project/assay/histories"
 )
@@ -22,7 +23,11 @@ type withUserClient struct {
 }
 
 func (c withUserClient) Panicked() context.Context { return c.panicked }
-func (c withUserClient) HungCalls() []string       { return c.hung }
+func (withUserClient) Rejections() map[harness.NodeID]time.Time {
+	return map[harness.NodeID]time.Time{"n2": time.Now().Add(-time.Second)}
+}
+
+func (c withUserClient) HungCalls() []string { return c.hung }
 
 func TestPanicOfTheUsersClientEndsTheRunAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +42,7 @@ func TestPanicOfTheUsersClientEndsTheRunAtOnce(t *testing.T) {
 	})
 }
 
-func TestHungCallOfTheUsersClientIsRecorded(t *testing.T) {
+func TestHungCallsAndRejectionsOfTheUsersClientAreRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := run(t.Context(), t, withUserClient{fakecluster.New(fakecluster.Options{}, 1), t.Context(), []string{"Read"}}, "none", nil)
 		require.NoError(t, r.err)
@@ -45,5 +50,7 @@ func TestHungCallOfTheUsersClientIsRecorded(t *testing.T) {
 		i := slices.IndexFunc(notes, func(n histories.Noted) bool { return n.Note == histories.NoteHungCall })
 		require.GreaterOrEqual(t, i, 0)
 		require.Contains(t, notes[i].Err, "Read did not return")
+		rejection := notes[i-1]
+		require.Equal(t, []any{histories.NoteRejectedWrite, "n2", int64(time.Second)}, []any{rejection.Note, rejection.Node(), rejection.Age})
 	})
 }

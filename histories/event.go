@@ -75,6 +75,9 @@ const (
 	NoteDoubt = "doubt"
 	// NoteHungCall names in Op.Err the methods of a user's client whose calls never returned.
 	NoteHungCall = "hung-call"
+	// NoteRejectedWrite records that a node, Op.Node, rejected a write which another node then acknowledged.
+	// It first did so Event.Age earlier. Only a user's client without a status records it.
+	NoteRejectedWrite = "rejected-write"
 	// NoteNoSyncOverlap records that no write could overlap a slow sync, because ptrace was denied.
 	NoteNoSyncOverlap = "no-sync-overlap"
 	// NoteDeniedWrite quotes in Op.Err the first report of a node, Op.Node, that it could not write to

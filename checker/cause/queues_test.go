@@ -25,7 +25,11 @@ type queueRun struct {
 }
 
 func newQueueRun(nodes ...string) *queueRun {
-	return &queueRun{raftRun: raftRun{Builder: histtest.New()}, system: cause.System{Nodes: nodes}}
+	r := &queueRun{raftRun: raftRun{Builder: histtest.New()}, system: cause.System{Nodes: nodes}}
+	for _, follower := range nodes[1:] {
+		r.Did(histories.NewNote(histories.NoteRejectedWrite, follower))
+	}
+	return r
 }
 
 // enqueue has a node acknowledge n messages of several clients, and returns them.
@@ -192,6 +196,12 @@ func TestLossesWhileConsumersAreOffline(t *testing.T) {
 			}
 		}, cause.ConsumerOffline, "40 messages were lost, 20 of them as follows: n1 acknowledged them, with no consumer connected, at 2.0 s, " +
 			"and never delivered them; the consumers had disconnected at 1.0 s, and the queue kept 10 messages"},
+		"one more loss with a consumer": {func(r *queueRun) {
+			r.enqueue(0.7, "n1", 1)
+			r.serve(0.8, "n1")
+			offline(r, 1, func() { r.enqueue(2, "n1", 20) })
+			r.serve(5, "n1")
+		}, cause.ConsumerOffline, "1 has no proven cause"},
 		"as many losses with a consumer": {func(r *queueRun) {
 			offline(r, 1, func() { r.enqueue(2, "n1", 2) })
 			r.serve(5, "n1")
@@ -334,6 +344,7 @@ func TestUndoneRemovalsNameTheirCrash(t *testing.T) {
 
 func TestASplitBrainExplainsTheLossesOfALog(t *testing.T) {
 	r := &raftRun{Builder: histtest.New(), isLog: true}
+	r.Did(histories.NewNote(histories.NoteRejectedWrite, "n2"))
 	r.Send(1, 0, 1).On("n1").OK(0)
 	r.Send(2, 0, 2).On("n1").OK(1)
 	heal := r.inject(2, "partition", "n1")

@@ -51,7 +51,7 @@ func TestLeaderFaultWithoutFailoverIsReported(t *testing.T) {
 func TestASecondLeaderWithoutTermsIsAFailover(t *testing.T) {
 	b := histtest.New()
 	b.Put(1, 1, 1).On("n1").Done()
-	b.Put(2, 1, 2).On("n1").Done()
+	b.Did(histories.NewNote(histories.NoteRejectedWrite, "n2"))
 	b.At(time.Second).Did(histories.NewInject("partition:leader", histories.Event{Strike: 1, Traits: histories.CutsNetwork | histories.TargetsLeader}, "n1"))
 	b.At(2*time.Second).Put(1, 1, 3).On("n2").Done()
 	b.At(3 * time.Second).Did(histories.NewHeal("partition:leader", 1, "n1"))

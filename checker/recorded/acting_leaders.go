@@ -69,7 +69,7 @@ type ActingLeaders struct {
 // ActingLeaders returns the nodes that acknowledged a partition's writes as its leader. A follower
 // may forward writes, and a leaderless system accepts them anywhere. So an acknowledgement counts
 // only if the samples around it show its node as a leader. Without samples, a single node must have
-// acknowledged the writes of several clients until the first fault.
+// acknowledged all writes until the first fault, and each other one must have rejected one by then.
 func (v *Run) ActingLeaders(part int32) ActingLeaders { return v.actingLeaders()[part] }
 
 // IsQueue reports whether the run's clients used a queue.
@@ -133,7 +133,7 @@ func (v *Run) eachAcknowledgement(do func(*Send)) {
 	var ack Send
 	for inv, done := range v.Walk() {
 		if done != nil && done.Type == histories.OK && isWrite(inv) {
-			ack = Send{Part: inv.Part, Proc: inv.Process, Node: done.Node, Call: inv.Time, Return: done.Time, Done: done.Index}
+			ack = Send{Part: inv.Part, Node: done.Node, Call: inv.Time, Return: done.Time, Done: done.Index}
 			do(&ack)
 		}
 	}
@@ -153,13 +153,11 @@ type leaderTracker struct {
 	turns []Leadership
 
 	firstFault int64
-	// The clients and nodes of the writes before the first fault.
-	earlyClients map[int]bool
-	earlyNodes   map[string]bool
+	earlyNodes map[string]bool // those that acknowledged a write before the first fault
 }
 
 func newLeaderTracker(run *Run, part int32) *leaderTracker {
-	t := &leaderTracker{run: run, part: part, firstFault: Never, earlyClients: make(map[int]bool), earlyNodes: make(map[string]bool)}
+	t := &leaderTracker{run: run, part: part, firstFault: Never, earlyNodes: make(map[string]bool)}
 	if fault := run.Timeline.First(timeline.Ever()); fault != nil {
 		t.firstFault = fault.From
 	}
@@ -176,7 +174,7 @@ func (t *leaderTracker) add(ack *Send) {
 		return
 	}
 	if t.samples == nil && ack.Return < t.firstFault {
-		t.earlyClients[ack.Proc], t.earlyNodes[ack.Node] = true, true
+		t.earlyNodes[ack.Node] = true
 	}
 	switch last := len(t.turns) - 1; {
 	case t.samples == nil && len(t.earlyNodes) > 1: // any node accepts writes
@@ -195,8 +193,7 @@ func (t *leaderTracker) wasSampledLeading(ack *Send) bool {
 }
 
 func (t *leaderTracker) result() (leaders ActingLeaders) {
-	onlyLeadersAcknowledge := len(t.earlyNodes) == 1 && len(t.earlyClients) > 1
-	if t.samples == nil && !onlyLeadersAcknowledge {
+	if t.samples == nil && !t.followersReject() {
 		return leaders
 	}
 	copied := 0 // the turns that Periods covers
@@ -212,6 +209,18 @@ func (t *leaderTracker) result() (leaders ActingLeaders) {
 	}
 	leaders.Periods = append(leaders.Periods, t.turns[copied:]...)
 	return leaders
+}
+
+// followersReject reports whether one node acknowledged all writes until the first fault, while every later
+// writer rejected one. That few clients happened to choose one node would not show that.
+func (t *leaderTracker) followersReject() bool {
+	isKnown := maps.Clone(t.earlyNodes)
+	for i := range t.run.Events.Notes {
+		if n := &t.run.Events.Notes[i]; n.Note == histories.NoteRejectedWrite && n.Time-n.Age < t.firstFault {
+			isKnown[n.Node()] = true
+		}
+	}
+	return len(t.earlyNodes) == 1 && !slices.ContainsFunc(t.turns, func(l Leadership) bool { return !isKnown[l.Node] })
 }
 
 // extend appends the leaders of a split brain. If the first one has led since the previous split

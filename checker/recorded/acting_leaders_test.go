@@ -14,7 +14,7 @@ import (
 
 // scriptedRun has an event every 100 ms. A digit is a write that this node acknowledges, "[" and "]" enclose
 // a partition of n1, and "." does nothing. A sample shows n1 as the leader for "a", n2 for "b", and both for
-// "c". "e" is like "c", with an epoch. "!" is a failed recovery.
+// "c". "e" is like "c", with an epoch. "r" is a write that n2 rejects, and "!" a failed recovery.
 func scriptedRun(script string, isLog bool) *recorded.Run {
 	b, began := histtest.New(), int64(0)
 	for i, event := range script {
@@ -30,6 +30,8 @@ func scriptedRun(script string, isLog bool) *recorded.Run {
 			heal := histories.NewHeal("partition", 1, "n1")
 			heal.Event.Apart = &histories.Apart{From: began, To: int64(at)}
 			b.Did(heal)
+		case 'r':
+			b.Did(histories.NewNote(histories.NoteRejectedWrite, "n2"))
 		case '!':
 			b.Recovered("n2 is also leader")
 		case 'a', 'b', 'c', 'e':
@@ -59,13 +61,15 @@ func TestLeadersFollowFromAcknowledgements(t *testing.T) {
 		script, leaders string
 		splitBrains     int
 	}{
-		"both sides of a partition":       {"111[1212]22", "n1 n2", 1},
-		"a failover":                      {"111[1222]22", "n1 n2", 0},
-		"a failover and a failback":       {"111[22]11", "n1 n2 n1", 0},
-		"both, after the fault":           {"111[]" + strings.Repeat("12", 5), "n1 n2", 1},
-		"two split brains":                {"111[1212]2" + long + "212121212", "n1 n2 n1", 2},
-		"no leader":                       {"123[1212]12", "", 0},
-		"a single client before faults":   {"1[1212]12", "", 0},
+		"both sides of a partition":       {"r111[1212]22", "n1 n2", 1},
+		"a failover":                      {"r111[1222]22", "n1 n2", 0},
+		"a failover and a failback":       {"r111[22]11", "n1 n2 n1", 0},
+		"both, after the fault":           {"r111[]" + strings.Repeat("12", 5), "n1 n2", 1},
+		"two split brains":                {"r111[1212]2" + long + "212121212", "n1 n2 n1", 2},
+		"no leader":                       {"r123[1212]12", "", 0},
+		"followers may forward":           {"111[1212]12", "", 0},
+		"a rejection during a fault":      {"111[r1212]12", "", 0},
+		"a third node may forward":        {"r111[1313]12", "", 0},
 		"followers forward":               {"a123123123123a[a11a]", "n1", 0},
 		"a former leader forwards":        {"a111a[]b" + strings.Repeat("12", 9) + "b", "n1 n2", 0},
 		"two claims, and both write":      {"a123a[c1212c]b22b", "n1 n2", 1},

@@ -263,3 +263,14 @@ func TestDamagedPayloadsAreDetected(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyRejectionsOfAnAcknowledgedWriteAreRecorded(t *testing.T) {
+	refuse := respond(harness.ErrNotApplied)
+	for want, last := range map[int]fakeNode{2: respond(nil), 0: refuse} {
+		c, _ := openRegister(t, map[string]fakeNode{"n2": refuse, "n3": refuse, "n1": last})
+		_, _ = c.Invoke(t.Context(), newOp(histories.Put))
+		rejections := c.(*client).calls.Rejections()
+		require.Len(t, rejections, want)
+		require.NotContains(t, rejections, harness.NodeID("n1"))
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -28,20 +29,39 @@ type userCalls struct {
 	panicked    context.Context //nolint:containedctx // it is an event, and belongs to no request
 	reportPanic context.CancelCauseFunc
 
-	mu        sync.Mutex // guards abandoned
-	abandoned []*userCall
+	mu         sync.Mutex // guards the fields below
+	abandoned  []*userCall
+	rejections map[harness.NodeID]time.Time
 }
 
 var _ harness.UserClient = (*userCalls)(nil)
 
 func newUserCalls() *userCalls {
-	u := new(userCalls)
+	u := &userCalls{rejections: make(map[harness.NodeID]time.Time)}
 	u.panicked, u.reportPanic = context.WithCancelCause(context.Background())
 	return u
 }
 
 // Panicked implements harness.UserClient.
 func (u *userCalls) Panicked() context.Context { return u.panicked }
+
+// Rejections implements harness.UserClient.
+func (u *userCalls) Rejections() map[harness.NodeID]time.Time {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return maps.Clone(u.rejections)
+}
+
+// addRejections notes the nodes that rejected a write which another has just acknowledged.
+func (u *userCalls) addRejections(nodes []harness.NodeID) {
+	for _, n := range nodes {
+		u.mu.Lock()
+		if _, known := u.rejections[n]; !known {
+			u.rejections[n] = time.Now()
+		}
+		u.mu.Unlock()
+	}
+}
 
 // HungCalls implements harness.UserClient.
 func (u *userCalls) HungCalls() (names []string) {
