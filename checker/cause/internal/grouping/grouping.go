@@ -350,7 +350,7 @@ func (g *Grouping) recurrenceOf(d *Member) recurrence {
 	case d.Cause == diagnosis.WrongComparison: // one bug, whatever the expected value, the node and the faults
 		r.Class, r.node, r.period = checker.Nonlinearizable, "", 0
 	case g.isLostWithoutFault(d): // as at a length limit
-		r.node, r.period = "", 0
+		r.name, r.node, r.period = "", "", 0
 	case d.Class.IsLoss():
 		r.node = g.writerOf(d)
 	case d.Class == checker.ReplicaDivergence && g.onsets.Of(d.Anomaly) != nil:

@@ -46,7 +46,11 @@ func (ix *Index) disconnections() (all []int64) {
 		all = append(all, end.Time)
 	}
 	var nodes []string
-	connected := make(map[int]bool) // by process
+	connected := make(map[int]bool)    // by process
+	lastDequeue := make(map[int]int64) // by process; one that has ended is not connected
+	for _, d := range ix.Run.Queue().Dequeues {
+		lastDequeue[d.Proc] = d.Done
+	}
 	for _, d := range ix.Run.Queue().Dequeues {
 		if d.Succeeded() {
 			nodes, connected[d.Proc] = AppendNew(nodes, d.Node), true
@@ -55,6 +59,9 @@ func (ix *Index) disconnections() (all []int64) {
 			if delete(connected, d.Proc); len(connected) == 0 {
 				all = append(all, d.Return)
 			}
+		}
+		if d.Done == lastDequeue[d.Proc] {
+			delete(connected, d.Proc)
 		}
 	}
 	for fault := range ix.Run.Timeline.All(timeline.Ever(), timeline.With(stopsProcess)) {
