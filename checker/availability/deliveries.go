@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/consumers"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
@@ -154,15 +155,15 @@ func (c DeliveryChecker) exemptPeriods(run *recorded.Run, writeOutages func(part
 	}
 	// A consumer that has gone may hold every waiting message, or the one that blocks the others. Without
 	// a declared timeout, the budget covers that.
-	redelivery, consumers := int64(c.Guarantee.Redelivery), run.ConsumerPeriods()
+	redelivery, connections := int64(c.Guarantee.Redelivery), consumers.Of(run)
 	for _, fault := range (&checkState{run: run}).disruptiveFaults() {
-		periods = append(periods, recorded.SilencedConnections(&fault).Extended(redelivery))
+		periods = append(periods, consumers.SilencedBy(&fault).Extended(redelivery))
 	}
-	for _, disconnect := range consumers.Disconnects {
+	for _, disconnect := range connections.Disconnects {
 		periods = append(periods, intervals.At(disconnect.High).Extended(redelivery))
 	}
 	if c.Guarantee.Subscribes {
-		periods = append(periods, consumers.Idle...)
+		periods = append(periods, connections.Idle...)
 	}
 	return intervals.Merge(periods)
 }

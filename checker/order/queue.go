@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/consumers"
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
@@ -68,8 +69,8 @@ func (c QueueChecker) Check(ctx context.Context, h histories.Reader) checker.Res
 
 // requeuePeriods returns when a broker may have pushed messages to a consumer that never reported them.
 func (c QueueChecker) requeuePeriods(run *recorded.Run) intervals.Union {
-	consumers := run.ConsumerPeriods()
-	periods := slices.Concat(consumers.Disconnects, consumers.Failures)
+	connections := consumers.Of(run)
+	periods := slices.Concat(connections.Disconnects, connections.Failures)
 	for i := range periods {
 		periods[i] = periods[i].Extended(closeTime)
 	}
@@ -79,7 +80,7 @@ func (c QueueChecker) requeuePeriods(run *recorded.Run) intervals.Union {
 			return p.Contains(fault.From-closeTime) && p.Contains(fault.To)
 		})
 		if !hitsNoConsumer {
-			periods = append(periods, recorded.SilencedConnections(&fault).Extended(int64(c.Guarantee.RedeliveryTimeout())))
+			periods = append(periods, consumers.SilencedBy(&fault).Extended(int64(c.Guarantee.RedeliveryTimeout())))
 		}
 	}
 	return intervals.Merge(periods)

@@ -133,18 +133,27 @@ func (an *analysis) indeterminateDeadlines() (deadlines []int64) {
 	return deadlines
 }
 
-// restartsOfAll returns the healed faults that ended the process of every node.
+// restartsOfAll returns the healed faults that ended the process of every node that is a member, or
+// that a client has used.
 func (an *analysis) restartsOfAll() timeline.Timeline {
 	const endsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
-	members := an.run.Events.Groups()[0]
+	nodes := slices.Clone(an.run.Events.Groups()[0])
+	add := func(node string) {
+		if node != "" && !slices.Contains(nodes, node) {
+			nodes = append(nodes, node)
+		}
+	}
+	for i := range an.Enqueues {
+		add(an.Enqueues[i].Node)
+	}
+	for i := range an.Dequeues {
+		add(an.Dequeues[i].Node)
+	}
 	return an.run.Timeline.Where(timeline.With(endsProcess), (*histories.Strike).Felt, func(s *histories.Strike) bool {
-		sparesMember := slices.ContainsFunc(members, func(node string) bool { return !slices.Contains(s.Nodes, node) })
-		return s.Healed() && !sparesMember && (len(members) > 0 || s.Role == roleAll)
+		sparesNode := slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(s.Nodes, node) })
+		return s.Healed() && len(nodes) > 0 && !sparesNode
 	})
 }
-
-// roleAll is the histories.Strike.Role of a fault on every node.
-const roleAll = "all"
 
 // withoutTaken returns the messages, oldest first, that remain if each indeterminate dequeue took one
 // that was sent before its deadline. Exemptions cover the messages sent up to some time, so the latest

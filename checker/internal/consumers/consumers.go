@@ -1,16 +1,16 @@
-package recorded
-
-// This file finds when the consumers of a queue may have held messages that no dequeue shows. A
+// Package consumers finds when the consumers of a queue may have held messages that no dequeue shows. A
 // broker pushes messages to a subscription in advance, and takes them back when its connection ends.
 // Each process has its own connection, and closes it after an error.
+package consumers
 
 import (
 	"github.com/assay-project/assay/checker/internal/intervals"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
-// ConsumerPeriods holds periods in ns, which are unordered and may overlap.
-type ConsumerPeriods struct {
+// Periods holds periods in ns, which are unordered and may overlap.
+type Periods struct {
 	// Disconnects has a period for each connection that may have ended. Of a consumer's consecutive
 	// failures, it has only the first and the last, and Failures has all but the first.
 	Disconnects, Failures []intervals.Interval
@@ -19,18 +19,18 @@ type ConsumerPeriods struct {
 	Idle []intervals.Interval
 }
 
-// ConsumerPeriods returns the periods of the run's consumers.
-func (v *Run) ConsumerPeriods() (c ConsumerPeriods) {
-	dequeues, offline := v.Queue().Dequeues, v.Events.OfflinePeriods()
+// Of returns the periods of a run's consumers.
+func Of(run *recorded.Run) (c Periods) {
+	dequeues, offline := run.Queue().Dequeues, run.Events.OfflinePeriods()
 	for _, period := range offline {
 		c.Disconnects = append(c.Disconnects, intervals.At(period.From))
 	}
-	previous := make(map[int]*Dequeue) // by process
-	drainStart := int64(Never)
+	previous := make(map[int]*recorded.Dequeue) // by process
+	drainStart := int64(histories.Never)
 	for i := range dequeues {
 		d, before := &dequeues[i], previous[dequeues[i].Proc]
 		previous[d.Proc] = d
-		if d.Invoke > v.LoadOver {
+		if d.Invoke > run.LoadOver {
 			drainStart = min(drainStart, d.Call)
 		}
 		wasConnected := before != nil && !before.Disconnects
@@ -42,17 +42,17 @@ func (v *Run) ConsumerPeriods() (c ConsumerPeriods) {
 		}
 		hasFailed := before != nil && !before.Succeeded()
 		if hasFailed && d.Succeeded() {
-			c.Disconnects = append(c.Disconnects, before.period())
+			c.Disconnects = append(c.Disconnects, during(before))
 		}
 		if hasFailed && !d.Succeeded() {
-			c.Failures = append(c.Failures, d.period())
+			c.Failures = append(c.Failures, during(d))
 		} else if d.Disconnects {
-			c.Disconnects = append(c.Disconnects, d.period())
+			c.Disconnects = append(c.Disconnects, during(d))
 		}
 	}
 	for _, last := range previous {
 		if last.Disconnects {
-			c.Disconnects = append(c.Disconnects, last.period())
+			c.Disconnects = append(c.Disconnects, during(last))
 			continue
 		}
 		open := intervals.Between(last.Return, closedBy(last.Return, drainStart, offline))
@@ -61,11 +61,11 @@ func (v *Run) ConsumerPeriods() (c ConsumerPeriods) {
 	return c
 }
 
-func (d *Dequeue) period() intervals.Interval { return intervals.Between(d.Call, d.Return) }
+func during(d *recorded.Dequeue) intervals.Interval { return intervals.Between(d.Call, d.Return) }
 
-// SilencedConnections returns the period in which a fault may have kept a consumer's connection silent.
+// SilencedBy returns the period in which a fault may have kept a consumer's connection silent.
 // TCP backs off while its packets are dropped, so that can continue for as long again after the heal.
-func SilencedConnections(fault *histories.Strike) intervals.Interval {
+func SilencedBy(fault *histories.Strike) intervals.Interval {
 	period := intervals.Between(fault.From, fault.To)
 	if fault.Has(histories.CutsClients | histories.DropsPackets) {
 		return period.Extended(fault.To - fault.From)
