@@ -379,7 +379,7 @@ func TestStallOfDelivery(t *testing.T) {
 }
 
 // BenchmarkMillion checks a million operations. One message in a hundred is lost, and another is
-// delivered 100,000 times. live-MB is the heap that the run and its result keep.
+// delivered about 90,000 times. live-MB is the heap that the run and its result keep.
 func BenchmarkMillion(b *testing.B) {
 	h := histtest.New()
 	enqueue(h, 0)
@@ -389,14 +389,20 @@ func BenchmarkMillion(b *testing.B) {
 			deliver(h, 2, value)
 		}
 		if value%5 == 0 {
-			deliverWeakly(h, 3, 0, histories.CodeAbandoned)
+			deliver(h, 3, 0)
 		}
 	}
 	h.Recovered("")
 	deliver(h, 9, 0, histories.Unset)
 	deliver(h.At(now(h)+time.Minute), 9, histories.Unset)
+	ops := h.History() // it validates every op, so it must not be called in the loop
+	for i := range ops {
+		if op := &ops[i]; op.Process == 3 && op.Type == histories.OK {
+			op.Type, op.Code = histories.Weak, histories.CodeAbandoned
+		}
+	}
 	var file bytes.Buffer
-	require.NoError(b, histories.Write(&file, h.History()))
+	require.NoError(b, histories.Write(&file, ops))
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
