@@ -106,6 +106,7 @@ func (p *Prepared) makeWorkload() (err error) {
 	supported := p.target.FunctionsIn(p.config.Mode)
 	config := WorkloadConfig{
 		Options: p.catalog.revealOptions(p.options), NoScans: !p.target.Scans(p.config), Functions: supported, Queue: p.guarantee.Queue,
+		IsExternal: p.Env == EnvExternal,
 	}
 	if p.workload, err = p.workloadDef.New(config); err != nil {
 		return err

@@ -1,4 +1,4 @@
-// Upgrades the runs that were recorded while the reference broker had weak defaults.
+// Upgrades the runs that were recorded with other defaults.
 
 package experiment
 
@@ -8,6 +8,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/target/reference"
+	"github.com/assay-project/assay/workloads/queue"
 )
 
 // stateVendorPreset makes the experiment and the reproduce command of a run without a preset state
@@ -39,4 +40,16 @@ func stateVendorPreset(m *harness.Manifest) error {
 	var err error
 	m.Recording.Spec, err = json.Marshal(spec)
 	return err
+}
+
+// stateQueueLoad makes the experiment of a queue that had no option large state the load that it had.
+// Up to 3f75ddff, all messages were small, and by default no delivery was held or abandoned.
+func stateQueueLoad(spec *Spec, m *harness.Manifest) {
+	_, hasLarge := m.Options["large"]
+	_, isBuiltIn := m.Options["abandon"] // a program may have its own workload of that name
+	if m.Workload != queue.Name || !isBuiltIn || hasLarge {
+		return
+	}
+	spec.Options = withOption(spec.Options, "large", "0")
+	spec.Options["abandon"], spec.Options["hold"] = m.Options["abandon"], m.Options["hold"]
 }

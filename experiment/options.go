@@ -46,6 +46,9 @@ func (p *Prepared) setOptions() error {
 	for _, o := range p.workloadDef.Options {
 		p.options[o.Name] = o.Default
 	}
+	if p.Env == EnvExternal {
+		maps.Copy(p.options, p.workloadDef.ExternalDefaults)
+	}
 	for k, fixedValue := range p.target.Only {
 		if hasOption(p.workloadDef.Options, p.config.Mode, k) {
 			p.options[k] = fixedValue

@@ -16,8 +16,11 @@ import (
 func QueueWorkload() Workload {
 	return Workload{
 		Name: queue.Name, Options: queue.Options(), Judging: queue.Judging, Standard: true,
-		Doc: "enqueues and dequeues unique values, then drains the queue",
-		New: func(c WorkloadConfig) (harness.Workload, error) { return queue.FromOptions(c.Options, c.Queue) },
+		Doc:              "enqueues and dequeues unique values, then drains the queue",
+		ExternalDefaults: queue.ExternalDefaults(),
+		New: func(c WorkloadConfig) (harness.Workload, error) {
+			return queue.FromOptions(queue.Config{Options: c.Options, Queue: c.Queue, KeepsRate: c.IsExternal})
+		},
 	}
 }
 

@@ -78,14 +78,16 @@ type finalReader struct {
 	highestEnd   int64     // the highest end offset in the lagging responses; see rejectLaggingRead
 	lastProgress time.Time // when highestEnd last advanced; zero before the first lagging response
 
-	failures int // consecutive unsuccessful steps
+	failures     int       // consecutive unsuccessful steps
+	lastResponse time.Time // the last successful step, or the start
 }
 
 // readOne runs one final read or probe to completion, with retries.
 func (r *run) readOne(ctx context.Context, read FinalRead, newProbe probeFactory) error {
-	ctx, cancel := context.WithTimeout(ctx, finalTimeout+2*r.test.Settle+read.ExtraTime)
+	limit := finalTimeout + 2*r.test.Settle
+	ctx, cancel := context.WithTimeout(ctx, limit+read.ExtraTime)
 	defer cancel()
-	fr := &finalReader{run: r, FinalRead: read, newProbe: newProbe}
+	fr := &finalReader{run: r, FinalRead: read, newProbe: newProbe, lastResponse: time.Now()}
 	defer fr.close()
 	backoff := minFinalBackoff
 	for ctx.Err() == nil && !r.isClusterDown() {
@@ -103,7 +105,7 @@ func (r *run) readOne(ctx context.Context, read FinalRead, newProbe probeFactory
 				continue
 			}
 		}
-		if fr.shouldGiveUp() || !Sleep(ctx, backoff) {
+		if fr.shouldGiveUp() || time.Since(fr.lastResponse) >= limit || !Sleep(ctx, backoff) {
 			return nil
 		}
 		backoff = min(2*backoff, maxFinalBackoff)
@@ -139,7 +141,7 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	fr.noteWrite(&got)
 	fr.failures++
 	if isFinalResponse(&got) {
-		fr.failures = 0
+		fr.failures, fr.lastResponse = 0, time.Now()
 	}
 	if got, err = fr.test.Recorder.Record(fr.rejectLaggingRead(f, invoked, got)); err != nil || harnessErr != nil {
 		return true, false, errors.Join(err, harnessErr)
@@ -147,7 +149,9 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 	if !isFinalResponse(&got) {
 		waits.Explain(ctx, fmt.Sprintf("%s of partition %d: %s", got.F, got.Part, got.Err))
 		if fr.Failed != nil {
-			fr.Failed(got)
+			next := fr.Failed(fr.Op, got)
+			next.Type, next.Process = histories.Invoke, fr.Op.Process
+			fr.Op = next
 		}
 		return !fr.maybeRestartProbe(f) && got.Type == histories.Info, false, nil
 	}

@@ -40,7 +40,8 @@ type QueueContext struct {
 	IsExtra bool
 	// Offline means that the op must not be a dequeue.
 	Offline bool
-	// WantsHold means that a crash is about to happen, so the next dequeue should have AcksHold.
+	// WantsHold means that a crash is about to happen, so the next dequeue should have AcksHoldAbandon.
+	// An acknowledgement without a response would leave open whether the crash has lost the message.
 	WantsHold bool
 	// Quiet means that requests are sent one at a time, so a held delivery would stop the load.
 	Quiet bool
@@ -81,7 +82,7 @@ func (l *loadDriver) enableQueue(stage *Stage) {
 		return
 	}
 	l.queue = &queueLoad{gen: gen, consumers: make(map[int]bool)}
-	stage.DisconnectConsumers, stage.AwaitDelivery = l.disconnectConsumers, l.queue.awaitDelivery
+	stage.DisconnectConsumers, stage.AwaitDelivery = l.disconnectConsumers, l.awaitDelivery
 	if gen.HoldsDeliveries() {
 		stage.HoldDelivery = l.queue.holdDelivery
 	}
@@ -133,7 +134,9 @@ func (q *queueLoad) holdDelivery(ctx context.Context) {
 }
 
 // awaitDelivery implements Stage.AwaitDelivery. One stall is enough evidence, so it awaits no second one.
-func (q *queueLoad) awaitDelivery(ctx context.Context, limit time.Duration) {
+// The limit counts from the last heal, because a fault explains the time before it.
+func (l *loadDriver) awaitDelivery(ctx context.Context, limit time.Duration) {
+	q := l.queue
 	since := q.undeliveredSince.Load()
 	if since == nil || q.hasStalled.Load() {
 		return
@@ -141,7 +144,8 @@ func (q *queueLoad) awaitDelivery(ctx context.Context, limit time.Duration) {
 	ctx, end := waits.Begin(ctx, "the queue to deliver a message")
 	defer end()
 	hasResumed := func() bool { return q.undeliveredSince.Load() != since }
-	awaitCondition(ctx, limit-time.Since(*since), hasResumed)
+	sinceHeal := time.Since(l.start) - time.Duration(l.overtime.lastActivity.Load())
+	awaitCondition(ctx, limit-min(time.Since(*since), sinceHeal), hasResumed)
 	q.hasStalled.Store(!hasResumed())
 }
 
@@ -181,7 +185,7 @@ func (q *queueLoad) onIssued(slot int, op *histories.Op) {
 		return
 	}
 	q.consumers[slot] = false
-	if op.Acks == histories.AcksHold {
+	if op.Holds() {
 		q.wantsHold.Store(false)
 	}
 }

@@ -7,7 +7,15 @@ const (
 	// AcksAbandon asks the client not to acknowledge the delivery. The op then completes with the
 	// type Weak and CodeAbandoned, and the system must deliver the message again.
 	AcksAbandon = "abandon"
+	// AcksHoldAbandon asks the client to wait, and then to abandon the delivery.
+	AcksHoldAbandon = "hold-abandon"
 )
+
+// Holds reports whether op is a dequeue whose client is to keep the delivery for a while.
+func (op *Op) Holds() bool { return op.Acks == AcksHold || op.Acks == AcksHoldAbandon }
+
+// Abandons reports whether op is a dequeue whose client is not to acknowledge the delivery.
+func (op *Op) Abandons() bool { return op.Acks == AcksAbandon || op.Acks == AcksHoldAbandon }
 
 // CodeAbandoned marks a delivery that the client has certainly not acknowledged.
 const CodeAbandoned Code = "abandoned"

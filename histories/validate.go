@@ -65,7 +65,7 @@ func (v *Validator) Add(op *Op) error {
 	case op.F == "":
 		return invalidf("op %d has no function", op.Index)
 	}
-	deferredAck := op.F == Dequeue && (op.Acks == AcksHold || op.Acks == AcksAbandon)
+	deferredAck := op.F == Dequeue && (op.Holds() || op.Abandons())
 	if op.Acks != "" && !deferredAck &&
 		(op.F != Send || !slices.Contains([]string{AcksAll, AcksLeader, AcksNone, AcksAlone}, op.Acks)) {
 		return invalidf("op %d: a %s with acks %q (want all, 1, 0 or alone on a send, or hold or abandon on a dequeue)",

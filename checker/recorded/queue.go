@@ -86,7 +86,7 @@ func (v *Run) indexQueue() *Queue {
 func dequeueOf(inv, done *histories.Op) Dequeue {
 	d := Dequeue{
 		Value: histories.Unset, Invoke: inv.Index, Done: histories.Unset, Call: inv.Time, Return: Never,
-		Proc: inv.Process, Node: inv.Node, Type: histories.Info, Held: inv.Acks == histories.AcksHold,
+		Proc: inv.Process, Node: inv.Node, Type: histories.Info, Held: inv.Holds(),
 	}
 	if done != nil {
 		d.Value, d.Done, d.Return, d.Type, d.Node = done.Value, done.Index, done.Time, done.Type, cmp.Or(done.Node, inv.Node)

@@ -47,7 +47,7 @@ func Dequeue(ctx context.Context, op *histories.Op, receive func() (*Delivery, e
 	if d.Redelivered {
 		op.Seq = 2
 	}
-	if op.Acks == histories.AcksAbandon || op.Acks == histories.AcksHold && !harness.Sleep(ctx, holdTime) {
+	if timedOut := op.Holds() && !harness.Sleep(ctx, holdTime); timedOut || op.Abandons() {
 		return errAbandoned
 	}
 	err = d.Ack()

@@ -45,7 +45,7 @@ type generator struct {
 	isOwed     bool         // a dequeue was due on another slot than the single consumer's
 	lastSlot   int          // the slot that got the latest delivery
 
-	holding  int           // dequeues with AcksHold in progress
+	holding  int           // held dequeues in progress
 	nextHold time.Duration // of a single consumer
 
 	isOffline    bool
@@ -64,7 +64,9 @@ var (
 
 // Generator implements harness.Workload.
 func (w *Workload) Generator(seed uint64) harness.Generator {
-	return &generator{w: w, rng: rand.New(rand.NewPCG(seed, 0)), lastValue: partitions.FirstValue(seed), catchingUp: make(map[int]bool)}
+	g := &generator{w: w, rng: rand.New(rand.NewPCG(seed, 0)), lastValue: partitions.FirstValue(seed), catchingUp: make(map[int]bool)}
+	w.newEnqueue = g.enqueue
+	return g
 }
 
 // slotOf returns a number that a process shares with those that replace it.
@@ -98,11 +100,11 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 // cluster that is down gets only the regular ops.
 func (g *generator) extra(c harness.Context) (histories.Op, harness.Status) {
 	switch slot := g.slotOf(c.Process); {
-	case g.isOffline && !g.HasBacklog():
+	case g.isOffline && !g.HasBacklog() && !g.w.keepsRate:
 		return g.enqueueAnySize(), harness.Ready
 	case g.isOffline:
 	case c.Queue.WantsHold && slot == g.lastSlot:
-		return g.heldDequeue(), harness.Ready
+		return g.heldDequeue(histories.AcksHoldAbandon), harness.Ready
 	case g.catchingUp[slot]:
 		return dequeue(), harness.Ready
 	case g.isOwed && slot == 0:
@@ -122,9 +124,9 @@ func (g *generator) HoldsDeliveries() bool { return g.w.holdPercent > 0 }
 
 func dequeue() histories.Op { return histories.New(histories.Invoke, 0, histories.Dequeue) }
 
-func (g *generator) heldDequeue() histories.Op {
+func (g *generator) heldDequeue(acks string) histories.Op {
 	op := dequeue()
-	op.Acks = histories.AcksHold
+	op.Acks = acks
 	g.holding++
 	return op
 }
@@ -140,7 +142,7 @@ func (g *generator) randomDequeue(c harness.Context) histories.Op {
 		if g.w.hasSingleConsumer() {
 			g.nextHold = c.Now + singleHoldInterval
 		}
-		return g.heldDequeue()
+		return g.heldDequeue(histories.AcksHold)
 	}
 	return op
 }
@@ -188,7 +190,7 @@ func (g *generator) observeEnqueue(op *histories.Op) {
 
 func (g *generator) observeDequeue(op *histories.Op) {
 	slot := g.slotOf(op.Process)
-	if op.Acks == histories.AcksHold {
+	if op.Holds() {
 		g.holding--
 	}
 	wasCatchingUp := g.catchingUp[slot]
@@ -196,7 +198,8 @@ func (g *generator) observeDequeue(op *histories.Op) {
 	switch {
 	case consumes(op):
 		g.queued, g.lastSlot = max(0, g.queued-1), slot
-		if g.queued > 2*targetBacklog || wasCatchingUp && g.queued > targetBacklog {
+		isBehind := g.queued > 2*targetBacklog || wasCatchingUp && g.queued > targetBacklog
+		if isBehind && !g.w.keepsRate {
 			g.catchingUp[slot] = true
 		}
 	case isEmpty(op) && len(g.catchingUp) == 0: // otherwise another consumer may have prefetched the backlog
@@ -216,7 +219,10 @@ func (g *generator) Probe(int32) harness.FinalRead {
 	if g.probeWasRejected {
 		read.Op = dequeue()
 	}
-	read.Failed = func(resp histories.Op) { g.probeWasRejected = resp.F == histories.Enqueue }
+	read.Failed = func(req, resp histories.Op) histories.Op {
+		g.probeWasRejected = resp.F == histories.Enqueue
+		return req
+	}
 	read.Next = func(req, resp histories.Op) (histories.Op, bool) {
 		g.w.trackCompletion(&resp)
 		switch dequeued++; {

@@ -2,6 +2,7 @@ package queue_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -105,18 +106,20 @@ func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 			delivery, c.waiting = &target.Delivery{Payload: payload.Encode(c.waiting[0], 0)}, c.waiting[1:]
 		}
 	})
+	hasRestarted := func() (restarted bool) {
+		c.locked(func() { restarted = c.boots != boots })
+		return restarted
+	}
 	if delivery != nil {
-		delivery.Ack = func() (err error) {
-			c.locked(func() {
-				if err = c.ackErr; c.losesPending && c.boots != boots {
-					err = harness.ErrNotApplied
-				}
-			})
-			return err
+		delivery.Ack = func() error {
+			if hasRestarted() {
+				return errors.New("the connection is broken")
+			}
+			return c.ackErr
 		}
 	}
 	err := target.Dequeue(ctx, op, func() (*target.Delivery, error) { return delivery, nil })
-	if harness.CodeOf(err) == histories.CodeAbandoned {
+	if isLost := c.losesPending && hasRestarted(); harness.CodeOf(err) == histories.CodeAbandoned && !isLost {
 		time.AfterFunc(c.guarantee.Redelivery, func() { c.locked(func() { c.waiting = slices.Insert(c.waiting, 0, op.Value) }) })
 	}
 	return err
@@ -218,4 +221,28 @@ func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
 func TestPausedDeliveryIsNoLoss(t *testing.T) {
 	s, _ := runStandardTest(t, behaviour{pause: 9 * time.Second})
 	require.Empty(t, s.Anomalies)
+}
+
+func TestDroppedProbeDoesNotProlongTheDrain(t *testing.T) {
+	dropsOffline := behaviour{admit: func(b *broker, _ *histories.Op) (bool, error) { return len(b.consumers) > 0, nil }}
+	s, _ := runStandardTest(t, dropsOffline, assaytest.ExpectInvalid())
+	require.Less(t, s.VirtualMS, time.Minute.Milliseconds())
+}
+
+func TestLoadCanKeepItsRate(t *testing.T) {
+	for keepsRate, want := range map[bool]harness.Status{false: harness.Ready, true: harness.Pending} {
+		w, err := queue.FromOptions(queue.Config{KeepsRate: keepsRate})
+		require.NoError(t, err)
+		g := w.Generator(1)
+		_, status := g.Next(harness.Context{Queue: harness.QueueContext{IsExtra: true, Offline: true}})
+		require.Equal(t, want, status, "building a backlog")
+		done := histories.New(histories.OK, 0, histories.Enqueue)
+		for done.Value = range 1000 {
+			g.Observe(harness.Context{}, done)
+		}
+		done.F = histories.Dequeue
+		g.Observe(harness.Context{}, done)
+		_, status = g.Next(harness.Context{Queue: harness.QueueContext{IsExtra: true}})
+		require.Equal(t, want, status, "consuming it")
+	}
 }

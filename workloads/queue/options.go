@@ -36,12 +36,23 @@ func Options() []harness.Option {
 	}
 }
 
-// FromOptions returns the workload for a queue that delivers as q says. Missing options have their
-// defaults.
-func FromOptions(options map[string]string, q contract.Queue) (*Workload, error) {
-	r := partitions.OptionReader{Declared: Options(), Given: options}
+// ExternalDefaults returns the defaults that differ on an existing cluster, whose disks and limits
+// belong to its users.
+func ExternalDefaults() map[string]string { return map[string]string{optLarge: "0"} }
+
+// Config is the input of FromOptions.
+type Config struct {
+	Options map[string]string // missing ones have their defaults
+	Queue   contract.Queue    // how the queue delivers
+	// KeepsRate means that the load builds and consumes a backlog no faster than its rate.
+	KeepsRate bool
+}
+
+// FromOptions returns a configured workload.
+func FromOptions(c Config) (*Workload, error) {
+	r := partitions.OptionReader{Declared: Options(), Given: c.Options}
 	w := New()
 	w.abandonPercent, w.holdPercent = r.Number(optAbandon, 0, maxPercent), r.Number(optHold, 0, maxPercent)
-	w.largePercent, w.queue = r.Number(optLarge, 0, maxPercent), q
+	w.largePercent, w.queue, w.keepsRate = r.Number(optLarge, 0, maxPercent), c.Queue, c.KeepsRate
 	return w, r.Err()
 }

@@ -7,7 +7,6 @@ package queue
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/harness"
@@ -18,22 +17,14 @@ import (
 // Name is the name of the workload and of its topic.
 const Name = "queue"
 
-const (
-	// drainAttempts is how many clients drain the queue, one after another. A client stops after an
-	// indeterminate dequeue.
-	drainAttempts = 5
-	// stallWait is how long the drain waits for the probe. While that has not been delivered either,
-	// the broker may have stopped delivering, and need not have lost anything.
-	stallWait = time.Minute
-	// slowDequeue is the time that the drain allows for each message.
-	slowDequeue = 10 * time.Millisecond
-)
-
 // Workload is the queue workload, for one run.
 type Workload struct {
 	queue                       contract.Queue
-	abandonPercent, holdPercent int // percentages of the dequeues under load
-	largePercent                int // of the enqueues
+	abandonPercent, holdPercent int  // percentages of the dequeues under load
+	largePercent                int  // of the enqueues
+	keepsRate                   bool // see Config.KeepsRate
+	// newEnqueue returns an op with an unused value. The drain calls it, after the load.
+	newEnqueue func() histories.Op
 
 	mu sync.Mutex // guards the fields below, which the load, the probes and the drain update
 	// outstanding has an entry for each acknowledged or consumed message. The entry is true until
@@ -67,50 +58,6 @@ func (*Workload) Setup(ctx context.Context, c harness.Cluster) error {
 		return partitions.CreateTopic(ctx, maker, harness.Topic{Name: Name, Partitions: 1})
 	}
 	return nil
-}
-
-// Finals implements harness.Workload. It drains the queue.
-func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
-	stages := make([][]harness.FinalRead, drainAttempts)
-	for i := range stages {
-		stages[i] = []harness.FinalRead{w.newDrain()}
-	}
-	return stages
-}
-
-// newDrain returns a final read that dequeues until the queue is empty. If a message is still
-// missing, the queue must stay empty for drainWait.
-func (w *Workload) newDrain() harness.FinalRead {
-	wait := drainWait(w.queue)
-	emptySince := int64(histories.Never) // the time of the first consecutive empty response
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	// A redelivery at the end of one wait starts another.
-	read := harness.FinalRead{Op: dequeue(), ExtraTime: 2*wait + stallWait + time.Duration(w.missing)*slowDequeue}
-	read.Op.From = 0
-	read.Next = func(req, resp histories.Op) (histories.Op, bool) {
-		w.trackCompletion(&resp)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if !isEmpty(&resp) {
-			emptySince, w.drained = histories.Never, false
-			req.From++ // counts the deliveries, so that the harness sees progress and does not back off
-			return req, false
-		}
-		emptySince = min(emptySince, resp.Time)
-		emptyFor, mayBeStalled := time.Duration(resp.Time-emptySince), w.outstanding[w.probe]
-		hasWaited := emptyFor >= wait && (!mayBeStalled || emptyFor >= stallWait)
-		w.drained = w.drained || w.missing == 0 || hasWaited
-		return req, w.drained
-	}
-	read.Failed = func(histories.Op) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.queue.Redelivery > 0 { // the broker may have handed it a message
-			emptySince, w.drained = histories.Never, false
-		}
-	}
-	return read
 }
 
 // trackCompletion updates the outstanding messages from a completed op.

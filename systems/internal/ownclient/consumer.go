@@ -162,10 +162,9 @@ func (c *client) subscribe(ctx context.Context, node int) (*subscription, error)
 }
 
 // chooseConsumerNode sets readNode. A new consumer starts at the node that last acknowledged a message.
-// The drain moves on after each empty response, because every node may have messages of its own.
-func (c *client) chooseConsumerNode(ctx context.Context, op *histories.Op) {
+func (c *client) chooseConsumerNode(ctx context.Context) {
 	if c.hasDequeued {
-		c.leaveIdleNode(ctx, op.From != histories.Unset)
+		c.leaveIdleNode(ctx)
 		return
 	}
 	c.hasDequeued, c.readNode = true, int(c.lastWriter.Load())
@@ -174,7 +173,7 @@ func (c *client) chooseConsumerNode(ctx context.Context, op *histories.Op) {
 // leaveIdleNode disconnects a consumer that gets no messages, if they may be elsewhere or if its node
 // may have crashed without closing the connection. It keeps any other, so that a stalled subscription
 // is noticed.
-func (c *client) leaveIdleNode(ctx context.Context, isDrain bool) {
+func (c *client) leaveIdleNode(ctx context.Context) {
 	if c.consumer.acquire(ctx, c) != nil {
 		return
 	}
@@ -183,7 +182,7 @@ func (c *client) leaveIdleNode(ctx context.Context, isDrain bool) {
 	if s == nil || !s.wasEmpty || s.hasMessage() {
 		return
 	}
-	if !isDrain && time.Since(s.idleSince) < idleTimeout {
+	if time.Since(s.idleSince) < idleTimeout {
 		return
 	}
 	for i := 1; i < len(c.nodes); i++ {

@@ -1,0 +1,87 @@
+package queue
+
+// This file empties the queue at the end of a run.
+
+import (
+	"time"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+)
+
+const (
+	// drainAttempts is how many clients drain the queue, one after another. A client stops after an
+	// indeterminate operation.
+	drainAttempts = 5
+	// stallWait is how long the drain waits for a probe. While that has not been delivered either,
+	// the broker may have stopped delivering, and need not have lost anything.
+	stallWait = time.Minute
+	// slowDequeue is the time that the drain allows for each message.
+	slowDequeue = 10 * time.Millisecond
+)
+
+// Finals implements harness.Workload. It drains the queue.
+func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// A redelivery at the end of one wait starts another.
+	extraTime := 2*drainWait(w.queue) + stallWait + time.Duration(w.missing)*slowDequeue
+	stages := make([][]harness.FinalRead, drainAttempts)
+	for i := range stages {
+		d := &drain{Workload: w, emptySince: histories.Never}
+		stages[i] = []harness.FinalRead{{Op: d.dequeue(), Next: d.next, Failed: d.failed, ExtraTime: extraTime}}
+	}
+	return stages
+}
+
+// drain is a final read that dequeues until the queue is empty. If a message is still missing, the
+// queue must stay empty for drainWait.
+type drain struct {
+	*Workload
+	deliveries int64
+	emptySince int64 // the time of the first consecutive empty response
+	hasProbed  bool
+}
+
+// dequeue counts the deliveries in Op.From, so that the harness sees progress and does not back off.
+func (d *drain) dequeue() histories.Op {
+	op := dequeue()
+	op.From = d.deliveries
+	return op
+}
+
+func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
+	d.trackCompletion(&resp)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case resp.F == histories.Enqueue:
+		d.probe = resp.Value
+		return d.dequeue(), false
+	case !isEmpty(&resp):
+		d.deliveries++
+		d.emptySince, d.drained = histories.Never, false
+		return d.dequeue(), false
+	}
+	mayBeStalled := d.outstanding[d.probe]
+	// The probe was sent while no consumer was connected, so it may have been dropped. Now one is.
+	if mayBeStalled && !d.hasProbed && !d.drained {
+		d.hasProbed, d.emptySince = true, histories.Never
+		return d.newEnqueue(), false
+	}
+	d.emptySince = min(d.emptySince, resp.Time)
+	emptyFor := time.Duration(resp.Time - d.emptySince)
+	hasWaited := emptyFor >= drainWait(d.queue) && (!mayBeStalled || emptyFor >= stallWait)
+	d.drained = d.drained || d.missing == 0 || hasWaited
+	return d.dequeue(), d.drained
+}
+
+func (d *drain) failed(_, resp histories.Op) histories.Op {
+	d.trackCompletion(&resp)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if resp.F == histories.Dequeue && d.queue.Redelivery > 0 { // the broker may have handed it a message
+		d.emptySince, d.drained = histories.Never, false
+	}
+	return d.dequeue()
+}
