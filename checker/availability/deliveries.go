@@ -2,11 +2,13 @@ package availability
 
 // This file finds the stalls of a queue's deliveries: long periods in which consumers asked for a
 // message and got none, although one was waiting. Only its later delivery proves that a message was
-// waiting, and had not been lost.
+// waiting, and had not been lost. Dequeues that keep failing need no such proof.
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -40,31 +42,33 @@ func (c DeliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	var findings finding.Set
-	q := run.Queue()
-	exempt := exemptions{
-		always:     sync.OnceValue(func() intervals.Union { return c.exemptPeriods(run, nil) }),
-		recovering: sync.OnceValue(func() intervals.Union { return c.exemptPeriods(run, c.Exempt) }),
-	}
+	check := deliveryCheck{DeliveryChecker: c, run: run, q: run.Queue()}
+	check.connections = sync.OnceValue(func() consumers.Periods { return consumers.Of(run) })
+	q := check.q
 	var oldest *recorded.Send // among the messages that are first delivered from end on
 	for end := len(q.Dequeues); end > 0; {
 		start := end
 		for start > 0 && !q.Dequeues[start-1].IsDelivery() {
 			start--
 		}
-		if oldest != nil {
-			gap := deliveryGap{attempts: q.Dequeues[start:end], waiting: oldest, from: oldest.Return}
-			if start > 0 {
-				gap.previous = &q.Dequeues[start-1]
-				gap.from = max(gap.from, gap.previous.Return)
-			}
-			c.checkGap(run, gap, exempt, &findings)
+		gap := deliveryGap{earlier: q.Dequeues[:start], attempts: q.Dequeues[start:end]}
+		if oldest == nil || !check.checkWait(gap, oldest) {
+			check.checkFailures(gap)
 		}
 		if end = start - 1; end >= 0 {
 			oldest = olderOf(q, oldest, &q.Dequeues[end])
 		}
 	}
-	return findings.Result()
+	return check.findings.Result()
+}
+
+// deliveryCheck is the state of one check.
+type deliveryCheck struct {
+	DeliveryChecker
+	run         *recorded.Run
+	q           *recorded.Queue
+	connections func() consumers.Periods
+	findings    finding.Set
 }
 
 // olderOf returns the enqueue of a first delivery, if that was acknowledged before oldest, which may be nil.
@@ -77,27 +81,109 @@ func olderOf(q *recorded.Queue, oldest *recorded.Send, d *recorded.Dequeue) *rec
 	return oldest
 }
 
-// deliveryGap holds the dequeues between two deliveries.
+// deliveryGap holds dequeues between two deliveries.
 type deliveryGap struct {
+	earlier  []recorded.Dequeue // all up to the first of those deliveries
 	attempts []recorded.Dequeue
-	previous *recorded.Dequeue // the delivery before them, or nil
-	waiting  *recorded.Send    // a message that was first delivered after them
-	from     int64             // ns, the later of its acknowledgement and the previous delivery
+	allFail  bool
 }
 
-// exemptions returns the periods in which a queue need not deliver. recovering adds those in which it
-// need not acknowledge writes either, such as the time that a node may take to start.
-type exemptions struct{ always, recovering func() intervals.Union }
+// previous returns the delivery before the gap, or nil.
+func (gap *deliveryGap) previous() *recorded.Dequeue {
+	if len(gap.earlier) == 0 {
+		return nil
+	}
+	return &gap.earlier[len(gap.earlier)-1]
+}
+
+// precedes reports whether a message had not been delivered before the gap.
+func (gap *deliveryGap) precedes(first *recorded.Dequeue) bool {
+	return first == nil || gap.previous() == nil || first.Done > gap.previous().Done
+}
+
+// checkWait checks a gap after which a message was first delivered. It reports whether that is a stall.
+func (c *deliveryCheck) checkWait(gap deliveryGap, waiting *recorded.Send) bool {
+	during := Span{waiting.Return, c.q.FirstDelivery(waiting.Value).Call}
+	if previous := gap.previous(); previous != nil {
+		during.From = max(during.From, previous.Return)
+	}
+	return c.checkGap(gap, waiting, during)
+}
+
+// checkFailures checks each series of failed dequeues in a gap. If the enqueues fail too, the outage is
+// not one of delivery.
+func (c *deliveryCheck) checkFailures(gap deliveryGap) {
+	hasFailed := func(d *recorded.Dequeue) bool { return !d.Succeeded() && d.Done != histories.Unset }
+	for rest := gap.attempts; len(rest) > 0; {
+		n := 0
+		for n < len(rest) && hasFailed(&rest[n]) {
+			n++
+		}
+		gap.attempts, gap.allFail, rest = rest[:n], true, rest[min(n+1, len(rest)):]
+		if n == 0 {
+			continue
+		}
+		during := Span{gap.attempts[0].Call, gap.attempts[n-1].Return}
+		if during.Until-during.From <= int64(c.Budget) {
+			continue
+		}
+		enqueues := c.q.Enqueues[:sort.Search(len(c.q.Enqueues), func(i int) bool { return c.q.Enqueues[i].Return > during.Until })]
+		oldest := slices.IndexFunc(enqueues, func(m recorded.Send) bool {
+			return m.Type == histories.OK && gap.precedes(c.q.FirstDelivery(m.Value))
+		})
+		if oldest >= 0 && isAcknowledged(&enqueues[len(enqueues)-1]) {
+			during.From = max(during.From, enqueues[oldest].Return)
+			c.checkGap(gap, &enqueues[oldest], during)
+		}
+	}
+}
+
+// checkGap reports a stall if consumers asked for longer than the budget while nothing explains the wait.
+func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during Span) bool {
+	if during.Until-during.From <= int64(c.Budget) {
+		return false
+	}
+	gap.attempts = slices.DeleteFunc(slices.Clone(gap.attempts), func(d recorded.Dequeue) bool {
+		return d.Call < during.From || d.Call > during.Until
+	})
+	if len(gap.attempts) == 0 {
+		return false
+	}
+	first, last := &gap.attempts[0], &gap.attempts[len(gap.attempts)-1]
+	during.Until = min(during.Until, last.Return)
+	asking := func(d recorded.Dequeue) intervals.Interval {
+		return intervals.Between(d.Call, d.Return).Extended(pollInterval)
+	}
+	exempt := c.exemptPeriods(&gap, during)
+	var unexplained int64
+	for _, period := range intervals.UnionOf(gap.attempts, asking) {
+		unexplained += exempt.Uncovered(intervals.Between(period.Low, min(period.High, during.Until)))
+	}
+	if unexplained <= int64(c.Budget) {
+		return false
+	}
+	explanation := fmt.Sprintf("the queue delivered nothing from %s to %s, although %d dequeues were attempted, and "+
+		"message %d had been waiting since %s; no fault explains %s of that",
+		histories.Seconds(during.From), histories.Seconds(during.Until), len(gap.attempts), waiting.Value,
+		histories.Seconds(waiting.Return), histories.Seconds(unexplained))
+	if !last.Succeeded() && last.Done != histories.Unset {
+		explanation += "; the last dequeue failed: " + c.run.Op(last.Done).Err
+	}
+	c.findings.Addf(checker.Anomaly{
+		Class: checker.Stall, Kind: checker.OfDelivery, Values: []int64{waiting.Value},
+		Witnesses: []int64{first.Invoke, first.Done, last.Invoke, last.Done},
+	}, "%s", explanation)
+	return true
+}
 
 // followsRecovery reports whether the queue had delivered since the last fault, and kept acknowledging
 // messages until the end of the gap.
-func (gap *deliveryGap) followsRecovery(run *recorded.Run, until int64) bool {
-	if gap.previous == nil || run.Timeline.Any(timeline.Between(gap.previous.Call, until)) {
+func (c *deliveryCheck) followsRecovery(gap *deliveryGap, during Span) bool {
+	if gap.previous() == nil || c.run.Timeline.Any(timeline.Between(gap.previous().Call, during.Until)) {
 		return false
 	}
 	var acks []int64
-	during := Span{gap.from, until}
-	for _, m := range intervals.Within(run.Queue().Enqueues, during.interval(), func(m recorded.Send) int64 { return m.Return }) {
+	for _, m := range intervals.Within(c.q.Enqueues, during.interval(), func(m recorded.Send) int64 { return m.Return }) {
 		if isAcknowledged(&m) {
 			acks = append(acks, m.Return)
 		}
@@ -105,65 +191,80 @@ func (gap *deliveryGap) followsRecovery(run *recorded.Run, until int64) bool {
 	return longestGap(acks, during) <= pollInterval
 }
 
-func (c DeliveryChecker) checkGap(run *recorded.Run, gap deliveryGap, exemptions exemptions, findings *finding.Set) {
-	until := run.Queue().FirstDelivery(gap.waiting.Value).Call
-	if until-gap.from <= int64(c.Budget) {
-		return
-	}
-	attempts := slices.DeleteFunc(slices.Clone(gap.attempts), func(d recorded.Dequeue) bool {
-		return d.Call < gap.from || d.Call > until
-	})
-	if len(attempts) == 0 {
-		return
-	}
-	first, last := &attempts[0], &attempts[len(attempts)-1]
-	until = min(until, last.Return)
-	asking := func(d recorded.Dequeue) intervals.Interval {
-		return intervals.Between(d.Call, d.Return).Extended(pollInterval)
-	}
-	exempt := exemptions.recovering
-	if gap.followsRecovery(run, until) {
-		exempt = exemptions.always
-	}
-	var unexplained int64
-	for _, period := range intervals.UnionOf(attempts, asking) {
-		unexplained += exempt().Uncovered(intervals.Between(period.Low, min(period.High, until)))
-	}
-	if unexplained <= int64(c.Budget) {
-		return
-	}
-	findings.Addf(checker.Anomaly{
-		Class: checker.Stall, Kind: checker.OfDelivery, Values: []int64{gap.waiting.Value},
-		Witnesses: []int64{first.Invoke, first.Done, last.Invoke, last.Done},
-	}, "the queue delivered nothing from %s to %s, although %d dequeues were attempted, and message %d had been "+
-		"waiting since %s; no fault explains %s of that",
-		histories.Seconds(gap.from), histories.Seconds(until), len(attempts), gap.waiting.Value,
-		histories.Seconds(gap.waiting.Return), histories.Seconds(unexplained))
-}
-
-// exemptPeriods returns when a queue need not deliver. Any fault counts while it is active, even one
-// that the writes must tolerate, because a consumer stays with its node.
-func (c DeliveryChecker) exemptPeriods(run *recorded.Run, writeOutages func(part int32) []Span) intervals.Union {
+// exemptPeriods returns when a queue need not deliver in a gap. Any fault counts while it is active, even
+// one that the writes must tolerate, because a consumer stays with its node. Until the queue has
+// recovered, so does the time in which it need not acknowledge writes.
+func (c *deliveryCheck) exemptPeriods(gap *deliveryGap, during Span) intervals.Union {
 	var periods []intervals.Interval
-	if writeOutages != nil {
-		for _, outage := range writeOutages(0) {
+	if c.Exempt != nil && !c.followsRecovery(gap, during) {
+		for _, outage := range c.Exempt(0) {
 			periods = append(periods, outage.interval())
 		}
 	}
-	for _, offline := range run.Events.OfflinePeriods() {
+	for _, offline := range c.run.Events.OfflinePeriods() {
 		periods = append(periods, intervals.Between(offline.From, offline.To))
 	}
-	// A consumer that has gone may hold every waiting message, or the one that blocks the others. Without
-	// a declared timeout, the budget covers that.
-	redelivery, connections := int64(c.Guarantee.Redelivery), consumers.Of(run)
-	for _, fault := range (&checkState{run: run}).disruptiveFaults() {
-		periods = append(periods, consumers.SilencedBy(&fault).Extended(redelivery))
-	}
-	for _, disconnect := range connections.Disconnects {
-		periods = append(periods, intervals.At(disconnect.High).Extended(redelivery))
-	}
 	if c.Guarantee.Subscribes {
-		periods = append(periods, connections.Idle...)
+		periods = append(periods, c.connections().Idle...)
 	}
-	return intervals.Merge(periods)
+	var closes []int64
+	for _, fault := range (&checkState{run: c.run}).disruptiveFaults() {
+		silence := consumers.SilencedBy(&fault)
+		periods, closes = append(periods, silence), append(closes, silence.High)
+	}
+	for _, disconnect := range c.connections().Disconnects {
+		if isRetry := gap.allFail && disconnect.Low > gap.attempts[0].Return; !isRetry {
+			closes = append(closes, disconnect.High)
+		}
+	}
+	return intervals.Merge(append(periods, c.redeliveryWaits(gap, closes)...))
+}
+
+// redeliveryWaits returns the periods in which connections that closed at the given times may have held
+// back every waiting message. Without a declared timeout, the budget covers that.
+func (c *deliveryCheck) redeliveryWaits(gap *deliveryGap, closes []int64) (waits []intervals.Interval) {
+	if c.Guarantee.Redelivery == 0 {
+		return nil
+	}
+	var waiting []*recorded.Send
+	for i := range c.q.Enqueues {
+		m := &c.q.Enqueues[i]
+		if first := c.q.FirstDelivery(m.Value); m.Type == histories.OK && (first != nil || gap.allFail) && gap.precedes(first) {
+			waiting = append(waiting, m)
+		}
+	}
+	// In a queue with an order or with one consumer, the messages that are held may block the others.
+	isSerial, awaitsRedelivery := c.Guarantee.FIFO || c.Guarantee.SingleConsumer, gap.awaitsRedelivery()
+	for _, closed := range closes {
+		wait := intervals.At(closed).Extended(int64(c.Guarantee.Redelivery))
+		hasResumed := gap.previous() != nil && gap.previous().Return > closed && !awaitsRedelivery
+		if !isSerial || hasResumed {
+			wait.High = min(wait.High, firstSentAfter(waiting, intervals.At(closed).Extended(consumers.CloseTime).High))
+		}
+		waits = append(waits, wait)
+	}
+	return waits
+}
+
+// awaitsRedelivery reports whether an abandoned message had not been delivered again before the gap.
+func (gap *deliveryGap) awaitsRedelivery() bool {
+	abandoned := make(map[int64]bool)
+	for i := range gap.earlier {
+		if d := &gap.earlier[i]; d.Abandoned {
+			abandoned[d.Value] = true
+		} else if d.IsDelivery() {
+			delete(abandoned, d.Value)
+		}
+	}
+	return len(abandoned) > 0
+}
+
+// firstSentAfter returns the first acknowledgement (ns) of a message that was sent after a time, or Never.
+func firstSentAfter(messages []*recorded.Send, after int64) int64 {
+	for _, m := range messages[sort.Search(len(messages), func(i int) bool { return messages[i].Return > after }):] {
+		if m.Call > after {
+			return m.Return
+		}
+	}
+	return histories.Never
 }

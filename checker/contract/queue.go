@@ -12,12 +12,16 @@ type Queue struct {
 	// FIFO means that messages are first delivered in the order in which they were enqueued.
 	FIFO bool
 	// Subscribes means that consumers have subscriptions, to which the broker may push messages before
-	// a dequeue asks for them. A crash that may lose messages may lose a subscription too.
+	// a dequeue asks for them.
 	Subscribes bool
 	// DurableRemovals means that the broker confirmed each ok dequeue, and that it must by then have
 	// synced the removal on as many nodes as an acknowledged message.
 	DurableRemovals bool
 }
+
+// HasSession reports whether the queue belongs to one consumer's subscription, as in MQTT. A crash that
+// may lose messages may then lose the subscription too.
+func (q Queue) HasSession() bool { return q.Subscribes && q.SingleConsumer }
 
 // RedeliveryTimeout returns Redelivery, but at least the time that any broker gets to notice that a
 // consumer has gone.

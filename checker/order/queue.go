@@ -11,7 +11,6 @@ import (
 	"context"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -28,9 +27,9 @@ const (
 	FigureLate    = "overtaken"     // those of them that were late
 )
 
-// closeTime is how long (ns) a broker may keep pushing messages to a consumer that has closed its
-// connection, unless a fault hides that.
-const closeTime = int64(time.Second)
+// closeAcks is how many messages a broker may acknowledge before it notices that all consumers have
+// closed their connections. A fast one takes a whole backlog within consumers.CloseTime.
+const closeAcks = 1000
 
 // QueueChecker finds nonmonotonic-send in a queue. If the guarantee has no order, it only sets its figures.
 type QueueChecker struct{ Guarantee contract.Queue }
@@ -69,21 +68,55 @@ func (c QueueChecker) Check(ctx context.Context, h histories.Reader) checker.Res
 
 // requeuePeriods returns when a broker may have pushed messages to a consumer that never reported them.
 func (c QueueChecker) requeuePeriods(run *recorded.Run) intervals.Union {
-	connections := consumers.Of(run)
-	periods := slices.Concat(connections.Disconnects, connections.Failures)
-	for i := range periods {
-		periods[i] = periods[i].Extended(closeTime)
-	}
-	offline := run.Events.OfflinePeriods()
-	for _, fault := range run.Events.Struck() {
-		hitsNoConsumer := slices.ContainsFunc(offline, func(p histories.OfflinePeriod) bool {
-			return p.Contains(fault.From-closeTime) && p.Contains(fault.To)
-		})
-		if !hitsNoConsumer {
-			periods = append(periods, consumers.SilencedBy(&fault).Extended(int64(c.Guarantee.RedeliveryTimeout())))
+	connections, absences := consumers.Of(run), absencesOf(run)
+	var periods []intervals.Interval
+	for _, closing := range slices.Concat(connections.Disconnects, connections.Failures) {
+		period := closing.Extended(consumers.CloseTime)
+		if a := absenceAfter(absences, closing); a != nil {
+			period.High = min(period.High, max(closing.High, a.Low))
 		}
+		periods = append(periods, period)
+	}
+	for _, fault := range run.Events.Struck() {
+		silence := consumers.SilencedBy(&fault)
+		period := silence.Extended(int64(c.Guarantee.RedeliveryTimeout()))
+		if a := absenceAfter(absences, intervals.Between(fault.From, fault.To)); a != nil {
+			if hitsNoConsumer := fault.From >= a.Low; hitsNoConsumer {
+				continue
+			}
+			period.High = min(period.High, max(silence.Extended(consumers.CloseTime).High, a.Low))
+		}
+		periods = append(periods, period)
 	}
 	return intervals.Merge(periods)
+}
+
+// absencesOf returns the periods in which the consumers were offline, each from when the broker knew
+// that. It can push no message that is sent in one before the period ends, even if it restarts.
+func absencesOf(run *recorded.Run) (absences []intervals.Interval) {
+	for _, offline := range run.Events.OfflinePeriods() {
+		noticed, acks := offline.From+consumers.CloseTime, 0
+		early := intervals.Between(offline.From, noticed)
+		for _, m := range intervals.Within(run.Queue().Enqueues, early, func(m recorded.Send) int64 { return m.Return }) {
+			if m.Type == histories.OK && acks < closeAcks {
+				if acks++; acks == closeAcks {
+					noticed = m.Return
+				}
+			}
+		}
+		if noticed < offline.To {
+			absences = append(absences, intervals.Between(noticed, offline.To))
+		}
+	}
+	return absences
+}
+
+// absenceAfter returns the first absence that outlasts an event, or nil.
+func absenceAfter(absences []intervals.Interval, event intervals.Interval) *intervals.Interval {
+	if i := slices.IndexFunc(absences, func(a intervals.Interval) bool { return event.High < a.High }); i >= 0 {
+		return &absences[i]
+	}
+	return nil
 }
 
 // queueOrder is the state of one check.

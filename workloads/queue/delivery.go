@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -31,6 +32,7 @@ type analysis struct {
 	run        *recorded.Run
 	guarantee  contract.Queue
 	hasStalled func() bool
+	subscribed func() map[*recorded.Dequeue]int64 // see findSubscriptions
 	res        checker.Result
 }
 
@@ -44,6 +46,7 @@ func (c deliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 	if an.Problem != "" {
 		return checker.Result{Reason: an.Problem}
 	}
+	an.subscribed = sync.OnceValue(an.findSubscriptions)
 	an.res = checker.Result{Verdict: checker.Valid, Figures: make(map[string]float64)}
 	for i := range an.Dequeues {
 		if d := &an.Dequeues[i]; an.FirstDelivery(d.Value) == d {
@@ -105,17 +108,46 @@ func (an *analysis) checkRedeliveries(first *recorded.Dequeue) {
 // mayPrecede reports whether the broker may have sent an unconfirmed delivery before a removal that
 // completed earlier. A subscription can keep a message in its buffer for any time.
 func (an *analysis) mayPrecede(d, removal *recorded.Dequeue) bool {
-	return d.Type != histories.OK && (d.Invoke < removal.Done || an.guarantee.Subscribes)
+	return d.Type != histories.OK && (d.Invoke < removal.Done || an.wasSubscribed(d, removal))
+}
+
+// wasSubscribed reports whether a repeated delivery came from a subscription that predates a removal.
+func (an *analysis) wasSubscribed(d, removal *recorded.Dequeue) bool {
+	return an.guarantee.Subscribes && an.subscribed()[d] < removal.Done
+}
+
+// findSubscriptions maps each repeated delivery to the op index of the first dequeue on its connection.
+func (an *analysis) findSubscriptions() map[*recorded.Dequeue]int64 {
+	type connection struct{ first, last *recorded.Dequeue }
+	open, offline := make(map[int]connection), an.run.Events.OfflinePeriods()
+	subscribed := make(map[*recorded.Dequeue]int64)
+	for i := range an.Dequeues {
+		d := &an.Dequeues[i]
+		c := open[d.Proc]
+		wentOffline := func(p histories.OfflinePeriod) bool { return c.last.Return <= p.From && p.From < d.Call }
+		if c.last == nil || c.last.Disconnects || slices.ContainsFunc(offline, wentOffline) {
+			c.first = d
+		}
+		open[d.Proc] = connection{c.first, d}
+		if d.IsDelivery() && an.FirstDelivery(d.Value) != d {
+			subscribed[d] = c.first.Invoke
+		}
+	}
+	return subscribed
 }
 
 // mayRepeat reports whether the broker need not have known of a removal when it sent another delivery. One
 // that flags redeliveries confirms no removal, and one with a timeout takes a message from a slow consumer.
 func (an *analysis) mayRepeat(removal, d *recorded.Dequeue) bool {
+	timeout := int64(an.guarantee.Redelivery)
+	// A message also times out in a subscription's buffer, which the consumer reads at any later time.
+	if timeout > 0 && removal.Return-an.Enqueue(d.Value).Call >= timeout && an.wasSubscribed(d, removal) {
+		return true
+	}
 	if isConcurrent := d.Invoke < removal.Done; !isConcurrent {
 		return d.Flagged
 	}
 	mayTimeOut := func(d *recorded.Dequeue) bool {
-		timeout := int64(an.guarantee.Redelivery)
 		return timeout > 0 && (d.Held || d.Return-d.Call >= timeout)
 	}
 	return d.Flagged || removal.Flagged || mayTimeOut(d) || mayTimeOut(removal)

@@ -95,12 +95,18 @@ func deliverWeakly(h builder, process int, value int64, code histories.Code) {
 	op.Type, op.Code = histories.Weak, code
 }
 
+func whileOffline(h builder, during func()) {
+	h.Did(histories.NewNote(histories.NoteConsumersOffline))
+	during()
+	h.At(now(h) + time.Millisecond).Did(histories.NewNote(histories.NoteConsumersOnline))
+}
+
 func cached(q contract.Queue) contract.Promise {
 	return contract.Promise{Permitted: contract.OneCopy(contract.Cached), Queue: q}
 }
 
 func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
-	plain, subscribed := cached(contract.Queue{}), cached(contract.Queue{Subscribes: true})
+	plain, subscribed := cached(contract.Queue{}), cached(contract.Queue{Subscribes: true, SingleConsumer: true})
 	buffered := plain
 	buffered.Buffered = true
 	lostIn := func(fault func(builder)) func(builder) {
@@ -124,6 +130,12 @@ func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
 			deliver(h, 2, 8)
 			drain(h)
 		}, allowed},
+		"a shared queue needs no subscription": {cached(contract.Queue{Subscribes: true}), func(h builder) {
+			losePower(h)
+			enqueue(h, 7, 8)
+			deliver(h, 2, 8)
+			drain(h)
+		}, forbidden},
 		"sent after a message that reached the new subscription": {subscribed, func(h builder) {
 			losePower(h)
 			enqueue(h, 8, 7)
@@ -147,10 +159,37 @@ func TestCrashThatMayLoseAMessageMayUndoItsRemoval(t *testing.T) {
 		return func(h builder) { enqueue(h, 7); deliver(h, 2, 7); fault(h); drain(h, again...) }
 	}
 	buffered := func(h builder) {
+		deliver(h, 3, histories.Unset)
 		enqueue(h, 7)
 		deliver(h, 2, 7)
 		deliverWeakly(h, 3, 7, "")
 		drain(h)
+	}
+	pushed := contract.Promise{Permitted: flushed.Permitted, Queue: contract.Queue{Subscribes: true}}
+	// rejectedAfter delivers a removed message to process 4, whose acknowledgement fails.
+	rejectedAfter := func(disconnect func(builder)) func(builder) {
+		return func(h builder) {
+			deliver(h, 4, histories.Unset)
+			enqueue(h, 7)
+			deliver(h, 2, 7)
+			disconnect(h)
+			deliverWeakly(h, 4, 7, "")
+			drain(h)
+		}
+	}
+	// prefetched has process 3 confirm 7 while process 2 holds 6.
+	prefetched := func(second int) func(builder) {
+		return func(h builder) {
+			enqueue(h, 6, 7)
+			slow := h.Dequeue(2)
+			deliver(h.At(2*sec), 3, 7)
+			slow.Got(6)
+			deliver(h, second, 7)
+			drain(h)
+		}
+	}
+	timesOut := func(after time.Duration) contract.Promise {
+		return cached(contract.Queue{Subscribes: true, Redelivery: after})
 	}
 	held := func(h builder) {
 		enqueue(h, 7)
@@ -161,17 +200,24 @@ func TestCrashThatMayLoseAMessageMayUndoItsRemoval(t *testing.T) {
 	}
 	allowed, forbidden := []string{"1 duplicate allowed"}, []string{"1 duplicate forbidden"}
 	runScenarios(t, map[string]scenario{
-		"cached":                  {plain, undoneBy(losePower, 7), allowed},
-		"flushed":                 {flushed, undoneBy(losePower, 7), forbidden},
-		"cached, and killed":      {plain, undoneBy(kill, 7), forbidden},
-		"undone twice by one":     {plain, undoneBy(losePower, 7, 7), slices.Concat(forbidden, allowed)},
-		"removed after the crash": {plain, func(h builder) { enqueue(h, 7); losePower(h); drain(h, 7, 7) }, forbidden},
-		"repeated before it":      {plain, func(h builder) { enqueue(h, 7); deliver(h, 2, 7, 7); losePower(h); drain(h) }, forbidden},
-		"fetched after a removal": {plain, buffered, forbidden},
-		"pushed before a removal": {cached(contract.Queue{Subscribes: true}), buffered, nil},
-		"held without a timeout":  {plain, held, forbidden},
-		"held beyond the timeout": {cached(contract.Queue{Redelivery: sec}), held, nil},
-		"held within the timeout": {cached(contract.Queue{Redelivery: 5 * sec}), held, forbidden},
+		"cached":                          {plain, undoneBy(losePower, 7), allowed},
+		"flushed":                         {flushed, undoneBy(losePower, 7), forbidden},
+		"cached, and killed":              {plain, undoneBy(kill, 7), forbidden},
+		"undone twice by one":             {plain, undoneBy(losePower, 7, 7), slices.Concat(forbidden, allowed)},
+		"removed after the crash":         {plain, func(h builder) { enqueue(h, 7); losePower(h); drain(h, 7, 7) }, forbidden},
+		"repeated before it":              {plain, func(h builder) { enqueue(h, 7); deliver(h, 2, 7, 7); losePower(h); drain(h) }, forbidden},
+		"fetched after a removal":         {plain, buffered, forbidden},
+		"pushed before a removal":         {cached(contract.Queue{Subscribes: true}), buffered, nil},
+		"pushed to a new process":         {pushed, func(h builder) { enqueue(h, 7); deliver(h, 2, 7); kill(h); deliverWeakly(h, 3, 7, ""); drain(h) }, forbidden},
+		"pushed to a new connection":      {pushed, rejectedAfter(func(h builder) { kill(h); h.Dequeue(4).Fail() }), forbidden},
+		"pushed after an absence":         {pushed, rejectedAfter(func(h builder) { whileOffline(h, func() { kill(h) }) }), forbidden},
+		"buffered across a crash":         {pushed, rejectedAfter(kill), nil},
+		"prefetched beyond the timeout":   {timesOut(sec), prefetched(2), nil},
+		"prefetched within the timeout":   {timesOut(5 * sec), prefetched(2), forbidden},
+		"timed out, but subscribed later": {timesOut(sec), prefetched(4), forbidden},
+		"held without a timeout":          {plain, held, forbidden},
+		"held beyond the timeout":         {cached(contract.Queue{Redelivery: sec}), held, nil},
+		"held within the timeout":         {cached(contract.Queue{Redelivery: 5 * sec}), held, forbidden},
 	})
 }
 
@@ -203,6 +249,54 @@ func TestMessageIsNotLostWhileItMayBeRedelivered(t *testing.T) {
 	}
 }
 
+func TestMessageIsNotLostWhileADeadConnectionMayHoldIt(t *testing.T) {
+	for cut, want := range map[time.Duration]checker.Verdict{2 * sec: checker.Invalid, 30 * sec: checker.Unknown} {
+		res := check(t, func(h builder) {
+			enqueue(h, 7)
+			h.At(sec).Did(histories.NewInject("partition", histories.Event{Strike: 1, Traits: histories.CutsClients}, "n1"))
+			h.Dequeue(2).Fail()
+			h.At(sec + cut).Did(histories.NewHeal("partition", 1, "n1"))
+			h.Recovered("")
+			deliver(h, 9, histories.Unset)
+			deliver(h.At(now(h)+9*sec), 9, histories.Unset)
+		})
+		require.Equal(t, want, res.Verdict, "a cut of %v", cut)
+		require.Equal(t, want == checker.Invalid, len(res.Anomalies) > 0)
+	}
+}
+
+func TestBacklogKeepsItsOrderAcrossARestart(t *testing.T) {
+	pushed := cached(contract.Queue{FIFO: true, Subscribes: true, Redelivery: time.Minute})
+	// backlog sends messages at an interval to offline consumers, and delivers two of them in reverse order.
+	backlog := func(n int64, interval time.Duration, swapped int64, online func(builder)) func(builder) {
+		return func(h builder) {
+			kill(h)
+			enqueue(h.At(now(h)+2*sec), 0)
+			deliver(h, 2, 0)
+			var values []int64
+			whileOffline(h, func() {
+				for value := range n {
+					enqueue(h.At(now(h)+interval), 1+value)
+					values = append(values, 1+value)
+				}
+				restart(h)
+			})
+			online(h)
+			values[swapped], values[swapped+1] = values[swapped+1], values[swapped]
+			deliver(h, 2, values...)
+			deliver(h.At(30*sec), 2, histories.Unset)
+			drain(h)
+		}
+	}
+	nothing, late := func(builder) {}, []string{"1 nonmonotonic-send forbidden"}
+	runScenarios(t, map[string]scenario{
+		"soon after a crash":                    {pushed, backlog(10, sec/2, 5, nothing), late},
+		"sent within a second":                  {pushed, backlog(1200, sec/5000, 1100, nothing), late},
+		"the close may not have been seen":      {pushed, backlog(10, sec/2, 0, nothing), nil},
+		"an earlier connection may have had it": {pushed, backlog(10, sec/2, 5, func(h builder) { h.Dequeue(2).Fail() }), nil},
+	})
+}
+
 func TestFirstInFirstOut(t *testing.T) {
 	fetched, pushed := cached(contract.Queue{FIFO: true}), cached(contract.Queue{FIFO: true, Subscribes: true})
 	// swapped delivers 8 to process 2, and then 7.
@@ -232,7 +326,12 @@ func TestFirstInFirstOut(t *testing.T) {
 		"a closed subscription hides any number": {pushed, reversedAfterFailure, nil},
 		"a power loss reorders nothing":          {fetched, swapped(2, losePower), late},
 		"a crash ends subscriptions":             {pushed, swapped(2, kill), nil},
-		"a redelivery":                           {fetched, swapped(2, func(h builder) { deliverWeakly(h, 4, 7, histories.CodeAbandoned) }), nil},
+		"a process has ended long before": {pushed, func(h builder) {
+			deliver(h, 3, histories.Unset)
+			h.Enqueue(3, 6).Info()
+			swapped(2, nothing)(h.At(20 * sec))
+		}, late},
+		"a redelivery": {fetched, swapped(2, func(h builder) { deliverWeakly(h, 4, 7, histories.CodeAbandoned) }), nil},
 		"an unconfirmed removal keeps the subscription": {pushed, func(h builder) {
 			enqueue(h, 7, 8)
 			deliverWeakly(h, 2, 8, histories.CodeUnconfirmed)
@@ -319,12 +418,15 @@ func TestStallOfDelivery(t *testing.T) {
 	after := func(first func(builder), seconds int64) func(builder) {
 		return func(h builder) { first(h); drain(h, starve(h, seconds)...) }
 	}
-	pass := func(process int) func(builder) { return func(h builder) { enqueue(h, 7); deliver(h, process, 7) } }
+	pass := func(process int) func(builder) { return func(h builder) { enqueue(h, 9); deliver(h, process, 9) } }
 	abandon := func(h builder) {
 		enqueue(h, 7)
 		deliverWeakly(h, 3, 7, histories.CodeAbandoned)
 		deliver(h, 2, 7)
 	}
+	abandonOnly := func(h builder) { enqueue(h, 7); deliverWeakly(h, 3, 7, histories.CodeAbandoned) }
+	blocked := func(h builder) { abandonOnly(h); drain(h, append([]int64{7}, starve(h, 27)...)...) }
+	slow, slowFIFO := cached(contract.Queue{Redelivery: time.Minute}), cached(contract.Queue{Redelivery: time.Minute, FIFO: true})
 	mayStayDown := plain
 	mayStayDown.Permitted = func(f contract.Facts) []contract.Permit {
 		every := func(*contract.Damage) bool { return true }
@@ -370,12 +472,59 @@ func TestStallOfDelivery(t *testing.T) {
 		"it has delivered since its restart":  {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
 		"its disk has returned errors":        {mayStayDown, after(failDisk, 27), []string{"1 stall allowed"}},
 		"it has delivered since those errors": {mayStayDown, after(func(h builder) { failDisk(h); pass(2)(h) }, 27), stall},
-		"a timeout may hold a message back":   {cached(contract.Queue{Redelivery: 20 * sec}), after(abandon, 27), nil},
-		"the timeout has passed":              {cached(contract.Queue{Redelivery: 10 * sec}), after(abandon, 27), stall},
-		"no consumer has gone":                {cached(contract.Queue{Redelivery: 60 * sec}), after(pass(2), 27), stall},
-		"an idle subscription may hold them":  {cached(contract.Queue{Subscribes: true}), after(pass(3), 27), nil},
-		"the only subscription is asking":     {cached(contract.Queue{Subscribes: true}), after(pass(2), 27), stall},
+		"a timeout may hold older messages back": {slow, func(h builder) {
+			enqueue(h, 8)
+			abandonOnly(h)
+			for range 27 {
+				deliver(h.At(now(h)+sec), 2, histories.Unset)
+			}
+			drain(h, 7, 8)
+		}, nil},
+		"but not newer ones":                 {slow, blocked, stall},
+		"nor those sent after a crash":       {slow, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
+		"unless they must wait their turn":   {slowFIFO, blocked, nil},
+		"the message has been redelivered":   {slowFIFO, after(func(h builder) { abandon(h); pass(2)(h.At(5 * sec)) }, 27), stall},
+		"the timeout has passed":             {cached(contract.Queue{Redelivery: 10 * sec, FIFO: true}), blocked, stall},
+		"the other subscription has ended":   {cached(contract.Queue{Subscribes: true}), after(func(h builder) { pass(3)(h); h.Enqueue(3, 8).Info() }, 27), stall},
+		"no consumer has gone":               {cached(contract.Queue{Redelivery: 60 * sec}), after(pass(2), 27), stall},
+		"an idle subscription may hold them": {cached(contract.Queue{Subscribes: true}), after(pass(3), 27), nil},
+		"the only subscription is asking":    {cached(contract.Queue{Subscribes: true}), after(pass(2), 27), stall},
 	})
+}
+
+func TestDequeuesThatKeepFailingAreAStall(t *testing.T) {
+	for name, c := range map[string]struct {
+		seconds        int64
+		enqueuesFail   bool
+		othersGetEmpty bool
+		want           int
+	}{
+		"to the end":           {seconds: 27, want: 1},
+		"briefly":              {seconds: 9},
+		"like the enqueues":    {seconds: 27, enqueuesFail: true},
+		"on one consumer only": {seconds: 27, othersGetEmpty: true},
+	} {
+		h := histtest.New()
+		enqueue(h, 7, 8)
+		deliverWeakly(h, 2, 7, histories.CodeAbandoned)
+		for value := range c.seconds {
+			if m := h.At(now(h)+sec).Enqueue(1, 100+value); c.enqueuesFail {
+				m.Fail()
+			} else {
+				m.Done()
+			}
+			if h.Dequeue(2).Fail(); c.othersGetEmpty {
+				deliver(h, 3, histories.Unset)
+			}
+		}
+		stalls := queue.Judging(contract.Terms{Queue: contract.Queue{Subscribes: true, FIFO: true}}).Checkers[2]
+		found := stalls.Check(t.Context(), h.History()).Anomalies
+		require.Len(t, found, c.want, name)
+		for _, a := range found {
+			require.Equal(t, checker.OfDelivery, a.Kind)
+			require.Contains(t, a.Explanation, "the last dequeue failed: refused")
+		}
+	}
 }
 
 // BenchmarkMillion checks a million operations. One message in a hundred is lost, and another is

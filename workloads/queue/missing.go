@@ -24,9 +24,10 @@ func drainWait(q contract.Queue) time.Duration {
 // emptyPeriod holds the first and the last of the empty responses at the end of a history. Both are nil
 // if the queue was not drained.
 type emptyPeriod struct {
-	from, to *recorded.Dequeue
-	lastAck  int64 // the op index of the last acknowledged enqueue, which precedes them
-	waited   bool  // any message that a consumer still held would have been redelivered between them
+	from, to  *recorded.Dequeue
+	lastAck   int64 // the op index of the last acknowledged enqueue, which precedes them
+	waited    bool  // any message that a consumer still held would have been redelivered between them
+	heldUntil int64 // ns; see lateClose
 }
 
 func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
@@ -47,8 +48,29 @@ func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
 		}
 	}
 	empty.waited = empty.from != nil && empty.to.Return-empty.from.Return >= int64(drainWait(an.guarantee))
+	if empty.waited {
+		empty.heldUntil = an.lateClose(empty.to.Return)
+	}
 	return empty
 }
+
+// lateClose returns by when (ns) a broker has noticed the connections that were closed while the clients
+// were cut off, if it need not have redelivered their messages by a time. Otherwise it returns 0. TCP
+// backs off during a cut, so the close can take as long again after the heal.
+func (an *analysis) lateClose(by int64) (noticed int64) {
+	for _, fault := range an.run.Events.Struck() {
+		if !fault.CutsClients() || !fault.Healed() {
+			continue
+		}
+		if end := fault.To + (fault.To - fault.From); end+int64(an.guarantee.RedeliveryTimeout()) > by {
+			noticed = max(noticed, end)
+		}
+	}
+	return noticed
+}
+
+// mayBeHeld reports whether a dead connection may have held a message throughout the period.
+func (empty emptyPeriod) mayBeHeld(m *recorded.Send) bool { return m.Call < empty.heldUntil }
 
 // covers reports whether the drain would have returned a message that was still in the queue. One that
 // is known to have been stored gets time for a redelivery.
@@ -57,7 +79,7 @@ func (an *analysis) covers(empty emptyPeriod, m *recorded.Send) bool {
 		return false
 	}
 	wasStored := m.Type == histories.OK || m.Type == histories.Weak || an.FirstDelivery(m.Value) != nil
-	return !wasStored || empty.waited
+	return !wasStored || empty.waited && !empty.mayBeHeld(m)
 }
 
 // checkMissing counts the fates of all messages, and reports the acknowledged ones that are lost.
@@ -188,9 +210,15 @@ func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeri
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the queue has stalled before, and may still have them", len(lost))
 		return
 	}
+	missing := len(lost)
+	if lost = slices.DeleteFunc(lost, empty.mayBeHeld); len(lost) < missing {
+		an.res.Reason = fmt.Sprintf("%d messages are missing, but a connection that was closed while the clients were cut off "+
+			"may have held them until %s; let the load continue for longer after the heal",
+			missing-len(lost), histories.Seconds(empty.heldUntil+int64(an.guarantee.RedeliveryTimeout())))
+	}
 	var caveat string
 	if taken > 0 {
-		caveat = fmt.Sprintf(" (%d messages are missing, and indeterminate dequeues can account for only %d)", len(lost)+taken, taken)
+		caveat = fmt.Sprintf(" (%d messages are missing, and indeterminate dequeues can account for only %d)", missing+taken, taken)
 	}
 	for _, m := range lost {
 		outcome, hint := "never dequeued", ""

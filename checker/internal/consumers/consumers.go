@@ -4,10 +4,16 @@
 package consumers
 
 import (
+	"time"
+
 	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
+
+// CloseTime is how long (ns) a broker may keep pushing messages to a consumer that has closed its
+// connection, unless a fault hides that.
+const CloseTime = int64(time.Second)
 
 // Periods holds periods in ns, which are unordered and may overlap.
 type Periods struct {
@@ -34,6 +40,10 @@ func Of(run *recorded.Run) (c Periods) {
 			drainStart = min(drainStart, d.Call)
 		}
 		wasConnected := before != nil && !before.Disconnects
+		if wasConnected && offlineFrom(before.Return, offline) < d.Call {
+			c.addUnused(before, offlineFrom(before.Return, offline))
+			wasConnected = false
+		}
 		if isEmpty := d.Succeeded() && !d.IsDelivery(); wasConnected && !isEmpty {
 			c.Idle = append(c.Idle, intervals.Between(before.Return, d.Call))
 		}
@@ -50,15 +60,37 @@ func Of(run *recorded.Run) (c Periods) {
 			c.Disconnects = append(c.Disconnects, during(d))
 		}
 	}
+	ends := processEnds(run)
 	for _, last := range previous {
 		if last.Disconnects {
 			c.Disconnects = append(c.Disconnects, during(last))
 			continue
 		}
-		open := intervals.Between(last.Return, closedBy(last.Return, drainStart, offline))
-		c.Disconnects, c.Idle = append(c.Disconnects, open), append(c.Idle, open)
+		closed := min(offlineFrom(last.Return, offline), max(last.Return, drainStart))
+		if end, hasEnded := ends[last.Proc]; hasEnded {
+			closed = min(closed, end)
+		}
+		c.addUnused(last, closed)
 	}
 	return c
+}
+
+// addUnused adds a connection that stayed open after its last dequeue, at most until a time.
+func (c *Periods) addUnused(last *recorded.Dequeue, until int64) {
+	open := intervals.Between(last.Return, until)
+	c.Disconnects, c.Idle = append(c.Disconnects, open), append(c.Idle, open)
+}
+
+// processEnds returns when (ns) each process ended that had an indeterminate enqueue.
+func processEnds(run *recorded.Run) map[int]int64 {
+	ends, enqueues := make(map[int]int64), run.Queue().Enqueues
+	for i := range enqueues {
+		if m := &enqueues[i]; m.Type == histories.Info && m.Done != histories.Unset {
+			done := run.Op(m.Done)
+			ends[done.Process] = done.Time
+		}
+	}
+	return ends
 }
 
 func during(d *recorded.Dequeue) intervals.Interval { return intervals.Between(d.Call, d.Return) }
@@ -73,12 +105,12 @@ func SilencedBy(fault *histories.Strike) intervals.Interval {
 	return period
 }
 
-// closedBy returns by when a connection was closed that was last used at a time.
-func closedBy(lastUse, drainStart int64, offline []histories.OfflinePeriod) int64 {
+// offlineFrom returns when the consumers next went offline after a time, or Never.
+func offlineFrom(lastUse int64, offline []histories.OfflinePeriod) int64 {
 	for _, period := range offline {
 		if period.From >= lastUse {
 			return period.From
 		}
 	}
-	return max(lastUse, drainStart)
+	return histories.Never
 }
