@@ -147,9 +147,16 @@ func (fr *finalReader) step(ctx context.Context) (done, progressed bool, err err
 		return true, false, errors.Join(err, harnessErr)
 	}
 	if !isFinalResponse(&got) {
-		waits.Explain(ctx, fmt.Sprintf("%s of partition %d: %s", got.F, got.Part, got.Err))
+		step := got.F
+		if _, isQueue := fr.functions[histories.Dequeue]; !isQueue {
+			step += fmt.Sprint(" of partition ", got.Part)
+		}
+		waits.Explain(ctx, step+": "+got.Err)
 		if fr.Failed != nil {
-			next := fr.Failed(fr.Op, got)
+			next, done := fr.Failed(fr.Op, got)
+			if done {
+				return true, false, nil
+			}
 			next.Type, next.Process = histories.Invoke, fr.Op.Process
 			fr.Op = next
 		}

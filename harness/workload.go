@@ -106,8 +106,8 @@ type FinalRead struct {
 	// done. If Next is nil, there is only one step. The harness backs off before a step that has
 	// the same function, node, partition, key, value and position as the previous one.
 	Next func(req, resp histories.Op) (next histories.Op, done bool)
-	// Failed takes every other completion, and returns the next step. If it is nil, the step is repeated.
-	Failed func(req, resp histories.Op) (next histories.Op)
+	// Failed takes every other completion, like Next. If it is nil, the step is repeated.
+	Failed func(req, resp histories.Op) (next histories.Op, done bool)
 	// ExtraTime extends the time limit of a final read, as long as it gets responses.
 	ExtraTime time.Duration
 }

@@ -14,7 +14,8 @@ const (
 	// indeterminate operation.
 	drainAttempts = 5
 	// stallWait is how long the drain waits for a probe. While that has not been delivered either,
-	// the broker may have stopped delivering, and need not have lost anything.
+	// the broker may have stopped delivering, and need not have lost anything. All attempts end when
+	// they have got no response for as long.
 	stallWait = time.Minute
 	// slowDequeue is the time that the drain allows for each message.
 	slowDequeue = 10 * time.Millisecond
@@ -54,6 +55,7 @@ func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	d.trackCompletion(&resp)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.failingSince = histories.Never
 	switch {
 	case resp.F == histories.Enqueue:
 		d.probe = resp.Value
@@ -76,12 +78,13 @@ func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	return d.dequeue(), d.drained
 }
 
-func (d *drain) failed(_, resp histories.Op) histories.Op {
+func (d *drain) failed(_, resp histories.Op) (_ histories.Op, done bool) {
 	d.trackCompletion(&resp)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if resp.F == histories.Dequeue && d.queue.Redelivery > 0 { // the broker may have handed it a message
 		d.emptySince, d.drained = histories.Never, false
 	}
-	return d.dequeue()
+	d.failingSince = min(d.failingSince, resp.Time)
+	return d.dequeue(), time.Duration(resp.Time-d.failingSince) >= stallWait
 }

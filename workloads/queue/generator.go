@@ -219,9 +219,9 @@ func (g *generator) Probe(int32) harness.FinalRead {
 	if g.probeWasRejected {
 		read.Op = dequeue()
 	}
-	read.Failed = func(req, resp histories.Op) histories.Op {
+	read.Failed = func(req, resp histories.Op) (histories.Op, bool) {
 		g.probeWasRejected = resp.F == histories.Enqueue
-		return req
+		return req, false
 	}
 	read.Next = func(req, resp histories.Op) (histories.Op, bool) {
 		g.w.trackCompletion(&resp)

@@ -3,6 +3,7 @@ package queue_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -32,7 +33,8 @@ type behaviour struct {
 	dequeueTime  time.Duration // in addition to the latency
 	pause        time.Duration // of all deliveries, from the start of the drain
 	stallsAt     int           // the number of deliveries after which it makes none until it restarts; 0: no limit
-	losesPending bool          // a restart loses the deliveries in flight
+	refusesDrain bool
+	losesPending bool // a restart loses the deliveries in flight
 }
 
 // broker is an in-memory queue that knows its consumers, and confirms removals unless ackErr is set.
@@ -92,6 +94,9 @@ func (c *connection) Invoke(ctx context.Context, op histories.Op) (_ histories.O
 
 func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 	time.Sleep(c.dequeueTime)
+	if c.refusesDrain && op.From != histories.Unset {
+		return errors.Join(harness.ErrNotApplied, errors.New("not authorized"))
+	}
 	var boots int
 	var delivery *target.Delivery
 	c.locked(func() {
@@ -245,4 +250,11 @@ func TestLoadCanKeepItsRate(t *testing.T) {
 		_, status = g.Next(harness.Context{Queue: harness.QueueContext{IsExtra: true}})
 		require.Equal(t, want, status, "consuming it")
 	}
+}
+
+func TestRefusedDrainEndsAsAStall(t *testing.T) {
+	s, _ := runStandardTest(t, behaviour{refusesDrain: true}, assaytest.ExpectInvalid())
+	require.Less(t, s.VirtualMS, (90 * time.Second).Milliseconds())
+	require.Equal(t, checker.Stall, s.Anomalies[0].Class)
+	require.Contains(t, fmt.Sprint(s.Anomalies[0]), "not authorized")
 }

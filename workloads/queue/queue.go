@@ -29,16 +29,19 @@ type Workload struct {
 	mu sync.Mutex // guards the fields below, which the load, the probes and the drain update
 	// outstanding has an entry for each acknowledged or consumed message. The entry is true until
 	// the message is consumed.
-	outstanding map[int64]bool
-	missing     int   // the number of true entries in outstanding
-	probe       int64 // the value of the last acknowledged probe, or histories.Unset
-	drained     bool  // a drain has completed
+	outstanding  map[int64]bool
+	missing      int   // the number of true entries in outstanding
+	probe        int64 // the value of the last acknowledged probe, or histories.Unset
+	failingSince int64 // the time of the drain's first consecutive failure, or histories.Never
+	drained      bool  // a drain has completed
 }
 
 var _ harness.Workload = (*Workload)(nil)
 
 // New returns the workload.
-func New() *Workload { return &Workload{outstanding: make(map[int64]bool), probe: histories.Unset} }
+func New() *Workload {
+	return &Workload{outstanding: make(map[int64]bool), probe: histories.Unset, failingSince: histories.Never}
+}
 
 // hasSingleConsumer reports whether only one process dequeues. Several would receive the messages of a
 // FIFO queue in no defined order.
