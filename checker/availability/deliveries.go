@@ -139,6 +139,7 @@ func (c *deliveryCheck) checkFailures(gap deliveryGap) {
 }
 
 // checkGap reports a stall if consumers asked for longer than the budget while nothing explains the wait.
+// The first completion among its witnesses is that of the dequeue that exceeded the budget.
 func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during Span) bool {
 	if during.Until-during.From <= int64(c.Budget) {
 		return false
@@ -155,13 +156,21 @@ func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during
 		return intervals.Between(d.Call, d.Return).Extended(pollInterval)
 	}
 	exempt := c.exemptPeriods(&gap, during)
-	var unexplained int64
-	for _, period := range intervals.UnionOf(gap.attempts, asking) {
-		unexplained += exempt.Uncovered(intervals.Between(period.Low, min(period.High, during.Until)))
+	asked := intervals.UnionOf(gap.attempts, asking)
+	unexplainedAt := func(at int64) (sum int64) {
+		at = min(at, during.Until)
+		for _, period := range asked.Overlapping(intervals.UpTo(at)) {
+			sum += exempt.Uncovered(intervals.Between(period.Low, min(period.High, at)))
+		}
+		return sum
 	}
+	unexplained := unexplainedAt(during.Until)
 	if unexplained <= int64(c.Budget) {
 		return false
 	}
+	overdue := &gap.attempts[sort.Search(len(gap.attempts), func(i int) bool {
+		return unexplainedAt(gap.attempts[i].Return) > int64(c.Budget)
+	})]
 	explanation := fmt.Sprintf("the queue delivered nothing from %s to %s, although %d dequeues were attempted, and "+
 		"message %d had been waiting since %s; no fault explains %s of that",
 		histories.Seconds(during.From), histories.Seconds(during.Until), len(gap.attempts), waiting.Value,
@@ -171,7 +180,7 @@ func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during
 	}
 	c.findings.Addf(checker.Anomaly{
 		Class: checker.Stall, Kind: checker.OfDelivery, Values: []int64{waiting.Value},
-		Witnesses: []int64{first.Invoke, first.Done, last.Invoke, last.Done},
+		Witnesses: []int64{first.Invoke, overdue.Done, last.Invoke, last.Done},
 	}, "%s", explanation)
 	return true
 }

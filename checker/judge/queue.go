@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
@@ -31,12 +32,31 @@ func (a anomaly) rulingFromUndoneRemoval() ruling {
 	return ruling{}
 }
 
+// decideDeliveryStall rules on a stall of delivery when it ended, and when it exceeded its budget. A fault
+// that came later cannot excuse it.
+func (a anomaly) decideDeliveryStall(c contract.Case) ruling {
+	decideAt := func(at int64) ruling {
+		c.Began, c.Seen = min(c.Began, at), at
+		if a.deliveredSinceDiskErrors(at) {
+			return a.losses.Messages.Decide(checker.Stall, c, func(p *contract.Permit) bool { return p.StallReason.Cause != histories.CauseDisk })
+		}
+		return a.losses.Messages.Decide(checker.Stall, c, appliesTo(a.Part))
+	}
+	overdue := a.endTime
+	for _, witness := range a.Witnesses {
+		if op := a.run.Op(witness); op != nil && op.Type != histories.Invoke {
+			overdue = min(overdue, op.Time)
+		}
+	}
+	return losses.Strictest(decideAt(a.endTime), decideAt(overdue))
+}
+
 // deliveredSinceDiskErrors reports whether the queue had resumed after the last fault that failed writes: before
-// a stall of delivery, a consumer received and acknowledged a message.
-func (a anomaly) deliveredSinceDiskErrors() bool {
-	fault := a.run.Timeline.Last(timeline.Until(a.endTime), timeline.Harming(histories.HarmWrites))
+// a time (ns), a consumer received and acknowledged a message.
+func (a anomaly) deliveredSinceDiskErrors(at int64) bool {
+	fault := a.run.Timeline.Last(timeline.Until(at), timeline.Harming(histories.HarmWrites))
 	return fault != nil && slices.ContainsFunc(a.run.Queue().Dequeues, func(d recorded.Dequeue) bool {
-		return d.IsDelivery() && !d.Abandoned && fault.To < d.Call && d.Return < a.endTime
+		return d.IsDelivery() && !d.Abandoned && fault.To < d.Call && d.Return < at
 	})
 }
 

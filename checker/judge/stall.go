@@ -16,8 +16,8 @@ func (a anomaly) decideStall(c contract.Case) ruling {
 	c.Stall = true
 	unhealthy := a.run.Events.Unwell()
 	if len(unhealthy) == 0 || !slices.Contains(a.Witnesses, a.run.Events.Recovery().Index) {
-		if a.Kind == checker.OfDelivery && a.deliveredSinceDiskErrors() {
-			return a.losses.Messages.Decide(checker.Stall, c, func(p *contract.Permit) bool { return p.StallReason.Cause != histories.CauseDisk })
+		if a.Kind == checker.OfDelivery {
+			return a.decideDeliveryStall(c)
 		}
 		return a.losses.Messages.Decide(checker.Stall, c, appliesTo(a.Part))
 	}

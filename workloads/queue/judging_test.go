@@ -468,9 +468,23 @@ func TestStallOfDelivery(t *testing.T) {
 			deliver(h, 2, histories.Unset)
 			drain(h, added...)
 		}, nil},
-		"the node may still be starting":      {slowStart, after(kill, 27), nil},
-		"it has delivered since its restart":  {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
-		"its disk has returned errors":        {mayStayDown, after(failDisk, 27), []string{"1 stall allowed"}},
+		"the node may still be starting":     {slowStart, after(kill, 27), nil},
+		"it has delivered since its restart": {slowStart, after(func(h builder) { kill(h); pass(2)(h) }, 27), stall},
+		"its disk has returned errors":       {mayStayDown, after(failDisk, 27), []string{"1 stall allowed"}},
+		"those errors came after the stall": {mayStayDown, func(h builder) {
+			added := starve(h, 15)
+			failDisk(h)
+			deliver(h, 2, histories.Unset)
+			drain(h, added...)
+		}, stall},
+		"those errors came within the budget": {mayStayDown, func(h builder) {
+			added := starve(h, 5)
+			failDisk(h)
+			for range 20 {
+				deliver(h.At(now(h)+sec), 2, histories.Unset)
+			}
+			drain(h, added...)
+		}, []string{"1 stall allowed"}},
 		"it has delivered since those errors": {mayStayDown, after(func(h builder) { failDisk(h); pass(2)(h) }, 27), stall},
 		"a timeout may hold older messages back": {slow, func(h builder) {
 			enqueue(h, 8)
