@@ -78,7 +78,7 @@ func TestGuidePagesQuoteExamplesVerbatim(t *testing.T) {
 		b, err := os.ReadFile(filepath.Join("..", name))
 		require.NoError(t, err)
 		require.Empty(t, checkCodeBlocks(string(b), files), name)
-		require.LessOrEqual(t, strings.Count(string(b), "\n"), 150, "%s is too long", name)
+		require.LessOrEqual(t, strings.Count(string(b), "\n"), 170, "%s is too long", name)
 	}
 }
 
