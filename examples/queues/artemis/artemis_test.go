@@ -13,16 +13,13 @@ func spec(options map[string]string) assaytest.Spec {
 	return assaytest.Spec{Env: "linux", Target: "artemis.yaml", Rate: 50, Options: options}
 }
 
-// No consumer disconnects on purpose, because that can deadlock the broker while its backup returns.
+// The old leader returns only after the load, because a backup that joins under load can deadlock Artemis.
 func TestFailoverLosesNothing(t *testing.T) {
-	failOver := assaytest.Script(func(s *assaytest.Stage) {
+	assaytest.Run(t, spec(nil), assaytest.With(Catalog), assaytest.Script(func(s *assaytest.Stage) {
 		old := s.Leader()
-		heal := s.Inject("kill", old)
+		s.Inject("kill", old)
 		s.Await("new-leader", old)
-		heal()
-		s.Await("recovered")
-	})
-	assaytest.Run(t, spec(map[string]string{"abandon": "0", "hold": "0"}), assaytest.With(Catalog), failOver)
+	}))
 }
 
 // The backup of a single pair has no other broker to ask, so it activates beside the primary.
