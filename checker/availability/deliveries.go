@@ -111,9 +111,12 @@ func (c *deliveryCheck) checkWait(gap deliveryGap, waiting *recorded.Send) bool 
 }
 
 // checkFailures checks each series of failed dequeues in a gap. If the enqueues fail too, the outage is
-// not one of delivery.
+// not one of delivery. Unless the last message arrived, a series includes the responses of consumers that
+// may never have subscribed.
 func (c *deliveryCheck) checkFailures(gap deliveryGap) {
-	hasFailed := func(d *recorded.Dequeue) bool { return !d.Succeeded() && d.Done != histories.Unset }
+	hasFailed := func(d *recorded.Dequeue) bool {
+		return !d.Succeeded() && d.Done != histories.Unset || d.MayBeUnsubscribed && !c.deliveredLastMessage()
+	}
 	for rest := gap.attempts; len(rest) > 0; {
 		n := 0
 		for n < len(rest) && hasFailed(&rest[n]) {
@@ -136,6 +139,16 @@ func (c *deliveryCheck) checkFailures(gap deliveryGap) {
 			c.checkGap(gap, &enqueues[oldest], during)
 		}
 	}
+}
+
+// deliveredLastMessage reports whether the last acknowledged message, normally a probe, was delivered.
+func (c *deliveryCheck) deliveredLastMessage() bool {
+	for _, m := range slices.Backward(c.q.Enqueues) {
+		if m.Type == histories.OK {
+			return c.q.FirstDelivery(m.Value) != nil
+		}
+	}
+	return false
 }
 
 // checkGap reports a stall if consumers asked for longer than the budget while nothing explains the wait.

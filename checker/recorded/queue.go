@@ -35,6 +35,9 @@ type Dequeue struct {
 	Abandoned, Held bool
 	Flagged         bool // the system marked the message as redelivered
 	Disconnects     bool // it had an error or was abandoned, so the client closed its connection
+	// MayBeUnsubscribed marks an empty response after the faults, on a connection that then failed without
+	// ever delivering. Its client may still have been subscribing, so it does not show an empty queue.
+	MayBeUnsubscribed bool
 
 	next int32 // the index of the message's next delivery + 1
 }
@@ -80,7 +83,28 @@ func (v *Run) indexQueue() *Queue {
 		}
 		*last.At(d.Value) = int32(i + 1)
 	}
+	if !v.Events.Interrupted() { // that fails a dequeue too
+		q.markUnsubscribed(v.FaultsOver)
+	}
 	return q
+}
+
+// markUnsubscribed sets MayBeUnsubscribed in the dequeues that were invoked after an op index.
+func (q *Queue) markUnsubscribed(after int64) {
+	empties, hasDelivered := make(map[int][]*Dequeue), make(map[int]bool) // by process, of its connection
+	for i := range q.Dequeues {
+		switch d := &q.Dequeues[i]; {
+		case d.IsDelivery():
+			empties[d.Proc], hasDelivered[d.Proc] = nil, !d.Disconnects
+		case d.Type == histories.Fail:
+			for _, empty := range empties[d.Proc] {
+				empty.MayBeUnsubscribed = true
+			}
+			empties[d.Proc], hasDelivered[d.Proc] = nil, false
+		case d.Succeeded() && d.Invoke > after && !hasDelivered[d.Proc]:
+			empties[d.Proc] = append(empties[d.Proc], d)
+		}
+	}
 }
 
 func dequeueOf(inv, done *histories.Op) Dequeue {

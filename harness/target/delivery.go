@@ -17,7 +17,8 @@ import (
 // for a fault to occur meanwhile, and shorter than the brokers' redelivery timeouts.
 const holdTime = 2 * time.Second
 
-var errAbandoned = harness.WithCode(fmt.Errorf("%w: the consumer abandoned the delivery", harness.ErrWeak), histories.CodeAbandoned)
+// The texts of ErrWeak and ErrNotApplied describe writes, so a dequeue's errors wrap them with %.0w.
+var errAbandoned = harness.WithCode(fmt.Errorf("%.0wthe consumer abandoned the delivery", harness.ErrWeak), histories.CodeAbandoned)
 
 // Delivery is a message that a consumer has received, and that stays in its queue until Ack.
 type Delivery struct {
@@ -38,7 +39,7 @@ func Dequeue(ctx context.Context, op *histories.Op, receive func() (*Delivery, e
 	op.Value = histories.Unset
 	d, err := receive()
 	if err != nil {
-		return fmt.Errorf("%w: %w", harness.ErrNotApplied, err)
+		return fmt.Errorf("%.0w%w", harness.ErrNotApplied, err)
 	}
 	if d == nil {
 		return nil
@@ -54,5 +55,5 @@ func Dequeue(ctx context.Context, op *histories.Op, receive func() (*Delivery, e
 	if err == nil || errors.Is(err, harness.ErrNotApplied) || errors.Is(err, harness.ErrWeak) {
 		return err
 	}
-	return fmt.Errorf("%w: %w", harness.ErrWeak, err)
+	return fmt.Errorf("%.0w%w", harness.ErrWeak, err)
 }

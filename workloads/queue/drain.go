@@ -15,7 +15,7 @@ const (
 	drainAttempts = 5
 	// stallWait is how long the drain waits for a probe. While that has not been delivered either,
 	// the broker may have stopped delivering, and need not have lost anything. All attempts end when
-	// they have got no response for as long.
+	// dequeues still fail that long after a failure, with no delivery in between.
 	stallWait = time.Minute
 	// slowDequeue is the time that the drain allows for each message.
 	slowDequeue = 10 * time.Millisecond
@@ -42,6 +42,8 @@ type drain struct {
 	deliveries int64
 	emptySince int64 // the time of the first consecutive empty response
 	hasProbed  bool
+	// isSubscribed means that the connection has delivered. Otherwise a failure voids its empty responses.
+	isSubscribed bool
 }
 
 // dequeue counts the deliveries in Op.From, so that the harness sees progress and does not back off.
@@ -55,13 +57,13 @@ func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	d.trackCompletion(&resp)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.failingSince = histories.Never
 	switch {
 	case resp.F == histories.Enqueue:
 		d.probe = resp.Value
 		return d.dequeue(), false
 	case !isEmpty(&resp):
 		d.deliveries++
+		d.failingSince, d.isSubscribed = histories.Never, true
 		d.emptySince, d.drained = histories.Never, false
 		return d.dequeue(), false
 	}
@@ -85,6 +87,10 @@ func (d *drain) failed(_, resp histories.Op) (_ histories.Op, done bool) {
 	if resp.F == histories.Dequeue && d.queue.Redelivery > 0 { // the broker may have handed it a message
 		d.emptySince, d.drained = histories.Never, false
 	}
+	if resp.F == histories.Dequeue && !d.isSubscribed {
+		d.emptySince = histories.Never
+	}
+	d.isSubscribed = d.isSubscribed && resp.F != histories.Dequeue
 	d.failingSince = min(d.failingSince, resp.Time)
 	return d.dequeue(), time.Duration(resp.Time-d.failingSince) >= stallWait
 }

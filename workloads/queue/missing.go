@@ -31,6 +31,9 @@ type emptyPeriod struct {
 }
 
 func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
+	if an.run.Events.Interrupted() {
+		return empty
+	}
 	for i := range an.Enqueues {
 		if m := &an.Enqueues[i]; m.Type == histories.OK {
 			empty.lastAck = m.Done
@@ -43,7 +46,7 @@ func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
 		switch {
 		case d.IsDelivery() || mayHoldMessage:
 			empty.from, empty.to = nil, nil
-		case d.Succeeded() && d.Invoke > an.run.FaultsOver && d.Done > empty.lastAck:
+		case d.Succeeded() && !d.MayBeUnsubscribed && d.Invoke > an.run.FaultsOver && d.Done > empty.lastAck:
 			empty.from, empty.to = cmp.Or(empty.from, d), d
 		}
 	}

@@ -32,7 +32,7 @@ type Workload struct {
 	outstanding  map[int64]bool
 	missing      int   // the number of true entries in outstanding
 	probe        int64 // the value of the last acknowledged probe, or histories.Unset
-	failingSince int64 // the time of the drain's first consecutive failure, or histories.Never
+	failingSince int64 // the time of the drain's first failure since a delivery, or histories.Never
 	drained      bool  // a drain has completed
 }
 

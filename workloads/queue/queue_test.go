@@ -3,6 +3,7 @@ package queue_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -135,6 +136,16 @@ func TestIncompleteOrMalformedHistoryIsInconclusive(t *testing.T) {
 	}
 }
 
+func TestInterruptedDrainProvesNoLoss(t *testing.T) {
+	h := histtest.New()
+	enqueue(h, 7, 8)
+	drain(h, 8)
+	h.Did(histories.NewNote(histories.NoteInterrupted))
+	j := judge.Judge(t.Context(), judge.Input{History: h.History(), Rules: queue.Judging})
+	require.Empty(t, j.Anomalies)
+	require.Contains(t, j.Report.Reasons(), "queue: the queue was not drained at the end of the run")
+}
+
 func TestLossExemptionDependsOnTimeAndAcks(t *testing.T) {
 	permitted := func(sent time.Duration, upTo contract.Ack) bool {
 		h := histtest.New()
@@ -155,10 +166,11 @@ func TestLossExemptionDependsOnTimeAndAcks(t *testing.T) {
 // simulate a bug.
 type memoryCluster struct {
 	*fakecluster.Cluster
-	mu        sync.Mutex
-	start     time.Time
-	queue     []int64
-	intercept func(m *memoryCluster, op *histories.Op) (handled bool, err error)
+	mu          sync.Mutex
+	start       time.Time
+	queue       []int64
+	subscribing map[int]bool // by process
+	intercept   func(m *memoryCluster, op *histories.Op) (handled bool, err error)
 }
 
 func (m *memoryCluster) Open(context.Context, int) (harness.Client, error) { return m, nil }
@@ -213,6 +225,18 @@ func TestVerdictsEndToEnd(t *testing.T) {
 			m.queue = slices.Delete(m.queue, 0, 1)
 			return true, errors.New("timed out")
 		}},
+		"refuses each subscription after an empty response": {checker.Stall, func(m *memoryCluster, op *histories.Op) (bool, error) {
+			if op.F != histories.Dequeue || time.Since(m.start) < load-time.Second {
+				return false, nil
+			}
+			if m.subscribing[op.Process] = !m.subscribing[op.Process]; m.subscribing[op.Process] {
+				return true, nil
+			}
+			return true, harness.ErrNotApplied
+		}},
+		"loses all but the probe": {checker.LostWrite, func(m *memoryCluster, op *histories.Op) (bool, error) {
+			return op.F == histories.Enqueue && time.Since(m.start) < load-time.Second, nil
+		}},
 		"rejects enqueues after the load": {checker.Stall, func(m *memoryCluster, op *histories.Op) (bool, error) {
 			return op.F == histories.Enqueue && time.Since(m.start) >= load, harness.ErrNotApplied
 		}},
@@ -221,7 +245,10 @@ func TestVerdictsEndToEnd(t *testing.T) {
 			catalog := experiment.Standard()
 			catalog.Workloads, catalog.Targets[0].Functions = []experiment.Workload{experiment.QueueWorkload()}, nil
 			catalog.Environments = []experiment.Environment{{Name: "fake", Virtual: true, New: func(experiment.ClusterConfig) (harness.Cluster, func() error, error) {
-				return &memoryCluster{Cluster: fakecluster.New(fakecluster.Options{}, 3), start: time.Now(), intercept: c.intercept}, nil, nil
+				return &memoryCluster{
+					Cluster: fakecluster.New(fakecluster.Options{}, 3), start: time.Now(),
+					subscribing: make(map[int]bool), intercept: c.intercept,
+				}, nil, nil
 			}}}
 			s := experiment.Default()
 			s.Env, s.Workload, s.Nemesis, s.Time, s.Rate, s.Seed = "fake", queue.Name, []string{"none"}, load, 50, 1
@@ -233,6 +260,7 @@ func TestVerdictsEndToEnd(t *testing.T) {
 			res := assaytest.Run(t, s, assaytest.With(catalog), assaytest.ExpectInvalid())
 			require.Len(t, res.Summary.Anomalies, 1)
 			require.Equal(t, c.want, res.Summary.Anomalies[0].Class)
+			require.NotContains(t, fmt.Sprint(res.Summary.Anomalies), "partition 0")
 		})
 	}
 }

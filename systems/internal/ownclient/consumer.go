@@ -23,7 +23,7 @@ const (
 	abandonsPerBacklog = 3
 )
 
-var errUnconfirmed = harness.WithCode(fmt.Errorf("%w: the broker does not confirm a removal", harness.ErrWeak), histories.CodeUnconfirmed)
+var errUnconfirmed = harness.WithCode(fmt.Errorf("%.0wthe broker does not confirm a removal", harness.ErrWeak), histories.CodeUnconfirmed)
 
 // queueState is what the clients of a queue share.
 type queueState struct {
@@ -110,6 +110,9 @@ func (c *client) dequeue(ctx context.Context, node int, op *histories.Op) error 
 	}
 	err = target.Dequeue(ctx, op, func() (*target.Delivery, error) {
 		payload, err := s.receive(ctx, c.queue.needsResponse)
+		if err != nil && s.wasEmpty && !s.hasDelivered {
+			err = fmt.Errorf("%w%.0w", err, errNeverDelivered)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", "Receive", err)
 		}
@@ -179,7 +182,7 @@ func (c *client) leaveIdleNode(ctx context.Context) {
 	}
 	defer c.consumer.release()
 	s := c.consumer.subscription
-	if s == nil || !s.wasEmpty || s.hasMessage() {
+	if s == nil || !s.wasEmpty || s.hasMessage() || s.hasFailed() {
 		return
 	}
 	if time.Since(s.idleSince) < idleTimeout {

@@ -174,6 +174,7 @@ func TestDeliveryIsNeverIndeterminate(t *testing.T) {
 			b.push(t, "n3", 7) // between two dequeues
 			got, err := invokeQueue(t, consumer, histories.Dequeue, c.acks)
 			require.ErrorIs(t, err, harness.ErrWeak, name)
+			require.NotContains(t, err.Error(), "stored", name)
 			require.Equal(t, c.code, harness.CodeOf(err), name)
 			require.EqualValues(t, 7, got.Value, name)
 			require.Equal(t, c.staysConnected, b.subscriber("n3") != nil, name)
@@ -208,6 +209,9 @@ func TestConsumerFollowsATakeover(t *testing.T) {
 		requireEmpty(t, consumer)
 		b.listening = map[string]bool{"n2": true}
 		require.NoError(t, b.subscriber("n3").Close())
+		_, err := invokeQueue(t, consumer, histories.Dequeue, "")
+		require.ErrorIs(t, err, harness.ErrNotApplied, "another node must not hide that it may never have subscribed")
+		require.EqualError(t, err, "Receive: the node closed the connection")
 		requireEmpty(t, consumer)
 		require.NotNil(t, b.subscriber("n2"))
 	})

@@ -19,6 +19,9 @@ const emptyWait = 100 * time.Millisecond
 var (
 	errConnectionLost = errors.New("the node closed the connection")
 	errNotSubscribed  = errors.New("no response to the subscription")
+	// errNeverDelivered marks the failure of a connection that had only reported an empty queue. It may
+	// never have subscribed, so the history must show the failure, and not another node's response.
+	errNeverDelivered = errors.New("the connection had delivered nothing")
 )
 
 // subscription is a connection that consumes. One goroutine uses it at a time.
@@ -30,8 +33,9 @@ type subscription struct {
 	cancelReceive context.CancelFunc
 	pending       *receiveCall // nil if no call of Receive has a result to be taken
 
-	writesAtConnect int       // the writes of connect, which precede the subscription
-	isSubscribed    bool      // the node has responded since the first call of Receive
+	writesAtConnect int  // the writes of connect, which precede the subscription
+	isSubscribed    bool // the node has responded since the first call of Receive
+	hasDelivered    bool
 	wasEmpty        bool      // the last dequeue got no message
 	idleSince       time.Time // the last delivery, or else when it connected
 }
@@ -62,6 +66,8 @@ func (s *subscription) hasResult() bool { return s.pending != nil && s.pending.h
 
 func (s *subscription) hasMessage() bool { return s.hasResult() && s.pending.payload != "" }
 
+func (s *subscription) hasFailed() bool { return s.hasResult() && !isEmptyResult(s.pending.err) }
+
 // receive returns the next payload, or "" if the queue is empty. Silence means that only on an intact
 // connection, and once the node has responded to the subscription, if needsResponse reports true.
 func (s *subscription) receive(ctx context.Context, needsResponse func() bool) (string, error) {
@@ -74,7 +80,7 @@ func (s *subscription) receive(ctx context.Context, needsResponse func() bool) (
 			return "", err
 		}
 		if call != nil && call.payload != "" {
-			s.isSubscribed, s.idleSince = true, time.Now()
+			s.isSubscribed, s.hasDelivered, s.idleSince = true, true, time.Now()
 			return call.payload, nil
 		}
 		state := s.current.sockets.state()

@@ -44,9 +44,14 @@ func (s stallChecker) Check(ctx context.Context, h histories.Reader) checker.Res
 	if len(res.Anomalies) == 0 && res.Reason == "" {
 		res.Verdict = checker.Valid
 	}
-	res.Reason = strings.ReplaceAll(res.Reason, histories.Send, s.writeFunction)
+	terms := []string{histories.Send, s.writeFunction}
+	if s.writeFunction == histories.Enqueue {
+		terms = append(terms, "partition 0", "the queue")
+	}
+	reword := strings.NewReplacer(terms...).Replace
+	res.Reason = reword(res.Reason)
 	for i := range res.Anomalies {
-		res.Anomalies[i].Explanation = strings.ReplaceAll(res.Anomalies[i].Explanation, histories.Send, s.writeFunction)
+		res.Anomalies[i].Explanation = reword(res.Anomalies[i].Explanation)
 	}
 	return res
 }
