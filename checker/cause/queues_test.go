@@ -234,6 +234,15 @@ func TestLossesWhileConsumersAreOffline(t *testing.T) {
 			offline(r, 1, func() { stored = r.enqueueStored(1.2, "n1", 20, true); r.inject(2, "kill", "n1")(3) })
 			r.dequeue(5, "n1", stored[19])
 		}, cause.NotKnown, "19 of them were sent with no consumer connected"},
+		"a power loss while a scrambled backlog is delivered": {func(r *queueRun) {
+			var backlog []int64
+			offline(r, 1, func() { backlog = r.enqueue(1.5, "n1", 20); r.inject(2, "power", "n1")(3) })
+			r.dequeue(4.1, "n1", backlog[19])
+			r.dequeue(4.2, "n1", backlog[0])
+			r.inject(4.3, "pause", "n1")(5.9)
+			r.inject(6, "power", "n1")(7)
+			r.serve(8, "n1")
+		}, cause.NotKnown, "18 messages were lost"},
 		"a power loss": {func(r *queueRun) {
 			offline(r, 1, func() { r.enqueue(1.5, "n1", 2); r.inject(2, "power", "n1")(3) })
 			r.serve(5, "n1")

@@ -28,6 +28,9 @@ func (dg *diagnoser) explainQueueLoss(a *checker.Anomaly, l *failover.QueueLoss)
 	if ex == nil && (l.MayFollowFault || l.WasForwarded) {
 		ex = dg.explainLossOnAllReplicas(a, l.GoneBy)
 	}
+	if ex != nil && ex.Cause == NeverFlushed && l.MayBeFlushed {
+		return nil
+	}
 	if ex != nil && l.WasForwarded {
 		ex.Opening = fact.Fact{Kind: fact.AcknowledgedByAll}
 	}

@@ -41,6 +41,8 @@ type QueueLoss struct {
 	MayFollowFault bool
 	// WasOutlived means that a node may have had it at a takeover which a later message survived.
 	WasOutlived bool
+	// MayBeFlushed means that such a takeover followed a power loss, and that no disk shows it unsynced since.
+	MayBeFlushed bool
 }
 
 // QueueLossOf returns nil for any other anomaly, and in the analysis of group IDs.
@@ -101,13 +103,15 @@ func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
 		}
 		holder = t.Leader
 		lackedSync := fates.Of(f.Run, l.Write, t.To)[t.Leader].Fate.LackedSync() // a later write may survive by chance
+		lostPower := t.Restart != nil && t.Restart.Harm == histories.HarmUnsynced
+		l.MayBeFlushed = l.MayBeFlushed && !lackedSync && t.Restart != nil
 		switch {
 		case f.wasSkippedOnDisk(l.Write, t.StoppedAt), f.wasDroppedBefore(l.Write, t):
 			return suspects
 		case f.wasDelivered(l.Write, t.From):
 			suspects, l.WasOutlived = nil, true
 		case f.lastKept(t) > l.Write.Return && !lackedSync:
-			l.WasOutlived = true
+			l.WasOutlived, l.MayBeFlushed = true, l.MayBeFlushed || lostPower && len(suspects) == 0
 		default:
 			suspects = append(suspects, t)
 		}
@@ -211,7 +215,11 @@ func (f *Finder) wasDroppedBefore(w *recorded.Send, t *Takeover) bool {
 		return false
 	}
 	next, period := acks[0], f.OfflinePeriodAt(w.Call)
-	crashedAgain := f.Run.Timeline.Any(timeline.Between(next.Return, period.To), records.EndsProcess)
+	goneBy := period.To
+	if f.Reorders() { // it may have been waiting when the consumers returned
+		goneBy = max(goneBy, f.GoneBy(next))
+	}
+	crashedAgain := f.Run.Timeline.Any(timeline.Between(next.Return, goneBy), records.EndsProcess)
 	return period.Contains(next.Call) && !crashedAgain && f.Run.Queue().FirstDelivery(next.Value) == nil
 }
 

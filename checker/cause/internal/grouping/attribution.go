@@ -235,6 +235,9 @@ func (a *attribution) explainByEarlyAck(loss, ack *Member) *diagnosis.Explanatio
 		takeover := fact.Fact{Kind: fact.LedWithout, Nodes: fact.On(end.Leader), At: end.To, Sampled: true}
 		if end.Leader == ack.Node {
 			takeover.Kind = fact.LedAgainWithout
+			if a.Run.IsQueue() && len(a.AllMembers()) == 1 { // it has no leader
+				takeover.Kind = fact.RestartedWithout
+			}
 		}
 		ex.Events, lostBy = []fact.Fact{takeover}, end.To
 		ex.AddNodes(end.Leader)

@@ -43,6 +43,9 @@ func (f *Finder) queueOnset(a *checker.Anomaly) *Onset {
 	switch other := f.Overtaking(s); {
 	case l.Rollback != nil && l.Rollback.To > s.Return:
 		o.FirstBad = Sightingf(l.Rollback.To, l.Rollback.Leader, "%s served the queue without message %d", l.Rollback.Leader, s.Value)
+	case l.GoneBy < o.FirstBad.At && l.GoneBy > other.Return+f.OvertakingTolerance(): // a fault may have delayed it
+		o.FirstBad = Sightingf(l.GoneBy, other.Node, "%s had delivered later messages, and never message %d",
+			recorded.OrSystem(other.Node), s.Value)
 	case l.GoneBy < o.FirstBad.At:
 		o.FirstBad = Sightingf(other.Return, other.Node, "%s delivered the later message %d, and never message %d",
 			recorded.OrSystem(other.Node), other.Value, s.Value)

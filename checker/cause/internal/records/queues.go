@@ -43,6 +43,7 @@ type deliveredMessage struct {
 type deliveryOrder struct {
 	byWriter map[string][]deliveredMessage // in order of sentAt; the key "" has those of all nodes
 	patience int64                         // see OvertakingTolerance
+	reorders bool                          // see Reorders
 	inDoubt  []*recorded.Dequeue
 }
 
@@ -72,9 +73,10 @@ func (ix *Index) deliveryOrder() *deliveryOrder {
 	for i := range q.Enqueues {
 		s := &q.Enqueues[i]
 		own, other := q.FirstDelivery(s.Value), ix.Overtaking(s)
-		if own != nil && other != nil && 2*(own.Return-other.Return) > x.patience && !ix.Run.Timeline.Any(timeline.Between(other.Return, own.Return)) {
-			x.patience = 2 * (own.Return - other.Return)
+		if own == nil || other == nil || own.Return <= other.Return || ix.Run.Timeline.Any(timeline.Between(other.Return, own.Return)) {
+			continue
 		}
+		x.patience, x.reorders = max(x.patience, 2*(own.Return-other.Return)), x.reorders || own.Call > other.Return
 	}
 	for i := range q.Dequeues {
 		if d := &q.Dequeues[i]; d.Type == histories.Info {
@@ -102,6 +104,9 @@ func (ix *Index) Overtaking(s *recorded.Send) *recorded.Dequeue {
 // delivered. That is twice the longest time that the run shows without a fault.
 func (ix *Index) OvertakingTolerance() int64 { return ix.deliveryOrder().patience }
 
+// Reorders reports whether the queue delivered a message after a later one, with no fault in between.
+func (ix *Index) Reorders() bool { return ix.deliveryOrder().reorders }
+
 // GoneBy returns a time by which a queue had passed over a message, or histories.Never. A later fault
 // did not lose that message. One that a consumer may have held is not passed over.
 func (ix *Index) GoneBy(s *recorded.Send) int64 {
@@ -113,7 +118,21 @@ func (ix *Index) GoneBy(s *recorded.Send) int64 {
 	if slices.ContainsFunc(ix.deliveryOrder().inDoubt, mayHoldIt) {
 		return histories.Never
 	}
-	return other.Return + ix.OvertakingTolerance()
+	goneBy := other.Return + ix.OvertakingTolerance()
+	if !ix.Reorders() {
+		return goneBy
+	}
+	// The message may still be due, and a fault may delay it, so the tolerance starts again after each.
+	for fault := range ix.Run.Timeline.All(timeline.Since(other.Return)) {
+		if fault.From > goneBy {
+			break
+		}
+		if !fault.Healed() {
+			return histories.Never
+		}
+		goneBy = max(goneBy, fault.To+ix.OvertakingTolerance())
+	}
+	return goneBy
 }
 
 // SplitBrainOf returns the split brain in which the node that acknowledged a write took part, and that
