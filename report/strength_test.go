@@ -49,6 +49,14 @@ func TestStrengthText(t *testing.T) {
 	}
 }
 
+func TestDeliveredMessagesAreNotCalledUnread(t *testing.T) {
+	s := &judge.Summary{Workload: "queue", Strength: judge.Strength{Acknowledged: 7, Unread: 7}}
+	s.Messages.Acknowledged.Survived, s.Messages.Acknowledged.Undetermined = 5, 2
+	require.Contains(t, strengthText(s), "; 7 do not count, because a check was inconclusive")
+	s.Strength.Unread = 2
+	require.Contains(t, strengthText(s), "; 2 were never read back")
+}
+
 func TestOnlySimulationsHaveVirtualTime(t *testing.T) {
 	fact := Setting{"virtual time", "4.00 s"}
 	require.Contains(t, runFacts(&judge.Summary{Env: "sim", VirtualMS: 4000}, 0), fact)

@@ -127,7 +127,7 @@ func (s *check) checkAck(w *write) (early bool) {
 	s.tally.add(seen, doubt)
 	if proof != nil {
 		s.tally.Early++
-		s.findings.Add(newAnomaly(&c, proof, "acknowledged"))
+		s.findings.Add(s.newAnomaly(&c, proof, "acknowledged"))
 	}
 	return proof != nil
 }
@@ -139,7 +139,7 @@ func (s *check) checkFirstRead(w *write) {
 	c := s.newClaim(w, w.firstRead, s.Visible)
 	if proof, _ := s.disprove(&c, s.disks.recognized(&c)); proof != nil {
 		s.tally.EarlyReads++
-		s.findings.Add(newAnomaly(&c, proof, "served to a consumer"))
+		s.findings.Add(s.newAnomaly(&c, proof, "served to a consumer"))
 	}
 }
 

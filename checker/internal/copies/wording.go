@@ -29,7 +29,7 @@ var doubtTexts = [doubtCount]string{
 }
 
 // newAnomaly describes a false claim. verb says what the response did with the message.
-func newAnomaly(c *claim, proof *shortfall, verb string) checker.Anomaly {
+func (s *check) newAnomaly(c *claim, proof *shortfall, verb string) checker.Anomaly {
 	a := checker.Anomaly{
 		Class: checker.EarlyAck, Kind: proof.kind, Part: c.part, Values: []int64{c.value},
 		Witnesses: []int64{c.invoke, c.op}, At: c.at, Node: c.node, Detail: proof.describe(),
@@ -37,8 +37,12 @@ func newAnomaly(c *claim, proof *shortfall, verb string) checker.Anomaly {
 	if c.offset != histories.Unset {
 		a.Offsets = []int64{c.offset}
 	}
-	a.Explanation = fmt.Sprintf("message %d of partition %d was %s by %s at %s, when %s",
-		c.value, c.part, verb, recorded.OrSystem(c.node), histories.Seconds(c.at), a.Detail)
+	subject := fmt.Sprint("message ", c.value)
+	if !s.run.IsQueue() {
+		subject += fmt.Sprint(" of partition ", c.part)
+	}
+	a.Explanation = fmt.Sprintf("%s was %s by %s at %s, when %s",
+		subject, verb, recorded.OrSystem(c.node), histories.Seconds(c.at), a.Detail)
 	return a
 }
 
