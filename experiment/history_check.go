@@ -139,8 +139,8 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	res.Warnings = append(res.Warnings, scriptWarnings(in.manifest)...)
 	res.Warnings = append(res.Warnings, lostTopicWarnings(run.Events.Notes)...)
 	res.Warnings = append(res.Warnings, exitWarnings(run.Events.Notes)...)
-	if m := in.manifest; m != nil {
-		res.Warnings = append(res.Warnings, confinementWarnings(run.Events, slices.Collect(j.Report.All()), m.Env)...)
+	if denied := run.Events.DeniedWrite(); denied != nil {
+		res.Warnings = append(res.Warnings, judge.DescribeDeniedWrite(denied))
 	}
 	for _, n := range run.Events.Notes {
 		if n.Note == histories.NoteHungCall {

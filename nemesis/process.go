@@ -34,9 +34,19 @@ func newStopFault[T any](v Victims, capability string, stop func(T, context.Cont
 				return appendEffectText(effect, startFailures), err
 			}
 			summary, err := v.rejoinPending(ctx, s, up)
-			return appendEffectText(effect, startFailures, summary), err
+			return appendEffectText(effect, startFailures, describeHungStarts(s.Cluster, up), summary), err
 		}, err
 	})}
+}
+
+// describeHungStarts names the restarted nodes that run, but have not begun to listen.
+func describeHungStarts(c harness.Cluster, nodes []harness.NodeID) (text string) {
+	if env, ok := harness.Can[interface{ DescribeHungStart(n harness.NodeID) string }](c); ok {
+		for _, n := range nodes {
+			text = joinText(text, env.DescribeHungStart(n))
+		}
+	}
+	return text
 }
 
 const startCapability = "restart a node"

@@ -4,7 +4,6 @@ package linux
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
-	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/output/text"
 )
@@ -90,14 +88,11 @@ func mayMatchReadOnlyError(line string) bool {
 	})
 }
 
-// explainFailedStart adds the confinement to an error as a possible cause.
+// explainFailedStart adds to an error a denied write that a node has logged.
 func (c *Cluster) explainFailedStart(err error) error {
 	const remedy = "keep its files in {{.data}} or $TMPDIR, or list the path under the target's key writable"
 	if n, report := c.DeniedWrite(); n != "" {
 		return fmt.Errorf("%w; node %s tried to write to the host's files, which are read-only (%s): %s", err, n, remedy, report)
-	}
-	if errors.Is(err, harness.ErrNodeExited) || errors.Is(err, target.ErrNotPrepared) {
-		return fmt.Errorf("%w (the host's files are read-only for a node: if that is the cause, %s)", err, remedy)
 	}
 	return err
 }

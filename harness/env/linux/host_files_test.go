@@ -189,7 +189,7 @@ func TestFailedStartNamesTheKeyWritable(t *testing.T) {
 	file := hostFile(t, "/var/tmp")
 	for command, want := range map[string]string{
 		"overwrite": "node n1 tried to write to the host's files.*writable.*" + file,
-		"fail":      "my last words.*read-only.*writable",
+		"fail":      "my last words$",
 	} {
 		for _, configure := range []func(*target.Process){
 			func(p *target.Process) { p.Args, p.Env = []string{command}, []string{"FILE=" + file} },

@@ -49,3 +49,11 @@ func TestEveryDistinctPanicIsFound(t *testing.T) {
 		{Node: "n1", Message: "panic: a, in main.f (main.go:7)"}, {Node: "n1", Message: "panic: b, in main.f (main.go:7)"},
 	}, fleet.Panics(dir, []harness.NodeID{"n1", "n2"}))
 }
+
+func TestStartErrorQuotesAnExceptionInsteadOfItsFrames(t *testing.T) {
+	const exception, cause = "IllegalStateException: no store\n", "Caused by: IOException: no type 'Memory'"
+	path, frames := fleet.LogPath(t.TempDir(), "n1"), strings.Repeat("\tat org.example.Main.run(Main.java:4)\n", 200)
+	output := fleet.OutputFromNow(path)
+	require.NoError(t, os.WriteFile(path, []byte(exception+frames+cause+"\n"+frames+"\t... 9 more\n"), 0o600))
+	require.Equal(t, exception+cause, output.LastLines())
+}

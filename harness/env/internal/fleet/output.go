@@ -3,6 +3,7 @@ package fleet
 import (
 	"io"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -11,6 +12,8 @@ const (
 	maxTailBytes  = 4 << 10 // for an error message
 	maxCrashBytes = 1 << 20 // to find a panic, which may list every goroutine
 )
+
+var stackFrame = regexp.MustCompile(`(?m)^[ \t]+(at \S+\(.*|\.\.\. \d+ .*)\n?`)
 
 // Output is the part of a node's log file that one process has written.
 type Output struct {
@@ -28,13 +31,15 @@ func OutputFromNow(path string) Output {
 	return o
 }
 
-// LastLines returns the last three lines of output, for error messages.
+// LastLines returns the last three lines of output, for error messages. It skips the frames of a Java
+// stack trace, which follow its message.
 func (o Output) LastLines() string {
-	text, err := o.readTail(maxTailBytes)
+	text, err := o.readTail(maxCrashBytes)
 	if err != nil {
 		return "its log cannot be read: " + err.Error()
 	}
-	lines := strings.Split(strings.TrimSpace(text), "\n")
+	text = stackFrame.ReplaceAllString(text, "")
+	lines := strings.Split(strings.TrimSpace(text[max(0, len(text)-maxTailBytes):]), "\n")
 	return strings.Join(lines[max(0, len(lines)-3):], "\n")
 }
 

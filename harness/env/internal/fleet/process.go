@@ -42,6 +42,7 @@ type Process struct {
 	done          chan struct{} // closed by End
 	listened      atomic.Bool   // it has accepted a connection
 	stopping      atomic.Bool   // it was sent its stop signal
+	timedOut      atomic.Bool   // it had accepted none when its startup timeout expired
 	exitTime      time.Time
 	activePauses  int // guarded by the node's lock
 }

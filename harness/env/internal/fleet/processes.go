@@ -3,6 +3,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -138,6 +139,22 @@ func (f *Processes) HasExited(id harness.NodeID) bool {
 	return state.Role == harness.RoleFailed
 }
 
+// DescribeHungStart describes a running node that did not listen within its startup timeout, and
+// returns "" for any other.
+func (f *Processes) DescribeHungStart(id harness.NodeID) string {
+	n, err := Find(f.Members, id)
+	if err != nil {
+		return ""
+	}
+	p := n.Running()
+	if p == nil || !p.timedOut.Load() {
+		return ""
+	}
+	return fmt.Sprintf("%s did not start listening within %v: %s", id, f.startTimeout(), cmp.Or(p.Log.LastLines(), "it logged nothing"))
+}
+
+func (f *Processes) startTimeout() time.Duration { return cmp.Or(f.sys.StartTime, ListenTimeout) }
+
 // IsLog reports whether a node's file belongs to its message log, so that the corruption fault may
 // damage it. By default, that is every file that the node wrote itself. The caller holds the node's
 // lock.
@@ -241,7 +258,7 @@ func (f *Processes) boot(ctx context.Context, n *Member) (err error) {
 		return err
 	}
 	n.hasData.Store(true)
-	firstAddr := f.Addr(n.ID, f.sys.PortsOf(n.ID)[0].Name)
+	firstAddr, begin := f.Addr(n.ID, f.sys.PortsOf(n.ID)[0].Name), time.Now()
 	err = awaitUnlessNodeExits(ctx, []*Member{n}, func(ctx context.Context) error {
 		return AwaitListening(ctx, f.sys, n.ID, f.Disks, func(ctx context.Context) (net.Conn, error) {
 			conn, err := f.Dial(ctx, firstAddr)
@@ -250,6 +267,7 @@ func (f *Processes) boot(ctx context.Context, n *Member) (err error) {
 		})
 	})
 	if err == nil {
+		p.timedOut.Store(!p.listened.Load() && time.Since(begin) >= f.startTimeout())
 		f.Events.Started(string(n.ID))
 	}
 	return err
