@@ -277,6 +277,17 @@ func TestLossesOfAReplicatedQueue(t *testing.T) {
 			r.inject(5, "kill", "n2")(6)
 			r.dequeue(8, "n1", append(waiting, r.enqueue(7, "n1", 1)...)...)
 		}, cause.CutOff, "n2 was elected without them by 4.0 s"},
+		"a deposed leader before the consumers disconnect": {func(r *queueRun) {
+			r.sample(0.7, "n1", 1)
+			heal := r.inject(2, "partition", "n1")
+			r.sample(3, "n2", 2)
+			r.serve(3.5, "n2")
+			heal(5)
+			r.enqueue(5.1, "n1", 11)
+			r.At(seconds(6)).Did(histories.NewNote(histories.NoteConsumersOffline))
+			r.At(seconds(9)).Did(histories.NewNote(histories.NoteConsumersOnline))
+			r.serve(10, "n2")
+		}, cause.NotKnown, "11 messages were lost"},
 		"a wipe of the leader": {func(r *queueRun) {
 			r.enqueue(1, "n1", 2)
 			failOver(r, "wipe", "n1")

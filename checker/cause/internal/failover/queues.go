@@ -55,7 +55,13 @@ func (f *Finder) QueueLossOf(a *checker.Anomaly) *QueueLoss {
 
 // IsLostWhileRunning reports whether a node dropped a queue's message before any takeover.
 func (f *Finder) IsLostWhileRunning(a *checker.Anomaly) bool {
-	return f.IsLostWithoutFault(a) && !f.queueLossOf(a).WasOutlived
+	return f.IsLostWithoutFault(a) && !f.queueLossOf(a).WasOutlived && !f.wasDeposed(f.EnqueueOf(a))
+}
+
+// wasDeposed reports whether the last failover before a write had replaced the node that acknowledged it.
+func (f *Finder) wasDeposed(w *recorded.Send) bool {
+	last := search.Last(f.Takeovers(), func(t *Takeover) bool { return t.Restart == nil && t.To <= w.Return })
+	return last != nil && last.Previous == w.Node
 }
 
 // IsLostWithoutFault reports whether no takeover is suspected of the loss of a queue's message.
