@@ -82,7 +82,7 @@ func TestStandardTestUsesTheWorkloadsOfTheTarget(t *testing.T) {
 		require.Equal(t, "always", r.Options["appendfsync"])
 		require.Contains(t, r.Command(), "--workload "+r.Workload)
 	}
-	require.Equal(t, map[string][]string{"log": spec.Gate.FailOn, "register": {"lost", "nonlinearizable"}, "queue": {"lost"}}, got)
+	require.Equal(t, map[string][]string{"log": spec.Gate.FailOn, "register": {"lost", "nonlinearizable"}, "queue": {"lost", "reordered"}}, got)
 
 	spec.Workload = "log"
 	require.Len(t, resolve(spec), 1)
