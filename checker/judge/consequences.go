@@ -58,7 +58,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.NonmonotonicSend},
-		"No final read covers both messages, and an offset between them was lost. Without event logs, it is at best unspecified.",
+		"No final read covers both messages, and an offset between them was lost. Without event logs, it is at best unspecified if one undamaged node acknowledged both.",
 		anomaly.ruleOnSendOrder,
 	},
 	{
@@ -172,7 +172,8 @@ func (a anomaly) rulingFromLoss() ruling {
 }
 
 // ruleOnSendOrder rules on two sends whose offsets are out of order. Clients saw neither message
-// lost, and the offsets themselves look like a truncation, so only event logs can prove the loss.
+// lost, and the offsets themselves look like a truncation. So that loss counts as proven only with
+// event logs, another leader, or a disk fault between the acknowledgements.
 func (a anomaly) ruleOnSendOrder() ruling {
 	if a.guarantee.SingleNode && len(a.run.Queue().Dequeues) > 0 {
 		return ruling{} // no other replica can bring a lost message back
@@ -180,10 +181,19 @@ func (a anomaly) ruleOnSendOrder() ruling {
 	part := a.run.Part(a.Part)
 	isUnread := part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved)
 	r := onlyIf(isUnread, a.rulingFromLostOffsets())
-	if a.nodeLogs() == nil {
+	if a.nodeLogs() == nil && a.isAckedByOneUndamagedNode() {
 		return r.Unproven()
 	}
 	return r
+}
+
+func (a anomaly) isAckedByOneUndamagedNode() bool {
+	if len(a.Values) != 2 {
+		return false
+	}
+	first, second := a.sendOf(a.Values[0]), a.sendOf(a.Values[1])
+	return first != nil && second != nil && first.Node == second.Node &&
+		!a.losses.DamagedBetween(first.Node, first.Return, second.Return)
 }
 
 // onlyIf returns r if the condition holds, and otherwise the zero ruling, which forbids the
