@@ -126,9 +126,6 @@ func (an *analyzer) describeIncident(g *grouping.Grouping, inc *grouping.Inciden
 	an.addSubjects(inc, &out)
 	out.FromMS, out.ToMS = inc.From/1e6, inc.To/1e6
 	out.Parts, out.Nodes, out.Faults = records.Sorted(inc.Parts), records.Sorted(inc.Nodes), records.Sorted(inc.Faults)
-	if an.Run.IsQueue() {
-		out.Parts = []int32{}
-	}
 	return out
 }
 
