@@ -13,7 +13,9 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker"
+	logs "github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/timeline"
 )
 
 // consequence describes how a loss can explain the anomalies of some classes.
@@ -58,7 +60,7 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.NonmonotonicSend},
-		"No final read covers both messages, and an offset between them was lost. Without event logs, it is at best unspecified if one undamaged node acknowledged both.",
+		"No final read covers both messages, and an offset between them was lost. Without event logs, it is at best unspecified if one undisturbed leader acknowledged both.",
 		anomaly.ruleOnSendOrder,
 	},
 	{
@@ -173,7 +175,7 @@ func (a anomaly) rulingFromLoss() ruling {
 
 // ruleOnSendOrder rules on two sends whose offsets are out of order. Clients saw neither message
 // lost, and the offsets themselves look like a truncation. So that loss counts as proven only with
-// event logs, another leader, or a disk fault between the acknowledgements.
+// event logs, or a leader change or a fault on the leader between the acknowledgements.
 func (a anomaly) ruleOnSendOrder() ruling {
 	if a.guarantee.SingleNode && len(a.run.Queue().Dequeues) > 0 {
 		return ruling{} // no other replica can bring a lost message back
@@ -181,19 +183,23 @@ func (a anomaly) ruleOnSendOrder() ruling {
 	part := a.run.Part(a.Part)
 	isUnread := part == nil || !part.FinalLog.Known || slices.ContainsFunc(a.Values, a.isRemoved)
 	r := onlyIf(isUnread, a.rulingFromLostOffsets())
-	if a.nodeLogs() == nil && a.isAckedByOneUndamagedNode() {
+	if a.nodeLogs() == nil && a.isAckedByOneUndisturbedLeader() {
 		return r.Unproven()
 	}
 	return r
 }
 
-func (a anomaly) isAckedByOneUndamagedNode() bool {
+func (a anomaly) isAckedByOneUndisturbedLeader() bool {
 	if len(a.Values) != 2 {
 		return false
 	}
 	first, second := a.sendOf(a.Values[0]), a.sendOf(a.Values[1])
-	return first != nil && second != nil && first.Node == second.Node &&
-		!a.losses.DamagedBetween(first.Node, first.Return, second.Return)
+	if first == nil || second == nil || first.Node != second.Node {
+		return false
+	}
+	node, from, to := first.Node, first.Return, second.Return
+	wasDisturbed := logs.Of(a.run, a.Part).LeaderChanged(node, from, to) || a.run.Timeline.Any(timeline.Between(from, to), timeline.On(node))
+	return first.Done == second.Done || !wasDisturbed
 }
 
 // onlyIf returns r if the condition holds, and otherwise the zero ruling, which forbids the
