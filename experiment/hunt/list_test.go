@@ -71,7 +71,7 @@ func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
 	require.Regexp(t, `name="decisive-episodes"(?s:.*)<skipped`, junit.String())
 
 	short, needed := o.Budget, time.Duration(r.List.NeededBudgetMS)*time.Millisecond
-	o.Out, o.Budget = t.TempDir(), needed*2/3
+	o.Out, o.Budget = t.TempDir(), needed/2 // the estimate allows time for restarts, which the fake does not need
 	r = (&fakeSystem{startDelay: 10 * time.Second}).runHunt(t, o, time.Hour)
 	require.False(t, r.List.Finished)
 	require.Equal(t, statusPassed, statuses(r)["isr crash-all"], "the last mode gets its share")
