@@ -5,7 +5,9 @@ package judge
 import (
 	"slices"
 
+	logs "github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -13,10 +15,25 @@ import (
 // record before the position shows no truncation, although a retry may have stored that record again.
 func (a anomaly) ruleOnRewind() ruling {
 	r := a.ruleOnConflictingResponses()
-	if poll := a.witnessedRead(); poll != nil && a.repeatsPreviousRecord(poll) {
+	if poll := a.witnessedRead(); poll != nil && (a.repeatsPreviousRecord(poll) || a.gotPositionFromSameLog(poll)) {
 		return r.Unproven()
 	}
 	return r
+}
+
+// gotPositionFromSameLog reports whether a poll's node had itself advanced the consumer to its position,
+// and has been its undisturbed leader since. The position may follow a record that no response shows.
+func (f *runFacts) gotPositionFromSameLog(poll *recorded.Read) bool {
+	return slices.ContainsFunc(f.run.Part(poll.Part).Reads, func(i int32) bool {
+		earlier := &f.run.Reads[i]
+		isSameReader := earlier.Proc == poll.Proc && earlier.Node == poll.Node && earlier.Done < poll.Invoke
+		advanced := earlier.From < poll.From && earlier.Next() == poll.From
+		if !isSameReader || !advanced {
+			return false
+		}
+		return !f.run.Timeline.Any(timeline.Between(earlier.Call, poll.Return), timeline.On(poll.Node)) &&
+			!logs.Of(f.run, poll.Part).LeaderChanged(poll.Node, earlier.Call, poll.Return)
+	})
 }
 
 // repeatsPreviousRecord reports whether a poll returned the record that its position follows. A
