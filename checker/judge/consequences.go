@@ -197,9 +197,12 @@ func (a anomaly) isAckedByOneUndisturbedLeader() bool {
 	if first == nil || second == nil || first.Node != second.Node {
 		return false
 	}
-	node, from, to := first.Node, first.Return, second.Return
-	wasDisturbed := logs.Of(a.run, a.Part).LeaderChanged(node, from, to) || a.run.Timeline.Any(timeline.Between(from, to), timeline.On(node))
-	return first.Done == second.Done || !wasDisturbed
+	return first.Done == second.Done || a.ledUndisturbed(first.Node, a.Part, first.Return, second.Return)
+}
+
+// ledUndisturbed reports whether no fault affected a node in a period, and no sample shows another leader.
+func (f *runFacts) ledUndisturbed(node string, part int32, from, to int64) bool {
+	return !f.run.Timeline.Any(timeline.Between(from, to), timeline.On(node)) && !logs.Of(f.run, part).LeaderChanged(node, from, to)
 }
 
 // onlyIf returns r if the condition holds, and otherwise the zero ruling, which forbids the

@@ -5,9 +5,7 @@ package judge
 import (
 	"slices"
 
-	logs "github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -28,11 +26,7 @@ func (f *runFacts) gotPositionFromSameLog(poll *recorded.Read) bool {
 		earlier := &f.run.Reads[i]
 		isSameReader := earlier.Proc == poll.Proc && earlier.Node == poll.Node && earlier.Done < poll.Invoke
 		advanced := earlier.From < poll.From && earlier.Next() == poll.From
-		if !isSameReader || !advanced {
-			return false
-		}
-		return !f.run.Timeline.Any(timeline.Between(earlier.Call, poll.Return), timeline.On(poll.Node)) &&
-			!logs.Of(f.run, poll.Part).LeaderChanged(poll.Node, earlier.Call, poll.Return)
+		return isSameReader && advanced && f.ledUndisturbed(poll.Node, poll.Part, earlier.Call, poll.Return)
 	})
 }
 
