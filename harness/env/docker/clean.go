@@ -164,13 +164,23 @@ func removeResources(ctx context.Context, e *engine, shouldRemove func(labels ma
 // program's container may never detach.
 const networkRemoveTimeout = 10 * time.Second
 
+// containerRemoveAttempts bounds the removals of one container that fail inside the engine. A
+// storage driver fails if it deletes the container's files while something still writes them.
+const containerRemoveAttempts = 10
+
 // removeContainer kills and removes a container, or waits for a removal that is in progress. It
 // also removes the anonymous volumes, which have no label by which they could be found later.
 func removeContainer(ctx context.Context, e *engine, id string) error {
-	return retryWhileBusy(ctx, func() error {
-		_, err := e.api.ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
-		return ignoreNotFound(err)
-	})
+	for attempt := 1; ; attempt++ {
+		err := retryWhileBusy(ctx, func() error {
+			_, err := e.api.ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+			return ignoreNotFound(err)
+		})
+		canRetry := errdefs.IsInternal(err) && attempt < containerRemoveAttempts
+		if !canRetry || !harness.Sleep(ctx, 200*time.Millisecond) {
+			return err
+		}
+	}
 }
 
 // retryWhileBusy retries a removal while the engine reports that the resource is busy.

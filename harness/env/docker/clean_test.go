@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -19,6 +21,31 @@ import (
 	"github.com/assay-project/assay/internal/process/owner"
 	"github.com/assay-project/assay/internal/testing/dockertest"
 )
+
+// failingEngine fails its first removals of a container inside the storage driver.
+type failingEngine struct {
+	client.APIClient
+	failures, calls int
+}
+
+func (f *failingEngine) ContainerRemove(context.Context, string, client.ContainerRemoveOptions) (client.ContainerRemoveResult, error) {
+	if f.calls++; f.calls <= f.failures {
+		return client.ContainerRemoveResult{}, errdefs.ErrInternal.WithMessage("failed to remove root filesystem: directory not empty")
+	}
+	return client.ContainerRemoveResult{}, nil
+}
+
+func TestRemovalIsRetriedAfterAnEngineError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		transient := &failingEngine{failures: 2}
+		require.NoError(t, removeContainer(t.Context(), &engine{api: transient}, "n1"))
+		require.Equal(t, 3, transient.calls)
+
+		permanent := &failingEngine{failures: math.MaxInt}
+		require.ErrorContains(t, removeContainer(t.Context(), &engine{api: permanent}, "n1"), "directory not empty")
+		require.Equal(t, containerRemoveAttempts, permanent.calls)
+	})
+}
 
 // The newest image is kept, and so is an image that a container uses. The others are removed with
 // their layers.
