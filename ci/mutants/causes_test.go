@@ -23,7 +23,7 @@ var update = flag.Bool("update", false, "regenerate the example output in docs/c
 
 // causeExample matches a section of docs/causes.md, and captures its name, mutant, flags, seed and
 // cause text.
-var causeExample = regexp.MustCompile("(?s)\n## ([a-z-]+)\n\n[^\n]*\n\n```\n(?:ASSAY_MUTANT=(\\S+) )?assay run ([^\n]*) --seed (\\d+)\n```\n\n" +
+var causeExample = regexp.MustCompile("(?s)\n## ([a-z-]+)\n\n(?:[^\n]+\n)+\n```\n(?:ASSAY_MUTANT=(\\S+) )?assay run ([^\n]*) --seed (\\d+)\n```\n\n" +
 	"<!-- [a-z-]+: begin -->\n(.*?)<!-- [a-z-]+: end -->")
 
 // normalizeCause removes the details of a cause text that vary between builds: numbers, node IDs,
@@ -66,6 +66,16 @@ func firstCause(all []judge.Cause, want string) judge.Cause {
 	return append(all, judge.Cause{})[max(i, 0)]
 }
 
+func TestCausesAreDocumented(t *testing.T) {
+	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "causes.md"))
+	require.NoError(t, err)
+	page := string(b)
+	for _, m := range cause.Meanings() {
+		require.Contains(t, page, fmt.Sprintf("## %s\n\n%s", m.Name, m.Text))
+	}
+	require.Len(t, causeExample.FindAllString(page, -1), strings.Count(page, ": begin -->"), "an example would not be run")
+}
+
 // testCauseExamples runs the examples of docs/causes.md. One of ten seeds must produce the
 // documented text.
 func testCauseExamples(t *testing.T, root string, shared sharedBinary) {
@@ -73,12 +83,7 @@ func testCauseExamples(t *testing.T, root string, shared sharedBinary) {
 	b, err := os.ReadFile(file)
 	require.NoError(t, err)
 	page := string(b)
-	for _, m := range cause.Meanings() {
-		require.Contains(t, page, fmt.Sprintf("## %s\n\n%s", m.Name, m.Text))
-	}
-	examples := causeExample.FindAllStringSubmatch(page, -1)
-	require.Len(t, examples, strings.Count(page, ": begin -->"))
-	for _, m := range examples {
+	for _, m := range causeExample.FindAllStringSubmatch(page, -1) {
 		t.Run("causes/"+m[1], func(t *testing.T) {
 			first, _ := strconv.ParseUint(m[4], 10, 64) // the regexp matches only digits
 			var got []judge.Cause
