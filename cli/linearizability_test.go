@@ -25,7 +25,7 @@ func TestStaleLeaderIsValidButNotLinearizable(t *testing.T) {
 	r := runCLI(t, append(args, "--store", store, "--junit", junit)...)
 	require.Equal(t, 0, r.code, r.stdout+r.stderr)
 	text := strings.Join(strings.Fields(r.stdout), " ")
-	require.Regexp(t, `linearizable: no, and not guaranteed; [\d,]+ operations checked \(\d+ outside the guarantee\), \S+ by Porcupine`, text)
+	require.Regexp(t, `linearizable: no, and not guaranteed; [\d,]+ operations checked \([\d,]+ outside the guarantee\), \S+ by Porcupine`, text)
 	require.Contains(t, text, "and missed message")
 	require.Contains(t, text, "add --fail-on nonlinearizable")
 	require.NotContains(t, text, "no anomalies")
