@@ -12,7 +12,7 @@ const (
 	CodeLogTruncated  Code = "log-truncated" // the last message that the consumer read is no longer in the log
 	CodeTopicGone     Code = "topic-gone"    // the partition no longer exists: see NoteTopicGone
 	CodeMismatch      Code = "mismatch"      // a compare-and-set found another value than the expected one
-	CodeWithheld      Code = "withheld"      // assay did not send the write to a node that may have accepted it
+	CodeNotSent       Code = "not-sent"      // assay did not send the write to a node that may have accepted it
 
 	CodeStorageError       Code = "KAFKA_STORAGE_ERROR"          // the node reports a disk failure
 	CodeOutOfOrderSequence Code = "OUT_OF_ORDER_SEQUENCE_NUMBER" // the batch does not follow the producer's previous one

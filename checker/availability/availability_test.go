@@ -400,8 +400,8 @@ func TestFewSendsThatWaitAreEvidence(t *testing.T) {
 	}
 }
 
-func TestWithheldSendsAreNoAttempts(t *testing.T) {
-	for code, stalls := range map[histories.Code]int{histories.CodeOther: 1, histories.CodeWithheld: 0} {
+func TestUnsentWritesAreNoAttempts(t *testing.T) {
+	for code, stalls := range map[histories.Code]int{histories.CodeOther: 1, histories.CodeNotSent: 0} {
 		b := histtest.New()
 		addSends(b, 0, 5*sec, histories.OK)
 		for at := 5 * sec; at < 20*sec; at += sec {

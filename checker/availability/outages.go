@@ -36,7 +36,7 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 		if s.Txn != 0 { // a transactional send also needs its coordinator, and may be fenced
 			continue
 		}
-		if s.Withheld {
+		if s.NotSent {
 			continue
 		}
 		if s.Invoke > cs.run.LoadOver {

@@ -109,7 +109,7 @@ func (v indexer) addSend(inv, done *histories.Op) {
 	if done != nil {
 		s.Done, s.Return, s.Type, s.Seq, s.Stamp, s.Acks = done.Index, done.Time, done.Type, done.Seq, done.Stamp, done.Acks
 		s.Node = cmp.Or(done.Node, inv.Node)
-		s.Withheld = done.Code == histories.CodeWithheld
+		s.NotSent = done.Code == histories.CodeNotSent
 		if s.Type != histories.Fail && v.incarnations.deletedBefore(inv.Part, done.Index) {
 			s.Type = histories.Info // it may have reached the deleted topic, or the recreated one
 		}

@@ -36,9 +36,9 @@ type Send struct {
 	Type   histories.Type // OK, Weak (under-replicated or unflushed), Fail, or Info (unknown)
 	// Removed means that retention or compaction may have removed the message, and that no response
 	// shows an earlier loss. It counts as present in the final log. See Retained and Compacted.
-	Removed  bool
-	Withheld bool   // it failed with histories.CodeWithheld
-	Node     string // the responding node, or else the request's target; may be empty
+	Removed bool
+	NotSent bool   // it failed with histories.CodeNotSent
+	Node    string // the responding node, or else the request's target; may be empty
 	// Producer identifies the producer, and Seq is the send's position in that producer's order.
 	// See histories.Op for the meaning of 0.
 	Producer int

@@ -18,8 +18,8 @@ const (
 	gapPerUnanswered = 50 * time.Millisecond
 )
 
-// errWithheld is returned for a write that this limit keeps from a node. It says nothing about the server.
-var errWithheld = harness.WithCode(errors.New("not sent"), histories.CodeWithheld)
+// errNotSent is returned for a write that this limit keeps from a node. It says nothing about the server.
+var errNotSent = harness.WithCode(errors.New("not sent"), histories.CodeNotSent)
 
 // writeTracker follows the writes that all clients send to one node. It is safe for concurrent use.
 type writeTracker struct {
@@ -38,7 +38,7 @@ func (w *writeTracker) admit(now time.Time) error {
 		return nil
 	}
 	if now.Before(w.nextWrite) {
-		return notApplied(fmt.Errorf("%w, because the node has left %d writes unanswered", errWithheld, w.unanswered))
+		return notApplied(fmt.Errorf("%w, because the node has left %d writes unanswered", errNotSent, w.unanswered))
 	}
 	w.nextWrite = now.Add(time.Duration(w.unanswered) * gapPerUnanswered)
 	return nil

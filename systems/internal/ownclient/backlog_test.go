@@ -76,7 +76,7 @@ func TestStatusReusesConnectionsAndSurvivesARestart(t *testing.T) {
 	}
 }
 
-func TestWriteThatSkipsANodeIsWithheld(t *testing.T) {
+func TestWriteThatSkipsANodeIsNotSent(t *testing.T) {
 	refuse := respond(harness.ErrNotApplied)
 	for _, skipped := range target.NodeNames(3) {
 		opened, asked := openRegister(t, map[string]fakeNode{"n1": refuse, "n2": refuse, "n3": refuse})
@@ -84,7 +84,7 @@ func TestWriteThatSkipsANodeIsWithheld(t *testing.T) {
 		node.unanswered, node.nextWrite = maxUnanswered, time.Now().Add(time.Hour)
 		_, err := opened.Invoke(t.Context(), newOp(histories.Put))
 		require.ErrorIs(t, err, harness.ErrNotApplied)
-		require.Equal(t, histories.CodeWithheld, harness.CodeOf(err), skipped)
+		require.Equal(t, histories.CodeNotSent, harness.CodeOf(err), skipped)
 		require.Len(t, *asked, 2)
 	}
 }

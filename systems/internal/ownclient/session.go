@@ -66,7 +66,7 @@ func (s *session[M]) ensureConnected(ctx context.Context) error {
 	})
 	if err != nil {
 		s.close()
-		return fmt.Errorf("connect: %w", notApplied(err))
+		return fmt.Errorf("%.0wconnect: %w", harness.ErrNotApplied, err)
 	}
 	return nil
 }
