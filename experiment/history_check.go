@@ -128,6 +128,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	j := judge.Judge(ctx, input)
 	j.Fill(&res.Summary)
 	res.Gaps = j.Gaps
+	res.Checkers = checkerNotes(&j.Report)
 	if m := in.manifest; m != nil && m.Env == EnvExternal {
 		res.describeCluster(m, &j)
 		res.reportSkippedFaults()
@@ -163,7 +164,6 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 	}
 	res.explain(ctx, &j, c.describeSystem(&in, &input.Promise), input.Timeout)
 	res.Program = c.Program
-	res.Checkers = checkerNotes(&j.Report)
 	res.Stats = report.Measure(run)
 	res.Picture = visualizeFirstFinding(ctx, &j, run, res.Findings)
 	return res, nil

@@ -9,9 +9,11 @@ import (
 	"strings"
 
 	"github.com/assay-project/assay/checker/judge"
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/experiment/coverage"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -19,7 +21,8 @@ import (
 // waived makes it inconclusive.
 func (r *Result) reportUntested(m *harness.Manifest) {
 	s, isStandard := &r.Summary, slices.Contains(m.Nemesis, nemesis.Standard)
-	s.QueueStates = coverage.QueueStates(r.run)
+	s.QueueStates = coverage.QueueStates(r.run, r.figure)
+	r.reportUncheckedOrder()
 	var reasons []string
 	for i := range s.Untested {
 		u := &s.Untested[i]
@@ -43,6 +46,15 @@ func (r *Result) reportUntested(m *harness.Manifest) {
 	}
 	for _, reason := range reasons {
 		r.MarkInconclusive(judge.ReasonUntested, reason)
+	}
+}
+
+// reportUncheckedOrder says how many messages of a FIFO queue could have come in any order.
+func (r *Result) reportUncheckedOrder() {
+	checked, _ := r.figure(order.FigureOrdered)
+	if unchecked, _ := r.figure(order.FigureUnchecked); unchecked > 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the order of %s of %s was not checked, because a disconnect or a fault "+
+			"may have returned them to the queue", text.Thousands(unchecked), text.Count(checked+unchecked, "delivered message")))
 	}
 }
 

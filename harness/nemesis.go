@@ -68,7 +68,8 @@ type Stage struct {
 	DisconnectConsumers func(ctx context.Context) (reconnect func())
 	HoldDelivery        func(ctx context.Context)
 	// AwaitDelivery waits for a queue's next delivery, if a message was acknowledged after the last one.
-	// It gives up when that message has waited for limit. It is nil for other workloads.
+	// It gives up when that message has waited for limit. It first lets the consumers read a backlog whose
+	// order is checked. It is nil for other workloads.
 	AwaitDelivery func(ctx context.Context, limit time.Duration)
 	// Writes returns the number of acknowledged writes so far. nil: they are not counted.
 	Writes func() int64

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// backlogTimeout limits the wait for a backlog, which a slow broker may not reach.
+	// backlogTimeout limits the waits for a backlog to be built and read, which a slow broker may not achieve.
 	backlogTimeout = 20 * time.Second
 	// deliveryTime is how long a consumer gets to receive a message that it is to hold.
 	deliveryTime = 50 * time.Millisecond
@@ -29,6 +29,9 @@ const (
 type QueueGenerator interface {
 	// HasBacklog reports whether the backlog of the offline consumers is complete, or the queue is full.
 	HasBacklog() bool
+	// ReadsBacklog reports whether the consumers have yet to read a backlog whose order is checked. A
+	// fault would leave the rest of it unchecked.
+	ReadsBacklog() bool
 	// HoldsDeliveries reports whether it follows QueueContext.WantsHold.
 	HoldsDeliveries() bool
 }
@@ -63,8 +66,9 @@ type queueLoad struct {
 	// told to close. The loadDriver owns it.
 	consumers map[int]bool
 
-	wantsHold  atomic.Bool
-	hasBacklog atomic.Bool
+	wantsHold    atomic.Bool
+	hasBacklog   atomic.Bool
+	readsBacklog atomic.Bool
 	// undeliveredSince is when the first message was acknowledged that followed the last delivery, or nil.
 	undeliveredSince atomic.Pointer[time.Time]
 	hasStalled       atomic.Bool // a wait for a delivery has expired
@@ -137,6 +141,7 @@ func (q *queueLoad) holdDelivery(ctx context.Context) {
 // The limit counts from the last heal, because a fault explains the time before it.
 func (l *loadDriver) awaitDelivery(ctx context.Context, limit time.Duration) {
 	q := l.queue
+	q.awaitBacklogRead(ctx)
 	since := q.undeliveredSince.Load()
 	if since == nil || q.hasStalled.Load() {
 		return
@@ -147,6 +152,15 @@ func (l *loadDriver) awaitDelivery(ctx context.Context, limit time.Duration) {
 	sinceHeal := time.Since(l.start) - time.Duration(l.overtime.lastActivity.Load())
 	awaitCondition(ctx, limit-min(time.Since(*since), sinceHeal), hasResumed)
 	q.hasStalled.Store(!hasResumed())
+}
+
+func (q *queueLoad) awaitBacklogRead(ctx context.Context) {
+	if !q.readsBacklog.Load() {
+		return
+	}
+	ctx, end := waits.Begin(ctx, "the consumer to read the backlog")
+	defer end()
+	awaitCondition(ctx, backlogTimeout, func() bool { return !q.readsBacklog.Load() })
 }
 
 // onCompleted takes each op of the load after its completion. q may be nil.
@@ -197,14 +211,16 @@ func (l *loadDriver) serveQueue() {
 		return
 	}
 	l.closeConsumers()
-	switch q.currentState() {
-	case consumersDisconnecting:
+	state := q.currentState()
+	if state == consumersDisconnecting {
 		return
-	case consumersOffline:
-		l.genMu.Lock()
-		q.hasBacklog.Store(q.gen.HasBacklog() || !l.isInWindow())
-		l.genMu.Unlock()
 	}
+	l.genMu.Lock()
+	if state == consumersOffline {
+		q.hasBacklog.Store(q.gen.HasBacklog() || !l.isInWindow())
+	}
+	q.readsBacklog.Store(q.gen.ReadsBacklog() && l.isInWindow())
+	l.genMu.Unlock()
 	if l.isInWindow() {
 		for _, slot := range slices.Clone(l.idle) {
 			l.offer(slot, 0, true)

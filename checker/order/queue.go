@@ -11,6 +11,7 @@ import (
 	"context"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -21,15 +22,17 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// The figures of QueueChecker.
+// The figures of QueueChecker. It sets the last two only if the guarantee has an order.
 const (
-	FigureOrdered = "order_checked" // the messages whose first delivery is known
-	FigureLate    = "overtaken"     // those of them that were late
+	FigureOrdered   = "order_checked"   // the messages whose first delivery is known
+	FigureLate      = "overtaken"       // those of them that were late
+	FigureRecovered = "order_recovered" // those of them that waited during a crash or restart
+	FigureUnchecked = "order_unchecked" // the other messages that were acknowledged and delivered
 )
 
-// closeAcks is how many messages a broker may acknowledge before it notices that all consumers have
-// closed their connections. A fast one takes a whole backlog within consumers.CloseTime.
-const closeAcks = 1000
+// CloseTime is how long after the consumers went offline a broker may still push messages to them.
+// No consumer has seen a message that is sent later, so its place in the order survives a restart.
+const CloseTime = time.Duration(consumers.CloseTime)
 
 // QueueChecker finds nonmonotonic-send in a queue. If the guarantee has no order, it only sets its figures.
 type QueueChecker struct{ Guarantee contract.Queue }
@@ -45,7 +48,7 @@ func (c QueueChecker) Check(ctx context.Context, h histories.Reader) checker.Res
 	if err != nil {
 		return finding.Unknown(err.Error())
 	}
-	o := queueOrder{Queue: run.Queue()}
+	o := queueOrder{Queue: run.Queue(), stops: stopsOf(run)}
 	if c.Guarantee.Subscribes {
 		o.compareWithinConsumers(c.requeuePeriods(run))
 	} else {
@@ -57,6 +60,8 @@ func (c QueueChecker) Check(ctx context.Context, h histories.Reader) checker.Res
 	if !c.Guarantee.FIFO {
 		return findings.Result()
 	}
+	findings.SetMetric(FigureRecovered, float64(o.recovered))
+	findings.SetMetric(FigureUnchecked, float64(o.countDelivered()-o.checked))
 	if o.checked == 0 {
 		findings.AddInconclusive("no delivery is known to be a message's first, so the order was not checked")
 	}
@@ -95,16 +100,7 @@ func (c QueueChecker) requeuePeriods(run *recorded.Run) intervals.Union {
 // that. It can push no message that is sent in one before the period ends, even if it restarts.
 func absencesOf(run *recorded.Run) (absences []intervals.Interval) {
 	for _, offline := range run.Events.OfflinePeriods() {
-		noticed, acks := offline.From+consumers.CloseTime, 0
-		early := intervals.Between(offline.From, noticed)
-		for _, m := range intervals.Within(run.Queue().Enqueues, early, func(m recorded.Send) int64 { return m.Return }) {
-			if m.Type == histories.OK && acks < closeAcks {
-				if acks++; acks == closeAcks {
-					noticed = m.Return
-				}
-			}
-		}
-		if noticed < offline.To {
+		if noticed := offline.From + consumers.CloseTime; noticed < offline.To {
 			absences = append(absences, intervals.Between(noticed, offline.To))
 		}
 	}
@@ -119,11 +115,41 @@ func absenceAfter(absences []intervals.Interval, event intervals.Interval) *inte
 	return nil
 }
 
+// stopsOf returns the times (ns) at which a fault crashed or restarted a node.
+func stopsOf(run *recorded.Run) intervals.Union {
+	var stops []intervals.Interval
+	for _, fault := range run.Events.Struck() {
+		if fault.Felt() && fault.Has(histories.Crashes|histories.StopsCleanly) {
+			stops = append(stops, intervals.At(fault.From))
+		}
+	}
+	return intervals.Merge(stops)
+}
+
 // queueOrder is the state of one check.
 type queueOrder struct {
 	*recorded.Queue
-	checked int
-	late    []overtaking
+	stops              intervals.Union
+	checked, recovered int
+	late               []overtaking
+}
+
+// countChecked counts a message that was due for delivery at a time (ns).
+func (o *queueOrder) countChecked(enqueue *recorded.Send, due int64) {
+	o.checked++
+	if enqueue.Return < due && len(o.stops.Overlapping(intervals.Between(enqueue.Return, due))) > 0 {
+		o.recovered++
+	}
+}
+
+// countDelivered counts the messages that were acknowledged and delivered.
+func (o *queueOrder) countDelivered() (n int) {
+	for i := range o.Enqueues {
+		if m := &o.Enqueues[i]; m.Type == histories.OK && o.FirstDelivery(m.Value) != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // overtaking holds the deliveries of a late message, and of a newer message that preceded it.
@@ -145,10 +171,10 @@ func (o *queueOrder) compareAcrossConsumers() {
 	for i := range o.Dequeues {
 		d := &o.Dequeues[i]
 		enqueue := o.enqueueIfFirst(d)
-		if enqueue == nil {
+		if enqueue == nil || o.wasRepeated(d) {
 			continue
 		}
-		o.checked++
+		o.countChecked(enqueue, d.Return)
 		newer := newest[sort.Search(i, func(n int) bool { return o.Dequeues[n].Done > d.Invoke })]
 		switch {
 		case !o.isNewer(newer, enqueue):
@@ -160,35 +186,77 @@ func (o *queueOrder) compareAcrossConsumers() {
 	}
 }
 
-// compareWithinConsumers is for subscriptions. A message can wait in one consumer's buffer while another
-// consumer gets newer ones, and a consumer that disconnects can return any number of messages.
+// compareWithinConsumers is for subscriptions. A consumer that disconnects can return any number of
+// messages, so a message counts only if none did while it waited. With one consumer at a time, that wait
+// ends when a newer message overtakes it: no later disconnect or fault explains that. With several, it can
+// wait in one consumer's buffer while another gets newer ones, so only its own consumer's deliveries count.
 func (o *queueOrder) compareWithinConsumers(requeues intervals.Union) {
-	newest := make(map[int]*recorded.Dequeue) // by process
+	isSerial := o.hasOneConsumerAtATime()
+	newest := make(map[int][]*recorded.Dequeue) // by consumer: each delivery that was newer than all before it
 	for i := range o.Dequeues {
-		d := &o.Dequeues[i]
-		newer := newest[d.Proc]
-		newest[d.Proc] = o.newerOf(newer, d)
+		d, consumer := &o.Dequeues[i], o.Dequeues[i].Proc
+		if isSerial {
+			consumer = 0
+		}
+		earlier := newest[consumer]
+		var last *recorded.Dequeue
+		if len(earlier) > 0 {
+			last = earlier[len(earlier)-1]
+		}
+		if o.newerOf(last, d) == d {
+			newest[consumer] = append(earlier, d)
+		}
 		enqueue := o.enqueueIfFirst(d)
-		if enqueue == nil || len(requeues.Overlapping(intervals.Between(enqueue.Call, d.Return))) > 0 {
+		if enqueue == nil || !isSerial && o.wasRepeated(d) {
 			continue
 		}
-		o.checked++
-		if o.isNewer(newer, enqueue) {
+		var newer *recorded.Dequeue
+		if o.isNewer(last, enqueue) {
+			newer = earlier[sort.Search(len(earlier), func(n int) bool { return o.isNewer(earlier[n], enqueue) })]
+		}
+		due := d.Return
+		if newer != nil && isSerial {
+			due = newer.Return
+		}
+		if len(requeues.Overlapping(intervals.Between(enqueue.Call, due))) > 0 {
+			continue
+		}
+		o.countChecked(enqueue, due)
+		if newer != nil {
 			o.late = append(o.late, overtaking{d, newer})
 		}
 	}
 }
 
-// enqueueIfFirst returns the acknowledged enqueue of a delivery's message, or nil if the history shows
-// that the message was redelivered. Concurrent deliveries leave open which of them was the first.
-func (o *queueOrder) enqueueIfFirst(d *recorded.Dequeue) *recorded.Send {
-	if !d.IsDelivery() || d.Flagged {
-		return nil
+// hasOneConsumerAtATime reports whether each process completed all its dequeues before the next one began.
+func (o *queueOrder) hasOneConsumerAtATime() bool {
+	replaced := make(map[int]bool)
+	for i := 1; i < len(o.Dequeues); i++ {
+		before, d := &o.Dequeues[i-1], &o.Dequeues[i]
+		if d.Call < before.Return || replaced[d.Proc] {
+			return false
+		}
+		replaced[before.Proc] = before.Proc != d.Proc
 	}
+	return true
+}
+
+// wasRepeated reports whether a delivery's message has another. With several consumers, that leaves open
+// which of them the broker made first.
+func (o *queueOrder) wasRepeated(d *recorded.Dequeue) bool {
 	for other := range o.Deliveries(d.Value) {
 		if other != d {
-			return nil
+			return true
 		}
+	}
+	return false
+}
+
+// enqueueIfFirst returns the acknowledged enqueue of a delivery's message, or nil if the history shows
+// that the message had been delivered before.
+func (o *queueOrder) enqueueIfFirst(d *recorded.Dequeue) *recorded.Send {
+	if !d.IsDelivery() || d.Flagged || o.FirstDelivery(d.Value) != d {
+		return nil
 	}
 	if enqueue := o.Enqueue(d.Value); enqueue != nil && enqueue.Type == histories.OK {
 		return enqueue

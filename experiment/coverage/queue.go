@@ -3,6 +3,7 @@ package coverage
 import (
 	"slices"
 
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
@@ -14,16 +15,21 @@ const (
 	largeMessages   = "large messages"
 	stoppedInFlight = "a crash or restart with a delivery in flight"
 	stoppedOffline  = "a crash or restart with an offline consumer"
+	orderedRecovery = "a check of a backlog's order after a crash or restart"
 	minLargeBacklog = 2000
 	minLargeMessage = 16 << 10 // bytes
 )
 
-// QueueStates says which states of a queue a history reached. It is nil for other workloads.
-func QueueStates(run *recorded.Run) map[string]bool {
+// QueueStates says which states of a queue a history reached. It is nil for other workloads. figure
+// returns a figure of the run's checkers, if one has it.
+func QueueStates(run *recorded.Run, figure func(name string) (int64, bool)) map[string]bool {
 	if len(run.Queue().Enqueues) == 0 {
 		return nil
 	}
 	reached := map[string]bool{offlineConsumer: false, largeBacklog: false, largeMessages: false, stoppedInFlight: false, stoppedOffline: false}
+	if recovered, isFIFO := figure(order.FigureRecovered); isFIFO {
+		reached[orderedRecovery] = recovered > 1
+	}
 	offline := run.Events.OfflinePeriods()
 	stops := slices.DeleteFunc(slices.Clone(run.Strikes), func(s histories.Strike) bool {
 		return !s.Felt() || !s.Has(histories.Crashes|histories.StopsCleanly)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/assay-project/assay/checker/order"
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/internal/partitions"
@@ -48,8 +49,12 @@ type generator struct {
 	holding  int           // held dequeues in progress
 	nextHold time.Duration // of a single consumer
 
-	isOffline    bool
-	offlineAcks  int // the enqueues that were acknowledged since the consumers went offline
+	isOffline   bool
+	offlineAcks int // the enqueues that were acknowledged since the consumers went offline
+	// closedAt is when the offline consumers had all closed their connections, or 0 before that.
+	closedAt time.Duration
+	// backlogEnd is the last value of a FIFO queue's backlog, until a newer one is delivered; otherwise 0.
+	backlogEnd   int64
 	rejections   int // consecutive unsuccessful enqueues of small messages
 	acceptsLarge bool
 	// largeRejections counts the unsuccessful large messages that followed a successful small one.
@@ -77,7 +82,7 @@ func (g *generator) slotOf(process int) int { return process % max(1, g.slots) }
 func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 	g.slots = c.Clients
 	if c.Queue.Offline != g.isOffline {
-		g.isOffline, g.offlineAcks = c.Queue.Offline, 0
+		g.isOffline, g.offlineAcks, g.closedAt = c.Queue.Offline, 0, 0
 	}
 	if c.Queue.IsExtra {
 		return g.extra(c)
@@ -99,7 +104,12 @@ func (g *generator) Next(c harness.Context) (histories.Op, harness.Status) {
 // extra returns an op that should not wait until it is due. Each needs an earlier success, so a
 // cluster that is down gets only the regular ops.
 func (g *generator) extra(c harness.Context) (histories.Op, harness.Status) {
+	if g.isOffline && g.closedAt == 0 { // the harness offers no extra op while they are closing
+		g.closedAt = c.Now
+	}
 	switch slot := g.slotOf(c.Process); {
+	case g.isOffline && g.w.queue.FIFO && c.Now < g.closedAt+order.CloseTime:
+		g.offlineAcks = 0 // the order of these messages cannot be checked
 	case g.isOffline && !g.HasBacklog() && !g.w.keepsRate:
 		return g.enqueueAnySize(), harness.Ready
 	case g.isOffline:
@@ -119,6 +129,9 @@ func (g *generator) HasBacklog() bool {
 	return g.isOffline && (g.offlineAcks >= offlineBacklog || g.rejections >= maxRejections)
 }
 
+// ReadsBacklog implements harness.QueueGenerator.
+func (g *generator) ReadsBacklog() bool { return g.backlogEnd != 0 }
+
 // HoldsDeliveries implements harness.QueueGenerator.
 func (g *generator) HoldsDeliveries() bool { return g.w.holdPercent > 0 }
 
@@ -133,6 +146,9 @@ func (g *generator) heldDequeue(acks string) histories.Op {
 
 func (g *generator) randomDequeue(c harness.Context) histories.Op {
 	op := dequeue()
+	if g.ReadsBacklog() {
+		return op
+	}
 	mayAbandon := !g.w.queue.FIFO || c.Now >= orderedTime
 	mayHold := g.holding < maxHolding && c.Now >= g.nextHold && !c.Queue.Quiet
 	switch n := g.rng.IntN(100); {
@@ -149,6 +165,9 @@ func (g *generator) randomDequeue(c harness.Context) histories.Op {
 
 func (g *generator) enqueue() histories.Op {
 	g.lastValue++
+	if g.isOffline && g.w.queue.FIFO {
+		g.backlogEnd = g.lastValue
+	}
 	op := histories.New(histories.Invoke, 0, histories.Enqueue)
 	op.Value = g.lastValue
 	return op
@@ -198,7 +217,10 @@ func (g *generator) observeDequeue(op *histories.Op) {
 	switch {
 	case consumes(op):
 		g.queued, g.lastSlot = max(0, g.queued-1), slot
-		isBehind := g.queued > 2*targetBacklog || wasCatchingUp && g.queued > targetBacklog
+		if op.Value > g.backlogEnd {
+			g.backlogEnd = 0
+		}
+		isBehind := g.queued > 2*targetBacklog || wasCatchingUp && g.queued > targetBacklog || g.ReadsBacklog()
 		if isBehind && !g.w.keepsRate {
 			g.catchingUp[slot] = true
 		}

@@ -267,34 +267,45 @@ func TestMessageIsNotLostWhileADeadConnectionMayHoldIt(t *testing.T) {
 
 func TestBacklogKeepsItsOrderAcrossARestart(t *testing.T) {
 	pushed := cached(contract.Queue{FIFO: true, Subscribes: true, Redelivery: time.Minute})
-	// backlog sends messages at an interval to offline consumers, and delivers two of them in reverse order.
-	backlog := func(n int64, interval time.Duration, swapped int64, online func(builder)) func(builder) {
+	// backlog sends the messages 1 to 10 to offline consumers, two a second, and restarts the node.
+	backlog := func(online func(builder)) func(builder) {
 		return func(h builder) {
 			kill(h)
 			enqueue(h.At(now(h)+2*sec), 0)
 			deliver(h, 2, 0)
-			var values []int64
 			whileOffline(h, func() {
-				for value := range n {
-					enqueue(h.At(now(h)+interval), 1+value)
-					values = append(values, 1+value)
+				for value := range int64(10) {
+					enqueue(h.At(now(h)+sec/2), 1+value)
 				}
 				restart(h)
 			})
 			online(h)
-			values[swapped], values[swapped+1] = values[swapped+1], values[swapped]
-			deliver(h, 2, values...)
 			deliver(h.At(30*sec), 2, histories.Unset)
 			drain(h)
 		}
 	}
-	nothing, late := func(builder) {}, []string{"1 nonmonotonic-send forbidden"}
+	// around delivers messages before and after an event.
+	around := func(before []int64, event func(builder), after ...int64) func(builder) {
+		return backlog(func(h builder) { deliver(h, 2, before...); event(h); deliver(h, 2, after...) })
+	}
+	nothing, failure := func(builder) {}, func(h builder) { h.Dequeue(2).Fail() }
+	secondConsumer := func(h builder) { h.Dequeue(3).Fail() }
+	late := []string{"1 nonmonotonic-send forbidden"}
 	runScenarios(t, map[string]scenario{
-		"soon after a crash":                    {pushed, backlog(10, sec/2, 5, nothing), late},
-		"sent within a second":                  {pushed, backlog(1200, sec/5000, 1100, nothing), late},
-		"the close may not have been seen":      {pushed, backlog(10, sec/2, 0, nothing), nil},
-		"an earlier connection may have had it": {pushed, backlog(10, sec/2, 5, func(h builder) { h.Dequeue(2).Fail() }), nil},
+		"soon after a crash":                    {pushed, around(nil, nothing, 1, 2, 3, 4, 5, 7, 6, 8, 9, 10), late},
+		"reversed":                              {pushed, around(nil, nothing, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1), []string{"8 nonmonotonic-send forbidden"}},
+		"the close may not have been seen":      {pushed, around(nil, nothing, 2, 3, 4, 5, 6, 7, 8, 9, 10, 1), nil},
+		"an earlier connection may have had it": {pushed, around([]int64{1, 2, 3, 4, 5}, failure, 7, 8, 9, 10, 6), nil},
+		"overtaken before a disconnect":         {pushed, around([]int64{1, 2, 3, 4, 5, 7, 8}, failure, 9, 10, 6), late},
+		"overtaken before a crash":              {pushed, around([]int64{1, 2, 3, 4, 5, 7, 8}, kill, 9, 10, 6), late},
+		"another consumer may have had it":      {pushed, around([]int64{1, 2, 3, 4, 5, 7, 8}, secondConsumer, 9, 10, 6), nil},
 	})
+
+	h := histtest.New()
+	h.Did(histories.NewGroupNote(0, "n1"))
+	around([]int64{1, 2, 3, 4, 5}, failure, 7, 8, 9, 10, 6)(h)
+	want := map[string]float64{"order_checked": 4, "order_recovered": 4, "order_unchecked": 7, "overtaken": 0}
+	require.Equal(t, want, queue.Judging(contract.Terms{Queue: pushed.Queue}).Checkers[3].Check(t.Context(), h.History()).Figures)
 }
 
 func TestFirstInFirstOut(t *testing.T) {
@@ -369,8 +380,9 @@ func TestOrderThatWasNeverCheckedIsInconclusive(t *testing.T) {
 // The broker returns the messages of a closed subscription at the back of its queue, and notices the
 // close late.
 func TestCorrectQueueWithSubscriptionsIsNeverOutOfOrder(t *testing.T) {
-	for seed := range uint64(50) {
+	for seed := range uint64(100) {
 		rng, checked := rand.New(rand.NewPCG(seed, 0)), 0.0
+		consumers := []int{1, 3}[seed%2]
 		got := rulings(t, cached(contract.Queue{FIFO: true, Subscribes: true}), func(h builder) {
 			var ready []int64
 			var buffers [3][]int64
@@ -378,14 +390,15 @@ func TestCorrectQueueWithSubscriptionsIsNeverOutOfOrder(t *testing.T) {
 				h.At(time.Duration(value+1) * 100 * time.Millisecond)
 				enqueue(h, value)
 				ready = append(ready, value)
-				for c := rng.IntN(3); len(ready) > 0 && len(buffers[c]) < 4; c = rng.IntN(3) {
+				for c := rng.IntN(consumers); len(ready) > 0 && len(buffers[c]) < 4; c = rng.IntN(consumers) {
 					buffers[c], ready = append(buffers[c], ready[0]), ready[1:]
 				}
 				for range 2 {
-					switch c := rng.IntN(3); {
+					switch c := rng.IntN(consumers); {
 					case rng.IntN(100) == 0:
 						h.Dequeue(10 + c).Fail()
 						ready, buffers[c] = append(ready, buffers[c]...), nil
+					case rng.IntN(3) == 0 && consumers == 1: // so that messages wait in its buffer
 					case len(buffers[c]) > 0:
 						deliver(h, 10+c, buffers[c][0])
 						buffers[c] = buffers[c][1:]
