@@ -20,8 +20,8 @@ func (op *Op) Abandons() bool { return op.Acks == AcksAbandon || op.Acks == Acks
 // CodeAbandoned marks a delivery that the client has certainly not acknowledged.
 const CodeAbandoned Code = "abandoned"
 
-// CodeUnconfirmed marks a delivery that the client has acknowledged, in a protocol that has no
-// response to that. The op has the type Weak, but nothing went wrong.
+// CodeUnconfirmed marks a dequeue whose protocol has no response to the acknowledgement of its delivery,
+// or, if it got no message, to its subscription. The op has the type Weak, but nothing went wrong.
 const CodeUnconfirmed Code = "unconfirmed"
 
 // The notes around a period in which the consumers of a queue are disconnected on purpose.

@@ -112,10 +112,12 @@ func (c *deliveryCheck) checkWait(gap deliveryGap, waiting *recorded.Send) bool 
 
 // checkFailures checks each series of failed dequeues in a gap. If the enqueues fail too, the outage is
 // not one of delivery. Unless the last message arrived, a series includes the responses of consumers that
-// may never have subscribed.
+// may never have subscribed, or whose subscription may hang.
 func (c *deliveryCheck) checkFailures(gap deliveryGap) {
+	lastsToEnd := len(gap.earlier)+len(gap.attempts) == len(c.q.Dequeues) && !c.run.Events.Interrupted()
 	hasFailed := func(d *recorded.Dequeue) bool {
-		return !d.Succeeded() && d.Done != histories.Unset || d.MayBeUnsubscribed && !c.deliveredLastMessage()
+		mayHang := d.MayBeUnsubscribed || d.Silent && lastsToEnd
+		return !d.Succeeded() && d.Done != histories.Unset || mayHang && !c.deliveredLastMessage()
 	}
 	for rest := gap.attempts; len(rest) > 0; {
 		n := 0
@@ -190,6 +192,9 @@ func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during
 		histories.Seconds(waiting.Return), histories.Seconds(unexplained))
 	if !last.Succeeded() && last.Done != histories.Unset {
 		explanation += "; the last dequeue failed: " + c.run.Op(last.Done).Err
+	}
+	if last.Silent && gap.allFail {
+		explanation += "; the broker does not confirm a subscription, so either that hangs or every message is dropped"
 	}
 	c.findings.Addf(checker.Anomaly{
 		Class: checker.Stall, Kind: checker.OfDelivery, Values: []int64{waiting.Value},

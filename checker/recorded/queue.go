@@ -38,6 +38,9 @@ type Dequeue struct {
 	// MayBeUnsubscribed marks an empty response after the faults, on a connection that then failed without
 	// ever delivering. Its client may still have been subscribing, so it does not show an empty queue.
 	MayBeUnsubscribed bool
+	// Silent marks an empty response in a protocol that does not respond to a subscription. One that hangs
+	// looks the same.
+	Silent bool
 
 	next int32 // the index of the message's next delivery + 1
 }
@@ -115,6 +118,7 @@ func dequeueOf(inv, done *histories.Op) Dequeue {
 	if done != nil {
 		d.Value, d.Done, d.Return, d.Type, d.Node = done.Value, done.Index, done.Time, done.Type, cmp.Or(done.Node, inv.Node)
 		d.Abandoned, d.Flagged = done.Code == histories.CodeAbandoned, done.Seq > 1
+		d.Silent = done.Code == histories.CodeUnconfirmed && done.Value == histories.Unset
 	}
 	d.Disconnects = d.Type != histories.OK && (done == nil || done.Code != histories.CodeUnconfirmed)
 	return d

@@ -29,19 +29,22 @@ func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
 	extraTime := 2*drainWait(w.queue) + stallWait + time.Duration(w.missing)*slowDequeue
 	stages := make([][]harness.FinalRead, drainAttempts)
 	for i := range stages {
-		d := &drain{Workload: w, emptySince: histories.Never}
+		d := &drain{Workload: w, emptySince: histories.Never, silentSince: histories.Never}
 		stages[i] = []harness.FinalRead{{Op: d.dequeue(), Next: d.next, Failed: d.failed, ExtraTime: extraTime}}
 	}
 	return stages
 }
 
 // drain is a final read that dequeues until the queue is empty. If a message is still missing, the
-// queue must stay empty for drainWait.
+// queue must stay empty for drainWait. A subscription that the broker does not confirm must then deliver
+// a new probe, because it may hang.
 type drain struct {
 	*Workload
-	deliveries int64
-	emptySince int64 // the time of the first consecutive empty response
-	hasProbed  bool
+	deliveries  int64
+	emptySince  int64 // the time of the first consecutive empty response
+	silentSince int64 // likewise, but a probe that is not delivered does not reset it
+	hasProbed   bool
+	hasWaited   bool // the last probe followed a whole drainWait
 	// isSubscribed means that the connection has delivered. Otherwise a failure voids its empty responses.
 	isSubscribed bool
 }
@@ -59,24 +62,35 @@ func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	defer d.mu.Unlock()
 	switch {
 	case resp.F == histories.Enqueue:
-		d.probe = resp.Value
+		d.probe, d.emptySince = resp.Value, histories.Never
 		return d.dequeue(), false
 	case !isEmpty(&resp):
 		d.deliveries++
 		d.failingSince, d.isSubscribed = histories.Never, true
-		d.emptySince, d.drained = histories.Never, false
+		d.emptySince, d.silentSince = histories.Never, histories.Never
+		d.drained, d.hasWaited = d.hasWaited && resp.Value == d.probe, false
 		return d.dequeue(), false
 	}
 	mayBeStalled := d.outstanding[d.probe]
 	// The probe was sent while no consumer was connected, so it may have been dropped. Now one is.
 	if mayBeStalled && !d.hasProbed && !d.drained {
-		d.hasProbed, d.emptySince = true, histories.Never
+		d.hasProbed = true
 		return d.newEnqueue(), false
 	}
-	d.emptySince = min(d.emptySince, resp.Time)
-	emptyFor := time.Duration(resp.Time - d.emptySince)
-	hasWaited := emptyFor >= drainWait(d.queue) && (!mayBeStalled || emptyFor >= stallWait)
-	d.drained = d.drained || d.missing == 0 || hasWaited
+	d.emptySince, d.silentSince = min(d.emptySince, resp.Time), min(d.silentSince, resp.Time)
+	emptyFor, silentFor := time.Duration(resp.Time-d.emptySince), time.Duration(resp.Time-d.silentSince)
+	switch mayHang := resp.Code == histories.CodeUnconfirmed; {
+	case d.drained || d.missing == 0:
+		d.drained = true
+	case emptyFor < drainWait(d.queue):
+	case !mayHang:
+		d.drained = !mayBeStalled || emptyFor >= stallWait
+	case d.hasWaited && silentFor >= stallWait:
+		d.drained = true
+	default: // a broker that loses some messages may drop a probe too, so there can be several
+		d.hasWaited = true
+		return d.newEnqueue(), false
+	}
 	return d.dequeue(), d.drained
 }
 
@@ -90,7 +104,9 @@ func (d *drain) failed(_, resp histories.Op) (_ histories.Op, done bool) {
 	if resp.F == histories.Dequeue && !d.isSubscribed {
 		d.emptySince = histories.Never
 	}
-	d.isSubscribed = d.isSubscribed && resp.F != histories.Dequeue
+	if resp.F == histories.Dequeue {
+		d.isSubscribed, d.hasWaited = false, false
+	}
 	d.failingSince = min(d.failingSince, resp.Time)
 	return d.dequeue(), time.Duration(resp.Time-d.failingSince) >= stallWait
 }

@@ -34,6 +34,11 @@ type behaviour struct {
 	pause        time.Duration // of all deliveries, from the start of the drain
 	stallsAt     int           // the number of deliveries after which it makes none until it restarts; 0: no limit
 	refusesDrain bool
+	isSilent     bool // it does not respond to a subscription
+	// hangsAt is the number of deliveries in the drain after which it makes none; 0: no limit.
+	hangsAt int
+	// reorder changes the waiting messages at a restart. It may be nil.
+	reorder      func(waiting []int64)
 	losesPending bool // a restart loses the deliveries in flight
 }
 
@@ -49,6 +54,7 @@ type broker struct {
 	boots        int
 	drainStart   time.Time
 	taken        int
+	drained      int // those of them that the drain took
 }
 
 func (b *broker) locked(f func()) {
@@ -60,7 +66,11 @@ func (b *broker) locked(f func()) {
 func (b *broker) Open(context.Context, int) (harness.Client, error) { return &connection{b}, nil }
 
 func (b *broker) Boot(ctx context.Context, n harness.NodeID) error {
-	b.locked(func() { b.boots++ })
+	b.locked(func() {
+		if b.boots++; b.reorder != nil {
+			b.reorder(b.waiting)
+		}
+	})
 	return b.Cluster.Boot(ctx, n)
 }
 
@@ -106,11 +116,17 @@ func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 			c.drainStart = time.Now()
 		}
 		isStalled := c.stallsAt > 0 && c.taken >= c.stallsAt && boots == 0
-		if len(c.waiting) > 0 && !isStalled && time.Since(c.drainStart) >= c.pause {
-			c.taken++
+		hangs := c.hangsAt > 0 && c.drained >= c.hangsAt
+		if len(c.waiting) > 0 && !isStalled && !hangs && time.Since(c.drainStart) >= c.pause {
+			if c.taken++; !c.drainStart.IsZero() {
+				c.drained++
+			}
 			delivery, c.waiting = &target.Delivery{Payload: payload.Encode(c.waiting[0], 0)}, c.waiting[1:]
 		}
 	})
+	if delivery == nil && c.isSilent {
+		return harness.WithCode(harness.ErrWeak, histories.CodeUnconfirmed)
+	}
 	hasRestarted := func() (restarted bool) {
 		c.locked(func() { restarted = c.boots != boots })
 		return restarted
@@ -221,6 +237,59 @@ func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
 			require.Equal(t, c.how.guarantee.SingleConsumer, b.maxConsumers == 1)
 		})
 	}
+}
+
+func TestStandardTestChecksTheOrderOfARecoveredBacklog(t *testing.T) {
+	fifo := behaviour{guarantee: contract.Queue{FIFO: true, Subscribes: true}}
+	limitedTo := func(limit int, how behaviour) behaviour {
+		how.admit = func(b *broker, _ *histories.Op) (bool, error) {
+			if len(b.consumers) == 0 && len(b.waiting) >= limit && b.drainStart.IsZero() {
+				return false, harness.ErrNotApplied
+			}
+			return true, nil
+		}
+		return how
+	}
+	reverses, reversesEnd := fifo, fifo
+	reverses.reorder = slices.Reverse
+	reversesEnd.reorder = func(waiting []int64) { slices.Reverse(waiting[max(0, len(waiting)-100):]) }
+	for name, how := range map[string]behaviour{"all": reverses, "its end": reversesEnd, "a short queue": limitedTo(500, reverses)} {
+		s, _ := runStandardTest(t, how, assaytest.ExpectInvalid())
+		require.Len(t, s.Anomalies, 1, name)
+		require.Equal(t, checker.NonmonotonicSend, s.Anomalies[0].Class, name)
+	}
+	s, _ := runStandardTest(t, fifo)
+	require.Empty(t, s.UntestedLines(judge.SpecChange.Flags))
+	s, _ = runStandardTest(t, limitedTo(10, fifo))
+	require.Contains(t, s.UntestedLines(judge.SpecChange.Flags)[0], "a check of a backlog's order after a crash or restart")
+}
+
+func TestSilentSubscriptionMustDeliverAProbe(t *testing.T) {
+	drops := func(isDropped func(*broker, *histories.Op) bool) behaviour {
+		return behaviour{admit: func(b *broker, op *histories.Op) (bool, error) { return !isDropped(b, op), nil }}
+	}
+	hangsAfterProbe := behaviour{hangsAt: 1, admit: func(b *broker, op *histories.Op) (bool, error) {
+		b.waiting = slices.Insert(b.waiting, 0, op.Value)
+		return false, nil
+	}}
+	for name, c := range map[string]struct {
+		how  behaviour
+		want checker.Class
+	}{
+		"hangs in the drain":             {behaviour{hangsAt: 1}, checker.Stall},
+		"hangs after the latest message": {hangsAfterProbe, checker.Stall},
+		"loses all but the drain's":      {drops(func(b *broker, _ *histories.Op) bool { return b.drainStart.IsZero() }), checker.LostWrite},
+		"loses two of three, probes too": {drops(func(_ *broker, op *histories.Op) bool { return op.Value%3 != 0 }), checker.LostWrite},
+		"loses while offline":            {drops(func(b *broker, _ *histories.Op) bool { return len(b.consumers) == 0 }), checker.LostWrite},
+	} {
+		c.how.isSilent = true
+		s, _ := runStandardTest(t, c.how, assaytest.ExpectInvalid())
+		require.Len(t, s.Anomalies, 1, name)
+		require.Equal(t, c.want, s.Anomalies[0].Class, name)
+	}
+	confirmed, _ := runStandardTest(t, behaviour{})
+	silent, _ := runStandardTest(t, behaviour{isSilent: true})
+	require.InDelta(t, confirmed.VirtualMS, silent.VirtualMS, 1000)
 }
 
 func TestPausedDeliveryIsNoLoss(t *testing.T) {

@@ -25,36 +25,51 @@ func drainWait(q contract.Queue) time.Duration {
 // if the queue was not drained.
 type emptyPeriod struct {
 	from, to  *recorded.Dequeue
-	lastAck   int64 // the op index of the last acknowledged enqueue, which precedes them
+	lastAck   int64 // the op index of the last acknowledged enqueue
 	waited    bool  // any message that a consumer still held would have been redelivered between them
 	heldUntil int64 // ns; see lateClose
+	// mayHang means that the responses are silent, and that no probe was delivered after the wait.
+	mayHang bool
 }
 
 func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
 	if an.run.Events.Interrupted() {
 		return empty
 	}
+	var lastMissing int64 // like lastAck, of the messages that no consumer took
 	for i := range an.Enqueues {
 		if m := &an.Enqueues[i]; m.Type == histories.OK {
 			empty.lastAck = m.Done
+			if !an.wasConsumed(m.Value) {
+				lastMissing = m.Done
+			}
 		}
 	}
+	isProbed := false
 	for i := range an.Dequeues {
 		d := &an.Dequeues[i]
 		// A dequeue that failed may have received a message, whose redelivery timeout starts then.
 		mayHoldMessage := !d.Succeeded() && d.Done != histories.Unset && an.guarantee.Redelivery > 0
 		switch {
+		case empty.waited && empty.mayHang && an.deliversProbe(d, empty.from):
+			isProbed = true
 		case d.IsDelivery() || mayHoldMessage:
-			empty.from, empty.to = nil, nil
-		case d.Succeeded() && !d.MayBeUnsubscribed && d.Invoke > an.run.FaultsOver && d.Done > empty.lastAck:
-			empty.from, empty.to = cmp.Or(empty.from, d), d
+			empty, isProbed = emptyPeriod{lastAck: empty.lastAck}, false
+		case d.Succeeded() && !d.MayBeUnsubscribed && d.Invoke > an.run.FaultsOver && d.Done > lastMissing:
+			empty.from, empty.to, empty.mayHang = cmp.Or(empty.from, d), d, d.Silent && !isProbed
+			empty.waited = d.Return-empty.from.Return >= int64(drainWait(an.guarantee))
 		}
 	}
-	empty.waited = empty.from != nil && empty.to.Return-empty.from.Return >= int64(drainWait(an.guarantee))
 	if empty.waited {
 		empty.heldUntil = an.lateClose(empty.to.Return)
 	}
 	return empty
+}
+
+// deliversProbe reports whether d delivered a message that the drain sent after an empty response.
+func (an *analysis) deliversProbe(d, after *recorded.Dequeue) bool {
+	enqueue := an.Enqueue(d.Value)
+	return d.IsDelivery() && !d.Abandoned && enqueue != nil && enqueue.Invoke > max(after.Done, an.run.LoadOver)
 }
 
 // lateClose returns by when (ns) a broker has noticed the connections that were closed while the clients
@@ -82,7 +97,7 @@ func (an *analysis) covers(empty emptyPeriod, m *recorded.Send) bool {
 		return false
 	}
 	wasStored := m.Type == histories.OK || m.Type == histories.Weak || an.FirstDelivery(m.Value) != nil
-	return !wasStored || empty.waited && !empty.mayBeHeld(m)
+	return !wasStored || empty.waited && !empty.mayHang && !empty.mayBeHeld(m)
 }
 
 // checkMissing counts the fates of all messages, and reports the acknowledged ones that are lost.
@@ -208,6 +223,10 @@ func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeri
 	case len(lost) > 0 && !empty.waited:
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
 			len(lost), drainWait(an.guarantee))
+		return
+	case len(lost) > 0 && empty.mayHang:
+		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain's subscription may hang: the broker does not "+
+			"confirm one, and it delivered no new message", len(lost))
 		return
 	case slices.ContainsFunc(lost, isLast) && an.hasStalled():
 		an.res.Reason = fmt.Sprintf("%d messages are missing, but the queue has stalled before, and may still have them", len(lost))

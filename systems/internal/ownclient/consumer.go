@@ -23,7 +23,8 @@ const (
 	abandonsPerBacklog = 3
 )
 
-var errUnconfirmed = harness.WithCode(fmt.Errorf("%.0wthe broker does not confirm a removal", harness.ErrWeak), histories.CodeUnconfirmed)
+// errUnconfirmed is wrapped with the name of a request to which the protocol has no response.
+var errUnconfirmed = harness.WithCode(fmt.Errorf("%.0wthe broker does not confirm", harness.ErrWeak), histories.CodeUnconfirmed)
 
 // queueState is what the clients of a queue share.
 type queueState struct {
@@ -36,8 +37,8 @@ type queueState struct {
 	nextAbandon        atomic.Int64 // a value of delivered
 }
 
-// needsResponse reports whether a subscription without a response may be hanging. A silent one is
-// trusted once some subscription has been seen to work.
+// needsResponse reports whether a dequeue fails if its subscription gets no response. Once a silent one
+// has been seen to work, the queue is empty instead, but that is unconfirmed.
 func (q *queueState) needsResponse() bool {
 	return !q.subscribesSilently.Load() || q.delivered.Load() == 0
 }
@@ -122,6 +123,9 @@ func (c *client) dequeue(ctx context.Context, node int, op *histories.Op) error 
 		c.queue.delivered.Add(1)
 		return &target.Delivery{Payload: []byte(payload), Ack: func() error { return s.ack(ctx) }}, nil
 	})
+	if mayHang := err == nil && s.wasEmpty && c.queue.subscribesSilently.Load(); mayHang {
+		err = fmt.Errorf("%w a subscription", errUnconfirmed)
+	}
 	if harness.CodeOf(err) == histories.CodeAbandoned {
 		c.queue.recordAbandon()
 	}
@@ -143,7 +147,7 @@ func (s *subscription) ack(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", "Ack", err)
 	case !confirmed:
-		return errUnconfirmed
+		return fmt.Errorf("%w a removal", errUnconfirmed)
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func TestHangingSubscriptionIsNoEmptyQueue(t *testing.T) {
 	})
 }
 
-func TestSilentSubscriptionIsTrustedAfterADelivery(t *testing.T) {
+func TestSilentSubscriptionConfirmsNoEmptyQueue(t *testing.T) {
 	queueTest(t, true, func(t *testing.T, b *pushBroker, c *cluster) {
 		consumer := openQueue(t, c)
 		_, err := invokeQueue(t, consumer, histories.Dequeue, "")
@@ -199,7 +199,13 @@ func TestSilentSubscriptionIsTrustedAfterADelivery(t *testing.T) {
 		time.AfterFunc(time.Second, func() { b.push(t, "n3", 7) })
 		got, _ := invokeQueue(t, consumer, histories.Dequeue, "")
 		require.EqualValues(t, 7, got.Value)
-		requireEmpty(t, openQueue(t, c))
+		for _, consumer := range []*client{consumer, openQueue(t, c)} {
+			got, err = invokeQueue(t, consumer, histories.Dequeue, "")
+			require.EqualError(t, err, "the broker does not confirm a subscription")
+			require.Equal(t, histories.CodeUnconfirmed, harness.CodeOf(err))
+			require.EqualValues(t, histories.Unset, got.Value)
+			require.NotNil(t, consumer.consumer.subscription, "reconnecting would hide a hang")
+		}
 	})
 }
 
