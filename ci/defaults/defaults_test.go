@@ -59,7 +59,7 @@ func (r row) run(t *testing.T, env string) {
 	}
 	catalog := assaytest.With(newCatalog(!r.withoutStatus))
 	if strings.HasPrefix(r.target, queue) {
-		catalog = assaytest.With(newQueueCatalog())
+		catalog = assaytest.With(newQueueCatalog(strings.HasPrefix(r.variant, "silent")))
 	}
 	if r.classes == nil {
 		assaytest.Run(t, spec, catalog)

@@ -10,8 +10,21 @@ import (
 	"github.com/assay-project/assay/systems"
 )
 
-func newQueueCatalog() experiment.Catalog {
-	return systems.CatalogWith("defaults-queue", systems.WithQueue(connectQueue))
+// newQueueCatalog returns a client, which expects no response to a subscription if isSilent is set.
+func newQueueCatalog(isSilent bool) experiment.Catalog {
+	connect := func(ctx context.Context, addr string, dial systems.DialFunc) (*queueConn, error) {
+		socket, err := dial(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		c := &queueConn{
+			out: json.NewEncoder(socket), deliveries: make(chan delivery, maxPrefetch), responses: make(chan frame, 1),
+			isSilent: isSilent,
+		}
+		go c.read(json.NewDecoder(socket))
+		return c, nil
+	}
+	return systems.CatalogWith("defaults-queue", systems.WithQueue(connect))
 }
 
 // maxPrefetch is at least the server's number of unacknowledged deliveries, so they never block a response.
@@ -23,8 +36,8 @@ type queueConn struct {
 	deliveries chan delivery // read closes both channels
 	responses  chan frame
 
-	isSubscribed, confirms bool
-	lastID                 int
+	isSilent, isSubscribed, confirms bool
+	lastID                           int
 }
 
 type delivery struct {
@@ -36,16 +49,6 @@ type frame struct {
 	Delivery *delivery
 	Error    string
 	Confirms bool
-}
-
-func connectQueue(ctx context.Context, addr string, dial systems.DialFunc) (*queueConn, error) {
-	socket, err := dial(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	c := &queueConn{out: json.NewEncoder(socket), deliveries: make(chan delivery, maxPrefetch), responses: make(chan frame, 1)}
-	go c.read(json.NewDecoder(socket))
-	return c, nil
 }
 
 func (c *queueConn) read(in *json.Decoder) {
@@ -89,9 +92,16 @@ func (c *queueConn) Publish(ctx context.Context, payload string) error {
 	return err
 }
 
+func (c *queueConn) subscribe(ctx context.Context) (frame, error) {
+	if c.isSilent {
+		return frame{Confirms: true}, c.out.Encode(request{Op: "subscribe"})
+	}
+	return c.do(ctx, request{Op: "subscribe"})
+}
+
 func (c *queueConn) Receive(ctx context.Context) (string, error) {
 	if !c.isSubscribed {
-		f, err := c.do(ctx, request{Op: "subscribe"})
+		f, err := c.subscribe(ctx)
 		if err != nil {
 			return "", err
 		}

@@ -44,7 +44,9 @@ func correctRows() []row {
 		{target: queue, variant: "lifo"}, // this file promises no order
 		{target: queue, variant: "rejects-at-limit"},
 		{target: queue, variant: "unconfirmed-acks"},
-		{target: fifoQueue, variant: "plain"},
+		{target: queue, variant: "silent"},
+		{target: fifoQueue, variant: "plain"}, // it requeues at the head
+		{target: fifoQueue, variant: "requeues-at-tail"},
 		{target: singleConsumer, variant: "displaces-consumer"},
 		{target: slowRedelivery, variant: "slow-redelivery"},
 		{target: bufferedQueue, variant: "flushes-at-shutdown"},
@@ -130,6 +132,12 @@ func bugRows() []row {
 		{target: queue, variant: "loses-large", classes: lost},
 		{target: queue, variant: "confirms-before-sync", classes: []checker.Class{checker.Duplicate, checker.EarlyAck}},
 		{target: queue, variant: "stalls-delivery", classes: []checker.Class{checker.Stall}},
+		{target: queue, variant: "holds-for-dead-consumer", classes: lost},
+		{target: queue, variant: "silent-hangs", classes: []checker.Class{checker.Stall}},
+		{target: queue, variant: "silent-recovers-nothing", classes: lost},
+		{target: fifoQueue, variant: "recovers-reversed", classes: reordered},
+		{target: fifoQueue, variant: "recovers-shuffled", classes: reordered},
+		{target: fifoQueue, variant: "recovers-tail-first", classes: reordered},
 		{target: fifoQueue, variant: "lifo", classes: reordered},
 		{target: singleConsumer, variant: "lifo", classes: reordered},
 		{target: bufferedQueue, variant: "no-flush", classes: lost},

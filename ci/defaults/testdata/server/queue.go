@@ -5,6 +5,7 @@ package main
 
 import (
 	"encoding/json"
+	"maps"
 	"math"
 	"net"
 	"slices"
@@ -37,6 +38,7 @@ type broker struct {
 	delivered    map[int]bool // the messages that are in flight or acknowledged, by ID
 	deliveries   int
 	hadConsumer  bool
+	hasRecovered bool
 	stalledUntil time.Time
 }
 
@@ -61,19 +63,25 @@ func (b *broker) serveConn(conn net.Conn) {
 		b.mu.Lock()
 		result := b.handle(c, request)
 		b.mu.Unlock()
-		if request.Op != opRemove || !*unconfirmedAcks {
+		isSilent := *silent || *silentHang || *silentLoss
+		if hasNoResponse := request.Op == opRemove && *unconfirmedAcks || request.Op == opSubscribe && isSilent; !hasNoResponse {
 			c.send(frame{Error: result.Error, Confirms: !*unconfirmedAcks})
 		}
 	}
 }
 
 func (b *broker) handle(c *consumer, request command) response {
-	switch {
-	case !b.awaitOwnCommit():
+	if !b.awaitOwnCommit() {
 		return response{Error: errRejected}
-	case request.Op == opPublish:
+	}
+	if !b.hasRecovered {
+		b.hasRecovered = true
+		b.recoverQueue()
+	}
+	switch request.Op {
+	case opPublish:
 		return b.publish(request.Value)
-	case request.Op == opSubscribe:
+	case opSubscribe:
 		b.subscribe(c)
 		return response{}
 	}
@@ -88,7 +96,7 @@ func (b *broker) handle(c *consumer, request command) response {
 func (b *broker) publish(payload string) response {
 	isFull, isOffline := len(b.store.queue) >= lengthLimit, b.hadConsumer && len(b.consumers) == 0
 	switch {
-	case *rejectsAtLimit && isFull:
+	case (*rejectsAtLimit || *recoversShuffled) && isFull:
 		return response{Error: errRejected}
 	case *dropsAtLimit && isFull, *dropsOffline && isOffline:
 		return response{}
@@ -111,7 +119,8 @@ func (b *broker) push(c *consumer) {
 	defer b.mu.Unlock()
 	for !c.isClosed {
 		m, exists := b.next()
-		if !exists || len(c.held) >= prefetch || time.Now().Before(b.stalledUntil) {
+		isBusy := len(c.held) >= prefetch || *holdsForDead && len(c.held) > 0
+		if !exists || isBusy || time.Now().Before(b.stalledUntil) {
 			b.changed.Wait()
 			continue
 		}
@@ -158,11 +167,35 @@ func (b *broker) disconnect(c *consumer) {
 			b.propose(command{Op: opPublish, ID: b.lastIndex() + 1, Value: m.Payload})
 		case *neverRequeues:
 			b.propose(command{Op: opRemove, ID: id})
+		case *holdsForDead:
+		case *requeuesAtTail:
+			b.store.queue = append(slices.DeleteFunc(b.store.queue, func(other message) bool { return other == m }), m)
+			delete(b.delivered, id)
 		default:
 			delete(b.delivered, id)
 		}
 	}
 	b.changed.Broadcast()
+}
+
+// recoverQueue applies the bugs of recovery to the whole queue.
+func (b *broker) recoverQueue() {
+	switch queue, n := b.store.queue, len(b.store.queue); {
+	case *recoversReversed:
+		slices.Reverse(queue)
+	case *recoversShuffled:
+		byID := map[int]message{}
+		for _, m := range queue {
+			byID[m.ID] = m
+		}
+		b.store.queue = slices.Collect(maps.Values(byID))
+	case *recoversTail && n >= 20:
+		b.store.queue = slices.Concat(queue[:n-20], queue[n-10:], queue[n-20:n-10])
+	case *silentHang && n >= lengthLimit:
+		b.stalledUntil = time.Now().Add(time.Hour)
+	case *silentLoss:
+		b.store.queue = nil
+	}
 }
 
 // recoverMessage applies the bugs of recovery to a command from the log.

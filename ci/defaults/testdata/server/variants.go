@@ -28,6 +28,8 @@ var (
 	slowRedelivery  = flag.Bool("slow-redelivery", false, "requeues a delivery 15 s after its consumer has gone")
 	finalFlush      = flag.Bool("flushes-at-shutdown", false, "like -no-flush, until it gets SIGTERM")
 	lifo            = flag.Bool("lifo", false, "delivers the newest message first")
+	requeuesAtTail  = flag.Bool("requeues-at-tail", false, "puts the deliveries of a consumer that has gone behind all others")
+	silent          = flag.Bool("silent", false, "does not respond to a subscription")
 )
 
 // Bugs of a queue, which can also have those of syncs.
@@ -40,6 +42,13 @@ var (
 	losesLarge        = flag.Bool("loses-large", false, "does not recover a message of 32 KiB or more")
 	earlyConfirms     = flag.Bool("confirms-before-sync", false, "confirms a removal, and then syncs it")
 	stallsDelivery    = flag.Bool("stalls-delivery", false, "delivers nothing for 30 s after its 50th delivery")
+	holdsForDead      = flag.Bool("holds-for-dead-consumer", false, "has no prefetch, and keeps a delivery in flight after its consumer has gone")
+	silentHang        = flag.Bool("silent-hangs", false, "like -silent, but delivers nothing after it has recovered 1,000 messages")
+	silentLoss        = flag.Bool("silent-recovers-nothing", false, "like -silent, but recovers no message")
+
+	recoversReversed = flag.Bool("recovers-reversed", false, "recovers its messages in reverse order")
+	recoversShuffled = flag.Bool("recovers-shuffled", false, "like -rejects-at-limit, but recovers its messages in the order of a map")
+	recoversTail     = flag.Bool("recovers-tail-first", false, "recovers its last 10 messages before the 10 that precede them")
 )
 
 // Bugs that one node can have.
