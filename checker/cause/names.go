@@ -9,6 +9,7 @@ const (
 	NeverFlushed          = diagnosis.NeverFlushed
 	CutOff                = diagnosis.CutOff
 	AllCopiesDestroyed    = diagnosis.AllCopiesDestroyed
+	LostInRecovery        = diagnosis.LostInRecovery
 	RemovedReplicaElected = diagnosis.RemovedReplicaElected
 	SplitBrain            = diagnosis.SplitBrain
 	ConsumerOffline       = diagnosis.ConsumerOffline
@@ -41,6 +42,7 @@ func Meanings() []Meaning {
 		{NeverFlushed, "A node lost unflushed records, and the log continued without them."},
 		{CutOff, "A node without the messages became leader while another still had them."},
 		{AllCopiesDestroyed, "Several nodes had the messages, and faults destroyed every copy."},
+		{LostInRecovery, "The messages were still on a node's disk when it restarted, but it removed or ignored them."},
 		{SplitBrain, "Two nodes without terms acted as the leader at the same time."},
 		{RemovedReplicaElected, "A replica lost its log in a reassignment, was added again, and became leader before it had caught up."},
 		{Overwritten, "The messages were overwritten, or their topic replaced, without an election."},

@@ -128,7 +128,7 @@ func TestLossesOfAQueueOnOneNode(t *testing.T) {
 		"synced writes": {func(r *queueRun) {
 			r.enqueueStored(1, "n1", 2, true)
 			crash(r, "power")
-		}, cause.NotKnown, "n1 served the queue without message 4"},
+		}, cause.LostInRecovery, "lost power at 2.0 s after they were synced, and restarted without them by 4.0 s"},
 		"a wipe": {func(r *queueRun) {
 			r.enqueue(1, "n1", 2)
 			crash(r, "wipe")
@@ -141,7 +141,7 @@ func TestLossesOfAQueueOnOneNode(t *testing.T) {
 		"a kill after the write": {func(r *queueRun) {
 			r.enqueueStored(1, "n1", 2, false)
 			crash(r, "kill")
-		}, cause.NotKnown, ""},
+		}, cause.LostInRecovery, "was killed at 2.0 s after they were written"},
 		"a kill without a trace": {func(r *queueRun) {
 			r.enqueue(1, "n1", 2)
 			crash(r, "kill")

@@ -5,6 +5,7 @@ package fates
 import (
 	"slices"
 
+	"github.com/assay-project/assay/checker/internal/evidence"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
@@ -44,6 +45,7 @@ type Copy struct {
 	Fate  Fate
 	At    int64             // when a written copy was lost, in ns; histories.Never if it is Intact
 	Fault *histories.Strike // for NotSynced, NameLost and Destroyed
+	Path  string            // of its file at that time; only without a Fault
 }
 
 // Of returns the fates of a message at a time in ns, by node. It returns nil if no disk ever showed the message.
@@ -58,6 +60,33 @@ func Of(run *recorded.Run, message *recorded.Send, at int64) map[string]Copy {
 		copies[d.Node] = q.fate()
 	}
 	return copies
+}
+
+// AtRestart returns a node's copy of a message at a time in ns, and the crashes and shutdowns that left it on the
+// disk. It returns none if a fault took the copy, or if the node may have removed it while it shut down.
+func AtRestart(run *recorded.Run, message *recorded.Send, node string, at int64) (c Copy, stops []*histories.Strike) {
+	trace := disktrace.Of(run.Whole())
+	i := slices.IndexFunc(trace.Disks, func(d *disktrace.Disk) bool { return d.Node == node })
+	if i < 0 {
+		return c, nil
+	}
+	q := query{run: run, disk: trace.Disks[i], message: message, period: timeline.Between(message.Call-trace.ClockError, at)}
+	if c = q.fate(); !c.Fate.WasWritten() || c.Fault != nil {
+		return c, nil
+	}
+	stored, _ := q.disk.Copy(message.Value, q.period.From)
+	const stopsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
+	for fault := range run.Timeline.All(timeline.Between(stored.Written, min(at, c.At)), timeline.On(node), timeline.With(stopsProcess)) {
+		switch stoppedAt := q.effectTime(fault); {
+		case fault.Refused() || fault.To < message.Return:
+		case stoppedAt+evidence.InjectionDelay < stored.Written: // the node was back before the heal was recorded
+		case fault.Has(histories.StopsCleanly) && c.At <= fault.To:
+			return c, nil
+		case stoppedAt < c.At:
+			stops = append(stops, fault)
+		}
+	}
+	return c, stops
 }
 
 // NeverStored reports whether the trace proves that no node had written a message by a time in ns. Each
@@ -101,12 +130,13 @@ func (q *query) fate() (last Copy) {
 
 // fateOfWrite returns the first event that ended one write of the message.
 func (q *query) fateOfWrite(s disktrace.Sighting) Copy {
+	w := &q.disk.Writes[s.Write]
 	end := Copy{Fate: Intact, At: histories.Never}
 	if r, ok := q.disk.RemovalOf(s); ok && r.At <= q.period.To {
 		byKind := map[disktrace.Kind]Fate{disktrace.KindTruncate: Truncated, disktrace.KindDelete: Deleted, disktrace.KindOverwrite: Overwritten}
 		end = Copy{Fate: byKind[r.Kind], At: r.At}
 	}
-	w := &q.disk.Writes[s.Write]
+	end.Path = q.disk.Files[w.File].PathAt(min(end.At, q.period.To))
 	for fault := range q.run.Timeline.All(timeline.Between(w.At, min(end.At, q.period.To)), timeline.On(q.disk.Node)) {
 		at := q.effectTime(fault)
 		if fate := q.damage(w, fault, at); fate != Intact && at <= end.At {

@@ -210,6 +210,9 @@ func (dg *diagnoser) explainLoss(d *Diagnosis) (ex *Explanation) {
 	if ex == nil || ex.Cause == CutOff {
 		ex = cmp.Or(dg.explainSplitBrainLoss(d.Anomaly), ex)
 	}
+	if ex == nil {
+		ex = dg.explainLossInRecovery(d.Anomaly)
+	}
 	if s := dg.EnqueueOf(d.Anomaly); ex != nil && s != nil {
 		ex.Opening.Offline = dg.WasSentOffline(s)
 	}
@@ -262,7 +265,7 @@ func (dg *diagnoser) rollbackEvent(a *checker.Anomaly) Origin {
 
 // shareCauseOfRollback gives all messages that one rollback discarded the same cause, even if the
 // evidence proves it for only some of them. If the new leader had been seen with a message, its loss of
-// that message is a separate, unknown event.
+// that message is a separate, unknown event. LostInRecovery needs the fate of each copy.
 func (dg *diagnoser) shareCauseOfRollback(all []Diagnosis) {
 	type key struct {
 		Origin
@@ -270,7 +273,7 @@ func (dg *diagnoser) shareCauseOfRollback(all []Diagnosis) {
 	}
 	proven := make(map[key]string)
 	for i := range all {
-		if d := &all[i]; d.Origin.Rollback != nil && d.Cause != NotKnown {
+		if d := &all[i]; d.Origin.Rollback != nil && d.Cause != NotKnown && d.Cause != LostInRecovery {
 			k := key{d.Origin, d.Ruling}
 			proven[k] = cmp.Or(proven[k], d.Cause)
 		}

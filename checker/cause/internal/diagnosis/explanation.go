@@ -156,6 +156,7 @@ const (
 	NeverFlushed          = "never-flushed"
 	CutOff                = "cut-off"
 	AllCopiesDestroyed    = "all-copies-destroyed"
+	LostInRecovery        = "lost-in-recovery"
 	RemovedReplicaElected = "removed-replica-elected"
 	SplitBrain            = "split-brain"
 	ConsumerOffline       = "consumer-offline"

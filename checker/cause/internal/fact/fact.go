@@ -44,6 +44,7 @@ type Fact struct {
 	Count    int64
 	Part     int32
 	API      string
+	File     string
 }
 
 // Kind says what a Fact is about.
@@ -79,6 +80,8 @@ const (
 	Destroyed                                      // Fault, Nodes: the fault destroyed their copies
 	LostUnflushed                                  // Fault, Nodes, Reason
 	LostUnwritten                                  // Fault, Nodes: no disk had the messages yet
+	StoppedWithWritten                             // Fault, Nodes: the messages stayed on their disks
+	StoppedWithSynced                              // Fault, Nodes, File: like StoppedWithWritten; File, if set, lost unsynced data
 	AlsoLed                                        // Nodes: in a split brain
 	TookOver                                       // Nodes, Sampled
 	LostFileName                                   // Fault, Nodes: they had synced the messages, but not their file's directory entry

@@ -22,6 +22,7 @@ type Finder struct {
 	views       map[int32]*View
 	takeovers   []*Takeover // see Takeovers
 	queueLosses map[*checker.Anomaly]*QueueLoss
+	pattern     *lossPattern // see lossPattern
 }
 
 // NewFinder returns the Finder of an indexed run.

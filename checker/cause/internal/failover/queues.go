@@ -25,9 +25,7 @@ type Takeover struct {
 	Previous  string            // the node that served before
 	Restart   *histories.Strike // the first fault that had stopped the node; nil for a failover
 	StoppedAt int64             // when Previous was stopped or replaced, in ns
-	// lastKept is when the last message was sent that Previous acknowledged before StoppedAt, and that
-	// was delivered after the takeover. It is -1 until it is needed.
-	lastKept int64
+	kept      *keptMessages     // nil until it is needed
 }
 
 // QueueLoss is the evidence about one message that a queue has lost.
@@ -43,6 +41,9 @@ type QueueLoss struct {
 	WasOutlived bool
 	// MayBeFlushed means that such a takeover followed a power loss, and that no disk shows it unsynced since.
 	MayBeFlushed bool
+
+	suspects   []*Takeover // see suspectedTakeovers
+	outlivedAt []*Takeover // those since its last delivery that a later message survived
 }
 
 // QueueLossOf returns nil for any other anomaly, and in the analysis of group IDs.
@@ -82,8 +83,8 @@ func (f *Finder) queueLossOf(a *checker.Anomaly) *QueueLoss {
 	if leader := f.leaderBehind(w); leader != w.Node {
 		w.Node, l.WasForwarded = leader, w.Node != ""
 	}
-	suspects := f.suspectedTakeovers(l)
-	l.Rollback, l.MayFollowFault = f.chooseRollback(l, suspects), len(suspects) > 0
+	l.suspects = f.suspectedTakeovers(l)
+	l.Rollback, l.MayFollowFault = f.chooseRollback(l, l.suspects), len(l.suspects) > 0
 	f.queueLosses[a] = l
 	return l
 }
@@ -115,9 +116,10 @@ func (f *Finder) suspectedTakeovers(l *QueueLoss) (suspects []*Takeover) {
 		case f.wasSkippedOnDisk(l.Write, t.StoppedAt), f.wasDroppedBefore(l.Write, t):
 			return suspects
 		case f.wasDelivered(l.Write, t.From):
-			suspects, l.WasOutlived = nil, true
-		case f.lastKept(t) > l.Write.Return && !lackedSync:
+			suspects, l.outlivedAt, l.WasOutlived = nil, nil, true
+		case f.kept(t).lastSent > l.Write.Return && !lackedSync:
 			l.WasOutlived, l.MayBeFlushed = true, l.MayBeFlushed || lostPower && len(suspects) == 0
+			l.outlivedAt = append(l.outlivedAt, t)
 		default:
 			suspects = append(suspects, t)
 		}
@@ -171,21 +173,25 @@ func (f *Finder) wasDelivered(w *recorded.Send, since int64) bool {
 	return false
 }
 
-// lastKept returns the value of Takeover.lastKept.
-func (f *Finder) lastKept(t *Takeover) int64 {
-	if t.lastKept >= 0 {
-		return t.lastKept
+// keptMessages describes the messages that Takeover.Previous acknowledged before it stopped, and that were
+// delivered after the takeover.
+type keptMessages struct {
+	firstAck int64          // ns; histories.Never if there is none
+	lastSent int64          // ns; 0 if there is none
+	newest   *recorded.Send // the last to be acknowledged, or nil
+}
+
+func (f *Finder) kept(t *Takeover) *keptMessages {
+	if t.kept != nil {
+		return t.kept
 	}
-	t.lastKept = 0
-	for _, w := range slices.Backward(f.AcksBy(0, t.Previous, t.StoppedAt)) {
-		if w.Return < t.lastKept {
-			break
-		}
+	t.kept = &keptMessages{firstAck: histories.Never}
+	for _, w := range f.AcksBy(0, t.Previous, t.StoppedAt) {
 		if f.wasDelivered(w, t.From) {
-			t.lastKept = max(t.lastKept, w.Call)
+			*t.kept = keptMessages{min(t.kept.firstAck, w.Return), max(t.kept.lastSent, w.Call), w}
 		}
 	}
-	return t.lastKept
+	return t.kept
 }
 
 // wasSkippedOnDisk reports whether no disk shows a message, although its node had written its next one by
@@ -217,7 +223,7 @@ func (f *Finder) wasDroppedBefore(w *recorded.Send, t *Takeover) bool {
 		return true
 	}
 	acks := f.AcksBy(0, t.Leader, histories.Never)[len(f.AcksBy(0, t.Leader, t.From)):]
-	if len(acks) == 0 || f.lastKept(t) == 0 || !f.WasSentOffline(w) {
+	if len(acks) == 0 || f.kept(t).lastSent == 0 || !f.WasSentOffline(w) {
 		return false
 	}
 	next, period := acks[0], f.OfflinePeriodAt(w.Call)
@@ -243,7 +249,7 @@ func (f *Finder) Takeovers() []*Takeover {
 			isFollower := after.Leader != "" && !slices.Contains(after.Leaders(), node)
 			if at != histories.Never && !isKnown && !isFollower {
 				end := evidence.LogEnd{Leader: node, Offset: histories.Unset, From: fault.To, To: at}
-				all = append(all, &Takeover{LogEnd: end, Previous: node, Restart: fault, StoppedAt: fault.From, lastKept: -1})
+				all = append(all, &Takeover{LogEnd: end, Previous: node, Restart: fault, StoppedAt: fault.From})
 			}
 		}
 	}
@@ -259,7 +265,7 @@ func (f *Finder) failovers() []*Takeover {
 	lastServed := search.Last(f.Run.Queue().Dequeues, func(d recorded.Dequeue) bool { return d.Succeeded() }).Return
 	add := func(previous string, end evidence.LogEnd) {
 		if end.Leader != previous && end.From < lastServed {
-			all = append(all, &Takeover{LogEnd: end, Previous: previous, StoppedAt: end.From, lastKept: -1})
+			all = append(all, &Takeover{LogEnd: end, Previous: previous, StoppedAt: end.From})
 		}
 	}
 	if terms := f.ViewOf(0).Terms; len(terms) > 0 {

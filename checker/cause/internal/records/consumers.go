@@ -64,7 +64,7 @@ func (ix *Index) disconnections() (all []int64) {
 			delete(connected, d.Proc)
 		}
 	}
-	for fault := range ix.Run.Timeline.All(timeline.Ever(), timeline.With(stopsProcess)) {
+	for fault := range ix.Run.Timeline.All(timeline.Ever(), StopsProcess) {
 		if !slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(fault.Nodes, node) }) {
 			all = append(all, fault.From+evidence.InjectionDelay)
 		}

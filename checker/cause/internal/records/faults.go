@@ -18,9 +18,14 @@ func MayDepose(fault *histories.Strike) bool {
 	return EndsProcess(fault) || fault.Has(histories.Freezes|histories.CutsNetwork)
 }
 
+// StopsProcess selects the crashes and the clean shutdowns.
+func StopsProcess(fault *histories.Strike) bool {
+	return fault.Has(histories.Crashes | histories.Restarts | histories.StopsCleanly)
+}
+
 // EndsProcess selects the faults after which a node may have to load its log again.
 func EndsProcess(fault *histories.Strike) bool {
-	return fault.Has(histories.Crashes|histories.Restarts|histories.StopsCleanly) || MayCostCopy(fault)
+	return StopsProcess(fault) || MayCostCopy(fault)
 }
 
 // MayCostCopy selects the faults that can be the cause of a node's missing copy: they destroy its

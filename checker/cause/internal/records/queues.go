@@ -16,8 +16,6 @@ import (
 	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
-const stopsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
-
 // EnqueueOf returns the acknowledged enqueue of a lost message, or nil for any other anomaly. Its
 // offset is UnknownPosition.
 func (ix *Index) EnqueueOf(a *checker.Anomaly) *recorded.Send {
@@ -153,7 +151,7 @@ func (ix *Index) SplitBrainOf(s *recorded.Send) (*recorded.SplitBrain, *recorded
 
 // WasOnlyInMemory reports whether a fault ended a process before any disk had a message.
 func (ix *Index) WasOnlyInMemory(s *recorded.Send, fault *histories.Strike) bool {
-	if !fault.Has(stopsProcess) || fault.Harm.DestroysFlushedData() {
+	if !StopsProcess(fault) || fault.Harm.DestroysFlushedData() {
 		return false
 	}
 	trace := disktrace.Of(ix.Run.Whole())

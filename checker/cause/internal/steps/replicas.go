@@ -12,6 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/onset"
+	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"
@@ -44,6 +45,26 @@ func (b *timelineBuilder) addDiskWrites() {
 				written.Text += "; no sync of it was seen"
 			}
 			b.add(written)
+		}
+	}
+}
+
+// addRemovals adds how the nodes themselves removed their copies of a lost message, before the loss was seen.
+// A later removal, such as a queue's compaction, explains nothing.
+func (b *timelineBuilder) addRemovals() {
+	w := b.LostWriteOf(b.anomaly)
+	if b.anomaly.Class != checker.LostWrite || w == nil || b.Trace != nil {
+		return
+	}
+	copies := fates.Of(b.Run, w, b.onset.FirstBad.ShownAt())
+	verbs := map[fates.Fate]string{fates.Truncated: "truncated", fates.Deleted: "deleted", fates.Overwritten: "overwrote a part of"}
+	for _, node := range slices.Sorted(maps.Keys(copies)) {
+		if c := copies[node]; verbs[c.Fate] != "" {
+			removed := step{Sighting: onset.Sightingf(c.At, node, "%s %s %s, which removed %d", node, verbs[c.Fate], c.Path, w.Value), Kind: diskKind}
+			if slices.Contains(b.affected, node) {
+				removed.Relevance, removed.change = Decisive, onset.Truncation
+			}
+			b.add(removed)
 		}
 	}
 }

@@ -123,6 +123,7 @@ func (src *Source) buildTimeline(a *checker.Anomaly, o *onset.Onset, c *judge.Ca
 	b.addClusterChanges()
 	b.addOfflinePeriods()
 	b.addDiskWrites()
+	b.addRemovals()
 	b.addNodeEvents()
 	b.addLogLines(c.Name == diagnosis.NotKnown)
 	if c.Location != nil && len(src.Logs) == 0 {

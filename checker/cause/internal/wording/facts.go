@@ -91,6 +91,8 @@ func (p pronouns) template(f *fact.Fact) string {
 		fact.Destroyed:          "{fault} {at}",
 		fact.LostUnflushed:      "{fault} {at} before {they were} flushed{reason}",
 		fact.LostUnwritten:      "{fault} {at} while {they were} only in memory",
+		fact.StoppedWithWritten: "{fault} {at} after {they were} written",
+		fact.StoppedWithSynced:  "{fault} {at} after {they were} synced" + onlyIf(f.File != "", " (other data in {file} was not)"),
 		fact.AlsoLed:            "{nodes} also acted as the leader from {time} on",
 		fact.TookOver:           "{nodes} took over {at}",
 		fact.LostFileName:       "{fault} {at} when {they were} synced but {their} file's directory entry was not",
@@ -170,7 +172,7 @@ func (p pronouns) fill(template string, f *fact.Fact) clause {
 	nodes := onlyIf(f.Deposed, "the deposed ") + subjectOf(f)
 	fields := strings.NewReplacer(
 		"{them}", p.them, "{their}", p.their, "{they were}", p.theyWere,
-		"{nodes}", nodes, "{fault}", fault.String(),
+		"{nodes}", nodes, "{fault}", fault.String(), "{file}", f.File,
 		"{at}", cmp.Or(onlyIf(f.Sampled, "by "), "at ")+Seconds(f.At), "{time}", Seconds(f.At),
 		"{reason}", shortfall(f)+describeReason(f.Reason), "{elected}", describeElection(f),
 		"{txn}", fmt.Sprint("transaction ", f.Txn), "{part}", fmt.Sprint("partition ", f.Part), "{offset}", fmt.Sprint("offset ", f.Offset))
