@@ -23,7 +23,7 @@ func (e *EarlyAcks) Sentence() string {
 	if e.Account.Register {
 		noun = "write"
 	}
-	count := func(n int64) string { return fmt.Sprintf("%d %s", n, text.Plural(n, noun+" was", noun+"s were")) }
+	count := func(n int64) string { return text.CountOf(n, noun+" was", noun+"s were") }
 	var counts []string
 	if e.Acks > 0 {
 		counts = append(counts, count(e.Acks)+" acknowledged")
@@ -32,7 +32,7 @@ func (e *EarlyAcks) Sentence() string {
 		counts = append(counts, count(e.Reads)+" read")
 	}
 	if e.Removals > 0 {
-		counts = append(counts, fmt.Sprintf("%d %s confirmed", e.Removals, text.Plural(e.Removals, "removal was", "removals were")))
+		counts = append(counts, text.CountOf(e.Removals, "removal was", "removals were")+" confirmed")
 	}
 	s := text.And(counts) + " too early" + onlyIf(e.Acks+e.Reads+e.Removals > 1, ", "+Interval(e.First.At, e.Until)+". The first")
 	first := Explained{Account: e.Account, From: e.First.At}

@@ -52,7 +52,7 @@ type MissedWrite struct {
 func (e *Explained) Sentence() string {
 	subject, counted := e.subject(e.Account)
 	if counted && e.Examples < e.Count {
-		subject += fmt.Sprintf(", %d of them as follows", e.Examples)
+		subject += ", " + text.Thousands(e.Examples) + " of them as follows"
 	}
 	singular := counted && e.Examples == 1
 	p := pronounsFor(singular)
@@ -66,7 +66,7 @@ func (e *Explained) Sentence() string {
 	earlier, later := e.splitAtOpening(p)
 	s := subject + ": " + earlier + start + " " + Interval(e.From, e.To)
 	if e.Read > 0 {
-		s += ", consumers read " + onlyIf(e.Read < e.Examples, fmt.Sprint(e.Read, " of ")) + p.them
+		s += ", consumers read " + onlyIf(e.Read < e.Examples, text.Thousands(e.Read)+" of ") + p.them
 	}
 	s += p.events(later, opening.subject) + ending
 	for i := range e.Account.Outcome {
@@ -125,8 +125,7 @@ func (p pronouns) events(events []fact.Fact, subject string) (s string) {
 // subject returns the start of a sentence, and whether it counts the anomalies.
 func (a Anomalies) subject(account *fact.Account) (s string, counted bool) {
 	count := func(noun, participle string) (string, bool) {
-		return fmt.Sprintf("%s%d %s %s", onlyIf(a.AtLeast, "At least "), a.Count,
-			text.Plural(a.Count, noun+" was", noun+"s were"), participle), true
+		return onlyIf(a.AtLeast, "At least ") + text.CountOf(a.Count, noun+" was", noun+"s were") + " " + participle, true
 	}
 	switch {
 	case account.Transaction:

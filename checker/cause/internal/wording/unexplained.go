@@ -51,7 +51,7 @@ func (u *Unexplained) LossSentence() string {
 	case u.SentOffline > 0 && u.Count == 1:
 		s += "; it was sent with no consumer connected"
 	case u.SentOffline > 0:
-		s += fmt.Sprintf("; %d of them %s sent with no consumer connected", u.SentOffline, text.Plural(u.SentOffline, "was", "were"))
+		s += "; " + text.CountOf(u.SentOffline, "of them was", "of them were") + " sent with no consumer connected"
 	}
 	return s + unknownCause
 }
@@ -79,17 +79,17 @@ func (u *Unexplained) Sentence() string {
 func Exceptions(a Anomalies, others map[string]int, unproven int) string {
 	var clauses []string
 	for _, name := range slices.Sorted(maps.Keys(others)) {
-		clauses = append(clauses, fmt.Sprintf("%d %s the cause %s", others[name], text.Plural(others[name], "has", "have"), name))
+		clauses = append(clauses, text.CountOf(others[name], "has", "have")+" the cause "+name)
 	}
 	if unproven > 0 {
-		clauses = append(clauses, fmt.Sprintf("%d %s no proven cause", unproven, text.Plural(unproven, "has", "have")))
+		clauses = append(clauses, text.CountOf(unproven, "has", "have")+" no proven cause")
 	}
-	return onlyIf(len(clauses) > 0, fmt.Sprintf(". Of the %d %s anomalies, %s", a.Count, a.Class, text.And(clauses)))
+	return onlyIf(len(clauses) > 0, fmt.Sprintf(". Of the %s %s anomalies, %s", text.Thousands(a.Count), a.Class, text.And(clauses)))
 }
 
 // Unanalyzed describes anomalies whose cause was not searched for, with the reason.
 func Unanalyzed(a Anomalies, reason string) string {
-	return fmt.Sprintf("The run has %d %s, and %s", a.Count, a.Class, reason)
+	return fmt.Sprintf("The run has %s %s, and %s", text.Thousands(a.Count), a.Class, reason)
 }
 
 // Violations describes n invariant violations by the first one, which happened at the given time.
@@ -97,7 +97,7 @@ func Violations(n int64, first *checker.Anomaly, at int64) string {
 	if n == 1 {
 		return "An invariant was violated: " + violation(first, at)
 	}
-	return fmt.Sprintf("There were %d invariant violations. The first: %s", n, violation(first, at))
+	return fmt.Sprintf("There were %s invariant violations. The first: %s", text.Thousands(n), violation(first, at))
 }
 
 // FirstViolation continues the sentence of another cause with an invariant violation.
