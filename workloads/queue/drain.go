@@ -19,17 +19,23 @@ const (
 	stallWait = time.Minute
 	// slowDequeue is the time that the drain allows for each message.
 	slowDequeue = 10 * time.Millisecond
+	// nodeWait is how long a client that moves from node to node stays with an empty one, at most.
+	nodeWait = 5 * time.Second
 )
 
 // Finals implements harness.Workload. It drains the queue.
-func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
+func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A redelivery at the end of one wait starts another.
 	extraTime := 2*drainWait(w.queue) + stallWait + time.Duration(w.missing)*slowDequeue
+	if nodes := len(c.Nodes()); nodes > 1 { // one round for the messages, and one after each wait
+		extraTime += time.Duration(3*nodes) * nodeWait
+	}
 	stages := make([][]harness.FinalRead, drainAttempts)
 	for i := range stages {
-		d := &drain{Workload: w, emptySince: histories.Never, silentSince: histories.Never}
+		d := &drain{Workload: w, emptySince: histories.Never, silentSince: histories.Never, lastEmpty: make(map[string]int64)}
+		d.owesAbandon = i == 0 && w.abandonPercent > 0
 		stages[i] = []harness.FinalRead{{Op: d.dequeue(), Next: d.next, Failed: d.failed, ExtraTime: extraTime}}
 	}
 	return stages
@@ -47,26 +53,54 @@ type drain struct {
 	hasWaited   bool // the last probe followed a whole drainWait
 	// isSubscribed means that the connection has delivered. Otherwise a failure voids its empty responses.
 	isSubscribed bool
+	// owesAbandon means that the drain has yet to abandon a delivery. No restart can requeue that one,
+	// so it shows whether the broker notices that a consumer has gone.
+	owesAbandon bool
+
+	node          string           // of the last response
+	arrived       int64            // the time of the first consecutive response from that node
+	previousVisit int64            // the time of its last empty response before that one
+	lastEmpty     map[string]int64 // by node
 }
 
 // dequeue counts the deliveries in Op.From, so that the harness sees progress and does not back off.
 func (d *drain) dequeue() histories.Op {
 	op := dequeue()
 	op.From = d.deliveries
+	if d.owesAbandon && !d.hasWaited {
+		op.Acks = histories.AcksAbandon
+	}
 	return op
+}
+
+// trackNode notes which node has responded to a dequeue.
+func (d *drain) trackNode(resp *histories.Op) {
+	if resp.Node != d.node {
+		d.node, d.arrived, d.previousVisit = resp.Node, resp.Time, d.lastEmpty[resp.Node]
+	}
+	if isEmpty(resp) {
+		d.lastEmpty[resp.Node] = resp.Time
+	}
+}
+
+// hasReadEveryNode reports whether the client stays with one node, or has gone round all of its nodes
+// since any redelivery was due. Independent nodes each have their own messages.
+func (d *drain) hasReadEveryNode(now int64) bool {
+	return time.Duration(now-d.arrived) >= nodeWait || time.Duration(d.previousVisit-d.emptySince) >= d.queue.RedeliveryTimeout()
 }
 
 func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	d.trackCompletion(&resp)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case resp.F == histories.Enqueue:
+	if resp.F == histories.Enqueue {
 		d.probe, d.emptySince = resp.Value, histories.Never
 		return d.dequeue(), false
-	case !isEmpty(&resp):
+	}
+	if d.trackNode(&resp); !isEmpty(&resp) {
 		d.deliveries++
-		d.failingSince, d.isSubscribed = histories.Never, true
+		d.failingSince, d.isSubscribed = histories.Never, consumes(&resp)
+		d.owesAbandon = d.owesAbandon && consumes(&resp)
 		d.emptySince, d.silentSince = histories.Never, histories.Never
 		d.drained, d.hasWaited = d.hasWaited && resp.Value == d.probe, false
 		return d.dequeue(), false
@@ -82,7 +116,7 @@ func (d *drain) next(_, resp histories.Op) (_ histories.Op, done bool) {
 	switch mayHang := resp.Code == histories.CodeUnconfirmed; {
 	case d.drained || d.missing == 0:
 		d.drained = true
-	case emptyFor < drainWait(d.queue):
+	case emptyFor < drainWait(d.queue) || !d.hasReadEveryNode(resp.Time):
 	case !mayHang:
 		d.drained = !mayBeStalled || emptyFor >= stallWait
 	case d.hasWaited && silentFor >= stallWait:

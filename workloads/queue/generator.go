@@ -33,6 +33,8 @@ const (
 	singleHoldInterval = 10 * time.Second
 	// orderedTime is how long a FIFO queue gets no abandoned delivery, which would excuse reordering.
 	orderedTime = 2 * time.Second
+	// orderedInterval separates its later ones. Each leaves the order of all waiting messages unchecked.
+	orderedInterval = 30 * time.Second
 )
 
 type generator struct {
@@ -46,8 +48,9 @@ type generator struct {
 	isOwed     bool         // a dequeue was due on another slot than the single consumer's
 	lastSlot   int          // the slot that got the latest delivery
 
-	holding  int           // held dequeues in progress
-	nextHold time.Duration // of a single consumer
+	holding     int           // held dequeues in progress
+	nextHold    time.Duration // of a single consumer
+	nextAbandon time.Duration // of a FIFO queue
 
 	isOffline   bool
 	offlineAcks int // the enqueues that were acknowledged since the consumers went offline
@@ -70,6 +73,7 @@ var (
 // Generator implements harness.Workload.
 func (w *Workload) Generator(seed uint64) harness.Generator {
 	g := &generator{w: w, rng: rand.New(rand.NewPCG(seed, 0)), lastValue: partitions.FirstValue(seed), catchingUp: make(map[int]bool)}
+	g.nextAbandon = orderedTime
 	w.newEnqueue = g.enqueue
 	return g
 }
@@ -149,7 +153,7 @@ func (g *generator) randomDequeue(c harness.Context) histories.Op {
 	if g.ReadsBacklog() {
 		return op
 	}
-	mayAbandon := !g.w.queue.FIFO || c.Now >= orderedTime
+	mayAbandon := !g.w.queue.FIFO || c.Now >= g.nextAbandon
 	mayHold := g.holding < maxHolding && c.Now >= g.nextHold && !c.Queue.Quiet
 	switch n := g.rng.IntN(100); {
 	case n < g.w.abandonPercent && mayAbandon:
@@ -183,7 +187,10 @@ func (g *generator) enqueueAnySize() histories.Op {
 }
 
 // Observe implements harness.Generator.
-func (g *generator) Observe(_ harness.Context, op histories.Op) {
+func (g *generator) Observe(c harness.Context, op histories.Op) {
+	if op.Code == histories.CodeAbandoned {
+		g.nextAbandon = c.Now + orderedInterval
+	}
 	g.w.trackCompletion(&op)
 	if op.F == histories.Enqueue {
 		g.observeEnqueue(&op)

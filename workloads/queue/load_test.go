@@ -38,8 +38,10 @@ type behaviour struct {
 	// hangsAt is the number of deliveries in the drain after which it makes none; 0: no limit.
 	hangsAt int
 	// reorder changes the waiting messages at a restart. It may be nil.
-	reorder      func(waiting []int64)
-	losesPending bool // a restart loses the deliveries in flight
+	reorder func(waiting []int64)
+	// requeuesAtBoot keeps an abandoned delivery in flight until a restart.
+	requeuesAtBoot bool
+	losesPending   bool // a restart loses the deliveries in flight
 }
 
 // broker is an in-memory queue that knows its consumers, and confirms removals unless ackErr is set.
@@ -49,6 +51,7 @@ type broker struct {
 
 	mu           sync.Mutex // guards the fields below
 	waiting      []int64
+	inFlight     []int64 // with requeuesAtBoot
 	consumers    map[*connection]bool
 	maxConsumers int
 	boots        int
@@ -67,6 +70,7 @@ func (b *broker) Open(context.Context, int) (harness.Client, error) { return &co
 
 func (b *broker) Boot(ctx context.Context, n harness.NodeID) error {
 	b.locked(func() {
+		b.waiting, b.inFlight = slices.Concat(b.inFlight, b.waiting), nil
 		if b.boots++; b.reorder != nil {
 			b.reorder(b.waiting)
 		}
@@ -140,7 +144,11 @@ func (c *connection) dequeue(ctx context.Context, op *histories.Op) error {
 		}
 	}
 	err := target.Dequeue(ctx, op, func() (*target.Delivery, error) { return delivery, nil })
-	if isLost := c.losesPending && hasRestarted(); harness.CodeOf(err) == histories.CodeAbandoned && !isLost {
+	switch {
+	case harness.CodeOf(err) != histories.CodeAbandoned, c.losesPending && hasRestarted():
+	case c.requeuesAtBoot && !hasRestarted():
+		c.locked(func() { c.inFlight = append(c.inFlight, op.Value) })
+	default:
 		time.AfterFunc(c.guarantee.Redelivery, func() { c.locked(func() { c.waiting = slices.Insert(c.waiting, 0, op.Value) }) })
 	}
 	return err
@@ -178,10 +186,11 @@ func TestStandardTestFindsLossesInEachState(t *testing.T) {
 		return behaviour{admit: func(b *broker, op *histories.Op) (bool, error) { return !drops(b, op), nil }}
 	}
 	for name, how := range map[string]behaviour{
-		"at the length limit":     dropsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 2000 }),
-		"of large messages":       dropsIf(func(_ *broker, op *histories.Op) bool { return op.Bytes > 32<<10 }),
-		"offline after a restart": dropsIf(func(b *broker, _ *histories.Op) bool { return b.boots > 0 && len(b.consumers) == 0 }),
-		"of deliveries in flight": {losesPending: true, guarantee: contract.Queue{SingleConsumer: true}},
+		"at the length limit":      dropsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 2000 }),
+		"of large messages":        dropsIf(func(_ *broker, op *histories.Op) bool { return op.Bytes > 32<<10 }),
+		"offline after a restart":  dropsIf(func(b *broker, _ *histories.Op) bool { return b.boots > 0 && len(b.consumers) == 0 }),
+		"held for a dead consumer": {requeuesAtBoot: true, guarantee: contract.Queue{FIFO: true}},
+		"of deliveries in flight":  {losesPending: true, guarantee: contract.Queue{SingleConsumer: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := runStandardTest(t, how, assaytest.ExpectInvalid())
@@ -319,6 +328,45 @@ func TestLoadCanKeepItsRate(t *testing.T) {
 		_, status = g.Next(harness.Context{Queue: harness.QueueContext{IsExtra: true}})
 		require.Equal(t, want, status, "consuming it")
 	}
+}
+
+// The client moves to the next node after each empty response, and only the last node has a message.
+func TestDrainReadsEveryNodeAfterTheRedeliveryTimeout(t *testing.T) {
+	const nodes = 7
+	for name, due := range map[string]time.Duration{"waiting": 0, "redelivered": 20 * sec, "lost": time.Hour} {
+		w, err := queue.FromOptions(queue.Config{Options: map[string]string{"abandon": "0"}, Queue: contract.Queue{Redelivery: 20 * sec}})
+		require.NoError(t, err)
+		enqueue := histories.New(histories.OK, 0, histories.Enqueue)
+		enqueue.Value = 7
+		w.Generator(1).Observe(harness.Context{}, enqueue)
+		read := w.Finals(fakecluster.New(fakecluster.Options{}, nodes))[0][0]
+		isDelivered, elapsed := false, time.Duration(0)
+		for i, done := 0, false; !done; i++ {
+			elapsed += 2 * sec
+			resp := histories.New(histories.OK, 0, histories.Dequeue)
+			resp.Node, resp.Time = fmt.Sprint("n", i%nodes+1), int64(elapsed)
+			if i%nodes == nodes-1 && elapsed >= due && !isDelivered {
+				resp.Value, isDelivered = 7, true
+			}
+			_, done = read.Next(read.Op, resp)
+			require.Less(t, elapsed, 45*sec, name)
+		}
+		require.Equal(t, name != "lost", isDelivered, name)
+	}
+}
+
+func TestFIFOQueueGetsFewAbandons(t *testing.T) {
+	w, err := queue.FromOptions(queue.Config{Options: map[string]string{"hold": "0"}, Queue: contract.Queue{FIFO: true}})
+	require.NoError(t, err)
+	g, abandons := w.Generator(1), 0
+	for c := (harness.Context{}); c.Now < time.Minute; c.Now += 10 * time.Millisecond {
+		if op, _ := g.Next(c); op.Abandons() {
+			op.Type, op.Code, op.Value = histories.Weak, histories.CodeAbandoned, 7
+			g.Observe(c, op)
+			abandons++
+		}
+	}
+	require.Equal(t, 2, abandons)
 }
 
 func TestRefusedDrainEndsAsAStall(t *testing.T) {

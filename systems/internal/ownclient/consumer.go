@@ -106,7 +106,7 @@ func (c *client) dequeue(ctx context.Context, node int, op *histories.Op) error 
 	if err != nil {
 		return err
 	}
-	if op.Acks == histories.AcksAbandon && !c.queue.mayAbandon() {
+	if isDrain := op.From != histories.Unset; op.Acks == histories.AcksAbandon && !isDrain && !c.queue.mayAbandon() {
 		op.Acks = ""
 	}
 	err = target.Dequeue(ctx, op, func() (*target.Delivery, error) {
