@@ -4,8 +4,8 @@ import "time"
 
 // Queue is what a guarantee says about the deliveries of a queue. The zero value is the default.
 type Queue struct {
-	// Redelivery is the longest that a broker may take to deliver a message again, after its
-	// consumer has gone without acknowledging it. See RedeliveryTimeout.
+	// Redelivery is the timeout after which a broker delivers an unacknowledged message again, even
+	// if its consumer is still connected. See RedeliveryTimeout.
 	Redelivery time.Duration
 	// SingleConsumer means that only one consumer may be connected at a time, as for an MQTT session.
 	SingleConsumer bool

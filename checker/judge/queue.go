@@ -60,12 +60,20 @@ func (a anomaly) deliveredSinceDiskErrors(at int64) bool {
 	})
 }
 
-// resubscribedAfter returns by when (ns) the consumers had subscribed again after a restart. Until then,
-// a broker that has lost their subscription drops new messages, as an MQTT broker does. The delivery of
+// resubscribedAfter returns by when (ns) the consumer was subscribed again after a restart. Until then,
+// a broker that has lost its subscription drops new messages, as an MQTT broker does. The delivery of
 // a new message proves the subscription, and a consumer that has connected again must soon have one.
-func resubscribedAfter(q *recorded.Queue, restart int64) int64 {
+func resubscribedAfter(run *recorded.Run, restart int64) int64 {
+	q := run.Queue()
 	latest := int64(histories.Never)
 	dequeues := q.Dequeues[sort.Search(len(q.Dequeues), func(i int) bool { return q.Dequeues[i].Return > restart }):]
+	provesSessionSurvived := func(d recorded.Dequeue) bool {
+		m := q.Enqueue(d.Value)
+		return d.IsDelivery() && m != nil && m.Return < restart && run.Op(d.Connected).Time > restart
+	}
+	if slices.ContainsFunc(dequeues, provesSessionSurvived) {
+		return restart
+	}
 	for i := range dequeues {
 		if d := &dequeues[i]; d.Call > restart && d.Succeeded() {
 			latest = losses.SaturatingAdd(d.Return, checker.Fenced)

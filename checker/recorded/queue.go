@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/files/rows"
@@ -27,9 +28,11 @@ type Dequeue struct {
 	Done   int64 // index of the completion, or histories.Unset
 	Call   int64 // ns
 	Return int64 // ns, or Never
-	Proc   int
-	Node   string         // the responding node, or else the request's target; may be empty
-	Type   histories.Type // Info if it never completed
+	// Connected is the Invoke of the first dequeue on its connection. A subscription begins there.
+	Connected int64
+	Proc      int
+	Node      string         // the responding node, or else the request's target; may be empty
+	Type      histories.Type // Info if it never completed
 	// Abandoned means that the client certainly did not acknowledge the message, and Held that it was
 	// asked to wait before it did.
 	Abandoned, Held bool
@@ -86,10 +89,26 @@ func (v *Run) indexQueue() *Queue {
 		}
 		*last.At(d.Value) = int32(i + 1)
 	}
+	q.markConnections(v.Events.OfflinePeriods())
 	if !v.Events.Interrupted() { // that fails a dequeue too
 		q.markUnsubscribed(v.FaultsOver)
 	}
 	return q
+}
+
+// markConnections sets Connected. Each process has its own connection.
+func (q *Queue) markConnections(offline []histories.OfflinePeriod) {
+	previous := make(map[int]*Dequeue) // by process
+	for i := range q.Dequeues {
+		d, before := &q.Dequeues[i], previous[q.Dequeues[i].Proc]
+		wentOffline := func(p histories.OfflinePeriod) bool { return before.Return <= p.From && p.From < d.Call }
+		if before == nil || before.Disconnects || slices.ContainsFunc(offline, wentOffline) {
+			d.Connected = d.Invoke
+		} else {
+			d.Connected = before.Connected
+		}
+		previous[d.Proc] = d
+	}
 }
 
 // markUnsubscribed sets MayBeUnsubscribed in the dequeues that were invoked after an op index.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
+	"time"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -32,7 +32,6 @@ type analysis struct {
 	run        *recorded.Run
 	guarantee  contract.Queue
 	hasStalled func() bool
-	subscribed func() map[*recorded.Dequeue]int64 // see findSubscriptions
 	res        checker.Result
 }
 
@@ -46,7 +45,6 @@ func (c deliveryChecker) Check(ctx context.Context, h histories.Reader) checker.
 	if an.Problem != "" {
 		return checker.Result{Reason: an.Problem}
 	}
-	an.subscribed = sync.OnceValue(an.findSubscriptions)
 	an.res = checker.Result{Verdict: checker.Valid, Figures: make(map[string]float64)}
 	for i := range an.Dequeues {
 		if d := &an.Dequeues[i]; an.FirstDelivery(d.Value) == d {
@@ -113,44 +111,32 @@ func (an *analysis) mayPrecede(d, removal *recorded.Dequeue) bool {
 
 // wasSubscribed reports whether a repeated delivery came from a subscription that predates a removal.
 func (an *analysis) wasSubscribed(d, removal *recorded.Dequeue) bool {
-	return an.guarantee.Subscribes && an.subscribed()[d] < removal.Done
-}
-
-// findSubscriptions maps each repeated delivery to the op index of the first dequeue on its connection.
-func (an *analysis) findSubscriptions() map[*recorded.Dequeue]int64 {
-	type connection struct{ first, last *recorded.Dequeue }
-	open, offline := make(map[int]connection), an.run.Events.OfflinePeriods()
-	subscribed := make(map[*recorded.Dequeue]int64)
-	for i := range an.Dequeues {
-		d := &an.Dequeues[i]
-		c := open[d.Proc]
-		wentOffline := func(p histories.OfflinePeriod) bool { return c.last.Return <= p.From && p.From < d.Call }
-		if c.last == nil || c.last.Disconnects || slices.ContainsFunc(offline, wentOffline) {
-			c.first = d
-		}
-		open[d.Proc] = connection{c.first, d}
-		if d.IsDelivery() && an.FirstDelivery(d.Value) != d {
-			subscribed[d] = c.first.Invoke
-		}
-	}
-	return subscribed
+	return an.guarantee.Subscribes && d.Connected < removal.Done
 }
 
 // mayRepeat reports whether the broker need not have known of a removal when it sent another delivery. One
 // that flags redeliveries confirms no removal, and one with a timeout takes a message from a slow consumer.
 func (an *analysis) mayRepeat(removal, d *recorded.Dequeue) bool {
-	timeout := int64(an.guarantee.Redelivery)
-	// A message also times out in a subscription's buffer, which the consumer reads at any later time.
-	if timeout > 0 && removal.Return-an.Enqueue(d.Value).Call >= timeout && an.wasSubscribed(d, removal) {
+	isConcurrent := d.Invoke < removal.Done
+	if d.Flagged || isConcurrent && removal.Flagged {
 		return true
 	}
-	if isConcurrent := d.Invoke < removal.Done; !isConcurrent {
-		return d.Flagged
+	timeout, wasHeld := an.guarantee.Redelivery, isConcurrent && (d.Held || removal.Held)
+	return timeout > 0 && (wasHeld || an.longestUnacknowledged(removal, d) >= timeout)
+}
+
+// longestUnacknowledged returns how long a consumer can have had a message before the broker sent it again,
+// if that preceded the removal. A subscription has it from the push, and reads its buffer at any later time.
+func (an *analysis) longestUnacknowledged(removal, d *recorded.Dequeue) time.Duration {
+	var longest int64
+	if d.Invoke < removal.Done {
+		longest = max(d.Return-d.Call, removal.Return-removal.Call)
 	}
-	mayTimeOut := func(d *recorded.Dequeue) bool {
-		return timeout > 0 && (d.Held || d.Return-d.Call >= timeout)
+	if an.wasSubscribed(d, removal) {
+		subscribed := an.run.Op(min(removal.Connected, d.Connected)).Time
+		longest = max(longest, removal.Return-max(subscribed, an.Enqueue(d.Value).Call))
 	}
-	return d.Flagged || removal.Flagged || mayTimeOut(d) || mayTimeOut(removal)
+	return time.Duration(longest)
 }
 
 // overlapping is the kind of a duplicate whose dequeue began before the removal was confirmed. It does
@@ -163,6 +149,10 @@ func (an *analysis) reportDuplicate(removal, d *recorded.Dequeue) {
 	if d.Invoke < removal.Done {
 		a.Kind = overlapping
 		a.Explanation += "; both dequeues began before an acknowledgement was confirmed"
+	}
+	// No usual timeout is shorter than a second.
+	if longest := an.longestUnacknowledged(removal, d); an.guarantee.Subscribes && an.guarantee.Redelivery == 0 && longest >= time.Second {
+		a.Explanation += fmt.Sprintf("; a broker whose messages time out within %s must declare its redelivery timeout", histories.Seconds(int64(longest)))
 	}
 	an.report(a, d.Value, removal.Done, d.Done)
 }

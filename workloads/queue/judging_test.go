@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -130,6 +131,18 @@ func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
 			deliver(h, 2, 8)
 			drain(h)
 		}, allowed},
+		"sent to a session that survived": {subscribed, func(h builder) {
+			whileOffline(h, func() { enqueue(h, 6); losePower(h); enqueue(h, 7) })
+			drain(h, 6)
+		}, forbidden},
+		"an old connection's buffer shows no session": {subscribed, func(h builder) {
+			deliver(h, 2, histories.Unset)
+			enqueue(h, 6)
+			losePower(h)
+			enqueue(h, 7)
+			deliver(h, 2, 6)
+			drain(h)
+		}, allowed},
 		"a shared queue needs no subscription": {cached(contract.Queue{Subscribes: true}), func(h builder) {
 			losePower(h)
 			enqueue(h, 7, 8)
@@ -216,9 +229,27 @@ func TestCrashThatMayLoseAMessageMayUndoItsRemoval(t *testing.T) {
 		"prefetched within the timeout":   {timesOut(5 * sec), prefetched(2), forbidden},
 		"timed out, but subscribed later": {timesOut(sec), prefetched(4), forbidden},
 		"held without a timeout":          {plain, held, forbidden},
-		"held beyond the timeout":         {cached(contract.Queue{Redelivery: sec}), held, nil},
-		"held within the timeout":         {cached(contract.Queue{Redelivery: 5 * sec}), held, forbidden},
+		"it waited for offline consumers": {timesOut(sec), func(h builder) {
+			whileOffline(h, func() { enqueue(h, 7); enqueue(h.At(5*sec), 8) })
+			deliver(h, 2, 7, 7)
+			drain(h, 8)
+		}, forbidden},
+		"held beyond the timeout": {cached(contract.Queue{Redelivery: sec}), held, nil},
+		"held within the timeout": {cached(contract.Queue{Redelivery: 5 * sec}), held, forbidden},
 	})
+}
+
+func TestDuplicateThatATimeoutMayExplainSaysSo(t *testing.T) {
+	for wait, suggestsTimeout := range map[time.Duration]bool{sec / 2: false, 2 * sec: true} {
+		h := histtest.New()
+		deliver(h, 2, histories.Unset)
+		enqueue(h, 7)
+		deliver(h.At(wait), 2, 7, 7)
+		drain(h)
+		j := judge.Judge(t.Context(), judge.Input{History: h.History(), Rules: queue.Judging, Promise: cached(contract.Queue{Subscribes: true})})
+		require.Len(t, j.Anomalies, 1)
+		require.Equal(t, suggestsTimeout, strings.Contains(j.Anomalies[0].Explanation, "must declare its redelivery timeout"), wait)
+	}
 }
 
 func TestMessageIsNotLostWhileItMayBeRedelivered(t *testing.T) {
