@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/report"
@@ -26,6 +27,9 @@ func TestTraceOfQueueMessagesAndRegisterValues(t *testing.T) {
 	} {
 		trace, err := report.Life(h.History(), value)
 		require.NoError(t, err)
+		if value == 2 {
+			trace.Incident, want = &judge.Incident{Number: 1, Parts: []int32{0}}, append(want, "; the queue\n")
+		}
 		var out strings.Builder
 		require.NoError(t, trace.Text(&out, report.Terminal{Width: 200}))
 		for _, text := range want {
