@@ -13,6 +13,7 @@ const (
 	RemovedReplicaElected = diagnosis.RemovedReplicaElected
 	SplitBrain            = diagnosis.SplitBrain
 	ConsumerOffline       = diagnosis.ConsumerOffline
+	NotRedelivered        = diagnosis.NotRedelivered
 	RemovalUndone         = diagnosis.RemovalUndone
 	Overwritten           = diagnosis.Overwritten
 	TopicGone             = diagnosis.TopicGone
@@ -49,6 +50,7 @@ func Meanings() []Meaning {
 		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
 		{ConsumerOffline, "A queue lost messages that waited for a disconnected consumer, and no restart or failover explains that."},
+		{NotRedelivered, "A consumer received messages and disconnected without acknowledging them, and the queue never delivered them again."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
 		{EarlyAck, "A node acknowledged or served messages before they had the guaranteed copies."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},

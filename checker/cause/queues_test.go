@@ -157,6 +157,12 @@ func TestLossesOfAQueueOnOneNode(t *testing.T) {
 			r.enqueueStored(1.5, "n1", 1, false)
 			crash(r, "power")
 		}, cause.NeverFlushed, "lost power at 2.0 s"},
+		"a failed sync without a restart, before a kill": {func(r *queueRun) {
+			r.enqueue(1, "n1", 2)
+			r.inject(1.2, "fsync", "n1")(1.4)
+			r.dequeue(1.5, "n1", histories.Unset)
+			crash(r, "kill")
+		}, cause.NotKnown, "at 4.0 s n1 served the queue without message 4"},
 		"a wipe after the queue had passed over them": {func(r *queueRun) {
 			r.enqueue(1, "n1", 2)
 			r.serve(1.2, "n1")
@@ -328,11 +334,54 @@ func TestLossesOfAReplicatedQueue(t *testing.T) {
 	}
 }
 
+func TestLossesOfAbandonedMessages(t *testing.T) {
+	abandon := func(r *queueRun) {
+		values := r.enqueue(1, "n1", 2)
+		r.At(seconds(1.5))
+		for _, value := range values {
+			r.Dequeue(5).On("n1").Got(value)
+			done := &r.History()[r.Len()-1]
+			done.Type, done.Code = histories.Weak, histories.CodeAbandoned
+		}
+	}
+	for name, c := range map[string]queueCase{
+		"no fault": {abandon, cause.NotRedelivered,
+			"2 messages were lost: n1 delivered them at 1.5 s; the consumer disconnected without acknowledging them, and they were never redelivered."},
+		"a power loss that a later message survived": {func(r *queueRun) {
+			abandon(r)
+			later := r.enqueue(1.8, "n1", 1)
+			r.inject(2, "power", "n1")(3)
+			r.dequeue(4, "n1", later...)
+		}, cause.NotRedelivered, "n1 delivered them at 1.5 s; the consumer"},
+		"a wipe before the redelivery": {func(r *queueRun) {
+			abandon(r)
+			r.inject(2, "wipe", "n1")(3)
+			r.serve(4, "n1")
+		}, cause.NeverCopied, "its disk was wiped"},
+		"a kill that may have lost them": {func(r *queueRun) {
+			abandon(r)
+			r.inject(2, "kill", "n1")(3)
+			r.serve(4, "n1")
+		}, cause.NotKnown, ""},
+	} {
+		t.Run(name, func(t *testing.T) { c.check(t, newQueueRun("n1"), "n1") })
+	}
+}
+
 func TestUndoneRemovalsNameTheirCrash(t *testing.T) {
 	remove := func(r *queueRun, at float64) []int64 {
 		values := r.enqueue(at, "n1", 2)
 		r.dequeue(at+0.5, "n1", values...)
 		return values
+	}
+	behindOthers := func(secondCrash string) func(*queueRun) {
+		return func(r *queueRun) {
+			removed, waiting := remove(r, 1), r.enqueue(1.8, "n1", 2)
+			r.inject(2, "power", "n1")(3)
+			r.dequeue(4, "n1", waiting...)
+			r.inject(5, secondCrash, "n1")(6)
+			r.dequeue(7, "n1", removed...)
+		}
 	}
 	for name, c := range map[string]queueCase{
 		"not the latest crash": {func(r *queueRun) {
@@ -348,6 +397,15 @@ func TestUndoneRemovalsNameTheirCrash(t *testing.T) {
 			r.inject(5, "power", "n1")(6)
 			r.dequeue(7, "n1", removed...)
 		}, cause.RemovalUndone, "at 1.5 s, and lost power at 5.0 s; n1 then"},
+		"both crashes, if they waited behind others": {behindOthers("power"), cause.RemovalUndone, "lost power at 2.0 s, and lost power at 5.0 s; n1 then"},
+		"not a power loss that dropped nothing":      {behindOthers("lossless power"), cause.RemovalUndone, "at 1.5 s, and lost power at 2.0 s; n1 then"},
+		"never only a power loss that dropped nothing": {func(r *queueRun) {
+			removed := remove(r, 1)
+			r.inject(2, "power", "n1")(3)
+			r.serve(4, "n1")
+			r.inject(5, "lossless power", "n1")(6)
+			r.dequeue(7, "n1", removed...)
+		}, cause.RemovalUndone, "lost power at 2.0 s, and lost power at 5.0 s; n1 then"},
 		"a failover": {func(r *queueRun) {
 			removed := remove(r, 1)
 			r.inject(2, "kill", "n1")(3)

@@ -80,21 +80,24 @@ func (r *raftRun) read(at float64, node string, value int64) {
 func (r *raftRun) inject(at float64, fault string, nodes ...string) (heal func(at float64)) {
 	r.faults++
 	e := map[string]histories.Event{
-		"partition": {Harm: histories.HarmNone, Traits: histories.CutsNetwork},
-		"pause":     {Harm: histories.HarmNone, Traits: histories.Freezes},
-		"kill":      {Harm: histories.HarmNone, Traits: histories.Crashes},
-		"restart":   {Harm: histories.HarmNone, Traits: histories.Restarts | histories.StopsCleanly},
-		"power":     {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
-		"fsync":     {Harm: histories.HarmWrites},
-		"wipe":      {Harm: histories.HarmDisk, Traits: histories.Crashes},
+		"partition":      {Harm: histories.HarmNone, Traits: histories.CutsNetwork},
+		"pause":          {Harm: histories.HarmNone, Traits: histories.Freezes},
+		"kill":           {Harm: histories.HarmNone, Traits: histories.Crashes},
+		"restart":        {Harm: histories.HarmNone, Traits: histories.Restarts | histories.StopsCleanly},
+		"power":          {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
+		"fsync":          {Harm: histories.HarmWrites},
+		"lossless power": {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
+		"wipe":           {Harm: histories.HarmDisk, Traits: histories.Crashes},
 	}[fault]
 	e.Strike = r.faults
 	r.At(seconds(at)).Did(histories.NewInject(fault, e, nodes...))
 	return func(until float64) {
 		op := histories.NewHeal(fault, e.Strike, nodes...)
 		op.Event.Apart = &histories.Apart{From: int64(seconds(at + 0.01)), To: int64(seconds(until))}
-		if fault == "power" {
+		if e.Harm == histories.HarmUnsynced {
 			op.Event.Dropped = &histories.Dropped{Nodes: nodes}
+		}
+		if fault == "power" {
 			for _, node := range nodes {
 				op.Event.Dropped.Files = append(op.Event.Dropped.Files, histories.DroppedFile{Node: node, Bytes: 100})
 			}

@@ -215,6 +215,8 @@ func (dg *diagnoser) explainLoss(d *Diagnosis) (ex *Explanation) {
 	}
 	if s := dg.EnqueueOf(d.Anomaly); ex != nil && s != nil {
 		ex.Opening.Offline = dg.WasSentOffline(s)
+	} else if s != nil {
+		ex = dg.explainMissingRedelivery(d.Anomaly)
 	}
 	if ex != nil && d.Ruling == judge.Forbidden {
 		ex.Remedy = "" // the effective settings should have prevented the loss

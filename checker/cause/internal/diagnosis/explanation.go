@@ -160,6 +160,7 @@ const (
 	RemovedReplicaElected = "removed-replica-elected"
 	SplitBrain            = "split-brain"
 	ConsumerOffline       = "consumer-offline"
+	NotRedelivered        = "not-redelivered"
 	RemovalUndone         = "removal-undone"
 	Overwritten           = "overwritten"
 	TopicGone             = "topic-gone"

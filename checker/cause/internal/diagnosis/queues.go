@@ -1,5 +1,5 @@
-// This file explains what only a queue can do: undo the removal of a message, and drop messages while
-// its consumers are disconnected. Its other losses have the causes of observed.go.
+// This file explains what only a queue can do: undo the removal of a message, fail to redeliver one, and
+// drop messages while its consumers are disconnected. Its other losses have the causes of observed.go.
 
 package diagnosis
 
@@ -33,6 +33,28 @@ func (dg *diagnoser) explainQueueLoss(a *checker.Anomaly, l *failover.QueueLoss)
 	}
 	if ex != nil && l.WasForwarded {
 		ex.Opening = fact.Fact{Kind: fact.AcknowledgedByAll}
+	}
+	return ex
+}
+
+// explainMissingRedelivery explains a message that a consumer abandoned, unless a takeover may have lost it since.
+func (dg *diagnoser) explainMissingRedelivery(a *checker.Anomaly) *Explanation {
+	l := dg.failovers.QueueLossOf(a)
+	if l == nil || l.MayFollowFault {
+		return nil
+	}
+	var last *recorded.Dequeue
+	for d := range dg.Run.Queue().Deliveries(l.Write.Value) {
+		last = d
+	}
+	if last == nil || !last.Abandoned {
+		return nil
+	}
+	ex := LossOf(NotRedelivered, fact.Fact{Kind: fact.DeliveredUnacked, Nodes: fact.On(last.Node)}, last.Call)
+	for fault := range dg.Run.Timeline.All(timeline.Between(last.Call, last.Return), timeline.On(last.Node), records.StopsProcess) {
+		if fault.From > last.Call { // the delivery was in flight
+			ex.Events = append(ex.Events, ex.Cite(dg.Run, fact.Injected, fault))
+		}
 	}
 	return ex
 }

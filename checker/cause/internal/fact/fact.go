@@ -56,6 +56,7 @@ const (
 	AcknowledgedByAll             // Offline: by the leaders of several terms, or by their followers
 	Stored                        // Nodes
 	Removed                       // Nodes: confirmed a consumer's removal of the messages from a queue
+	DeliveredUnacked              // Nodes: to a consumer that abandoned the messages
 	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
 	ServedWhenDeposed             // Nodes, Reason
 	ServedAsFollower              // Nodes: stale reads

@@ -46,6 +46,18 @@ type QueueLoss struct {
 	outlivedAt []*Takeover // those since its last delivery that a later message survived
 }
 
+// MissingAt returns a takeover by which the queue lacked the message, or nil. A node may run on after a disk
+// fault, and keep the message until it restarts.
+func (l *QueueLoss) MissingAt() *Takeover {
+	if l.Rollback == nil {
+		return nil
+	}
+	replacesProcess := func(t *Takeover) bool {
+		return t.To >= l.Rollback.To && (t.Restart == nil || records.StopsProcess(t.Restart))
+	}
+	return cmp.Or(search.First(l.suspects, replacesProcess), search.First(l.outlivedAt, replacesProcess), l.Rollback)
+}
+
 // QueueLossOf returns nil for any other anomaly, and in the analysis of group IDs.
 func (f *Finder) QueueLossOf(a *checker.Anomaly) *QueueLoss {
 	if l := f.queueLossOf(a); l != nil && f.MayUseProof() {
@@ -308,9 +320,9 @@ func (f *Finder) firstResponse(node string, since int64) int64 {
 	return first
 }
 
-// TakeoversBetween returns the takeovers that can have undone a removal before a redelivery. A restored
-// message is the oldest in the queue, so a takeover after which the queue served others for longer than
-// messages stay overtaken does not count, unless it is the last.
+// TakeoversBetween returns the takeovers that can have undone a removal before a redelivery. One does not count if
+// the queue had worked off all that it restored before the next. A power loss that dropped nothing replaces no
+// earlier takeover, and does not count after one that dropped data and may explain the redelivery.
 func (f *Finder) TakeoversBetween(removal, again *recorded.Dequeue) (between []*Takeover) {
 	for _, t := range f.Takeovers() {
 		followsRemoval := t.To > removal.Return && (t.Restart == nil || t.Restart.To >= removal.Return)
@@ -318,19 +330,41 @@ func (f *Finder) TakeoversBetween(removal, again *recorded.Dequeue) (between []*
 		if !followsRemoval || t.From > again.Return || !isInvolved {
 			continue
 		}
-		if n := len(between); n > 0 && f.deliveredWithin(between[n-1].To, t.StoppedAt-f.OvertakingTolerance()) {
+		n := len(between)
+		outlivedEarlier := n > 0 && f.deliveredNewMessage(between[n-1].From, t.StoppedAt-f.OvertakingTolerance())
+		switch _, droppedNothing := f.damageBefore(t); {
+		case outlivedEarlier && !droppedNothing:
 			between = nil
+		case n > 0 && !outlivedEarlier && droppedNothing:
+			if droppedData, _ := f.damageBefore(between[n-1]); droppedData {
+				continue
+			}
 		}
 		between = append(between, t)
 	}
 	return between
 }
 
-// deliveredWithin reports whether a queue delivered a message for the first time in a period.
-func (f *Finder) deliveredWithin(from, to int64) bool {
+// damageBefore reports whether the faults before a restart dropped data, and whether they were all power losses
+// that were measured to drop none.
+func (f *Finder) damageBefore(t *Takeover) (droppedData, droppedNothing bool) {
+	if t.Restart == nil {
+		return false, false
+	}
+	droppedNothing = true
+	for fault := range f.Run.Timeline.All(timeline.Between(t.StoppedAt, t.To), timeline.On(t.Leader), records.EndsProcess) {
+		files, measured := fault.Dropped.Of(t.Leader, 0)
+		droppedData = droppedData || len(files) > 0
+		droppedNothing = droppedNothing && fault.Harm == histories.HarmUnsynced && measured && len(files) == 0
+	}
+	return droppedData, droppedNothing
+}
+
+// deliveredNewMessage reports whether a queue delivered a message that was sent in the same period.
+func (f *Finder) deliveredNewMessage(from, to int64) bool {
 	q := f.Run.Queue()
 	for i := sort.Search(len(q.Dequeues), func(i int) bool { return q.Dequeues[i].Return >= from }); i < len(q.Dequeues) && q.Dequeues[i].Return <= to; i++ {
-		if d := &q.Dequeues[i]; d.IsDelivery() && q.FirstDelivery(d.Value) == d {
+		if d := &q.Dequeues[i]; d.IsDelivery() && q.Enqueue(d.Value) != nil && q.Enqueue(d.Value).Call >= from {
 			return true
 		}
 	}

@@ -40,9 +40,9 @@ func (f *Finder) queueOnset(a *checker.Anomaly) *Onset {
 		o.FirstBad = Sightingf(last.Time, last.Node, "the drain ended on %s without message %d", recorded.OrSystem(last.Node), s.Value)
 	}
 	drainEnd := o.FirstBad
-	switch other := f.Overtaking(s); {
-	case l.Rollback != nil && l.Rollback.To > s.Return:
-		o.FirstBad = Sightingf(l.Rollback.To, l.Rollback.Leader, "%s served the queue without message %d", l.Rollback.Leader, s.Value)
+	switch other, t := f.Overtaking(s), l.MissingAt(); {
+	case t != nil && t.To > s.Return:
+		o.FirstBad = Sightingf(t.To, t.Leader, "%s served the queue without message %d", t.Leader, s.Value)
 	case l.GoneBy < o.FirstBad.At && l.GoneBy > other.Return+f.OvertakingTolerance(): // a fault may have delayed it
 		o.FirstBad = Sightingf(l.GoneBy, other.Node, "%s had delivered later messages, and never message %d",
 			recorded.OrSystem(other.Node), s.Value)
