@@ -113,10 +113,16 @@ func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
 	lostIn := func(fault func(builder)) func(builder) {
 		return func(h builder) { enqueue(h, 7); fault(h); drain(h) }
 	}
+	abandon := func(h builder) { deliverWeakly(h.At(now(h)+5*sec), 2, 7, histories.CodeAbandoned) }
+	resubscribe := func(h builder) { enqueue(h, 8); deliver(h, 2, 8) }
 	allowed, forbidden := []string{"1 lost-write allowed"}, []string{"1 lost-write forbidden"}
 	runScenarios(t, map[string]scenario{
-		"sent before the power loss": {plain, lostIn(losePower), allowed},
-		"sent after the restart":     {plain, func(h builder) { losePower(h); enqueue(h, 7); drain(h) }, forbidden},
+		"abandoned after the power loss":   {plain, lostIn(func(h builder) { losePower(h); abandon(h) }), forbidden},
+		"abandoned before it":              {plain, lostIn(func(h builder) { abandon(h); losePower(h) }), allowed},
+		"abandoned by a new subscription":  {subscribed, lostIn(func(h builder) { losePower(h); resubscribe(h); h.Dequeue(2).Fail(); abandon(h) }), forbidden},
+		"prefetched before the power loss": {subscribed, lostIn(func(h builder) { resubscribe(h); losePower(h); abandon(h) }), allowed},
+		"sent before the power loss":       {plain, lostIn(losePower), allowed},
+		"sent after the restart":           {plain, func(h builder) { losePower(h); enqueue(h, 7); drain(h) }, forbidden},
 		"sent before the node was seen to be ready": {plain, func(h builder) {
 			stop(h, histories.HarmUnsynced, histories.Crashes, func() { enqueue(h, 7) })
 			drain(h)

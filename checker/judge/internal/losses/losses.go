@@ -112,14 +112,16 @@ type List struct {
 	parts     map[int32]*partitionLog
 	exempt    []*Loss // the losses that are not forbidden
 
-	loggedTimes intervals.Index       // parallel to logged: when the entries were stored
-	exemptByLog map[logKey]*logLosses // filled on demand, and cleared when exempt changes
+	loggedTimes    intervals.Index       // parallel to logged: when the entries were stored
+	deliveredAfter map[int64]int64       // see abandonedMessages
+	exemptByLog    map[logKey]*logLosses // filled on demand, and cleared when exempt changes
 }
 
 // Find lists and rules on the losses of a run. resolved holds the guarantee's exemptions for that
 // run.
 func Find(run *recorded.Run, guarantee *contract.Promise, resolved contract.Contract, report *checker.Report, lifetimes *txnlife.Index) *List {
 	ls := &List{
+		deliveredAfter:    abandonedMessages(run, guarantee),
 		mechanismAnalyzer: newMechanismAnalyzer(run, guarantee),
 		lifetimes:         lifetimes,
 		records:           recordMap[*Loss]{run: run.Whole()},

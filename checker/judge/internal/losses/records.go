@@ -124,6 +124,7 @@ func (ls *List) reportedWrite(a *checker.Anomaly) lostWrite {
 	w.candidate.belowLogStart = a.Kind == retention.Premature
 	w.send, w.Group = ls.run.SendOf(w.value), ls.Group(a.Part)
 	w.Began, w.Seen = Period(ls.run, a)
+	w.Began = max(w.Began, ls.deliveredAfter[w.value])
 	if w.send != noSend {
 		s := &ls.run.Sends[w.send]
 		w.sent, w.presentAt = s.Call, s.Call
