@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // pollInterval is how long (ns) after an unsuccessful dequeue its consumer counts as still asking.
@@ -186,9 +187,9 @@ func (c *deliveryCheck) checkGap(gap deliveryGap, waiting *recorded.Send, during
 	overdue := &gap.attempts[sort.Search(len(gap.attempts), func(i int) bool {
 		return unexplainedAt(gap.attempts[i].Return) > int64(c.Budget)
 	})]
-	explanation := fmt.Sprintf("the queue delivered nothing from %s to %s, although %d dequeues were attempted, and "+
+	explanation := fmt.Sprintf("the queue delivered nothing from %s to %s, although %s attempted, and "+
 		"message %d had been waiting since %s; no fault explains %s of that",
-		histories.Seconds(during.From), histories.Seconds(during.Until), len(gap.attempts), waiting.Value,
+		histories.Seconds(during.From), histories.Seconds(during.Until), text.CountOf(len(gap.attempts), "dequeue was", "dequeues were"), waiting.Value,
 		histories.Seconds(waiting.Return), histories.Seconds(unexplained))
 	if !last.Succeeded() && last.Done != histories.Unset {
 		explanation += "; the last dequeue failed: " + c.run.Op(last.Done).Err

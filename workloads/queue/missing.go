@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // drainWait is how long the queue must stay empty before a missing message counts as lost.
@@ -211,6 +212,8 @@ func withoutTaken(messages []*recorded.Send, deadlines []int64) (left []*recorde
 	return left, taken
 }
 
+func describeMissing(n int) string { return text.CountOf(n, "message is", "messages are") + " missing" }
+
 // reportLost reports acknowledged messages that were never consumed. Indeterminate dequeues account for
 // a number of others.
 func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeriod) {
@@ -221,26 +224,26 @@ func (an *analysis) reportLost(lost []*recorded.Send, taken int, empty emptyPeri
 		an.res.Reason = "the queue was not drained at the end of the run"
 		return
 	case len(lost) > 0 && !empty.waited:
-		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain did not wait %v for their redelivery",
-			len(lost), drainWait(an.guarantee))
+		an.res.Reason = fmt.Sprintf("%s, but the drain did not wait %v for a redelivery", describeMissing(len(lost)), drainWait(an.guarantee))
 		return
 	case len(lost) > 0 && empty.mayHang:
-		an.res.Reason = fmt.Sprintf("%d messages are missing, but the drain's subscription may hang: the broker does not "+
-			"confirm one, and it delivered no new message", len(lost))
+		an.res.Reason = describeMissing(len(lost)) + ", but the drain's subscription may hang: the broker does not " +
+			"confirm one, and it delivered no new message"
 		return
 	case slices.ContainsFunc(lost, isLast) && an.hasStalled():
-		an.res.Reason = fmt.Sprintf("%d messages are missing, but the queue has stalled before, and may still have them", len(lost))
+		an.res.Reason = describeMissing(len(lost)) + ", but the queue has stalled before, and may still have " + text.Plural(len(lost), "it", "them")
 		return
 	}
 	missing := len(lost)
 	if lost = slices.DeleteFunc(lost, empty.mayBeHeld); len(lost) < missing {
-		an.res.Reason = fmt.Sprintf("%d messages are missing, but a connection that was closed while the clients were cut off "+
-			"may have held them until %s; let the load continue for longer after the heal",
-			missing-len(lost), histories.Seconds(empty.heldUntil+int64(an.guarantee.RedeliveryTimeout())))
+		an.res.Reason = fmt.Sprintf("%s, but a connection that was closed while the clients were cut off "+
+			"may have held %s until %s; let the load continue for longer after the heal",
+			describeMissing(missing-len(lost)), text.Plural(missing-len(lost), "it", "them"),
+			histories.Seconds(empty.heldUntil+int64(an.guarantee.RedeliveryTimeout())))
 	}
 	var caveat string
 	if taken > 0 {
-		caveat = fmt.Sprintf(" (%d messages are missing, and indeterminate dequeues can account for only %d)", missing+taken, taken)
+		caveat = fmt.Sprintf(" (%s, and indeterminate dequeues can account for only %s)", describeMissing(missing+taken), text.Thousands(taken))
 	}
 	for _, m := range lost {
 		outcome, hint := "never dequeued", ""
