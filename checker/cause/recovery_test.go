@@ -172,3 +172,20 @@ func TestLossesInTheRecoveryOfALog(t *testing.T) {
 		})
 	}
 }
+
+// n1 and n2 are killed, and n2 truncates the message at its restart, before it takes over.
+func TestALossIsCutOffOnlyIfACopyOutlastedTheRecovery(t *testing.T) {
+	for want, truncating := range map[string][]string{cause.CutOff: {"n2"}, cause.LostInRecovery: {"n1", "n2"}} {
+		r := newQueueRun("n1", "n2")
+		r.serve(0.5, "n1")
+		lost := r.enqueueStored(1, "n1", 1, true)
+		r.store(1.1, lost[0], true, "n2")
+		r.inject(2, "kill", "n1", "n2")(3)
+		for _, node := range truncating {
+			r.disk = append(r.disk, disktrace.Record{Time: 29e8, Node: node, Kind: disktrace.KindTruncate, File: 1, Numbers: lost})
+		}
+		r.serve(4, "n2")
+		c := r.incidents(t, "n2")[0].Cause
+		require.Equal(t, want, c.Name, c.Text)
+	}
+}

@@ -72,6 +72,8 @@ var corrections = []correction{
 	{promotedBeforeLoss, "3f75ddff", []string{"4f99b478-hunt-log"}, lossAfterPromotion},
 	{promotedBeforeLoss, "42f284bc", []string{"4f99b478-hunt-log"}, locationAfterPromotion},
 	{promotedBeforeLoss, "3f75ddff", []string{"4f99b478-hunt-log"}, locationAfterPromotion},
+	{lostInRecovery, "3f75ddff", []string{"3f75ddff-hunt-loss"}, logDeletedOnFiveNodes},
+	{lostInRecovery, "3f75ddff", []string{"3f75ddff-hunt-loss+2"}, logDeletedOnThreeNodes},
 	{queueHasCauses, "5185948e", queueRun, queueCauses},
 	{queueHasCauses, "4f99b478", queueRun, queueCauses},
 	{queueHasCauses, "4f99b478", queueRun, queueIncidents},

@@ -210,8 +210,8 @@ func (dg *diagnoser) explainLoss(d *Diagnosis) (ex *Explanation) {
 	if ex == nil || ex.Cause == CutOff {
 		ex = cmp.Or(dg.explainSplitBrainLoss(d.Anomaly), ex)
 	}
-	if ex == nil {
-		ex = dg.explainLossInRecovery(d.Anomaly)
+	if ex == nil || ex.Cause == CutOff && dg.wasRemovedEverywhere(d.Anomaly, ex.Origin.Rollback) {
+		ex = cmp.Or(dg.explainLossInRecovery(d.Anomaly), ex)
 	}
 	if s := dg.EnqueueOf(d.Anomaly); ex != nil && s != nil {
 		ex.Opening.Offline = dg.WasSentOffline(s)

@@ -4,6 +4,7 @@
 package diagnosis
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/assay-project/assay/checker"
@@ -37,6 +38,16 @@ func (dg *diagnoser) explainLossInRecovery(a *checker.Anomaly) *Explanation {
 		return dg.explainRecovery(w, members[0], nil)
 	}
 	return nil
+}
+
+// wasRemovedEverywhere reports whether no disk still had a lost write at its rollback, which may be nil.
+func (dg *diagnoser) wasRemovedEverywhere(a *checker.Anomaly, rollback *evidence.LogEnd) bool {
+	w := dg.WriteOf(a)
+	if w == nil || rollback == nil {
+		return false
+	}
+	copies := slices.Collect(maps.Values(fates.Of(dg.Run, w, rollback.To)))
+	return !slices.ContainsFunc(copies, func(c fates.Copy) bool { return c.Fate == fates.Intact })
 }
 
 // explainRecovery explains a write that a node went on without. If no rollback shows when it did, the proof is
