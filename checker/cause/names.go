@@ -50,7 +50,7 @@ func Meanings() []Meaning {
 		{TopicGone, "The cluster no longer has the topic, although the run did not delete it."},
 		{RemovedByRetention, "The log start offset moved past messages that should have been retained."},
 		{ConsumerOffline, "A queue lost messages that waited for a disconnected consumer, and no restart or failover explains that."},
-		{NotRedelivered, "A consumer received messages and disconnected without acknowledging them, and the queue did not deliver them again in time."},
+		{NotRedelivered, "A consumer received messages and disconnected without acknowledging them, and no consumer received them again in time."},
 		{AnsweredBeforeStored, "A node acknowledged messages that were not in its log."},
 		{EarlyAck, "A node acknowledged or served messages before they had the guaranteed copies."},
 		{SkippedByReader, "The log has the messages, but a consumer or its group skipped them."},

@@ -346,7 +346,7 @@ func TestLossesOfAbandonedMessages(t *testing.T) {
 	}
 	for name, c := range map[string]queueCase{
 		"no fault": {abandon, cause.NotRedelivered,
-			"2 messages were lost: n1 delivered them at 1.5 s; the consumer disconnected without acknowledging them, and they were not redelivered before the drain ended."},
+			"2 messages were lost: n1 delivered them at 1.5 s; the consumer disconnected without acknowledging them, and no consumer received them again before the drain ended."},
 		"a power loss that a later message survived": {func(r *queueRun) {
 			abandon(r)
 			later := r.enqueue(1.8, "n1", 1)

@@ -117,7 +117,12 @@ func TestCrashExcusesOnlyWhatItCanLose(t *testing.T) {
 	resubscribe := func(h builder) { enqueue(h, 8); deliver(h, 2, 8) }
 	allowed, forbidden := []string{"1 lost-write allowed"}, []string{"1 lost-write forbidden"}
 	runScenarios(t, map[string]scenario{
-		"abandoned after the power loss":   {plain, lostIn(func(h builder) { losePower(h); abandon(h) }), forbidden},
+		"abandoned after the power loss": {plain, lostIn(func(h builder) { losePower(h); abandon(h) }), forbidden},
+		"abandoned after an indeterminate dequeue has ended": {plain, func(h builder) {
+			h.Dequeue(3).Info()
+			kill(h)
+			lostIn(func(h builder) { losePower(h); abandon(h) })(h)
+		}, forbidden},
 		"abandoned before it":              {plain, lostIn(func(h builder) { abandon(h); losePower(h) }), allowed},
 		"abandoned by a new subscription":  {subscribed, lostIn(func(h builder) { losePower(h); resubscribe(h); h.Dequeue(2).Fail(); abandon(h) }), forbidden},
 		"prefetched before the power loss": {subscribed, lostIn(func(h builder) { resubscribe(h); losePower(h); abandon(h) }), allowed},

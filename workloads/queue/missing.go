@@ -11,7 +11,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
 )
@@ -114,7 +113,7 @@ func (an *analysis) checkMissing() {
 	if n := len(unconsumed[histories.Weak]); n > 0 {
 		an.res.Figures["weak_lost"] = float64(n)
 	}
-	empty, deadlines := an.findEmptyPeriod(), an.indeterminateDeadlines()
+	empty, deadlines := an.findEmptyPeriod(), an.run.IndeterminateDequeueDeadlines()
 	var lost []*recorded.Send
 	for outcome, messages := range unconsumed { // an indeterminate dequeue may have taken one with any outcome
 		left, taken := withoutTaken(messages, deadlines)
@@ -150,50 +149,6 @@ func (an *analysis) lastDelivery(value int64) (last *recorded.Dequeue) {
 		last = d
 	}
 	return last
-}
-
-// indeterminateDeadlines returns until when (ns) each indeterminate dequeue may have taken effect, in
-// ascending order. Only a restart of every node ends a request that its client has given up.
-func (an *analysis) indeterminateDeadlines() (deadlines []int64) {
-	var restarts timeline.Timeline
-	for i := range an.Dequeues {
-		d := &an.Dequeues[i]
-		if d.Type != histories.Info {
-			continue
-		}
-		if deadlines == nil {
-			restarts = an.restartsOfAll()
-		}
-		deadline := int64(histories.Never)
-		if fault := restarts.First(timeline.Since(d.Return), func(s *histories.Strike) bool { return s.From > d.Return }); fault != nil {
-			deadline = fault.To
-		}
-		deadlines = append(deadlines, deadline)
-	}
-	slices.Sort(deadlines)
-	return deadlines
-}
-
-// restartsOfAll returns the healed faults that ended the process of every node that is a member, or
-// that a client has used.
-func (an *analysis) restartsOfAll() timeline.Timeline {
-	const endsProcess = histories.Crashes | histories.Restarts | histories.StopsCleanly
-	nodes := slices.Clone(an.run.Events.Groups()[0])
-	add := func(node string) {
-		if node != "" && !slices.Contains(nodes, node) {
-			nodes = append(nodes, node)
-		}
-	}
-	for i := range an.Enqueues {
-		add(an.Enqueues[i].Node)
-	}
-	for i := range an.Dequeues {
-		add(an.Dequeues[i].Node)
-	}
-	return an.run.Timeline.Where(timeline.With(endsProcess), (*histories.Strike).Felt, func(s *histories.Strike) bool {
-		sparesNode := slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(s.Nodes, node) })
-		return s.Healed() && len(nodes) > 0 && !sparesNode
-	})
 }
 
 // withoutTaken returns the messages, oldest first, that remain if each indeterminate dequeue took one

@@ -69,7 +69,7 @@ func (p pronouns) template(f *fact.Fact) string {
 		fact.AcknowledgedByAll: "{they were} acknowledged" + offline,
 		fact.Removed:           "{nodes} confirmed {their} removal",
 		fact.DeliveredUnacked: "{nodes} delivered {them}{when}; the consumer disconnected without acknowledging {them}, " +
-			"and {they were} not redelivered before the drain ended",
+			"and no consumer received {them} again before the drain ended",
 		fact.Stored:            "{nodes} stored {them}",
 		fact.Served:            "{nodes} served {them} to a consumer" + onlyIf(f.OneCopy, " before replication") + "{reason}",
 		fact.ServedWhenDeposed: "{nodes} still served " + cmp.Or(onlyIf(p.register, "reads"), "consumers") + "{reason}",
