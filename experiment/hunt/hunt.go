@@ -199,7 +199,7 @@ type completedRun struct {
 	openFailures int           // that --accept does not cover
 	isStarved    bool          // see markIfStarved
 	isShrunk     bool          // it is a rerun of a plan that was shrunk
-	// firstRerun is closed once the groups that the run opened have had their first rerun. It is nil if it opened none.
+	// firstRerun is closed once the groups that the run opened have had their first rerun. It is nil if none is urgent.
 	firstRerun <-chan struct{}
 	keptAs     string // the name of a copy in a group's directory, if there is one
 }

@@ -42,13 +42,18 @@ const (
 )
 
 // startInvestigations investigates the groups that one run opened. They have the same plan, so they
-// share their first rerun, after which the returned channel is closed. Until the list of decisive episodes is
-// done, only the groups of its own runs get that rerun, and nothing more.
-func (h *hunter) startInvestigations(ctx context.Context, run *completedRun, groups []*Group) <-chan struct{} {
+// share their first rerun, after which run.firstRerun is closed. Until the list of decisive episodes is done,
+// only its own failures get that rerun, unless an earlier night has reported them, and nothing more.
+func (h *hunter) startInvestigations(ctx context.Context, run *completedRun, groups []*Group) {
 	a, done := h.scheduler.announceFirstRerun()
 	rerunDone, shorter := make(chan struct{}), h.onlyFailedEpisodes(run, groups)
+	hasNewFailure := slices.ContainsFunc(groups, func(g *Group) bool { return !h.result.isOngoing(g) })
+	precedesList := run.kind == kindSearch && (hasNewFailure || run.isControl())
+	if precedesList {
+		run.firstRerun = rerunDone
+	}
 	h.investigations.Go(func() {
-		if run.kind != kindSearch {
+		if !precedesList {
 			<-h.listDone
 		}
 		if shorter != nil {
@@ -63,7 +68,6 @@ func (h *hunter) startInvestigations(ctx context.Context, run *completedRun, gro
 			h.investigations.Go(func() { h.investigate(ctx, g) })
 		}
 	})
-	return rerunDone
 }
 
 // onlyFailedEpisodes returns the plan of a long run of the list, without the episodes that had no part in the

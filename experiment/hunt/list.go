@@ -37,10 +37,17 @@ type ListEntry struct {
 	Why      string   `json:"why,omitempty"`    // explains the status
 	Groups   []string `json:"groups,omitempty"` // of the failures that it may have caused
 	Seed     uint64   `json:"seed,omitempty"`   // of its last run
+	// LastTried is the last of the earlier nights that ran it, perhaps with another build.
+	LastTried time.Time `json:"last_tried,omitzero"`
 
-	planned  nemesis.DecisiveEpisode
-	attempts int
-	isDone   bool
+	planned           nemesis.DecisiveEpisode
+	task              *listTask
+	stage             stage
+	attempts          int
+	isRunning, isDone bool
+	missedState       bool // a state or disk step that it waited for
+	precededFailure   bool // it took place, but a later episode's failure left it without a verdict
+	isOnlyRemembered  bool // an earlier night has learned it, and this one has not
 }
 
 // Values of ListEntry.Status.

@@ -4,6 +4,7 @@ package hunt
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,16 +12,11 @@ import (
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/internal/steplearn"
 	"github.com/assay-project/assay/internal/records/crashsteps"
-	"github.com/assay-project/assay/nemesis"
 )
 
-const (
-	// crashesPerRun shares the start of a cluster among episodes, and still lets several runs proceed at once.
-	crashesPerRun = 3
-	// crashShare is the part of the budget in which such runs may start. A server can have hundreds of kinds of
-	// step, and the reruns and the random search wait for the list.
-	crashShare = 0.75
-)
+// crashShare is the part of the budget in which runs with crash episodes may start. A server can have hundreds of
+// kinds of step, and shrinking and the random search wait for the list.
+const crashShare = 0.8
 
 // crashTask is what a listTask with crash episodes has in addition.
 type crashTask struct {
@@ -50,34 +46,57 @@ func (su *setup) isSizeStated() bool {
 	return slices.Contains(su.Spec.Pinned, "nodes") || su.Spec.Nodes != su.catalog.Default().Nodes
 }
 
-// addCrashes adds tasks with the named episodes, and reports whether any applies. A survey that must precede
-// another is added only if it applies.
+// addCrashes adds the named episodes that the list lacks, and reports whether any applies. A survey that must
+// precede another is added only if it applies.
 func (h *hunter) addCrashes(c *Configuration, nodes int, crash crashTask, names []string) (anyApplies bool) {
 	var needReplicas []string
-	for batch := range slices.Chunk(names, crashesPerRun) {
-		t := &listTask{config: c, nodes: nodes, crash: &crash}
-		spec := t.spec(h.nextSeed(), nil)
-		for _, name := range batch {
-			spec.Nemesis = append(spec.Nemesis, nemesis.Swarm+"/"+name)
-		}
-		episodes, _ := spec.DecisiveEpisodes() // the configuration may need more nodes
-		applies := slices.ContainsFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted == "" })
-		if !applies && crash.then != nil {
+	for _, name := range names {
+		isSurvey := slices.Contains(crashsteps.Surveys(), name)
+		if listed := h.result.List.entryOf(c, name); listed != nil && !isSurvey {
+			listed.isOnlyRemembered = false
 			continue
 		}
-		anyApplies, h.list.tasks = anyApplies || applies, append(h.list.tasks, t)
-		for _, e := range episodes {
-			if e.Omitted != "" && nodes != c.listSpec.Nodes { // with replicas, the guarantee may cover it
-				needReplicas = append(needReplicas, e.Name)
-			} else {
-				h.addEntry(t, e)
-			}
+		t := find(h.list.tasks, func(t *listTask) bool { return t.takes(c, nodes, &crash, isSurvey) })
+		isNewTask := t == nil
+		if isNewTask {
+			t = &listTask{config: c, nodes: nodes, crash: &crash}
 		}
+		episodes, err := t.spec(h.nextSeed(), []*ListEntry{{Episode: name}}).DecisiveEpisodes()
+		if err != nil { // the configuration may need more nodes
+			continue
+		}
+		e := episodes[0]
+		if e.Omitted != "" && nodes != c.listSpec.Nodes { // with replicas, the guarantee may cover it
+			if !isSurvey {
+				needReplicas = append(needReplicas, name)
+			}
+			continue
+		}
+		if isNewTask {
+			h.list.tasks = append(h.list.tasks, t)
+		}
+		h.addEntry(t, e)
+		anyApplies = anyApplies || e.Omitted == ""
 	}
 	if len(needReplicas) > 0 {
 		h.addCrashes(c, c.listSpec.Nodes, crash, needReplicas)
 	}
 	return anyApplies
+}
+
+// entryOf returns a configuration's first entry with an episode, or nil.
+func (l *List) entryOf(c *Configuration, episode string) *ListEntry {
+	return find(l.Entries, func(e *ListEntry) bool { return e.task.config == c && e.Episode == episode })
+}
+
+// takes reports whether a crash episode belongs to the task. Surveys have tasks of their own.
+func (t *listTask) takes(c *Configuration, nodes int, crash *crashTask, isSurvey bool) bool {
+	hasSameCluster := t.crash != nil && t.config == c && t.nodes == nodes && maps.Equal(t.crash.options, crash.options)
+	return hasSameCluster && t.isSurvey() == isSurvey
+}
+
+func (t *listTask) isSurvey() bool {
+	return slices.Contains(crashsteps.Surveys(), t.entries[0].Episode)
 }
 
 // needsMoreNodes reports whether the survey of a single node, which the user did not ask for, had an error before
@@ -109,16 +128,9 @@ func (h *hunter) learnCrashes(lr *listRun, run *completedRun) {
 		learned = append(learned, e.Name())
 	}
 	h.addCrashes(t.config, t.nodes, next, learned)
-}
-
-// crashCost orders the tasks that crash at disk steps: a smaller cluster is faster. Other tasks come before them,
-// and so do the surveys, because they extend the list.
-func (t *listTask) crashCost() int {
-	isSurvey := func(e *ListEntry) bool { return slices.Contains(crashsteps.Surveys(), e.Episode) }
-	if t.crash == nil || slices.ContainsFunc(t.entries, isSurvey) {
-		return 0
+	if t.isSurvey() {
+		h.addPastCrashes(t, next)
 	}
-	return t.nodes
 }
 
 // hasTimeForCrashes reports whether another run with crash episodes may start.

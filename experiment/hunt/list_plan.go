@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/internal/records/crashsteps"
+	"github.com/assay-project/assay/internal/trends/memory"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -20,10 +22,12 @@ const (
 	assumedOverhead = 15 * time.Second
 	// restartShare is the part of the overhead that the restart of a node is expected to take.
 	restartShare = 0.6
+
+	controlPurpose = "No fault is injected."
 )
 
-// listTask is the part of the list for one configuration and cluster size. Its control runs first. One cluster
-// then serves all its episodes, unless the cluster fails or the budget is too small.
+// listTask is the part of the list for one configuration and cluster size. Its control runs first. Its
+// episodes then share as few clusters as nextBatch and the budget allow.
 type listTask struct {
 	config  *Configuration
 	nodes   int
@@ -33,6 +37,9 @@ type listTask struct {
 	// hasWholeList marks the first task of a mode. The crash episodes follow its control.
 	hasWholeList bool
 	crash        *crashTask // nil unless its episodes crash at disk steps
+	// With crash, episodesRun counts the episodes of its passing runs, and spent is their duration.
+	episodesRun int
+	spent       time.Duration
 }
 
 // listProgress is the state of the list that is not a part of the result.
@@ -42,18 +49,12 @@ type listProgress struct {
 	// read back and to stop.
 	overhead time.Duration
 	longest  time.Duration // of all runs
+	// lastHadCrashes means that the run which started last has crash episodes.
+	lastHadCrashes bool
 }
 
 func (t *listTask) pending() []*ListEntry {
 	return slices.DeleteFunc(slices.Clone(t.entries), func(e *ListEntry) bool { return e.isDone })
-}
-
-// turn orders the tasks: all controls come first, and then the tasks that have had the fewest runs.
-func (t *listTask) turn() int {
-	if pending := t.pending(); len(pending) > 0 && pending[0].isControl() {
-		return -1
-	}
-	return t.runs
 }
 
 func (t *listTask) spec(seed uint64, entries []*ListEntry) experiment.Resolved {
@@ -94,11 +95,37 @@ func (h *hunter) planList() error {
 		}
 		modes := slices.DeleteFunc(slices.Clone(all), func(other *Configuration) bool { return !hasWorkload(other) })
 		turn := h.nextSeed() + uint64(i/len(modes))
-		if err := h.addEpisodes(modes[turn%uint64(len(modes))], false); err != nil {
+		c = modes[turn%uint64(len(modes))]
+		if twin := h.withSameCalls(c); twin != nil {
+			why := "the " + twin.Workload + " workload makes the same client calls"
+			h.addEntry(h.addTask(c, c.listSpec.Nodes), nemesis.DecisiveEpisode{Name: controlName, Why: controlPurpose, Omitted: why})
+		} else if err := h.addEpisodes(c, false); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// withSameCalls returns a configuration in the list whose workload makes all the client calls of c's, or nil. In
+// real time, only the random search then has c, unless the user has asked for its workload.
+func (h *hunter) withSameCalls(c *Configuration) *Configuration {
+	calls, err := c.listSpec.Functions()
+	if err != nil || h.virtual || h.isStandard(c) || slices.Contains(h.Workloads, c.Workload) {
+		return nil
+	}
+	for _, t := range h.list.tasks {
+		others, _ := t.config.listSpec.Functions() // its run reports an error
+		isMissing := func(call string) bool { return !slices.Contains(others, call) }
+		if t.hasWholeList && t.config.Mode == c.Mode && !slices.ContainsFunc(calls, isMissing) {
+			return t.config
+		}
+	}
+	return nil
+}
+
+// isStandard reports whether the standard test uses a configuration's workload.
+func (su *setup) isStandard(c *Configuration) bool {
+	return slices.ContainsFunc(su.catalog.Workloads, func(w experiment.Workload) bool { return w.Name == c.Workload && w.Standard })
 }
 
 func (h *hunter) hasTask(matches func(*Configuration) bool) bool {
@@ -111,22 +138,36 @@ func (h *hunter) addTask(c *Configuration, nodes int) *listTask {
 	return t
 }
 
-func (h *hunter) addEntry(t *listTask, e nemesis.DecisiveEpisode) {
+func (h *hunter) addEntry(t *listTask, e nemesis.DecisiveEpisode) *ListEntry {
 	entry := &ListEntry{
-		Mode: t.config.Mode, Workload: t.config.Workload, Nodes: t.nodes, Episode: e.Name, Purpose: e.Why, Status: statusNotRun, planned: e,
+		Mode: t.config.Mode, Workload: t.config.Workload, Nodes: t.nodes, Episode: e.Name, Purpose: e.Why, Status: statusNotRun,
+		planned: e, task: t,
 	}
 	if disk := h.Spec.Options["disk"]; disk == "posix" {
 		entry.Disk = disk
+	}
+	switch {
+	case entry.isControl():
+		entry.stage = stageControl
+	case slices.Contains(crashsteps.Surveys(), e.Name):
+		entry.stage = stageSurvey
+	default:
+		entry.stage = stageRest
+	}
+	key, past := h.keyOf(entry), h.pastList()
+	if i := slices.IndexFunc(past, func(item memory.ListItem) bool { return item.ListKey == key }); i >= 0 {
+		entry.LastTried = past[i].Tried
 	}
 	if e.Omitted != "" {
 		entry.finish(statusNotApplicable, e.Omitted)
 	}
 	t.entries, h.result.List.Entries = append(t.entries, entry), append(h.result.List.Entries, entry)
+	return entry
 }
 
 func (h *hunter) addControl(c *Configuration) *listTask {
 	t := h.addTask(c, c.listSpec.Nodes)
-	h.addEntry(t, nemesis.DecisiveEpisode{Name: controlName, Why: "No fault is injected."})
+	h.addEntry(t, nemesis.DecisiveEpisode{Name: controlName, Why: controlPurpose})
 	return t
 }
 
@@ -138,20 +179,20 @@ func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 	if err != nil {
 		return err
 	}
-	isStandard := slices.ContainsFunc(h.catalog.Workloads, func(w experiment.Workload) bool { return w.Name == c.Workload && w.Standard })
-	if wholeList || isStandard {
+	isStandard := wholeList || h.isStandard(c)
+	if isStandard {
 		if err := h.result.addPromises(c); err != nil {
 			return err
 		}
 	}
+	length := shortListLength
+	if isStandard {
+		length = standardListLength
+	}
+	if slices.ContainsFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == nemesis.OfflineConsumer }) {
+		length++
+	}
 	if !wholeList {
-		length := shortListLength
-		if isStandard {
-			length = standardListLength
-		}
-		if slices.ContainsFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Name == nemesis.OfflineConsumer }) {
-			length++
-		}
 		episodes = slices.DeleteFunc(episodes, func(e nemesis.DecisiveEpisode) bool { return e.Omitted != "" })
 		episodes = episodes[:min(len(episodes), length)]
 	}
@@ -164,7 +205,9 @@ func (h *hunter) addEpisodes(c *Configuration, wholeList bool) error {
 	var pair *listTask
 	for i, e := range episodes {
 		if needsPair := e.Omitted != "" && i < len(inPair) && inPair[i].Omitted == ""; !needsPair {
-			h.addEntry(t, e)
+			if entry := h.addEntry(t, e); isStandard && i < length && !h.virtual {
+				entry.stage = stageStandard
+			}
 			continue
 		}
 		if pair == nil {
@@ -183,53 +226,58 @@ func (h *hunter) estimate(entries ...*ListEntry) time.Duration {
 	overhead := cmp.Or(h.list.overhead, assumedOverhead)
 	total := overhead
 	for _, e := range entries {
+		if pace := e.task.pace(); pace > 0 {
+			total += pace
+			continue
+		}
 		total += e.planned.Duration + time.Duration(restartShare*float64(e.planned.Restarts)*float64(overhead))
 	}
 	return total
 }
 
-// nextEntries returns the entries for a task's next run: its control, or as many episodes as can run to their
-// end. A control must leave time for an episode. If the list does not fit into the budget, each task gets its
-// share, so that no mode or workload is left out.
-func (h *hunter) nextEntries(t *listTask) []*ListEntry {
-	pending := t.pending()
-	if len(pending) > 0 && pending[0].isControl() {
-		if h.fitsInBudget(h.estimate() + h.estimate(pending[1:min(2, len(pending))]...)) {
-			return pending[:1]
-		}
-		return nil
-	}
-	if len(pending) > 0 && pending[0].planned.IsFinal && pending[0].attempts > 0 {
-		pending = pending[:1] // an exemption that it caused may have left the other episodes without a verdict
-	}
-	if t.crash != nil {
-		if !h.hasTimeForCrashes() || !h.fitsInBudget(h.estimate(pending...)) {
+// pace returns how long an episode of a task with crash steps has taken on average, or else 0.
+func (t *listTask) pace() time.Duration { return t.spent / time.Duration(max(1, t.episodesRun)) }
+
+// trimToBudget returns as many entries of a turn as can run to their end. A control must leave time for an
+// episode. If the list does not fit into the budget, each task gets its share, so that no mode or workload is left out.
+func (h *hunter) trimToBudget(turn nextTurn) []*ListEntry {
+	entries, share := turn.entries, h.timeLeft()
+	switch {
+	case entries[0].isControl():
+		pending := turn.task.pending()
+		if !h.fitsInBudget(h.estimate() + h.estimate(pending[1:min(2, len(pending))]...)) {
 			return nil
 		}
-		return pending
+	case turn.task.crash != nil:
+		if !h.hasTimeForCrashes() {
+			return nil
+		}
+	default:
+		competes := func(e *ListEntry) bool { return !e.isCrash() && (e.stage <= entries[0].stage || !h.list.hasCrashes()) }
+		share = time.Duration(float64(share) * min(1, float64(h.estimate(entries...))/float64(max(1, h.estimateRemaining(competes)))))
 	}
-	share := time.Duration(float64(h.timeLeft()) * float64(h.estimate(pending...)) / float64(max(1, h.estimateRemaining(false))))
-	for len(pending) > 1 && h.estimate(pending...) > share {
-		pending = pending[:len(pending)-1]
+	for len(entries) > 1 && h.estimate(entries...) > share {
+		entries = entries[:len(entries)-1]
 	}
-	if !h.fitsInBudget(h.estimate(pending...)) {
+	if !h.fitsInBudget(h.estimate(entries...)) {
 		return nil
 	}
-	return pending
+	return entries
 }
 
-// estimateRemaining returns the expected duration of the pending entries.
-func (h *hunter) estimateRemaining(withCrashes bool) (total time.Duration) {
+// estimateRemaining returns the expected duration of the pending entries that count.
+func (h *hunter) estimateRemaining(counts func(*ListEntry) bool) (total time.Duration) {
 	for _, t := range h.list.tasks {
-		if t.crash != nil && !withCrashes {
-			continue
-		}
-		pending := t.pending()
+		pending := slices.DeleteFunc(t.pending(), func(e *ListEntry) bool { return !counts(e) })
 		if len(pending) > 0 && pending[0].isControl() {
 			total, pending = total+h.estimate(), pending[1:]
 		}
-		if len(pending) > 0 {
-			total += h.estimate(pending...)
+		perRun := max(1, len(pending))
+		if t.crash != nil {
+			perRun = crashesPerRun
+		}
+		for batch := range slices.Chunk(pending, perRun) {
+			total += h.estimate(batch...)
 		}
 	}
 	return total
@@ -246,9 +294,10 @@ func (h *hunter) updateList() {
 	l.WallMS, l.NeededBudgetMS = elapsed.Milliseconds(), 0
 	if !l.Finished {
 		margin := 1.2 // for first reruns, and for stopping the hunt
-		if hasPendingCrashes := h.estimateRemaining(true) > h.estimateRemaining(false); hasPendingCrashes {
+		if h.estimateRemaining((*ListEntry).isCrash) > 0 {
 			margin = 1 / crashShare
 		}
-		l.NeededBudgetMS = int64(margin * float64(max(elapsed+h.estimateRemaining(true), h.Budget).Milliseconds()))
+		remaining := h.estimateRemaining(func(*ListEntry) bool { return true })
+		l.NeededBudgetMS = int64(margin * float64(max(elapsed+remaining, h.Budget).Milliseconds()))
 	}
 }

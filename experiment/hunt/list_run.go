@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
@@ -79,29 +80,30 @@ func (h *hunter) runList(ctx context.Context) {
 
 // nextListRun returns nil if no task can start a run now. The caller holds the lock.
 func (h *hunter) nextListRun() *listRun {
-	byTurn := func(a, b *listTask) int { return cmp.Or(a.turn()-b.turn(), a.crashCost()-b.crashCost()) }
-	for _, t := range slices.SortedStableFunc(slices.Values(h.list.tasks), byTurn) {
-		if slices.ContainsFunc(h.list.tasks, t.waitsFor) || h.result.countNewGroups() >= maxGroups {
+	if h.result.countNewGroups() >= maxGroups {
+		return nil
+	}
+	for _, turn := range h.list.nextTurns() {
+		t, seed := turn.task, h.nextSeed()
+		proposed := h.trimToBudget(turn)
+		entries := h.applicable(t, seed, proposed)
+		if len(entries) == 0 && len(proposed) > 0 { // the task may have others
+			return h.nextListRun()
+		}
+		if len(entries) == 0 {
 			continue
 		}
-		seed := h.nextSeed()
-		entries := h.applicable(t, seed, h.nextEntries(t))
-		if len(entries) > 0 {
-			if !entries[0].isControl() {
-				t.runs++
-			}
-			t.isBusy = true
-			h.startedRuns++
-			return &listRun{task: t, entries: entries, spec: t.spec(seed, entries)}
+		if !entries[0].isControl() {
+			t.runs++
 		}
+		for _, e := range entries {
+			e.isRunning = true
+		}
+		t.isBusy, h.list.lastHadCrashes = true, t.crash != nil
+		h.startedRuns++
+		return &listRun{task: t, entries: entries, spec: t.spec(seed, entries)}
 	}
 	return nil
-}
-
-// waitsFor reports whether another task keeps t from starting a run. Those with crash episodes are independent.
-func (t *listTask) waitsFor(other *listTask) bool {
-	isRelated := other.config == t.config && t.crash == nil && other.crash == nil
-	return other.isBusy && (other == t || isRelated)
 }
 
 // applicable finishes the entries that the settings of a seed rule out, and returns the others.
@@ -145,9 +147,14 @@ func (h *hunter) executeListRun(ctx context.Context, lr *listRun, release func()
 		if run.isControl() && !hasFailed {
 			h.list.overhead = run.duration
 		}
+		if lr.task.crash != nil && hasPassed(s) {
+			lr.task.episodesRun += len(lr.entries)
+			lr.task.spent += run.duration
+		}
+		hasCulprit := slices.ContainsFunc(lr.entries, func(e *ListEntry) bool { return len(e.groupsIn(run)) > 0 })
 		for _, e := range lr.entries {
-			e.Seed = s.Seed
-			e.record(run, wasCanceled(ctx, s))
+			e.Seed, e.isRunning = s.Seed, false
+			e.record(run, wasCanceled(ctx, s), hasCulprit)
 		}
 		h.result.markTested(run, lr.entries...)
 		for _, e := range lr.entries {
@@ -212,8 +219,9 @@ func (h *hunter) applyControl(ctx context.Context, run *completedRun) {
 	}
 }
 
-// record sets the status of an entry from its run. It stays pending if another attempt may decide it.
-func (e *ListEntry) record(run *completedRun, isCanceled bool) {
+// record sets the status of an entry from its run. It stays pending if another attempt may decide it. hasCulprit
+// means that an entry of the run has failed.
+func (e *ListEntry) record(run *completedRun, isCanceled, hasCulprit bool) {
 	s := &run.Summary
 	e.Groups = e.groupsIn(run)
 	took, hasStarted := e.episodeIn(run)
@@ -222,6 +230,8 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 	if e.isCrash() && took.TookPlace && steplearn.SkippedCrash(run.Recorded(), e.Episode) {
 		unprotected = "the cluster did not recover in time for the second crash"
 	}
+	missedStep := e.isCrash() && took.Episode > 0 && !took.TookPlace
+	wasPrevented := len(run.assignments) > 0 && (!hasStarted && !missedStep || took.TookPlace && !run.wasCheckedInFull())
 	switch {
 	case len(e.Groups) > 0:
 		e.finish(statusFailed, "")
@@ -229,13 +239,31 @@ func (e *ListEntry) record(run *completedRun, isCanceled bool) {
 		e.Status, e.Why = statusNotRun, "the hunt ended during its run"
 	case took.TookPlace && unprotected == "" && (hasPassed(s) || othersFailed):
 		e.finish(statusPassed, e.describeLimits(run, took))
-	case !hasStarted && len(run.Recorded().Events.Struck()) > 0: // an earlier episode has ended the run
+	case wasPrevented:
+		e.postpone(run, hasStarted, hasCulprit)
+	case !hasStarted && !missedStep && len(run.Recorded().Events.Struck()) > 0: // an earlier episode has ended the run
 		e.Status, e.Why = statusNotRun, took.Reason
 	default:
 		e.attempts++
 		e.Status, e.Why = statusNoVerdict, cmp.Or(took.Reason, unprotected, text.Shorten(series.Reason(s), 300))
-		missedState := !took.TookPlace && (took.Expired != "" || e.isCrash() && took.Episode > 0) // the same cluster would miss it again
-		e.isDone = e.attempts >= maxAttempts || e.isControl() || missedState
+		e.missedState = missedStep || !took.TookPlace && took.Expired != "" // the same cluster would miss it again
+		e.isDone = e.attempts >= maxAttempts || e.isControl() || e.missedState
+	}
+}
+
+// postpone leaves an entry untested, because a failure kept it from starting or from getting a verdict. If another
+// entry had that failure, the next run is without it, so this one was no attempt.
+func (e *ListEntry) postpone(run *completedRun, hasStarted, hasCulprit bool) {
+	e.Status, e.Why = statusNotRun, "the failure "+run.assignments[0].group.ID+" ended its run before it started"
+	if e.precededFailure = hasStarted; hasStarted {
+		e.Status, e.Why = statusNoVerdict, "the failure "+run.assignments[0].group.ID+" kept its data from being checked"
+	}
+	if !hasCulprit {
+		e.attempts++
+	}
+	e.isDone = e.attempts >= maxAttempts || e.isControl()
+	if e.stage == stageStandard { // the failure may recur, so the rest of the list does not wait
+		e.stage, e.LastTried = stageRest, time.Time{}
 	}
 }
 
@@ -303,9 +331,12 @@ func (e *ListEntry) episodeIn(run *completedRun) (took judge.EpisodeRecord, hasS
 }
 
 // groupsIn returns the groups of the failures that an entry may have caused. A failure that precedes all faults
-// counts for every entry of its run. A control run's symptom counts only if an episode's own loss, stale read or
+// counts for every entry that started. A control run's symptom counts only if an episode's own loss, stale read or
 // outage could look the same.
 func (e *ListEntry) groupsIn(run *completedRun) (ids []string) {
+	if _, hasStarted := e.episodeIn(run); !hasStarted {
+		return nil
+	}
 	for _, a := range run.assignments {
 		if slices.ContainsFunc(a.members, func(f *failure) bool {
 			mayMaskDamage := f.damagesLog() || f.Class.BreaksLinearizability() || f.Class.IsLiveness()

@@ -75,7 +75,7 @@ func (h *hunter) addViolations(ctx context.Context, run *completedRun) error {
 		}
 	}
 	if len(opened) > 0 && !h.Past.RerunsOnly && h.result.countNewGroups() <= maxGroups {
-		run.firstRerun = h.startInvestigations(ctx, run, opened)
+		h.startInvestigations(ctx, run, opened)
 	}
 	return nil
 }

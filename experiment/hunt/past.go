@@ -157,6 +157,9 @@ func (h *hunter) updatePast() {
 	for _, g := range r.violationGroups() {
 		r.Observation.Search.Groups[g.ID] = g.Count
 	}
+	if r.Finished {
+		r.Observation.List = h.describeListProgress()
+	}
 	if h.past == nil {
 		return
 	}

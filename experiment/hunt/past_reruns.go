@@ -18,6 +18,9 @@ import (
 // pastShare is the fraction of the budget in which saved plans are started before the search.
 const pastShare = 0.25
 
+// failuresBeforeList limits the reruns of a plan that still fails. The first is no part of its trial.
+const failuresBeforeList = 2
+
 // planRunner executes a retest, one run at a time.
 type planRunner struct {
 	*retest
@@ -66,12 +69,15 @@ func (h *hunter) rerunPast(ctx context.Context) {
 	if !h.Past.RerunsOnly {
 		end = time.Now().Add(time.Duration(pastShare * float64(time.Until(h.deadline))))
 	}
+	hasSlowList := len(h.list.tasks) > 0 && !h.virtual
 	a, done := h.scheduler.announceFirstRerun()
 	defer done()
 	for len(runners) > 0 && ctx.Err() == nil {
 		// A rerun may start investigations, which must not inherit the pool's context.
 		pool := series.Pool[int, struct{}]{Jobs: h.maxJobs(), Run: func(_ context.Context, i int) (_ struct{}) {
-			if !h.rerunSavedPlan(ctx, a, runners[i], end) {
+			// The next nights go on measuring how often it fails.
+			delaysList := runners[i].Failed >= failuresBeforeList && hasSlowList
+			if delaysList || !h.rerunSavedPlan(ctx, a, runners[i], end) {
 				runners[i] = nil
 			}
 			return

@@ -62,7 +62,7 @@ func (h *hunter) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err = cmp.Or(h.planList(), h.loadPast(ctx)); err != nil {
+	if err = cmp.Or(h.loadPast(ctx), h.planList()); err != nil {
 		return err
 	}
 	// If two hunts use the same directory, only one can create the work directory.

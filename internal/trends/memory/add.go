@@ -69,6 +69,7 @@ func (h *History) addNight(night Night, observations []Observation) (fresh []Obs
 		fresh = append(fresh, o)
 		night.Parts = append(night.Parts, o.ID)
 		night.addSearch(o.Build.System, o.Search)
+		h.addListProgress(o.Build.System, night.StartTime, o.List)
 		if !o.Inconclusive {
 			night.Tested[o.Build.System] = o.Build.revision()
 		}

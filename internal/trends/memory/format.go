@@ -44,12 +44,13 @@ func (h *History) UnmarshalJSON(b []byte) error {
 	var stored struct {
 		Problems []*Problem
 		Nights   []Night
+		Lists    map[string][]ListItem
 		Failed   []failedCommand
 	}
 	if err := json.Unmarshal(b, &stored); err != nil {
 		return err
 	}
-	*h = History{Nights: slices.DeleteFunc(stored.Nights, func(n Night) bool { return n.StartTime.IsZero() })}
+	*h = History{Nights: slices.DeleteFunc(stored.Nights, func(n Night) bool { return n.StartTime.IsZero() }), Lists: stored.Lists}
 	for i, p := range stored.Problems {
 		if p == nil || !idPattern.MatchString(p.ID) || len(p.Seen) == 0 || h.withID(p.ID) != nil {
 			return fmt.Errorf("problem %d is invalid", i+1)

@@ -26,6 +26,8 @@ type History struct {
 	Format   format     `json:"past_format"`
 	Problems []*Problem `json:"problems"`
 	Nights   []Night    `json:"nights"` // the oldest first
+	// Lists has the list of episodes of each system.
+	Lists map[string][]ListItem `json:"lists,omitempty"`
 }
 
 // Night is one nightly run or hunt, with all its shards. StartTime identifies it.
@@ -134,7 +136,7 @@ func (h *History) Clone() *History { return h.Filter(func(*Problem) bool { retur
 
 // Filter is like Clone, but copies only some problems.
 func (h *History) Filter(keep func(*Problem) bool) *History {
-	out := &History{Nights: slices.Clone(h.Nights)}
+	out := &History{Nights: slices.Clone(h.Nights), Lists: h.Lists}
 	for _, p := range h.Problems {
 		if keep(p) {
 			duplicate := *p

@@ -9,11 +9,12 @@ import (
 
 // Observation holds the failures and reruns of one command.
 type Observation struct {
-	ID        string     `json:"id"` // unique within a night
-	Build     Build      `json:"build"`
-	Sightings []Sighting `json:"sightings,omitempty"`
-	Reruns    []Rerun    `json:"reruns,omitempty"`
-	Search    Search     `json:"search,omitzero"`
+	ID        string       `json:"id"` // unique within a night
+	Build     Build        `json:"build"`
+	Sightings []Sighting   `json:"sightings,omitempty"`
+	Reruns    []Rerun      `json:"reruns,omitempty"`
+	Search    Search       `json:"search,omitzero"`
+	List      ListProgress `json:"list,omitzero"`
 	// Inconclusive means that no run had a verdict, so the absence of a failure proves nothing.
 	Inconclusive bool `json:"inconclusive,omitempty"`
 }
