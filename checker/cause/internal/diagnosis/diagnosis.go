@@ -198,6 +198,9 @@ func (dg *diagnoser) explainLoss(d *Diagnosis) (ex *Explanation) {
 	if dg.Trace != nil && dg.mayResultFromLoss(d) {
 		ex = dg.explainLossFromTrace(d.Anomaly)
 	}
+	if dg.Trace == nil && d.Class == checker.RolledBackRead {
+		return dg.explainReadAfterRestart(d.Anomaly)
+	}
 	if dg.HasCompleteTrace() || d.Class != checker.LostWrite || dg.ByRetention[d.Anomaly] {
 		return ex
 	}

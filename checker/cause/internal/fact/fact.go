@@ -52,27 +52,28 @@ type Kind uint8
 
 // The kinds of Account.Opening.
 const (
-	Acknowledged      Kind = iota // Nodes, OneCopy, Deposed, Offline, Early, Reason
-	AcknowledgedByAll             // Offline: by the leaders of several terms, or by their followers
-	Stored                        // Nodes
-	Removed                       // Nodes: confirmed a consumer's removal of the messages from a queue
-	DeliveredUnacked              // Nodes: to a consumer that abandoned the messages
-	Served                        // Nodes, OneCopy, Early, Reason: to a consumer
-	ServedWhenDeposed             // Nodes, Reason
-	ServedAsFollower              // Nodes: stale reads
-	ServedWhenBehind              // Nodes: stale reads, in a role that is not known
-	DeniedValue                   // Nodes: compare-and-set operations failed although the value matched
-	IgnoredValue                  // Nodes: compare-and-set operations succeeded although the value differed
-	Omitted                       // Nodes: from a response, although the final log has the messages
-	CommittedPast                 // Reason: a consumer group committed offsets past the messages
-	GaveOffsetPast                // Nodes: a coordinator returned such an offset
-	SentTwice                     // the workload retried an indeterminate send
-	RequestDelayed                // API, Txn
-	EndTxnDelayed                 // of an earlier transaction
-	PartitionLostTail             // Part
-	StateLogLostTail              // the transaction state log
-	OffsetsLostTail               // the offsets topic
-	SawTxnEnd                     // Txn, Part: a consumer did, before the log lost the marker
+	Acknowledged       Kind = iota // Nodes, OneCopy, Deposed, Offline, Early, Reason
+	AcknowledgedByAll              // Offline: by the leaders of several terms, or by their followers
+	Stored                         // Nodes
+	Removed                        // Nodes: confirmed a consumer's removal of the messages from a queue
+	DeliveredUnacked               // Nodes: to a consumer that abandoned the messages
+	Served                         // Nodes, OneCopy, Early, Reason: to a consumer
+	ServedAfterRestart             // Nodes: to a consumer, without having acknowledged the messages
+	ServedWhenDeposed              // Nodes, Reason
+	ServedAsFollower               // Nodes: stale reads
+	ServedWhenBehind               // Nodes: stale reads, in a role that is not known
+	DeniedValue                    // Nodes: compare-and-set operations failed although the value matched
+	IgnoredValue                   // Nodes: compare-and-set operations succeeded although the value differed
+	Omitted                        // Nodes: from a response, although the final log has the messages
+	CommittedPast                  // Reason: a consumer group committed offsets past the messages
+	GaveOffsetPast                 // Nodes: a coordinator returned such an offset
+	SentTwice                      // the workload retried an indeterminate send
+	RequestDelayed                 // API, Txn
+	EndTxnDelayed                  // of an earlier transaction
+	PartitionLostTail              // Part
+	StateLogLostTail               // the transaction state log
+	OffsetsLostTail                // the offsets topic
+	SawTxnEnd                      // Txn, Part: a consumer did, before the log lost the marker
 )
 
 // The kinds of Account.Context and Account.Events. All have At.
