@@ -72,7 +72,7 @@ func allowsLoss(p *contract.Promise, f contract.Facts) bool {
 }
 
 func isLossExemption(p contract.Permit) bool {
-	return p.Class.IsLoss() && coversFullAcks(p)
+	return p.Class.IsLoss() && !p.NeedsRead() && coversFullAcks(p)
 }
 
 func coversFullAcks(p contract.Permit) bool { return p.UpTo == 0 || p.UpTo == contract.AckFull }

@@ -50,7 +50,7 @@ func (p *Prepared) faultsToAvoid() func(impact histories.Harm, leader bool) bool
 		return slices.ContainsFunc(exemptions.List(), func(p contract.Permit) bool {
 			// If only messages with a weak acknowledgement, such as acks=1, may be lost, the others
 			// are still checked.
-			return p.Class.IsLoss() && p.UpTo == 0
+			return p.Class.IsLoss() && !p.NeedsRead() && p.UpTo == 0
 		})
 	}
 	shouldAvoid := func(impact histories.Harm, leader bool) bool {

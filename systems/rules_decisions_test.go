@@ -175,5 +175,6 @@ var commonDecisions = []decision{
 	{fields: "WritesEpoch SyncsEpoch", status: notObservable, basis: "Only a user's own client reports each node's own term."},
 	{fields: "Buffered Queue.Redelivery Queue.SingleConsumer Queue.FIFO Queue.Subscribes Queue.DurableRemovals", status: notApplicable,
 		basis: "Only a target file or a Go target declares them."},
+	{fields: "SequentialReads", status: notApplicable, basis: "Only a target file or a Go target declares it."},
 	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
 }

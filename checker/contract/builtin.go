@@ -48,6 +48,15 @@ var (
 		Condition: "`Buffered`, or a target file's `-buffered`: nodes crash whose power loss would allow the loss",
 		Reason:    "messages survive only a clean shutdown, and a node crashed",
 	})
+	uncommittedAfterRestart = Definition{
+		Name:    "generic/uncommitted-after-restart",
+		Classes: []checker.Class{checker.RolledBackRead},
+		Condition: "`UncommittedAfterRestart`, or a target file's `reads: uncommitted-after-restart`: the leader restarts, and " +
+			"another node then replaces it. Only for unacknowledged writes from before the restart, first read from that node after it",
+		Reason:    "the leader restarted, and then served writes that it had not replicated",
+		Source:    "https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION-HA",
+		Mechanism: Failover,
+	}
 	unreliableEnvironment = Definition{
 		Name:    "generic/unreliable-environment",
 		Classes: []checker.Class{checker.LostWrite, checker.Stall},
@@ -63,6 +72,6 @@ var (
 func Exemptions() []Definition {
 	return []Definition{
 		onlyReplicaDamaged, requiredReplicasDamaged, majorityDamaged, wipedVoter, failover, failoverWithoutFault,
-		noCleanShutdown, unreliableEnvironment,
+		noCleanShutdown, uncommittedAfterRestart, unreliableEnvironment,
 	}
 }

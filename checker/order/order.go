@@ -25,7 +25,10 @@ import (
 //   - stalest_poll_messages: the number of acknowledged messages that the stalest poll missed
 //
 // A stale poll is not an anomaly unless the configuration guarantees fresh reads.
-type Checker struct{}
+type Checker struct {
+	// SequentialReads also reports a stale-read for a poll that goes back within its session.
+	SequentialReads bool
+}
 
 var (
 	_ checker.Checker  = (*Checker)(nil)
@@ -46,7 +49,7 @@ func (*Checker) FollowsLoss() []checker.Class {
 
 // Check implements checker.Checker. The verdict is Unknown if no message was acknowledged, or if no
 // read succeeded.
-func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
+func (c *Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	run, err := recorded.Validated(ctx, h)
 	if err != nil {
 		return finding.Unknown(err.Error())
@@ -55,7 +58,14 @@ func (*Checker) Check(ctx context.Context, h histories.Reader) checker.Result {
 	if !slices.ContainsFunc(run.Parts, func(p *recorded.Part) bool { return len(p.Reads) > 0 }) {
 		cs.findings.AddInconclusive("no read succeeded")
 	}
+	var sessions map[int64]int64
+	if c.SequentialReads {
+		sessions = run.Sessions()
+	}
 	for p := range finding.UntilCanceled(ctx, &cs.findings, run.Parts) {
+		if c.SequentialReads {
+			cs.checkSessions(p, sessions)
+		}
 		cs.checkSendOrder(p)
 		cs.checkReads(p)
 		cs.measureStaleness(p)

@@ -35,6 +35,7 @@ type linearizabilityChecker struct {
 	// linearizable.
 	requiresLinearizable func(part int32, call, done int64) bool
 	mayLose              func(sent, seen int64) bool // contract.Terms.MayLose
+	isSequential         bool                        // contract.Terms.SequentialReads
 	// includesExempt requires exempt reads to be current too.
 	includesExempt bool
 }
@@ -66,6 +67,10 @@ type access struct {
 	anomalous bool
 	// isMismatch means that the op is a compare-and-set that found another value than it expected.
 	isMismatch bool
+	// isSequential means that the op is a successful get which may be stale, but only as sessions.go
+	// describes. wentBack means that it was reported for that.
+	isSequential, wentBack bool
+	session                int64 // see recorded.Run.Sessions
 }
 
 // isRead reports whether the op only observed the register.
@@ -192,6 +197,10 @@ func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorde
 
 func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Result) (map[int64]*register, error) {
 	registers := make(map[int64]*register)
+	var sessions map[int64]int64
+	if c.isSequential {
+		sessions = run.Sessions()
+	}
 	for inv, done := range run.Pairs() {
 		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
 			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
@@ -215,6 +224,8 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 		a, completed := &access{invoke: inv, done: done, isMismatch: done != nil && done.IsMismatch()}, done != nil
 		guaranteed := !a.isRead() || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
 		a.mustBeCurrent, a.exempt = guaranteed || completed && c.includesExempt, !guaranteed
+		a.session = sessions[inv.Index]
+		a.isSequential = c.isSequential && !a.mustBeCurrent && inv.F == histories.Get && a.completedAs(histories.OK)
 		r.accesses = append(r.accesses, a)
 		if inv.F == histories.Get {
 			continue
@@ -236,7 +247,7 @@ func (r *register) markFinalRead(faultsOver int64) bool {
 		if a.completedAs(histories.OK) {
 			isFinal := a.invoke.F == histories.Get && a.invoke.Index > faultsOver
 			if isFinal {
-				a.mustBeCurrent, a.exempt = true, false
+				a.mustBeCurrent, a.exempt, a.isSequential = true, false, false
 			}
 			return isFinal || !slices.ContainsFunc(r.accesses, func(w *access) bool {
 				return w.invoke.F != histories.Get && w.completedAs(histories.OK)
@@ -279,18 +290,20 @@ func (r *register) checkAccess(a *access) {
 			a.describe(), w.invoke.F, w.done.Err), a, w)
 		return
 	}
-	if a.mustBeCurrent {
+	if a.mustBeCurrent || a.isSequential {
 		r.markStored(value, a)
 	}
 	stored, ok := r.storedBy[value]
-	if !ok {
+	if !ok || a.isSequential && r.checkSession(a, stored) {
 		return
 	}
 	// The value was overwritten if an op began after it was stored and ended with a different value
 	// in the register.
 	var newer []*access
 	for _, b := range r.accesses {
-		if after, ok := b.valueAfter(); ok && after != value && b.invoke.Index > stored && b.done.Index < a.invoke.Index {
+		after, ok := b.valueAfter()
+		replacesValue := ok && after != value && b.invoke.Index > stored || r.showsNewerWrite(b, stored)
+		if replacesValue && b.done.Index < a.invoke.Index {
 			newer = append(newer, b)
 		}
 	}

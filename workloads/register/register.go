@@ -55,7 +55,8 @@ func New(cfg Config) *Workload { return &Workload{cfg: cfg} }
 func Judging(t contract.Terms) judge.Rules {
 	return judge.Rules{
 		Checkers: []checker.Checker{
-			linearizabilityChecker{requiresLinearizable: t.Linear, mayLose: t.MayLose}, partitions.AvailabilityChecker(t, histories.Put),
+			linearizabilityChecker{requiresLinearizable: t.Linear, mayLose: t.MayLose, isSequential: t.SequentialReads},
+			partitions.AvailabilityChecker(t, histories.Put),
 		},
 		Evidence: judge.Evidence{
 			Load:         []string{histories.Get, histories.Put, histories.CAS},

@@ -21,6 +21,7 @@ type file struct {
 	Mode      scalar
 	Nodes     scalar
 	Guarantee scalar
+	Reads     scalar
 	Observers yaml.Node // unlike a scalar, it has a line even if the value is empty
 	Exits     yaml.Node
 	Version   scalar

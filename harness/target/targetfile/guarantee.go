@@ -194,7 +194,10 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	hasTerms := ownsEpoch && ackLevel == ackMajority && replicas > 1
 	p.WritesEpoch, p.SyncsEpoch = hasTerms && isInFile, hasTerms && durability == storageFlushed
 	p.Restarts, p.Replaces = max(p.Restarts, d.startTimeout), max(p.Replaces, 2*d.electionTimeout)
-	return p, nil
+	if d.statesReads() {
+		err = d.stateReads(&p, c.Options[optReads])
+	}
+	return p, err
 }
 
 // restrictRule applies a rule only to disk damage on auxiliary nodes or, if auxiliary is false,

@@ -171,6 +171,13 @@ func (d *definition) readOptions() error {
 	if err := d.checkCounts(stated); err != nil {
 		return d.Guarantee.errorf("%w", err)
 	}
+	if d.statesReads() {
+		reads, err := d.readsOption()
+		if err != nil {
+			return err
+		}
+		d.options = append(d.options, reads)
+	}
 	if d.Version.text != "" {
 		d.options = append(d.options, server.VersionOption(d.Version.text))
 	}
@@ -193,7 +200,7 @@ func (d *definition) readOptions() error {
 			return value.errorf("%s is a top-level key, not an option", name)
 		case secretName.MatchString(name):
 			return value.errorf(literalSecretFormat, name)
-		case slices.Contains(d.protocol.Options, name):
+		case slices.Contains(d.protocol.Options, name), name == optReads && d.statesReads():
 			continue
 		case d.protocol.Custom, // the user's client may read it
 			strings.Contains(d.source, "options."+name) || strings.Contains(d.source, `"`+name):

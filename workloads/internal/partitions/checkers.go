@@ -37,7 +37,7 @@ func CheckerRules(t contract.Terms) judge.Rules {
 	return judge.Rules{
 		Checkers: []checker.Checker{
 			delivery.New(),
-			order.New(),
+			&order.Checker{SequentialReads: t.SequentialReads},
 			replicas.New(replicas.Config{Copies: t.Copies, CommittedScans: t.CommittedScans}),
 			availability.New(availabilityConfig(t)),
 			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear, StableLeader: t.StableLeader, Removes: t.Removes}),

@@ -76,6 +76,7 @@ type lostWrite struct {
 	acked     bool  // at this offset; otherwise it was only read there
 	reported  bool  // a checker reports it, so it needs an exemption
 
+	report     *checker.Anomaly // nil unless a checker reports it
 	candidate  lossCandidate
 	boundaries []*termBoundary // nil until inLostTail needs them
 }
@@ -120,7 +121,7 @@ func recordOf(a *checker.Anomaly) record {
 }
 
 func (ls *List) reportedWrite(a *checker.Anomaly) lostWrite {
-	w := lostWrite{record: recordOf(a), acked: a.Class == checker.LostWrite, reported: true}
+	w := lostWrite{record: recordOf(a), acked: a.Class == checker.LostWrite, reported: true, report: a}
 	w.candidate.belowLogStart = a.Kind == retention.Premature
 	w.send, w.Group = ls.run.SendOf(w.value), ls.Group(a.Part)
 	w.Began, w.Seen = Period(ls.run, a)
@@ -311,7 +312,32 @@ func (ls *List) policyFor(w *lostWrite) *Policy {
 // covers reports whether a permit allows the loss of a write. One for rolled-back reads does not cover
 // acknowledged writes.
 func (ls *List) covers(p *contract.Permit, w *lostWrite) bool {
+	if p.NeedsRead() && !ls.wasRevealedBy(p.Restart, w) {
+		return false
+	}
 	return (p.Class == checker.LostWrite || !w.acked) && p.Covers(&w.Case) && ls.canCauseLoss(p, w)
+}
+
+// wasRevealedBy reports whether a restart accounts for the first read of a lost write, which is among the
+// witnesses of its report.
+func (ls *List) wasRevealedBy(restart contract.Restart, w *lostWrite) bool {
+	if w.report == nil || w.acked {
+		return false
+	}
+	sent := w.sent
+	if op := writeOf(ls.run, w.report, w.value, histories.Invoke); op != nil {
+		sent = op.Time
+	}
+	for _, index := range w.report.Witnesses {
+		op := ls.run.Op(index)
+		if op == nil || op.Type != histories.OK {
+			continue
+		}
+		if op.F == histories.Poll || op.F == histories.Get && op.Value == w.value {
+			return restart.MayHaveRevealed(sent, op.Node, op.Time)
+		}
+	}
+	return false
 }
 
 // scopeFor limits the search for a write's permit to those that can change the decision. Without

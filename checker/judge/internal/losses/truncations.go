@@ -195,7 +195,7 @@ func (ls *List) addTruncations(pl *partitionLog) {
 		b, l := &pl.boundaries[i], inPartition
 		l.First, l.StoredFrom, l.Earliest = b.firstLost, b.before.Call, histories.Never
 		for p, r := range ls.lossPermitsFor(&ls.Messages, new(pl.caseOf(b)), nil) {
-			if pl.coversBoundary(p, b) {
+			if pl.coversBoundary(p, b) && (!p.NeedsRead() || b.lastLost >= 0) {
 				l.Ruling = MostLenient(l.Ruling, r)
 				l.Earliest, l.Latest =
 					min(l.Earliest, max(l.StoredFrom, p.From-ls.detectionLag)), max(l.Latest, min(b.servedUntil, p.Until))

@@ -33,7 +33,7 @@ func (ls *List) addUnobserved() {
 // entries.
 func (ls *List) addStateLosses(log Log, policy *Policy, ack contract.Ack, lost []txnlife.Forgotten) {
 	applies := func(p *contract.Permit) bool {
-		return ls.isEffective(p) && !ls.unflushedDataSurvived(p, droppedNothing)
+		return ls.isEffective(p) && !p.NeedsRead() && !ls.unflushedDataSurvived(p, droppedNothing)
 	}
 	for _, f := range lost {
 		c := contract.Case{
