@@ -1,5 +1,6 @@
 protocol: postgres
 guarantee: 2-flushed # the primary, and any one standby
+reads: uncommitted-after-restart # a restart ends the wait of a commit for its standby
 image: assay-postgres:dev
 user: postgres
 stop-signal: SIGINT # SIGTERM waits for all clients

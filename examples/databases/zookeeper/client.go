@@ -20,14 +20,17 @@ import (
 // Catalog has the protocol that zookeeper.yaml names.
 var Catalog = systems.CatalogWith("zookeeper", systems.WithRegister(connect), systems.WithStatus(connectAdmin))
 
-type conn struct{ session *zk.Conn }
+type conn struct {
+	session  *zk.Conn
+	usesSync bool
+}
 
 func connect(ctx context.Context, addr string, dial systems.DialFunc) (conn, error) {
 	dialer := func(network, addr string, _ time.Duration) (net.Conn, error) {
 		return dial(context.WithoutCancel(ctx), network, addr)
 	}
 	session, _, err := zk.Connect([]string{addr}, 10*time.Second, zk.WithDialer(dialer), zk.WithLogger(log.New(io.Discard, "", 0)))
-	return conn{session}, err
+	return conn{session, systems.NodeOf(ctx).Options["reads"] != "linearizable"}, err
 }
 
 func (c conn) Close() error {
@@ -35,10 +38,19 @@ func (c conn) Close() error {
 	return nil
 }
 
-// Get begins with a write, because a node may be stale. A sync is no quorum operation, so a deposed
-// leader would still answer.
+// catchUp precedes a read, because a node may be stale. Only a write makes the read linearizable. A
+// sync is no quorum operation, so a deposed leader still answers it.
+func (c conn) catchUp() (err error) {
+	if c.usesSync {
+		_, err = c.session.Sync("/")
+	} else {
+		_, err = c.session.Set("/", nil, -1)
+	}
+	return err
+}
+
 func (c conn) Get(_ context.Context, key string) (string, error) {
-	if _, err := c.session.Set("/", nil, -1); err != nil {
+	if err := c.catchUp(); err != nil {
 		return "", err
 	}
 	value, _, err := c.session.Get("/" + key)

@@ -1,5 +1,6 @@
 protocol: zookeeper
 guarantee: majority-flushed
+reads: linearizable # the client writes before each read; with "sequential", it calls sync instead
 election-timeout: 4s
 observers: [] # try --nodes 4 --set observers=n4
 image: assay-zookeeper:dev
