@@ -227,7 +227,7 @@ func (j *journal) removeLastSegment() {
 func (j *journal) DeleteRange(from, to uint64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if first, _ := j.FirstIndex(); to < first { // a snapshot's installation overtook this compaction
+	if first, _ := j.FirstIndex(); first == 0 || to < first { // a snapshot's installation overtook this compaction
 		return nil
 	}
 	if last, _ := j.LastIndex(); to >= last {
