@@ -15,7 +15,7 @@ inputs:
     description: Whether to accept exit code 4 from `run` or `hunt` (only anomalies that the configuration allows)
     default: "false"
   logs:
-    description: Whether a public repository also publishes server logs, and the reports that embed them
+    description: Whether a public repository also publishes server logs, the reports that embed them, and saved data directories
     default: "false"
   working-directory:
     description: Where the command runs
@@ -85,7 +85,7 @@ runs:
         while IFS= read -r word; do args+=("$word"); done <<<"$words"
         store=$(mktemp -d "$RUNNER_TEMP/assay-runs-XXXXXX")
         # A repository counts as public unless GitHub says otherwise.
-        withheld=('nodes/**' 'disks/**' '*.log' '*.log.gz' panic.txt report.html report.md)
+        withheld=('nodes/**' 'disks/**' 'crashes/**' '*.log' '*.log.gz' panic.txt report.html report.md)
         if [ "$LOGS" = true ] || [ "$PRIVATE" = true ]; then withheld=(); fi
         upload() {
           printf 'runs=%s\nartifact=%s\npaths<<END\n%s\n' "$store" "${store##*/}" "$store"

@@ -163,6 +163,7 @@ func (c Catalog) checkRecords(ctx context.Context, in checkInput) (*Result, erro
 		res.Summary.Covered.Events = c.serverEvents(&in)
 	}
 	res.explain(ctx, &j, c.describeSystem(&in, &input.Promise), input.Timeout)
+	res.findArchives(in.dir)
 	res.Program = c.Program
 	res.Stats = report.Measure(run)
 	res.Picture = visualizeFirstFinding(ctx, &j, run, res.Findings)

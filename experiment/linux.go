@@ -66,7 +66,7 @@ func linuxEnvironment() Environment {
 				Logger: log,
 				Events: c.events,
 			}
-			cfg.Clocks = c.shiftsClocks
+			cfg.Clocks, cfg.DataDirs = c.shiftsClocks, c.dataDirs
 			if cfg.Writeback, err = parseWritebackAge(c.Options); err != nil {
 				return nil, err
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/secret"
 	"github.com/assay-project/assay/internal/process/program"
+	"github.com/assay-project/assay/internal/records/datadirs"
 	"github.com/assay-project/assay/nemesis"
 )
 
@@ -35,9 +36,10 @@ type Recording struct {
 
 	hooks        Hooks
 	monitor      Monitor
-	script       *scriptRun  // nil: the plan has the faults
-	historyStart time.Time   // set by execute
-	secrets      *secret.Set // set by recordPrivately
+	script       *scriptRun      // nil: the plan has the faults
+	historyStart time.Time       // set by execute
+	secrets      *secret.Set     // set by recordPrivately
+	dataDirs     *datadirs.Store // set by Record, and closed by Check
 }
 
 // Outcome is the result of executing a run, before its history is checked. A simulation's child
@@ -79,6 +81,7 @@ func (p *Prepared) Record(ctx context.Context, hooks Hooks) (_ *Recording, err e
 	if r.monitor, err = r.openMonitor(); err != nil {
 		return nil, err
 	}
+	r.dataDirs = datadirs.NewStore(r.Dir.Dir())
 	if hooks.Started != nil {
 		hooks.Started(r.Dir)
 	}
@@ -154,9 +157,10 @@ func (c Catalog) Inexact(env string) string {
 	return sim.Repeatable().Why
 }
 
-// Check checks the run's recorded files, and writes nothing. If it returns both a result and an
-// error, the error is the run's harness error.
+// Check checks the run's recorded files. It writes only the data directories that are evidence of an
+// incident. If it returns both a result and an error, the error is the run's harness error.
 func (r *Recording) Check(ctx context.Context) (*Result, error) {
+	defer r.dataDirs.Close()
 	run, m, out := r.Dir, r.Manifest, r.Outcome
 	r.script.describeIn(m)
 	recs := readRecords(run.HistoryPath(), run, nil)
@@ -187,6 +191,7 @@ func (r *Recording) Check(ctx context.Context) (*Result, error) {
 		res.Warnings = append(res.Warnings, recs.warnings.String())
 	}
 	res.applyGate(r.Gate)
+	r.saveDataDirs(res)
 	return res, out.Err
 }
 

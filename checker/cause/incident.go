@@ -119,6 +119,9 @@ func (an *analyzer) describeIncident(g *grouping.Grouping, inc *grouping.Inciden
 	out := judge.Incident{
 		Ruling: inc.Ruling, Class: inc.Namesake.Class, Rule: inc.Namesake.Rule, Anomalies: countByKind(inc), Cause: cause,
 	}
+	if hasServers := len(an.Logs) > 0; hasServers && candidates > 0 {
+		out.Restarts = an.restartsOf(inc, &cause)
+	}
 	inc.Add(diagnosis.Citations{Nodes: cause.Nodes, Faults: cause.Faults})
 	if cause.Location != nil && !inc.Namesake.IsExplained() {
 		an.addFirstEvidence(inc, cause.Location)

@@ -41,6 +41,8 @@ type Incident struct {
 	// Cause explains the incident. If the evidence proves no cause, its name is not-known, and it
 	// gives the first evidence.
 	Cause Cause `json:"cause"`
+	// Restarts are those that failed or lacked acknowledged data. A simulation has none.
+	Restarts []Restart `json:"restarts,omitempty"`
 	// Unanalyzed means that the anomalies were not traced to an event, for example because the time
 	// limit was reached. The incident then has all such anomalies of one class and ruling, and neither
 	// times nor nodes. Cause.Text gives the reason.

@@ -156,6 +156,9 @@ func TestActionWithholdsLogsInPublicRepositories(t *testing.T) {
 		require.Len(t, paths, 2, r.log)
 		patterns := strings.Split(paths[1], "\n")
 		store := patterns[0]
+		crashes := filepath.Join(store, "run", "crashes") // a simulation saves no data directory
+		require.NoError(t, os.MkdirAll(crashes, 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(crashes, "n1.tar.gz"), nil, 0o600))
 		require.NoError(t, filepath.WalkDir(store, func(path string, entry os.DirEntry, err error) error {
 			excludes := func(pattern string) bool {
 				name := strings.TrimSuffix(strings.TrimPrefix(pattern, "!"+store+"/**/"), "/**")
@@ -173,8 +176,8 @@ func TestActionWithholdsLogsInPublicRepositories(t *testing.T) {
 		return names
 	}
 	require.ElementsMatch(t, []string{"disks.trace", "events.jsonl", "history.jsonl", "manifest.json", "verdict.json"}, uploaded("false", ""))
-	require.Subset(t, uploaded("true", "false"), []string{"n1.log", "report.html"})
-	require.Subset(t, uploaded("false", "true"), []string{"n1.log", "report.html"})
+	require.Subset(t, uploaded("true", "false"), []string{"n1.log", "n1.tar.gz", "report.html"})
+	require.Subset(t, uploaded("false", "true"), []string{"n1.log", "n1.tar.gz", "report.html"})
 }
 
 // TestActionTests covers the action's test input. The action re-executes this test, which then acts

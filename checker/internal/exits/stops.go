@@ -4,7 +4,6 @@ package exits
 
 import (
 	"cmp"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,9 +53,10 @@ type Stop struct {
 	Until     int64  // when the node next responded, or histories.Never
 	LastLine  string // the line that gives the reason, or else the last one; may be empty
 	// Fault is the crash or restart from which the node had not recovered, or nil. Files lost data in it.
-	// Those that LastLine names come first.
+	// The server's output names the first Named of them; see DamagedFiles.
 	Fault *histories.Strike
 	Files []string
+	Named int
 }
 
 // Stops are those of one run: the recorded exits in order, then the panics, then the silent nodes.
@@ -115,7 +115,7 @@ func (e Exit) stop(logs serverlog.Logs) *Stop {
 		s.LastLine = lines[len(lines)-1]
 	}
 	if fault := lastRestart(e.run, e.Node(), e.started); fault != nil && !e.recoveredFrom(fault) {
-		s.setFault(fault)
+		s.setFault(fault, logs)
 	}
 	if e.IsFailedStart() {
 		s.Kind = FailedStart
@@ -156,26 +156,21 @@ func silentStart(run *recorded.Run, logs serverlog.Logs, away *histories.Noted) 
 	}
 	s := &Stop{Kind: Silent, Note: away, Since: fault.From, At: at, Until: histories.Never}
 	s.LastLine = cmp.Or(fatalError(lines), lines[len(lines)-1])
-	s.setFault(fault)
+	s.setFault(fault, logs)
 	return s
 }
 
-func (s *Stop) setFault(fault *histories.Strike) {
+func (s *Stop) setFault(fault *histories.Strike, logs serverlog.Logs) {
 	s.Fault = fault
 	if fault.Dropped == nil {
 		return
 	}
-	var others []string
-	for _, f := range fault.Dropped.Files {
-		switch {
-		case f.Node != s.Note.Node():
-		case strings.Contains(s.LastLine, path.Base(f.Path)):
-			s.Files = append(s.Files, f.Path)
-		default:
-			others = append(others, f.Path)
-		}
+	texts := []string{s.LastLine}
+	if s.Note.Exit != nil {
+		texts = append(texts, strings.Join(s.Note.Exit.LastLines, "\n"))
 	}
-	s.Files = append(s.Files, others...)
+	texts = append(texts, Output(logs, s.Note.Node(), fault.From, s.At+logSkew)...)
+	s.Files, s.Named = DamagedFiles(fault, s.Note.Node(), texts)
 }
 
 // lastRestart returns the last fault before a time that ended a node's process, or nil.

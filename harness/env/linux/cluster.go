@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/assay-project/assay/internal/nodes/powerfs"
 	"github.com/assay-project/assay/internal/nodes/sandbox"
 	"github.com/assay-project/assay/internal/process/program"
+	"github.com/assay-project/assay/internal/records/datadirs"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -45,6 +47,8 @@ type Config struct {
 	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
 	// is nil, neither is recorded.
 	Events *eventlog.Collector
+	// DataDirs receives a copy of a node's directories before each restart. It may be nil.
+	DataDirs *datadirs.Store
 }
 
 // Cluster implements harness.Cluster and the process, network and disk fault capabilities. Parts
@@ -57,6 +61,7 @@ type Cluster struct {
 	logTimes fleet.LogTimes
 	searched map[harness.NodeID]int64 // for DeniedWrite: the end of the last complete line of each log
 	clocks   clocks
+	hasRun   sync.Map // has the ID of each node whose server has been started
 	created  time.Time
 	sys      *target.System // set once by New; target.Place callbacks may run while it is nil
 

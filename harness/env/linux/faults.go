@@ -42,6 +42,7 @@ func (c *Cluster) sendRequest(ctx context.Context, id harness.NodeID, req machin
 
 // spawn starts a program on the machine of a node.
 func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec, p *fleet.Process) (err error) {
+	copied := c.copyBeforeRestart(n, spec)
 	isTempDir := func(variable string) bool { return strings.HasPrefix(variable, "TMPDIR=") }
 	inherited := slices.DeleteFunc(osproc.ToolchainEnv(), isTempDir) // the node has its own
 	if spec.User != nil {
@@ -77,6 +78,9 @@ func (c *Cluster) spawn(ctx context.Context, n *fleet.Member, spec machine.Spec,
 		defer p.End()
 		end, err := c.sendRequest(ctx, n.ID, machine.Request{Op: machine.OpWait})
 		p.Exit, p.Lost, p.Cause = end.Exit, err, c.disks.ExitCause(n.ID, start.Counters, end.Counters)
+		if !p.Asked.Load() {
+			copied.MarkFailed()
+		}
 	}()
 	return nil
 }

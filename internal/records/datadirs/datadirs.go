@@ -1,0 +1,255 @@
+// Package datadirs copies a node's directories before each restart, and turns a copy into an archive
+// on which the server starts without assay.
+//
+// Only the verdict shows which copies matter. Until then each is in a file without a name, so a run
+// that passes or is killed leaves nothing behind. Symbolic links are never followed.
+package datadirs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// Limits on the copies. The holes of sparse files count only towards maxFileSizes.
+const (
+	maxCopyBytes  = 256 << 20
+	maxTotalBytes = 1 << 30
+	maxFileSizes  = 8 << 30 // of one copy; an archive has the holes as compressed zeros
+	maxFiles      = 100_000 // of one copy
+)
+
+// The values of whence for lseek(2) on Linux, the only system on which nodes have assay's disk.
+const seekData, seekHole = 3, 4
+
+var (
+	errTooLarge = fmt.Errorf("it has more than %d MiB of data, %d GiB with holes, or %d files",
+		maxCopyBytes>>20, maxFileSizes>>30, maxFiles)
+	errDisplaced = fmt.Errorf("the run's other restarts took the %d GiB that it has for copies", maxTotalBytes>>30)
+)
+
+// Start describes how a node is about to be started.
+type Start struct {
+	Node string
+	// Root is the path at which the node finds Dirs. It runs in WorkDir.
+	Root, WorkDir string
+	// Dirs has the host's directories to copy, by their names in Root. One that is "" or missing is empty.
+	Dirs map[string]string
+	// Files are written before the start, by their paths in Root.
+	Files map[string][]byte
+
+	Command, Env []string
+	UID, GID     int
+	Hosts        map[string]string // the IP address of each node
+}
+
+// Copy has a node's directories at one moment.
+type Copy struct {
+	start   Start
+	at      time.Time
+	entries []entry
+	content *os.File // the entries' extents, one after the other
+	size    int64    // of content
+	err     error    // why there is no content
+	failed  atomic.Bool
+}
+
+// entry is a file, directory or symbolic link.
+type entry struct {
+	name, link string
+	info       fs.FileInfo
+	extents    []extent
+}
+
+// extent is a part of a file that is no hole.
+type extent struct{ offset, length int64 }
+
+// MarkFailed records that the start failed. Later copies then do not displace this one. c may be nil.
+func (c *Copy) MarkFailed() {
+	if c != nil {
+		c.failed.Store(true)
+	}
+}
+
+// Store holds the copies of one run. It is safe for concurrent use, and a nil Store has none.
+type Store struct {
+	dir                      string
+	copyLimit, combinedLimit int64
+
+	mu     sync.Mutex // guards copies, and their content and err
+	copies []*Copy
+}
+
+// NewStore returns a Store that uses the file system of dir. Close frees that space.
+func NewStore(dir string) *Store {
+	return &Store{dir: dir, copyLimit: maxCopyBytes, combinedLimit: maxTotalBytes}
+}
+
+// Add copies the directories of a node that is down. A failure does not concern the run, so only
+// WriteArchive reports it.
+func (s *Store) Add(start Start) *Copy {
+	c := &Copy{start: start, at: time.Now()}
+	if err := c.read(s.dir, s.copyLimit); err != nil {
+		c.discard(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.copies = append(s.copies, c)
+	var total int64
+	for _, other := range s.copies {
+		total += other.size
+	}
+	for _, oldest := range s.copies {
+		if total > s.combinedLimit && oldest.err == nil && !oldest.failed.Load() {
+			total -= oldest.size
+			oldest.discard(errDisplaced)
+		}
+	}
+	return c
+}
+
+// Between returns the copies of a node from a period, in order.
+func (s *Store) Between(node string, from, to time.Time) []*Copy {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.copies), func(c *Copy) bool {
+		return c.start.Node != node || c.at.Before(from) || c.at.After(to)
+	})
+}
+
+// Close discards all copies.
+func (s *Store) Close() {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.copies {
+		c.discard(fs.ErrClosed)
+	}
+}
+
+func (c *Copy) discard(reason error) {
+	if c.content != nil {
+		_ = c.content.Close() // nothing will read it
+	}
+	c.content, c.entries, c.size, c.err = nil, nil, 0, reason
+}
+
+// read lists the directories first, so that one that is too large costs no copying.
+func (c *Copy) read(tempDir string, limit int64) (err error) {
+	roots := make(map[string]*os.Root)
+	for name, dir := range c.start.Dirs {
+		root, err := os.OpenRoot(dir)
+		if dir == "" || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		defer root.Close()
+		roots[name] = root
+		if err := c.list(name, root); err != nil {
+			return err
+		}
+	}
+	var fileSizes int64
+	for _, e := range c.entries {
+		fileSizes += e.info.Size()
+	}
+	if c.size > limit || fileSizes > maxFileSizes {
+		return errTooLarge
+	}
+	if c.content, err = os.CreateTemp(tempDir, ".copy-"); err != nil {
+		return err
+	}
+	if err := os.Remove(c.content.Name()); err != nil {
+		return err
+	}
+	for _, e := range c.entries {
+		if len(e.extents) > 0 {
+			dir, name, _ := strings.Cut(e.name, "/")
+			if err := c.appendFile(roots[dir], name, e.extents); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// list adds the entries of a directory. It omits sockets and pipes, which have no content.
+func (c *Copy) list(dir string, root *os.Root) error {
+	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		e := entry{name: path.Join(dir, name)}
+		if e.info, err = d.Info(); err != nil {
+			return err
+		}
+		switch d.Type() {
+		case 0:
+			e.extents, err = extentsOf(root, name)
+		case fs.ModeSymlink:
+			e.link, err = root.Readlink(name)
+		case fs.ModeDir:
+		default:
+			return nil
+		}
+		for _, x := range e.extents {
+			c.size += x.length
+		}
+		if c.entries = append(c.entries, e); len(c.entries) > maxFiles {
+			return errTooLarge
+		}
+		return err
+	})
+}
+
+func extentsOf(root *os.Root, name string) (all []extent, err error) {
+	f, err := root.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	for end := int64(0); ; {
+		offset, err := f.Seek(end, seekData)
+		if errors.Is(err, syscall.ENXIO) { // only a hole follows
+			return all, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if end, err = f.Seek(offset, seekHole); err != nil {
+			return nil, err
+		}
+		all = append(all, extent{offset, end - offset})
+	}
+}
+
+func (c *Copy) appendFile(root *os.Root, name string, extents []extent) error {
+	f, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for _, x := range extents {
+		if _, err := f.Seek(x.offset, io.SeekStart); err != nil {
+			return err
+		}
+		if _, err := io.CopyN(c.content, f, x.length); err != nil { // the kernel copies or shares the blocks
+			return err
+		}
+	}
+	return nil
+}
