@@ -3,6 +3,7 @@ package powerfs
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -105,8 +106,8 @@ func (d *Disk) attach(dir *inode, name string, n *inode) {
 	delete(d.orphans, n)
 	if n.hasType(syscall.S_IFDIR) {
 		n.parent, n.name = dir, name
-	} else {
-		n.linkDir, n.linkName = dir, name
+	} else if link := (fileName{dir, name}); !slices.Contains(n.names, link) {
+		n.names = append(n.names, link)
 	}
 }
 
@@ -131,6 +132,7 @@ func (d *Disk) applyDirentChanges(changes ...direntChange) {
 		}
 	}
 	for _, n := range unlinked {
+		n.forgetRemovedNames()
 		d.traceNames(n)
 	}
 }
@@ -192,6 +194,7 @@ func (d *Disk) rename(from *inode, name string, to *inode, newName string, flags
 		}
 		other = nil
 	}
+	n.moveName(fileName{from, name}, fileName{to, newName})
 	d.applyDirentChanges(direntChange{from, name, other}, direntChange{to, newName, n})
 	return nil
 }

@@ -19,15 +19,39 @@ type tracedFile struct {
 	traceID     int32  // 0 before the first traced write
 	tracedPath  string // the name in the trace; empty after a deletion
 	hadMessages bool
-	linkDir     *inode // the directory and the name of its latest link
-	linkName    string
+	names       []fileName // oldest first; some may have been removed
 }
 
-func (f *tracedFile) linkPath() string {
-	if f.linkDir == nil {
+// fileName is a hard link.
+type fileName struct {
+	dir  *inode
+	name string
+}
+
+// linkPath returns the path of a file's oldest link, because a newer one is usually a backup. A deleted file
+// keeps its last path.
+func (n *inode) linkPath() string {
+	if len(n.names) == 0 {
 		return ""
 	}
-	return filepath.Join(f.linkDir.path(), f.linkName)
+	oldest := n.names[max(0, slices.IndexFunc(n.names, n.hasName))]
+	return filepath.Join(oldest.dir.path(), oldest.name)
+}
+
+func (n *inode) hasName(link fileName) bool { return link.dir.child(link.name) == n }
+
+// moveName makes a renamed link keep its age.
+func (n *inode) moveName(from, to fileName) {
+	if i := slices.Index(n.names, from); i >= 0 {
+		n.names[i] = to
+	}
+}
+
+// forgetRemovedNames leaves only the current links of a file, unless it has none.
+func (n *inode) forgetRemovedNames() {
+	if n.links > 0 {
+		n.names = slices.DeleteFunc(n.names, func(link fileName) bool { return !n.hasName(link) })
+	}
 }
 
 // openTrace starts the recording. Without Options.TraceDir, it serves only Usage.Messages.
