@@ -78,7 +78,7 @@ func (d *episodeDraft) arrange(s crashsteps.Situation) (subject *harness.Strike)
 func (d *episodeDraft) crashAt(step disktrace.Step, subject *harness.Strike, isLast bool) {
 	fault := "kill"
 	overtakesEarlierSteps := d.StrictDisk && step.Op.RemovesName()
-	if step.Op.IsSync() || step.Op == disktrace.OpTear || overtakesEarlierSteps {
+	if step.Op.IsSync() || step.Op.IsTear() || overtakesEarlierSteps {
 		fault = "power"
 	}
 	crashesAll := subject == nil && (fault == "kill" || d.crash == "power")

@@ -29,7 +29,7 @@ func (s *Spec) parseDiskStep(k *Kind, text string) error {
 		return fmt.Errorf("fault %q: %w", s.Text, err)
 	case !slices.Contains([]string{RoleOne, RoleAll, RoleEverything}, s.Role):
 		return fmt.Errorf("fault %q: the disk step selects the node, so the role can only be %s or %s", s.Text, RoleAll, RoleEverything)
-	case step.Op == disktrace.OpTear && k.Harm != histories.HarmUnsynced:
+	case step.Op.IsTear() && k.Harm != histories.HarmUnsynced:
 		return fmt.Errorf("fault %q: only a power loss tears a write (want power@%s)", s.Text, text)
 	}
 	s.diskStep = step.String()
@@ -46,9 +46,10 @@ func checkDiskStep(c harness.Cluster, s Spec) error {
 
 // diskWatch is the state of an injection that waits for a disk step.
 type diskWatch struct {
-	watched  []harness.NodeID
-	resumes  []harness.Undo
-	diskStop *histories.DiskStop // of the first node that reached the step
+	watched     []harness.NodeID
+	resumes     []harness.Undo
+	stopReports func()              // ends reportWrites; may be nil
+	diskStop    *histories.DiskStop // of the first node that reached the step
 }
 
 // watchDisks makes the disks stop at the injection's step, if it has one, until resumeDisks is called.
@@ -77,11 +78,15 @@ func (inj *injection) watchDisks(ctx context.Context) error {
 			return fmt.Errorf("watch the disk of %s: %w", n, err)
 		}
 	}
+	inj.stopReports = inj.reportWrites(ctx, inj.watched)
 	return nil
 }
 
 // resumeDisks undoes watchDisks. It may be called again.
 func (inj *injection) resumeDisks(ctx context.Context) (err error) {
+	if inj.stopReports != nil {
+		inj.stopReports()
+	}
 	for _, resume := range inj.resumes {
 		_, resumeErr := resume(context.WithoutCancel(ctx))
 		err = errors.Join(err, resumeErr)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -33,6 +34,9 @@ func (c *Cluster) StopDiskAt(ctx context.Context, n harness.NodeID, step string)
 	kind, err := disktrace.ParseStep(step)
 	if err != nil {
 		return nil, err
+	}
+	if kind.Op.IsTear() && kind.Op != disktrace.OpTear {
+		return nil, fmt.Errorf("a simulated disk has no step %s (want %s, or --env linux or docker)", kind.Op, disktrace.OpTear)
 	}
 	m, err := c.lockMachine(ctx, n)
 	if err != nil {

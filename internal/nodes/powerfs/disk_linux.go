@@ -53,6 +53,7 @@ type Disk struct {
 	trace            *recorder.Recorder
 	traceFile        *eventlog.Writer // nil without Options.TraceDir
 	stepState
+	holdState
 	busyState
 }
 
@@ -169,6 +170,7 @@ func (d *Disk) SetFaults(f Faults) {
 		d.stop, d.stopEntry = Stop{}, nil
 		d.unblock()
 	}
+	d.updateHolds(f)
 	d.faults = f
 }
 

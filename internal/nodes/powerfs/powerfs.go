@@ -70,6 +70,9 @@ type Faults struct {
 	// StopAt is a kind of step. After the next such step, all others block until the program is killed or
 	// StopAt changes. Writes to mapped files are no steps. A power loss drops all that is not durable.
 	StopAt disktrace.Step `json:",omitzero"`
+	// WriteRounds makes the disk hold background steps on the way to StopAt. It starts at 1, and increases
+	// whenever a write has been acknowledged that was sent after the previous increase.
+	WriteRounds int64 `json:",omitzero"`
 }
 
 // Stop says where a disk has stopped. The steps have their files' real paths.

@@ -25,6 +25,7 @@ func (d *Disk) BeginProgram(isServer bool) {
 	defer d.mu.Unlock()
 	d.unblock()
 	d.stepState = stepState{ignoresSteps: !isServer}
+	d.holdState = holdState{roundsAtStart: d.faults.WriteRounds}
 	d.trace.ForgetSteps()
 }
 
@@ -34,6 +35,7 @@ func (d *Disk) Killed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.isKilled = true
+	d.wakeHeldSteps()
 	d.unblock()
 }
 
@@ -44,8 +46,13 @@ func (d *Disk) unblock() {
 	}
 }
 
-// step calls change, which is one step. The caller holds d.mu, which is released while the disk has stopped.
+// step calls change, which is one step. The caller holds d.mu, which is released while the step waits.
 func (d *Disk) step(s disktrace.Step, change func() error) error {
+	d.holdInBackground(s)
+	return d.stepWithoutHold(s, change)
+}
+
+func (d *Disk) stepWithoutHold(s disktrace.Step, change func() error) error {
 	if err := d.awaitResume(s); err != nil {
 		return err
 	}
@@ -79,6 +86,7 @@ func (d *Disk) reach(s disktrace.Step) {
 		return
 	}
 	d.trace.Step(s)
+	d.noteCompletion(s)
 	if d.stopsAt(s) {
 		d.stop, d.resumed = Stop{After: s}, make(chan struct{})
 	}
@@ -123,23 +131,51 @@ func (d *Disk) syncStep(n *inode) disktrace.Step {
 	return disktrace.Step{Op: disktrace.OpSync + "-" + change.Op, Path: change.Path}
 }
 
-// writeInSteps executes a program's write. If the disk is to stop at its tear, the sectors up to its middle
-// become durable first, as if the power failed during their writeback.
+// writeInSteps executes a program's write. Each way in which it can tear is a step before it. If the disk is to
+// stop at one, those sectors become durable first, as if the power failed during their writeback.
 func (d *Disk) writeInSteps(n *inode, data []byte, offset int64) error {
-	whole, tear := n.stepOf(disktrace.OpWrite), n.stepOf(disktrace.OpTear)
+	whole := n.stepOf(disktrace.OpWrite)
+	d.holdInBackground(whole)
 	if err := d.awaitResume(whole); err != nil {
 		return err
 	}
-	torn := disktrace.BytesBeforeTear(offset, len(data))
-	if torn > 0 && d.stopsAt(tear) {
-		if err := d.writeAndTrace(n, data[:torn], offset, false); err != nil {
+	for _, op := range []disktrace.Op{disktrace.OpTear, disktrace.OpTearStart, disktrace.OpTearMiddle} {
+		tear, torn := n.stepOf(op), data[:d.tearableBytes(n, op, offset, len(data))]
+		from, to := disktrace.LostInTear(op, offset, len(torn))
+		if from >= to {
+			continue
+		}
+		if !d.stopsAt(tear) {
+			d.reach(tear)
+			continue
+		}
+		if err := d.persistAllBut(n, torn, offset, from, to); err != nil {
 			return err
 		}
-		d.writeBack(n)
-		data, offset = data[torn:], offset+int64(torn)
-	}
-	if torn > 0 {
 		d.reach(tear)
+		data, offset = data[from:], offset+int64(from)
+		break
 	}
-	return d.step(whole, func() error { return d.writeAndTrace(n, data, offset, false) })
+	return d.stepWithoutHold(whole, func() error { return d.writeAndTrace(n, data, offset, false) })
+}
+
+// tearableBytes returns how many bytes at the start of a write can tear in some way. ext4 persists appended
+// data before the file's size, so only overwritten and preallocated sectors can survive out of order.
+func (d *Disk) tearableBytes(n *inode, op disktrace.Op, offset int64, size int) int {
+	if op == disktrace.OpTear || d.opts.POSIX {
+		return size
+	}
+	return int(min(int64(size), max(0, n.size-offset)))
+}
+
+// persistAllBut writes data except for data[from:to], and makes the file durable.
+func (d *Disk) persistAllBut(n *inode, data []byte, offset int64, from, to int) (err error) {
+	if from > 0 {
+		err = d.writeAndTrace(n, data[:from], offset, false)
+	}
+	if err == nil && to < len(data) {
+		err = d.writeAndTrace(n, data[to:], offset+int64(to), false)
+	}
+	d.writeBack(n)
+	return err
 }

@@ -2,6 +2,7 @@ package powerfs
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -85,4 +86,77 @@ func TestDeletionOvertakesARenameOnlyIfAPOSIXDiskLosesPowerThere(t *testing.T) {
 		require.Equal(t, c.want, slices.Sorted(maps.Keys(contentsAfterPowerLoss(t, d, loseAllSeed))))
 		d.closeFiles()
 	}
+}
+
+func TestTornWriteKeepsSomeSectors(t *testing.T) {
+	sectors := func(letters string) (s string) {
+		for _, letter := range strings.ReplaceAll(letters, "0", "\x00") {
+			s += strings.Repeat(string(letter), sectorSize)
+		}
+		return s
+	}
+	for name, c := range map[string]struct {
+		op                 disktrace.Op
+		isPOSIX            bool
+		old, written, want string // a letter for each sector; want is empty if the write cannot tear so
+	}{
+		"the first":                 {op: disktrace.OpTear, old: "oooooo", written: "abcdef", want: "abcooo"},
+		"the last":                  {op: disktrace.OpTearStart, old: "oooooo", written: "abcdef", want: "ooodef"},
+		"all but the middle":        {op: disktrace.OpTearMiddle, old: "oooooo", written: "abcdef", want: "abooef"},
+		"three sectors":             {op: disktrace.OpTearMiddle, old: "000", written: "abc", want: "a0c"},
+		"two have no middle":        {op: disktrace.OpTearMiddle, old: "oo", written: "ab"},
+		"ext4 appends in order":     {op: disktrace.OpTearStart, written: "abcdef"},
+		"an overwrite that appends": {op: disktrace.OpTearStart, old: "oo", written: "abcdef", want: "ob"},
+		"POSIX appends in no order": {op: disktrace.OpTearMiddle, isPOSIX: true, written: "abc", want: "a0c"},
+	} {
+		for _, resumes := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/resumes=", resumes), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					d := openWithoutTicker(t, t.TempDir(), Options{POSIX: c.isPOSIX})
+					defer d.closeFiles()
+					require.NoError(t, d.Put("log", []byte(sectors(c.old))))
+					d.SetFaults(Faults{StopAt: disktrace.Step{Op: c.op, Path: "log"}})
+					d.BeginProgram(true)
+					done := make(chan error, 1)
+					go func() {
+						d.mu.Lock()
+						defer d.mu.Unlock()
+						done <- d.writeInSteps(d.root.child("log"), []byte(sectors(c.written)), 0)
+					}()
+					synctest.Wait()
+					require.Equal(t, c.want == "", len(done) == 1)
+					if resumes || c.want == "" {
+						d.SetFaults(Faults{})
+						require.NoError(t, <-done)
+						require.Equal(t, sectors(c.written), contents(t, d)["log"])
+						return
+					}
+					d.Killed()
+					require.Equal(t, syscall.EINTR, <-done)
+					require.Equal(t, sectors(c.want), contentsAfterPowerLoss(t, d, loseAllSeed)["log"])
+				})
+			})
+		}
+	}
+}
+
+func TestStepsHaveTheNameOfTheOldestLink(t *testing.T) {
+	d := openWithoutTicker(t, t.TempDir(), Options{})
+	defer d.closeFiles()
+	require.NoError(t, d.Put("log", []byte("x")))
+	n := d.root.child("log")
+	expect := func(want string, err error) {
+		t.Helper()
+		require.NoError(t, err)
+		require.Equal(t, want, n.stepOf(disktrace.OpWrite).Path)
+	}
+	expect("log", d.link(d.root, "backup", n))
+	expect("log", d.remove(d.root, "backup"))
+	expect("log", d.link(d.root, "backup", n))
+	expect("wal", d.rename(d.root, "log", d.root, "wal", 0))
+	d.commitAll()
+	_, err := d.ApplyPowerLoss(loseAllSeed)
+	expect("wal", err)
+	expect("backup", d.remove(d.root, "wal"))
+	expect("backup", d.remove(d.root, "backup"))
 }

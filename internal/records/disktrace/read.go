@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // maxLineBytes exceeds the line of the largest write.
@@ -152,9 +153,11 @@ func (d *diskReader) add(r *Record) error {
 	case KindBlind:
 		d.Blind = r.Text
 	case KindStep:
-		kind, err := ParseStep(r.Text)
-		d.Steps = append(d.Steps, Occurrence{kind, r.Time})
-		return err
+		op, file, _ := strings.Cut(r.Text, "=")
+		if !IsOp(op) || file == "" {
+			return fmt.Errorf("%q is not a disk step", r.Text)
+		}
+		d.Steps = append(d.Steps, Occurrence{Kind: Step{Op(op), file}.Kind(), Path: file, At: r.Time})
 	case KindFile:
 		d.Files = append(d.Files, File{Path: r.Text})
 	case KindSyncDir: // names can hold data too

@@ -51,7 +51,7 @@ const (
 	KindOverwrite // Numbers are the values of the messages that the preceding write to File replaced
 	KindDelete    // the node removed the last name of File
 	KindRename    // Text is the new path of File. It can also follow a power loss that undid a rename or a deletion.
-	KindStep      // Text is the kind of a Step that the server has completed
+	KindStep      // Text is a Step that the server has completed
 	// KindBusy means that requests may have taken most of the time since the last KindAlive or KindOpen, without
 	// any fault. Text is the path on which they spent the most.
 	KindBusy

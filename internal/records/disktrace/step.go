@@ -17,7 +17,9 @@ type Op string
 const (
 	OpCreate     Op = "create"
 	OpWrite      Op = "write"
-	OpTear       Op = "tear" // the first part of a write that crosses a sector boundary
+	OpTear       Op = "tear"        // a write of which only the first sectors become durable
+	OpTearStart  Op = "tear-start"  // all but the first sectors
+	OpTearMiddle Op = "tear-middle" // all but the middle sectors
 	OpTruncate   Op = "truncate"
 	OpSync       Op = "sync"
 	OpRename     Op = "rename" // the step has the old name
@@ -27,13 +29,19 @@ const (
 	OpSyncDelete Op = "sync-delete"
 )
 
-var allOps = []Op{OpCreate, OpWrite, OpTear, OpTruncate, OpSync, OpRename, OpDelete, OpSyncCreate, OpSyncRename, OpSyncDelete}
+var allOps = []Op{
+	OpCreate, OpWrite, OpTear, OpTearStart, OpTearMiddle, OpTruncate, OpSync, OpRename, OpDelete,
+	OpSyncCreate, OpSyncRename, OpSyncDelete,
+}
 
 // IsOp reports whether a name is that of an operation.
 func IsOp(name string) bool { return slices.Contains(allOps, Op(name)) }
 
 // IsSync reports whether the operation makes data or names durable.
 func (op Op) IsSync() bool { return strings.HasPrefix(string(op), string(OpSync)) }
+
+// IsTear reports whether the operation is a torn write.
+func (op Op) IsTear() bool { return strings.HasPrefix(string(op), string(OpTear)) }
 
 // RemovesName reports whether the operation renames or deletes a file.
 func (op Op) RemovesName() bool { return op == OpRename || op == OpDelete }
@@ -44,7 +52,7 @@ type Step struct {
 	Path string // relative to the disk's root
 }
 
-// ParseStep reads a step, and returns its kind.
+// ParseStep reads a step, and returns its kind. A glob is kept as it is.
 func ParseStep(text string) (Step, error) {
 	op, file, _ := strings.Cut(text, "=")
 	switch {
@@ -55,8 +63,17 @@ func ParseStep(text string) (Step, error) {
 	case path.IsAbs(file):
 		return Step{}, fmt.Errorf("the file of the disk step %q must be relative to the data directory", text)
 	}
-	return Step{Op(op), path.Clean(file)}.Kind(), nil
+	file = path.Clean(file)
+	switch _, err := path.Match(file, ""); {
+	case err == nil && isGlob(file):
+		return Step{Op(op), separators.Replace(file)}, nil
+	case strings.ContainsAny(file, "*?"): // a single bracket is part of a name
+		return Step{}, fmt.Errorf("the file of the disk step %q is not a valid glob: %w", text, err)
+	}
+	return Step{Op(op), file}.Kind(), nil
 }
+
+func isGlob(file string) bool { return strings.ContainsAny(file, "*?[") }
 
 func (s Step) String() string { return string(s.Op) + "=" + s.Path }
 
@@ -70,9 +87,13 @@ var (
 )
 
 // Kind returns the step with an N for each number or generated ID in its path, as in "create=log-N".
-func (s Step) Kind() Step {
-	name := uuidPattern.ReplaceAllString(separators.Replace(s.Path), "N-N-N-N-N") // a part may have no digit
-	return Step{s.Op, wordPattern.ReplaceAllStringFunc(name, withoutNumbers)}
+// Other generated names have no kind by themselves: see experiment/internal/steplearn.
+func (s Step) Kind() Step { return Step{s.Op, KindOfName(s.Path)} }
+
+// KindOfName returns the Path that Step.Kind gives to a name or a path.
+func KindOfName(name string) string {
+	name = uuidPattern.ReplaceAllString(separators.Replace(name), "N-N-N-N-N") // a part may have no digit
+	return wordPattern.ReplaceAllStringFunc(name, withoutNumbers)
 }
 
 func withoutNumbers(word string) string {
@@ -93,22 +114,31 @@ const AnyFile = "*"
 
 // Includes reports whether a step is of the kind s, which may omit leading directories.
 func (s Step) Includes(step Step) bool {
-	return s.Op == step.Op && (s.Path == AnyFile || strings.HasSuffix("/"+step.Kind().Path, "/"+s.Path))
+	if s.Op != step.Op {
+		return false
+	}
+	patterns, names := strings.Split(s.Path, "/"), strings.Split(step.Path, "/")
+	omitted := len(names) - len(patterns)
+	return omitted >= 0 && slices.EqualFunc(patterns, names[omitted:], MatchesName)
 }
 
-// BytesBeforeTear returns the distance from the start of a write to a sector boundary near its middle, or 0
-// if the write is within one sector.
-func BytesBeforeTear(offset int64, size int) int {
-	const sectorSize = 512
-	boundary := max((offset+int64(size)/2)/sectorSize, offset/sectorSize+1) * sectorSize
-	if boundary >= offset+int64(size) {
-		return 0
+// MatchesName reports whether a pattern is the kind of a name, or a glob that matches it. A glob may have an N
+// in place of a number.
+func MatchesName(pattern, name string) bool {
+	kind, plain := KindOfName(name), separators.Replace(name)
+	matches := func(form string) bool {
+		ok, _ := path.Match(pattern, form) // ParseStep reports the error
+		return ok
 	}
-	return int(boundary - offset)
+	if !isGlob(pattern) || pattern == kind {
+		return pattern == kind
+	}
+	return matches(plain) || matches(kind) || matches(numberPattern.ReplaceAllString(plain, "N"))
 }
 
 var gerunds = map[Op]string{
 	OpCreate: "creating", OpWrite: "writing", OpTear: "a torn write to", OpTruncate: "truncating", OpSync: "syncing",
+	OpTearStart: "a torn write, without its start, to", OpTearMiddle: "a torn write, without its middle, to",
 	OpRename: "renaming", OpDelete: "deleting",
 	OpSyncCreate: "syncing the creation of", OpSyncRename: "syncing the rename of", OpSyncDelete: "syncing the deletion of",
 }
@@ -123,5 +153,6 @@ func DescribeStep(text string) string {
 // another of the same kind.
 type Occurrence struct {
 	Kind Step
+	Path string // the file's real path; in the traces of older versions, that of Kind
 	At   int64
 }

@@ -43,3 +43,24 @@ func TestUUIDsHaveOneKind(t *testing.T) {
 		require.Equal(t, "lib-N-N-N-N-N.so", Step{OpCreate, "lib-" + id + ".so"}.Kind().Path)
 	}
 }
+
+func TestGlobsMatchRealNames(t *testing.T) {
+	for glob, paths := range map[string]map[string]bool{
+		"tmp*":           {"parts/tmpx_3f9k2a": true, "tmpXk3bQz": true, "tmp/base": false, "base": false},
+		"topic-N/*.seg":  {"topic-3/m5x1k.seg": true, "topic-3/m5x1k.idx": false, "m5x1k.seg": false},
+		"log-0[0-4]?":    {"log-037": true, "log-057": false},
+		"new.N.*":        {"new.812.Xk3bQz": true, "new.old.Xk3bQz": false},
+		"parts/?????*":   {"parts/01JH3ZK": true, "parts/base": false},
+		"shard[N]/state": {"shard[3]/state": true},
+		"a[":             {"a[": true},
+	} {
+		kind, err := ParseStep("write=" + glob)
+		require.NoError(t, err)
+		require.Equal(t, glob, kind.Path)
+		for path, want := range paths {
+			require.Equal(t, want, kind.Includes(Step{OpWrite, path}), "%s and %s", glob, path)
+		}
+	}
+	_, err := ParseStep("write=tmp*[")
+	require.ErrorContains(t, err, "not a valid glob")
+}

@@ -6,6 +6,7 @@ package diagnosis
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
@@ -127,11 +128,19 @@ func (dg *diagnoser) earlierDamage(disk *disktrace.Disk, c disktrace.Copy, stop 
 	fault := dg.Run.Timeline.Last(timeline.Until(c.Written), timeline.On(disk.Node), func(fault *histories.Strike) bool {
 		return fault != stop && (records.StopsProcess(fault) || failedSync(fault))
 	})
-	tear := disktrace.Step{Op: disktrace.OpTear, Path: c.Path}.Kind().String()
-	if fault == nil || failedSync(fault) || fault.DiskStop != nil && fault.DiskStop.After == tear {
+	if fault == nil || failedSync(fault) || tore(fault, c.Path) {
 		return fault
 	}
 	return nil
+}
+
+// tore reports whether a crash followed a torn write to a file.
+func tore(crash *histories.Strike, path string) bool {
+	if crash.DiskStop == nil {
+		return false
+	}
+	op, file, _ := strings.Cut(crash.DiskStop.After, "=")
+	return disktrace.Op(op).IsTear() && (file == path || file == disktrace.KindOfName(path))
 }
 
 // droppedFile returns a file that a fault changed on a node, preferably a given one, or "".

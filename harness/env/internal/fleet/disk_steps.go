@@ -19,7 +19,22 @@ func (d *Disks) StopDiskAt(ctx context.Context, n harness.NodeID, step string) (
 	if err != nil {
 		return nil, err
 	}
-	return d.injectSustained(ctx, n, powerfs.Faults{StopAt: kind}, func(_, _ powerfs.Counters) harness.Effect { return harness.Effect{} })
+	noEffect := func(_, _ powerfs.Counters) harness.Effect { return harness.Effect{} }
+	return d.injectSustained(ctx, n, powerfs.Faults{StopAt: kind, WriteRounds: 1}, noEffect)
+}
+
+// ReportWrite tells a disk that waits for a step that a write was sent and acknowledged since the last call.
+// The disk holds its background steps for such a write.
+func (d *Disks) ReportWrite(ctx context.Context, n harness.NodeID) error {
+	return d.WithLock(ctx, n, func(ctx context.Context) error {
+		d.mu.Lock()
+		if f := d.stateOf(n).stopFault(); f != nil {
+			f.WriteRounds++
+		}
+		d.mu.Unlock()
+		_, err := d.queryStop(ctx, n) // it sends the faults
+		return err
+	})
 }
 
 // DiskStop implements harness.DiskStopper.

@@ -73,7 +73,9 @@ func (d *Disks) ActiveFaults(n harness.NodeID) (combined powerfs.Faults) {
 	defer d.mu.Unlock()
 	for _, f := range d.stateOf(n).activeFaults {
 		combined.FailSync, combined.Full = combined.FailSync || f.FailSync, combined.Full || f.Full
-		combined.StopAt = cmp.Or(f.StopAt, combined.StopAt)
+		if f.StopAt.Op != "" {
+			combined.StopAt, combined.WriteRounds = f.StopAt, f.WriteRounds
+		}
 		if f.SlowMax > 0 {
 			combined.SlowMin, combined.SlowMax = f.SlowMin, f.SlowMax
 		}

@@ -13,7 +13,7 @@ const (
 	maxRecentSteps = 1024
 )
 
-// Step records the kind of a completed step, unless the file had that step a moment ago.
+// Step records a completed step, unless the file had that step a moment ago.
 func (r *Recorder) Step(step disktrace.Step) {
 	now := time.Now()
 	if now.Sub(r.recentSteps[step]) < stepInterval {
@@ -23,7 +23,7 @@ func (r *Recorder) Step(step disktrace.Step) {
 		r.ForgetSteps()
 	}
 	r.recentSteps[step] = now
-	r.Note(disktrace.KindStep, step.Kind().String())
+	r.Note(disktrace.KindStep, step.String())
 }
 
 // ForgetSteps makes the next step of each kind appear in the trace. Call it when the server starts.
