@@ -19,11 +19,15 @@ import (
 type Learner struct {
 	known map[disktrace.Step]bool
 	tried map[string]bool // by the name of an episode
+	names fileNames
+	// waiting has the candidates whose file has been seen only once.
+	waiting []*candidate
 }
 
 // candidate is an episode that ends with a step which a run has shown.
 type candidate struct {
 	crashsteps.Episode
+	path        string // the real path of the last step's first occurrence
 	occurrences int
 	isRepeat    bool // a simpler episode has its kind
 }
@@ -41,7 +45,8 @@ func (l *Learner) Learn(run *recorded.Run) (all []crashsteps.Episode) {
 	if l.known == nil {
 		l.known, l.tried = make(map[disktrace.Step]bool), make(map[string]bool)
 	}
-	candidates := candidatesIn(run)
+	l.names.learn(run)
+	candidates := l.recurring(l.candidatesIn(run))
 	slices.SortStableFunc(candidates, func(a, b *candidate) int { return a.cost() - b.cost() })
 	var chosen []*candidate
 	for _, c := range candidates {
@@ -76,7 +81,7 @@ func (l *Learner) SawCompaction() bool {
 }
 
 // candidatesIn returns an episode for each kind of step and each period in which it occurred, sorted by name.
-func candidatesIn(run *recorded.Run) (all []*candidate) {
+func (l *Learner) candidatesIn(run *recorded.Run) (all []*candidate) {
 	faults := run.Events.Struck()
 	byName := make(map[string]*candidate)
 	for _, disk := range disktrace.Of(run).Disks {
@@ -85,8 +90,8 @@ func candidatesIn(run *recorded.Run) (all []*candidate) {
 			if duringLoad := run.LoadFrom <= o.At && o.At <= run.LoadTo; !ok || !duringLoad {
 				continue
 			}
-			e.Steps = append(e.Steps, o.Kind)
-			c := cmp.Or(byName[e.Name()], &candidate{Episode: e})
+			e.Steps = append(e.Steps, disktrace.Step{Op: o.Kind.Op, Path: l.names.kindOf(pathOf(o))})
+			c := cmp.Or(byName[e.Name()], &candidate{Episode: e, path: pathOf(o)})
 			c.occurrences++
 			byName[e.Name()] = c
 		}
