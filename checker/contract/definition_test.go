@@ -30,7 +30,8 @@ func TestBuiltinRulesGrantTheListedExemptions(t *testing.T) {
 	buffered, _ := contract.Promise{Permitted: contract.OneCopy(contract.Cached), Buffered: true}.After(contract.Facts{
 		Strikes: []contract.Strike{{Nodes: []string{"n1"}, Crashes: true}},
 	})
-	require.ElementsMatch(t, want, append(permitNames(all, "syncfs is not intercepted"), buffered.List()[0].Name))
+	restarted := contract.UncommittedAfterRestart(contract.Facts{Strikes: []contract.Strike{{Nodes: []string{"n1"}, Led: true}}})
+	require.ElementsMatch(t, want, append(permitNames(all, "syncfs is not intercepted"), buffered.List()[0].Name, restarted[0].Name))
 }
 
 func TestNamedRelabelsOnlyMatchingPermits(t *testing.T) {
