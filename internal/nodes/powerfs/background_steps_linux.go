@@ -106,7 +106,7 @@ func (d *Disk) wakeHeldSteps() {
 // the cluster is unavailable for another reason.
 func (d *Disk) updateHolds(next Faults) {
 	if next.StopAt != d.faults.StopAt {
-		d.roundsAtStart, d.blocking = 0, nil
+		d.roundsAtStart, d.blocking, d.firstPage = 0, nil, nil
 	}
 	d.wakeHeldSteps()
 }

@@ -16,6 +16,7 @@ type stepState struct {
 	stop         Stop          // the zero value unless the disk has stopped
 	stopEntry    *journalEntry // the directory change at which it has stopped, or nil
 	resumed      chan struct{} // closed when blocked requests may return; nil if none must block
+	firstPage    *firstPage    // nil unless the latest write may be continued
 }
 
 // BeginProgram must be called before each mount. Only a server has steps: a command that prepares its disk
@@ -87,6 +88,9 @@ func (d *Disk) reach(s disktrace.Step) {
 	}
 	d.trace.Step(s)
 	d.noteCompletion(s)
+	if d.firstPage != nil && s.Path == d.firstPage.file.linkPath() { // another step ends its write
+		d.firstPage = nil
+	}
 	if d.stopsAt(s) {
 		d.stop, d.resumed = Stop{After: s}, make(chan struct{})
 	}
@@ -138,6 +142,16 @@ func (d *Disk) writeInSteps(n *inode, data []byte, offset int64) error {
 	d.holdInBackground(whole)
 	if err := d.awaitResume(whole); err != nil {
 		return err
+	}
+	if d.stopsAt(n.stepOf(disktrace.OpTearStart)) || d.stopsAt(n.stepOf(disktrace.OpTearMiddle)) {
+		var err error
+		if data, offset, err = d.joinFirstPage(n, data, offset); err != nil {
+			return err
+		}
+		canTear := d.tearableBytes(n, disktrace.OpTearStart, offset, len(data)) == len(data)
+		if canTear && mayBeFirstPage(offset, len(data)) {
+			return d.writeFirstPage(n, data, offset)
+		}
 	}
 	for _, op := range []disktrace.Op{disktrace.OpTear, disktrace.OpTearStart, disktrace.OpTearMiddle} {
 		tear, torn := n.stepOf(op), data[:d.tearableBytes(n, op, offset, len(data))]

@@ -160,3 +160,40 @@ func TestStepsHaveTheNameOfTheOldestLink(t *testing.T) {
 	expect("backup", d.remove(d.root, "wal"))
 	expect("backup", d.remove(d.root, "backup"))
 }
+
+func TestWriteThatTheKernelSplitsTearsAsOne(t *testing.T) {
+	const offset, size = pageSize / 2, 3 * pageSize
+	for _, c := range []struct {
+		op               disktrace.Op
+		syncsBetween     bool
+		lostFrom, lostTo int
+	}{
+		{op: disktrace.OpTearStart, lostTo: size / 2},
+		{op: disktrace.OpTearMiddle, lostFrom: pageSize, lostTo: 2 * pageSize},
+		{op: disktrace.OpTearStart, syncsBetween: true, lostFrom: pageSize / 2, lostTo: 7 * pageSize / 4},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := openWithoutTicker(t, t.TempDir(), Options{})
+			defer d.closeFiles()
+			old, data := strings.Repeat("o", offset+size), strings.Repeat("x", size)
+			require.NoError(t, d.Put("log", []byte(old)))
+			d.SetFaults(Faults{StopAt: disktrace.Step{Op: c.op, Path: "log"}})
+			d.BeginProgram(true)
+			n, done := d.root.child("log"), make(chan error, 1)
+			go func() {
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				err := d.writeInSteps(n, []byte(data[:pageSize-offset]), offset)
+				if c.syncsBetween {
+					d.writeBack(n)
+				}
+				done <- errors.Join(err, d.writeInSteps(n, []byte(data[pageSize-offset:]), pageSize))
+			}()
+			synctest.Wait()
+			d.Killed()
+			require.ErrorIs(t, <-done, syscall.EINTR)
+			want := old[:offset] + data[:c.lostFrom] + old[c.lostFrom:c.lostTo] + data[c.lostTo:]
+			require.Equal(t, want, contentsAfterPowerLoss(t, d, loseAllSeed)["log"])
+		})
+	}
+}
