@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -98,7 +99,7 @@ func checkCommand(c target.Container, info client.ImageInspectResult, image stri
 }
 
 // stopSignal returns the name of the signal that shuts down a container: the target's, or else the image's
-// STOPSIGNAL. That may be a number or lack its prefix. If a target could not name it, the result is SIGTERM.
+// STOPSIGNAL. That may be a number or lack its prefix.
 func (e *engine) stopSignal(ctx context.Context, s containerSpec) (string, error) {
 	info, err := e.api.ImageInspect(ctx, s.image)
 	if err != nil {
@@ -108,12 +109,12 @@ func (e *engine) stopSignal(ctx context.Context, s containerSpec) (string, error
 	if name == "" && info.Config != nil {
 		name = strings.ToUpper(info.Config.StopSignal)
 	}
-	byNumber := map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "10": "USR1", "12": "USR2", "28": "WINCH"}
-	name = "SIG" + cmp.Or(byNumber[name], strings.TrimPrefix(name, "SIG"))
-	if isKnown := target.CheckStopSignal(name) == nil; !isKnown {
-		return "SIGTERM", nil
+	byNumber := map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "10": "USR1", "12": "USR2", "15": "TERM", "28": "WINCH"}
+	name = cmp.Or(byNumber[name], strings.TrimPrefix(name, "SIG"), "TERM")
+	if _, err := strconv.Atoi(name); err == nil {
+		return name, nil
 	}
-	return name, nil
+	return "SIG" + name, nil
 }
 
 // readAll opens, reads and closes an input of at most maxInputBytes. Errors refer to it by

@@ -13,6 +13,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
+	"github.com/assay-project/assay/internal/nodes/agent"
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/process/osproc"
 )
@@ -101,6 +102,8 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	seconds := int(fleet.ShutdownTimeoutFor(c.sys).Seconds())
 	if c.disks != nil { // let the agent kill the node before the engine does
 		seconds += int(containerExitTimeout.Seconds())
+	} else if n.frozen == nil { // the engine would signal only the first process
+		seconds = e.stopThroughAgent(ctx, n, fleet.ShutdownTimeoutFor(c.sys))
 	}
 	if _, err := e.api.ContainerStop(ctx, n.name, client.ContainerStopOptions{Timeout: &seconds}); err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
@@ -122,6 +125,16 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 		description = fmt.Sprintf("%s did not exit within %v of %s and was killed", n.ID, fleet.ShutdownTimeoutFor(c.sys), n.stopSignal)
 	}
 	return harness.Effect{Count: 1, Text: description}, nil
+}
+
+// stopThroughAgent shuts down a node without a disk, and returns the seconds that are left of the timeout.
+func (e *engine) stopThroughAgent(ctx context.Context, n *node, timeout time.Duration) (seconds int) {
+	deadline := time.Now().Add(timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	// The container's exit ends the agent before it can respond. After any other failure, the engine stops the node.
+	_ = e.execAgent(ctx, n.name, agent.CmdStop, []byte(n.stopSignal), new(struct{}))
+	return max(0, int(time.Until(deadline).Seconds()))
 }
 
 // Boot starts a node, unless it is already running. It implements harness.Killer.

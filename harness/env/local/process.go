@@ -33,12 +33,13 @@ type process struct {
 	*fleet.Process // its PID is also the process group ID
 	cmd            *exec.Cmd
 	stopSignal     string
+	stopping       sync.Mutex // held by a shutdown until the whole group has exited
 	drainLog       func()
 	freeze         *freezeState // nil unless frozen; guarded by the node's lock
 }
 
-// reap waits for the process to exit and records its status. It then kills the rest of the process
-// group, as a container runtime would.
+// reap waits for the process to exit and records its status. Except during a shutdown, it then kills
+// the rest of the process group, as a container runtime would.
 func (p *process) reap(id harness.NodeID, logger *slog.Logger) {
 	err := p.cmd.Wait()
 	if p.cmd.ProcessState == nil {
@@ -46,6 +47,7 @@ func (p *process) reap(id harness.NodeID, logger *slog.Logger) {
 	} else {
 		p.Exit = machine.ExitStatusOf(p.cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
+	p.stopping.Lock() // never unlocked, because the group ID may be reused
 	if !killGroupAndWait(p.PID) {
 		logger.Warn("a node's process group did not exit", "node", id, "group", p.PID)
 	}
@@ -71,7 +73,13 @@ func killGroupAndWait(pgid int) bool {
 func (p *process) signal(ctx context.Context, op machine.Op) (hit bool, err error) {
 	switch op {
 	case machine.OpTerm:
-		return true, p.ignoreIfExited(terminate(p.cmd.Process, p.stopSignal))
+		if p.stopping.TryLock() {
+			go func() {
+				defer p.stopping.Unlock()
+				stopGroup(p.PID, p.stopSignal)
+			}()
+		}
+		return true, nil
 	case machine.OpFreeze:
 		return p.suspend(ctx)
 	case machine.OpThaw:

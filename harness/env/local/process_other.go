@@ -7,7 +7,6 @@ package local
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"syscall"
 )
 
@@ -18,6 +17,6 @@ const supported = false
 func killGroup(int) error                 { return errors.ErrUnsupported }
 func freezeGroup(int) error               { return errors.ErrUnsupported }
 func thawGroup(int) error                 { return errors.ErrUnsupported }
-func terminate(*os.Process, string) error { return errors.ErrUnsupported }
+func stopGroup(int, string)               {}
 func ownedByCurrentUser(fs.FileInfo) bool { return false }
 func sysProcAttr() *syscall.SysProcAttr   { return nil }

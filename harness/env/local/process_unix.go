@@ -27,8 +27,11 @@ func sysProcAttr() *syscall.SysProcAttr {
 	return cmp.Or(osproc.ChildAttr(true), &syscall.SysProcAttr{Setpgid: true})
 }
 
-// terminate asks a process to exit gracefully.
-func terminate(p *os.Process, signal string) error { return p.Signal(machine.StopSignal(signal)) }
+// stopGroup asks a process group to exit gracefully, and returns when it has.
+func stopGroup(pgid int, signal string) {
+	service := machine.Service{First: pgid, Signal: machine.StopSignal(signal), List: func() []osproc.Process { return osproc.Group(pgid) }}
+	service.Stop()
+}
 
 // ownedByCurrentUser reports whether a file belongs to this process's user. Cleanup needs this
 // check because all users share the temporary directory.

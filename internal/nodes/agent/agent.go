@@ -55,12 +55,13 @@ const (
 	CmdRunDisk  = "run-disk" // runs the command after "--" on the Disk in DiskPath; exits with its code
 	CmdRunStep  = "run-step" // is like run-disk, for the command of a Step and with or without a Disk
 	CmdDisk     = "disk"     // forwards a machine.Request from stdin to run-disk; prints a DiskReply
+	CmdStop     = "stop"     // shuts down a node without a Disk, with the signal that stdin names
 	CmdGateway  = "gateway"  // runs gateway.Serve on stdin and stdout
 	CmdClock    = "clock"    // prints the monotonic clock on request, until stdin is closed; see ReadClock
 )
 
 // errUsage is returned for invalid arguments.
-var errUsage = errors.New("usage: assay agent apply|clock|counters|delay|disk|gateway, or assay agent run-node|run-disk|run-step [--rules FILE] -- COMMAND ARGUMENTS")
+var errUsage = errors.New("usage: assay agent apply|clock|counters|delay|disk|gateway|stop, or assay agent run-node|run-disk|run-step [--rules FILE] -- COMMAND ARGUMENTS")
 
 // exitCodeError carries the node's exit code from run-disk or run-step to Main.
 type exitCodeError int
@@ -120,6 +121,12 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	case CmdRunStep:
 		code, err := runStep(flags.Args())
 		return cmp.Or[error](err, exitCodeError(code))
+	case CmdStop:
+		signal, err := io.ReadAll(io.LimitReader(stdin, maxEncodedBytes))
+		if err != nil {
+			return fmt.Errorf("read the stop signal: %w", err)
+		}
+		return stopNode(string(signal))
 	case CmdGateway:
 		return gateway.Serve(stdin, stdout)
 	case CmdClock:

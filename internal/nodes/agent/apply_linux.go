@@ -113,7 +113,7 @@ func runNode(command []string, rulesPath string, stderr io.Writer) error {
 	if hasDisk {
 		return execute(append([]string{self, "agent", CmdRunDisk, "--"}, command...))
 	}
-	if err := becomeUser(user); err != nil {
+	if err := user.Become(); err != nil {
 		return err
 	}
 	return execute(command)

@@ -4,20 +4,18 @@ package agent
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/assay-project/assay/internal/nodes/machine"
 )
 
-// nodeUser returns the account that UserEnv names, or nil for root.
+// nodeUser returns the account that UserEnv names, or nil for root in its own group.
 func nodeUser() (*machine.Account, error) {
 	user, err := machine.LookupAccount(cmp.Or(os.Getenv(UserEnv), "0"))
-	if err != nil || user.UID == 0 {
+	if err != nil || user.UID == 0 && user.GID == 0 {
 		return nil, err
 	}
 	return user, nil
@@ -43,21 +41,6 @@ func prepareForUser(user *machine.Account, files map[string][]byte) (err error) 
 	}
 	if err != nil {
 		return fmt.Errorf("give the node's files to user %s: %w", user.Name, err)
-	}
-	return nil
-}
-
-// becomeUser drops the privileges of this process, unless user is nil.
-func becomeUser(user *machine.Account) error {
-	if user == nil {
-		return nil
-	}
-	var groups []int
-	for _, id := range user.Groups {
-		groups = append(groups, int(id))
-	}
-	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(user.GID)), syscall.Setuid(int(user.UID))); err != nil {
-		return fmt.Errorf("become user %s: %w", user.Name, err)
 	}
 	return nil
 }

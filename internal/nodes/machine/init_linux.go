@@ -51,6 +51,9 @@ func Init() (ExitStatus, error) {
 	if os.Getpid() != 1 || os.Getenv(initEnv) == "" {
 		return 1, errors.New("only assay itself starts a node's init")
 	}
+	if os.Getenv(initEnv) == firstProcessRole {
+		return 1, runFirstProcess()
+	}
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP) // meant for the program, so init ignores them
 	control, lastPID := inherit(controlFD, "control"), inherit(lastPIDFD, LastPIDFile)
 	go serveHolds(inherit(holdFD, "holds"))
@@ -67,7 +70,8 @@ func Init() (ExitStatus, error) {
 		return 1, err
 	}
 	resumePIDs(lastPID)
-	pid, syncInterceptErr, err := spawn(s, outerProc)
+	p := &program{isPID1: s.startsAsPID1(), stopSignal: StopSignal(s.StopSignal)}
+	syncInterceptErr, err := p.spawn(s, outerProc)
 	if err != nil {
 		return 1, responses.Encode(initResponse{Err: err.Error()})
 	}
@@ -76,14 +80,16 @@ func Init() (ExitStatus, error) {
 	}
 	go func() {
 		for op := Op(""); requests.Decode(&op) == nil; {
-			_ = responses.Encode(initResponse{Hit: handleOp(op, pid, s)}) // on error, the next read fails too
+			_ = responses.Encode(initResponse{Hit: handleOp(op, p, s)}) // on error, the next read fails too
 		}
 		_ = unix.Kill(-1, unix.SIGKILL) // the control socket has closed
 	}()
 	go forwardMappedWrites(s.Mount)
-	exit, err := reap(pid)
+	exit, err := p.wait()
 	_ = unix.Kill(-1, unix.SIGKILL) // fails if no process is left
-	_, _ = reap(0)                  // returns when no child is left
+	for _, _, err := reap(); err == nil; {
+		_, _, err = reap()
+	}
 	savePIDs(lastPID)
 	awaitWriteback(s.Mount)
 	if err == nil && s.Settle {
@@ -140,11 +146,11 @@ func MountDisk(path string, device int) error {
 
 // spawn starts the program from a dedicated thread, whose seccomp filter it inherits. If the filter
 // cannot be installed, the program still starts, and syncInterceptErr gives the reason.
-func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err error) {
+func (p *program) spawn(s Spec, outerProc *os.File) (syncInterceptErr string, err error) {
 	defer outerProc.Close()
 	dir := cmp.Or(s.Dir, s.Mount)
 	if err := os.Chdir(dir); err != nil {
-		return 0, "", err
+		return "", err
 	}
 	cmd := exec.Command(s.Program, s.Args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.Env, os.Stdout, os.Stderr
@@ -162,7 +168,9 @@ func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err er
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that no other goroutine gets the filter
 		var err error
-		if s.Confined {
+		if p.isPID1 { // it confines itself
+			err = restoreProcMounts(outerProc)
+		} else if s.Confined {
 			err = confine(outerProc)
 		} else if s.View != nil {
 			err = confineToView(cmd, dir, s.View.Writable)
@@ -171,46 +179,44 @@ func spawn(s Spec, outerProc *os.File) (pid int, syncInterceptErr string, err er
 			started <- err
 			return
 		}
-		if listener, err := installSyncFilter(); err != nil {
+		if listener, err := installSyncFilter(p.isPID1); err != nil {
 			syncInterceptErr = err.Error()
 		} else {
-			go listener.Serve(func(call seccomp.Call) unix.Errno { return handleSync(call, s.Mount) }, seccomp.Emulate)
+			go listener.Serve(func(call seccomp.Call) unix.Errno { return p.handleCall(call, s.Mount) }, seccomp.Emulate)
 		}
-		started <- cmd.Start()
+		started <- p.start(cmd, s)
 		select {} // keep the thread alive: the program may set PR_SET_PDEATHSIG
 	}()
 	err = <-started
 	isHidden := errors.Is(err, unix.ENOENT) && strings.HasPrefix(cmd.Path, "/tmp/") // see mirrorTemp
 	if s.User != nil && (errors.Is(err, unix.EACCES) || isHidden) {
-		return 0, "", fmt.Errorf("user %s cannot execute %s (check its mode, and that of each directory above it)", s.User.Name, cmd.Path)
+		return "", fmt.Errorf("user %s cannot execute %s (check its mode, and that of each directory above it)", s.User.Name, cmd.Path)
 	} else if err != nil {
-		return 0, "", err
+		return "", err
 	}
-	return cmd.Process.Pid, syncInterceptErr, nil
+	return syncInterceptErr, nil
 }
 
-// reap waits for a process to exit, and reaps orphans in the meantime.
-func reap(pid int) (ExitStatus, error) {
-	for {
-		var status syscall.WaitStatus
-		switch exitedPID, err := syscall.Wait4(-1, &status, 0, nil); {
-		case exitedPID == pid && !status.Stopped(): // holdThread causes stops
-			return ExitStatusOf(status), nil
-		case err != nil && !errors.Is(err, syscall.EINTR):
-			return 1, fmt.Errorf("wait for the program: %w", err)
-		}
+// start starts the first process. It is cmd, unless it must be PID 1.
+func (p *program) start(cmd *exec.Cmd, s Spec) (err error) {
+	pid := 0
+	if p.isPID1 {
+		pid, err = startFirstProcess(s)
+	} else if err = cmd.Start(); err == nil {
+		pid = cmd.Process.Pid
 	}
+	p.pid.Store(int64(pid))
+	return err
 }
 
-// handleOp applies an operation to the program with the given PID, and reports whether it took
-// effect. A signal to PID -1 reaches all processes of the namespace at once, even one that is being
-// forked.
-func handleOp(op Op, pid int, s Spec) bool {
+// handleOp applies an operation to the program, and reports whether it took effect. A signal to PID -1
+// reaches all processes of the namespace at once, even one that is being forked.
+func handleOp(op Op, p *program, s Spec) bool {
 	switch op {
 	case OpTerm:
-		return unix.Kill(pid, StopSignal(s.StopSignal)) == nil
+		return p.stop()
 	case OpKill:
-		return unix.Kill(-1, unix.SIGKILL) == nil
+		return p.kill()
 	case OpFreeze:
 		if unix.Kill(-1, unix.SIGSTOP) != nil {
 			return false

@@ -31,7 +31,7 @@ type Op string
 const (
 	OpStart   Op = "start"   // writes Spec's files, and starts its program
 	OpWait    Op = "wait"    // waits for the most recently started program to exit
-	OpTerm    Op = "term"    // Spec.StopSignal to the program; does not wait
+	OpTerm    Op = "term"    // begins Service.Stop with Spec.StopSignal; does not wait
 	OpKill    Op = "kill"    // SIGKILL to all processes; unsynced data survives
 	OpFreeze  Op = "freeze"  // SIGSTOP to all processes
 	OpThaw    Op = "thaw"    // SIGCONT; sets Reply.Hit if the program was still stopped
@@ -79,6 +79,7 @@ type Spec struct {
 	// Settle syncs the disk after the program exits, so that all of its writes are durable.
 	Settle bool
 	// Confined withholds from the program the privileges that a container has for the machine's sake.
+	// Unless Settle is set, the program is also PID 1, as in a container.
 	Confined bool `json:",omitempty"`
 }
 

@@ -16,15 +16,28 @@ import (
 	"github.com/assay-project/assay/internal/process/seccomp"
 )
 
-// installSyncFilter intercepts the sync and syncfs calls of this thread and its children. The
-// goroutine must be locked to its thread.
-func installSyncFilter() (seccomp.Listener, error) {
-	return seccomp.Listen([]unix.SockFilter{
-		{Code: seccomp.JumpIfEqual, K: unix.SYS_SYNC, Jt: 2},
-		{Code: seccomp.JumpIfEqual, K: unix.SYS_SYNCFS, Jt: 1},
-		{Code: seccomp.Return, K: unix.SECCOMP_RET_ALLOW},
-		{Code: seccomp.Return, K: unix.SECCOMP_RET_USER_NOTIF},
-	})
+// installSyncFilter intercepts the sync and syncfs calls of this thread and its children. withAborts adds
+// the calls that raise SIGABRT, because a thread can have only one listener. The goroutine must be locked to
+// its thread.
+func installSyncFilter(withAborts bool) (seccomp.Listener, error) {
+	const load, jumpIfEqual, ret = seccomp.Load, seccomp.JumpIfEqual, seccomp.Return
+	filter := []unix.SockFilter{
+		{Code: jumpIfEqual, K: unix.SYS_SYNC, Jt: 1},
+		{Code: jumpIfEqual, K: unix.SYS_SYNCFS, Jf: 1},
+		{Code: ret, K: unix.SECCOMP_RET_USER_NOTIF},
+	}
+	if withAborts && seccomp.CanContinue() {
+		for _, call := range []struct{ number, signalArg uint32 }{{unix.SYS_TGKILL, 2}, {unix.SYS_TKILL, 1}} {
+			filter = append(filter, []unix.SockFilter{
+				{Code: jumpIfEqual, K: call.number, Jf: 4},
+				{Code: load, K: 16 + 8*call.signalArg}, // seccomp_data.args
+				{Code: jumpIfEqual, K: uint32(unix.SIGABRT), Jf: 1},
+				{Code: ret, K: unix.SECCOMP_RET_USER_NOTIF},
+				{Code: ret, K: unix.SECCOMP_RET_ALLOW},
+			}...)
+		}
+	}
+	return seccomp.Listen(append(filter, unix.SockFilter{Code: ret, K: unix.SECCOMP_RET_ALLOW}))
 }
 
 // ProbeSyncInterception returns an error if sync(2) and syncfs(2) cannot be intercepted on this
@@ -33,7 +46,7 @@ func ProbeSyncInterception() error {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // the thread and its filter are destroyed when the goroutine exits
-		listener, err := installSyncFilter()
+		listener, err := installSyncFilter(false)
 		if err == nil {
 			err = listener.Close()
 		}
@@ -42,8 +55,12 @@ func ProbeSyncInterception() error {
 	return <-result
 }
 
-// handleSync performs an intercepted sync or syncfs call, and returns its error.
-func handleSync(call seccomp.Call, mountPoint string) (errno unix.Errno) {
+// handleCall performs an intercepted call, and returns its error.
+func (p *program) handleCall(call seccomp.Call, mountPoint string) (errno unix.Errno) {
+	if call.Number == unix.SYS_TGKILL || call.Number == unix.SYS_TKILL {
+		p.noteAbort(call.Thread)
+		return seccomp.Unhandled
+	}
 	if call.Number == unix.SYS_SYNC {
 		_ = syncDisk(mountPoint) // sync(2) reports no error
 	} else if !targetsOtherFileSystem(call, mountPoint) {

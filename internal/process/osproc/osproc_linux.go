@@ -26,6 +26,7 @@ func PIDNamespace() string {
 // Field indexes in /proc/PID/stat, relative to the state field. See proc(5).
 const (
 	statState      = 0
+	statParent     = 1
 	statGroup      = 2
 	statFlags      = 6
 	statUserTime   = 11

@@ -45,6 +45,9 @@ const (
 	Continue Outcome = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE // the kernel executes it
 )
 
+// Unhandled is the result of a handler that wants Continue for one call. It is no error of the kernel.
+const Unhandled unix.Errno = 1 << 12
+
 // CanContinue reports whether the kernel supports Continue, which came with Linux 5.5.
 func CanContinue() bool {
 	var system unix.Utsname
@@ -105,8 +108,11 @@ func (l Listener) Serve(handle func(Call) unix.Errno, success Outcome) {
 		}
 		handlers.Go(func() {
 			r := response{id: call.id, errno: -int32(handle(call))}
-			if r.errno == 0 {
+			switch r.errno {
+			case 0:
 				r.flags = uint32(success)
+			case -int32(Unhandled):
+				r.errno, r.flags = 0, uint32(Continue)
 			}
 			for l.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&r)) == unix.EINTR { // any other error means that the caller is dead
 			}
