@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -33,6 +34,10 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 	if r := policy.Decide(checker.Invariant, now, nil); r.Status == losses.Allowed || e.Exit.Panic != "" {
 		rulings = append(rulings, r)
 	}
+	var applies func(*contract.Permit) bool
+	if e.FailedAfterWipeAndCrash() {
+		applies = f.isNotForWipeOf(e.Node())
+	}
 	lostPower := e.Follows(histories.HarmUnsynced)
 	mayHaveStoppedOnErrors := e.Follows(histories.HarmWrites) && !e.IsProgramFault()
 	if lostPower || mayHaveStoppedOnErrors { // a node that may stay down may also exit
@@ -41,19 +46,29 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 			cause = histories.CauseOther
 		}
 		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cause}}
-		rulings = append(rulings, policy.Decide(checker.Stall, now, nil))
+		rulings = append(rulings, policy.Decide(checker.Stall, now, applies))
 	}
-	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time) {
+	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time, applies) {
 		rulings = append(rulings, unspecifiedBy(exitAfterLoss))
 	}
 	return losses.MostLenient(rulings...)
 }
 
+// isNotForWipeOf selects the permits that do not begin with a wipe of a node.
+func (f *runFacts) isNotForWipeOf(node string) func(*contract.Permit) bool {
+	return func(p *contract.Permit) bool {
+		beginsPermit := func(wipe *histories.Strike) bool { return wipe.From == p.From }
+		return !f.run.Timeline.Any(timeline.Ever(), timeline.On(node), timeline.Harming(histories.HarmDisk), beginsPermit)
+	}
+}
+
 // mayHaveLostData reports whether the guarantee allows that damage destroyed fully acknowledged
-// messages before a time.
-func (f *runFacts) mayHaveLostData(until int64) bool {
+// messages before a time. applies selects the permits, and may be nil.
+func (f *runFacts) mayHaveLostData(until int64, applies func(*contract.Permit) bool) bool {
 	c := contract.Case{Group: contract.AnyGroup, Seen: until, Ack: contract.AckFull}
-	needsDamage := func(p *contract.Permit) bool { return p.From > 0 && p.Mechanism != contract.Failover }
+	needsDamage := func(p *contract.Permit) bool {
+		return p.From > 0 && p.Mechanism != contract.Failover && (applies == nil || applies(p))
+	}
 	return f.losses.Messages.Decide(checker.LostWrite, c, needsDamage).Status != losses.Forbidden
 }
 

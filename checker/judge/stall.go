@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/histories"
 )
@@ -68,8 +69,21 @@ func (f *runFacts) decideMembers(c contract.Case, notes []histories.Noted, kind 
 	for i := range notes {
 		if n := &notes[i]; n.Note == kind && int(n.Part) == c.Group {
 			c.Down = &contract.Down{Node: n.Node(), Causes: n.PossibleCauses, Lags: kind == histories.NoteLags}
-			all = append(all, f.losses.Messages.Decide(checker.Stall, c, nil))
+			var applies func(*contract.Permit) bool
+			if kind == histories.NoteAway && f.isDownDespiteWipe(n) {
+				applies = f.isNotForWipeOf(n.Node())
+			}
+			all = append(all, f.losses.Messages.Decide(checker.Stall, c, applies))
 		}
 	}
 	return all
+}
+
+// isDownDespiteWipe reports whether a crash after a wipe explains why a node does not respond. A node that
+// still runs may be waiting for its replacement, unless the crash was aimed at its disk.
+func (f *runFacts) isDownDespiteWipe(away *histories.Noted) bool {
+	crash := exits.CrashAfterWipe(f.run, away.Node(), away.Time)
+	return crash != nil && (crash.DiskStop != nil || slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
+		return e.Node() == away.Node() && e.Time > crash.From && e.IsFailedStart()
+	}))
 }

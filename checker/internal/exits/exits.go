@@ -117,7 +117,8 @@ func (e Exit) IsExplainedByDisk() bool {
 	}
 	for fault := range e.ownFaults(destroysFlushedData) {
 		isCorrupt := fault.Harm == histories.HarmBits && e.run.Events.BitsOf(fault, e.Node()) >= e.Time
-		if isCorrupt || fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) {
+		isEmpty := fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) && !e.FailedAfterWipeAndCrash()
+		if isCorrupt || isEmpty {
 			return true
 		}
 	}
