@@ -70,7 +70,7 @@ func (s *crashSeries) learn(res *Result) {
 
 // nextVariants takes episodes from the queue, and returns those that the guarantee covers.
 func (s *crashSeries) nextVariants(spec Resolved) (variants []string) {
-	for len(s.queue) > 0 && len(variants) < crashEpisodesPerRun {
+	for range crashsteps.NextRun(mapSlice(s.queue, crashsteps.Episode.Name), crashEpisodesPerRun) {
 		name := s.queue[0].Name()
 		s.queue, spec.Nemesis = s.queue[1:], append(slices.Clip(variants), nemesis.Swarm+"/"+name)
 		if episodes, err := spec.DecisiveEpisodes(); err == nil && episodes[len(episodes)-1].Omitted != "" {
@@ -97,7 +97,10 @@ func (s *crashSeries) record(variants []string, res *Result) {
 	}
 	hidesAnomalies := s.result.Summary.Exit == judge.ExitPermitted && res.Summary.Exit == judge.ExitValid
 	saysNothing := len(res.Summary.Anomalies) == 0 && steplearn.OnlyMissedSteps(&res.Summary, res.Gaps)
-	if !hidesAnomalies && !saysNothing {
+	// A server that needs an operator after a wipe has no first start to test.
+	isWipeSurvey := slices.Equal(variants, []string{nemesis.Swarm + "/" + crashsteps.Episode{Situation: crashsteps.FirstStart}.Name()})
+	needsReplacement := isWipeSurvey && res.Summary.Exit == judge.ExitPermitted
+	if !hidesAnomalies && !saysNothing && !needsReplacement {
 		s.result = res
 	}
 }

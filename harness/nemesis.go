@@ -38,6 +38,12 @@ type Nemesis interface {
 	Now() []string
 }
 
+// LoadPreparer is a Nemesis that must act before the first op.
+type LoadPreparer interface {
+	// BeforeLoad precedes Run, and must not block.
+	BeforeLoad(s Stage)
+}
+
 // Stage is the run context passed to a Nemesis.
 type Stage struct {
 	Cluster Cluster

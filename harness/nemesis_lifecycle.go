@@ -49,6 +49,9 @@ func (l *loadDriver) startNemesis(ctx context.Context, n Nemesis, mayRead bool) 
 	}
 	actors := l.allowClientOps(&stage, cancel)
 	stopReads := l.startDeposedReads(nctx, &stage)
+	if p, ok := n.(LoadPreparer); ok {
+		p.BeforeLoad(stage)
+	}
 	go func() {
 		defer close(result)
 		err := runNemesis(nctx, n, stage)

@@ -37,9 +37,10 @@ type Nemesis struct {
 	script Script // nil: the plan has all injections from the start
 	set    *Set   // builds the faults of the script
 
-	protection protection
-	servers    Servers
-	keepLoad   bool
+	protection  protection
+	servers     Servers
+	keepLoad    bool
+	allowWrites func() // nil unless BeforeLoad has suspended them
 	// numberOffset keeps the numbers of its injections apart from those of an earlier nemesis.
 	numberOffset int
 

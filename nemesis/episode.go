@@ -169,6 +169,7 @@ func (e *episode) healAll() {
 }
 
 func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
+	defer e.nemesis.endFirstSuspension()
 	defer e.healAll()
 	defer e.endDiskWatches(ctx)
 	var clock time.Duration
@@ -182,6 +183,7 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 		case actInject:
 			e.holdDelivery(ctx, a.step)
 			e.inject(ctx, a.step)
+			e.nemesis.endFirstSuspension()
 			e.suspendWrites(a.step)
 		case actSwap:
 			if len(a.step.nodes) > 1 {

@@ -19,6 +19,8 @@ const (
 	Restart Situation = "restart" // all nodes are starting after a kill
 	Lag     Situation = "lag"     // a follower is catching up, possibly from a snapshot
 	Rejoin  Situation = "rejoin"  // a deposed leader is rejoining, and may truncate its log
+	// FirstStart means that a node is starting on an empty disk.
+	FirstStart Situation = "first-start"
 )
 
 // prefix begins the name of each episode.
@@ -39,9 +41,24 @@ func Surveys() []string {
 // IsName reports whether an episode's name is one of this package.
 func IsName(name string) bool { return strings.HasPrefix(name, prefix) }
 
+// IsFirstStart reports whether a name is that of an episode with the situation FirstStart.
+func IsFirstStart(name string) bool {
+	return strings.HasPrefix(name+"@", prefix+string(FirstStart)+"@")
+}
+
+// NextRun returns how many of the named episodes, up to a limit, can share a run. One that wipes a node has a
+// run of its own, because the wipe could excuse the damage of another.
+func NextRun(names []string, limit int) int {
+	names = names[:min(limit, len(names))]
+	if i := slices.IndexFunc(names, IsFirstStart); i >= 0 {
+		return max(i, 1)
+	}
+	return len(names)
+}
+
 // Parse reads a name: crash[@SITUATION][@STEP...].
 func Parse(name string) (e Episode, err error) {
-	parts, situations := strings.Split(strings.TrimPrefix(name, prefix), "@"), []Situation{Load, Restart, Lag, Rejoin}
+	parts, situations := strings.Split(strings.TrimPrefix(name, prefix), "@"), []Situation{Load, Restart, Lag, Rejoin, FirstStart}
 	if !strings.Contains(parts[0], "=") {
 		e.Situation, parts = Situation(parts[0]), parts[1:]
 		if !slices.Contains(situations, e.Situation) {
@@ -77,6 +94,7 @@ func (e Episode) HasOneSubject() bool { return e.Situation == Lag || e.Situation
 func (e Episode) Describe() string {
 	subject := map[Situation]string{
 		"": "A node", Load: "A node", Restart: "A restarting node", Lag: "A follower that is catching up", Rejoin: "A deposed leader",
+		FirstStart: "A node with an empty disk",
 	}[e.Situation]
 	if len(e.Steps) == 0 {
 		return subject + " shows its disk steps, and then all nodes crash."
