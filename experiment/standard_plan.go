@@ -21,6 +21,8 @@ func attacksOn(p judge.Promise) []string {
 	switch p {
 	case judge.PromiseFsync:
 		return []string{"crash-all", "torn-write"}
+	case judge.PromiseRestart:
+		return []string{"torn-write"}
 	case judge.PromiseFailedSync:
 		return []string{"failed-sync"}
 	case judge.PromiseReplication:

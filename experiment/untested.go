@@ -89,7 +89,7 @@ func changeToTest(p judge.Promise, m *harness.Manifest) (change judge.SpecChange
 	if !slices.Contains(m.Nemesis, nemesis.Standard) {
 		change.Nemesis = nemesis.Standard
 	}
-	needsDisk := p == judge.PromiseFsync || p == judge.PromiseGroupCommit || p == judge.PromiseFailedSync
+	needsDisk := slices.Contains([]judge.Promise{judge.PromiseFsync, judge.PromiseGroupCommit, judge.PromiseFailedSync, judge.PromiseRestart}, p)
 	needsNetwork := p == judge.PromiseReplication
 	switch {
 	case m.Env == EnvLocal && (needsDisk || needsNetwork):

@@ -1,6 +1,7 @@
 package systems_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -54,6 +55,19 @@ func (s exitStory) stop()        { s.exit(6*time.Second, "", "giving up") }
 func (s exitStory) stopOnError() { s.exit(6*time.Second, histories.CauseDisk, "giving up") }
 func (s exitStory) failStart()   { s.exit(time.Millisecond, "", "opening", "bad manifest") }
 
+// crashAt injects a fault on n1, after which it fails to start.
+func (s exitStory) crashAt(at time.Duration, e histories.Event) {
+	s.At(at)
+	s.faults++
+	e.Strike = s.faults
+	s.Did(histories.NewInject("fault", e, "n1"))
+	s.At(at + time.Second)
+	s.failStart()
+	heal := histories.NewHeal("fault", s.faults, "n1")
+	heal.Effect, heal.Event.Outcome = "done", histories.OutcomeEffective
+	s.Did(heal)
+}
+
 // serveUntil lets n1 acknowledge a send at a later time.
 func (s exitStory) serveUntil(at time.Duration) { s.At(at); s.send(1) }
 
@@ -65,11 +79,11 @@ func crashRules(terms contract.Terms) judge.Rules {
 }
 
 // judgeOnTargetFile checks a scenario against a guarantee of a target file.
-func judgeOnTargetFile(t *testing.T, s *scenario, guarantee string) judge.Judgement {
+func judgeOnTargetFile(t *testing.T, s *scenario, guarantee string, keys ...string) judge.Judgement {
 	t.Helper()
 	noBug(s)
 	catalog := systems.Catalog()
-	parsed, err := catalog.ParseTarget(target.UserFile{Text: []byte(minimalTarget)}, true)
+	parsed, err := catalog.ParseTarget(target.UserFile{Text: []byte(minimalTarget + strings.Join(keys, "\n"))}, true)
 	require.NoError(t, err)
 	in := judge.Input{History: s.History(), NoScans: true, Rules: crashRules}
 	in.Promise, err = parsed.Promise(target.Config{Mode: "replication", Nodes: 3, Options: map[string]string{"guarantee": guarantee}})
@@ -82,6 +96,8 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 	const valid, unknown, invalid = judge.ExitValid, judge.ExitUnknown, judge.ExitInvalid
 	wipe, corrupt := histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, histories.Event{Harm: histories.HarmBits, Traits: histories.Restarts}
 	clock := histories.Event{Harm: histories.HarmNone, Traits: histories.ShiftsClock}
+	torn := powerLossEvent
+	torn.DiskStop = &histories.DiskStop{Node: "n1", After: "tear=db"}
 	for _, c := range []struct {
 		name, guarantee string
 		want            int
@@ -117,6 +133,16 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 		}},
 		{"no start after corruption", flushed, valid, func(s exitStory) { s.during(corrupt, "n1"); s.failStart() }},
 		{"no start after a wipe", flushed, valid, func(s exitStory) { s.during(wipe, "n1", s.failStart) }},
+		{"no start after a torn first start", flushed, invalid, func(s exitStory) {
+			s.during(wipe, "n1")
+			s.crashAt(7*time.Second, torn)
+		}},
+		{"no start after a wipe, nor after a later crash", flushed, valid, func(s exitStory) {
+			s.during(wipe, "n1", s.failStart)
+			s.crashAt(7*time.Second, torn)
+		}},
+		{"killed before its peers could reject it", flushed, valid, func(s exitStory) { s.during(wipe, "n1"); s.crashAt(7*time.Second, crash) }},
+		{"killed long after a wipe", flushed, invalid, func(s exitStory) { s.during(wipe, "n1"); s.crashAt(12*time.Second, crash) }},
 		{"long after a wipe", flushed, invalid, func(s exitStory) { s.during(wipe, "n1"); s.serveUntil(12 * time.Second); s.stop() }},
 		{"no start without a peer", flushed, unknown, func(s exitStory) { s.during(crash, "n2", s.failStart) }},
 		{"no start with the peer either", flushed, invalid, func(s exitStory) {
@@ -134,6 +160,18 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			require.LessOrEqual(t, len(j.Anomalies), 1, "%s: all exits have one ruling", c.name)
 		}
 	}
+}
+
+func TestFileCanPromiseARestartWithoutDurability(t *testing.T) {
+	for key, want := range map[string]int{"": judge.ExitUnknown, "\nrestarts-after: power-loss": judge.ExitInvalid} {
+		for _, guarantee := range []string{"leader-written", "majority-cached"} {
+			s := exitStory{newScenario(), histories.Exit{Status: 1}}
+			s.during(powerLossEvent, "n1", s.failStart)
+			require.Equal(t, want, judgeOnTargetFile(t, s.scenario, guarantee, key).Exit, guarantee+key)
+		}
+	}
+	_, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget + "\nrestarts-after: wipe")}, true)
+	require.ErrorContains(t, err, "power-loss")
 }
 
 func TestNoServerHasAProgramFaultByDesign(t *testing.T) {

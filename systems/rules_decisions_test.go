@@ -166,6 +166,7 @@ var commonDecisions = []decision{
 	{fields: "FencesWiped", status: notApplicable,
 		basis: "It affects no verdict. Where a wipe allows a loss, `assay contract` predicts that of the whole log."},
 	{fields: "Endures", status: notApplicable, basis: "A failing disk already allows an outage for as long as it fails."},
+	{fields: "RestartsAfterPowerLoss", status: notApplicable, basis: "Only a target file states it apart from its durability."},
 	{fields: "MayFailStop", status: notApplicable, basis: "Only the server of a target file has an unknown design."},
 	{fields: "Offsets.Beside Offsets.Moves", status: notApplicable, basis: "They only allow more anomalies of consumer groups."},
 	{fields: "Assumed Retention.Verify Retention.Doubt", status: notApplicable,

@@ -184,6 +184,9 @@ func (a *attack) testsShutdown() bool {
 	return a.hitsEveryReplica(timeline.With(histories.StopsCleanly))
 }
 
+// testsRestart requires a power loss while clients wrote.
+func (a *attack) testsRestart() bool { return a.fault.Harm == histories.HarmUnsynced }
+
 // testsCommits requires that a coordinator crashed just after a commit. The disks cannot recognize
 // commits, so a promise to sync them needs a power loss of every replica.
 func (a *attack) testsCommits() bool {

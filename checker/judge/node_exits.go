@@ -48,7 +48,8 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		now.Stall, now.Down = true, &contract.Down{Node: e.Node(), Causes: []histories.Cause{cause}}
 		rulings = append(rulings, policy.Decide(checker.Stall, now, applies))
 	}
-	if (lostPower || e.FollowsDamageElsewhere()) && f.mayHaveLostData(e.Time, applies) {
+	mustRestart := lostPower && f.guarantee.RestartsAfterPowerLoss && e.IsFailedStart()
+	if (lostPower || e.FollowsDamageElsewhere()) && !mustRestart && f.mayHaveLostData(e.Time, applies) {
 		rulings = append(rulings, unspecifiedBy(exitAfterLoss))
 	}
 	return losses.MostLenient(rulings...)

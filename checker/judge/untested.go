@@ -24,6 +24,7 @@ const (
 	PromiseReplication Promise = "replication"  // several nodes have it
 	PromiseCrash       Promise = "crash"        // it survives a crash of its leader
 	PromiseShutdown    Promise = "shutdown"     // it survives a clean shutdown of all nodes, although not their crash
+	PromiseRestart     Promise = "restart"      // a node starts after a power loss, although that may lose messages
 	PromiseCommits     Promise = "commits"      // the commit of an offset or a transaction survives a crash
 	PromiseFreshReads  Promise = "fresh-reads"  // a leader that has been replaced serves no stale reads
 	PromiseSnapshots   Promise = "snapshots"    // a node recovers from a snapshot that its client requested
@@ -33,7 +34,7 @@ const (
 func Promises() []Promise {
 	return []Promise{
 		PromiseFsync, PromiseGroupCommit, PromiseFailedSync, PromiseWrite, PromiseReplication, PromiseCrash, PromiseShutdown,
-		PromiseCommits, PromiseFreshReads, PromiseSnapshots,
+		PromiseRestart, PromiseCommits, PromiseFreshReads, PromiseSnapshots,
 	}
 }
 
@@ -95,6 +96,7 @@ func PromisesOf(p *contract.Promise, members []string, reads, commits bool) []Pr
 		PromiseReplication: g.copies > 1,
 		PromiseCrash:       g.survives[contract.LeaderDies],
 		PromiseShutdown:    p.Buffered && p.SurvivesShutdown(members),
+		PromiseRestart:     p.RestartsAfterPowerLoss && !survivesPowerLoss,
 		PromiseCommits:     logsCommits && g.survives[contract.LeaderDies],
 		PromiseFreshReads:  reads && promisesFreshReads(p, members),
 	}
@@ -123,7 +125,7 @@ func (j *Judgement) classifyPromises(in *Input) (tested []Promise, untested []Un
 		PromiseFsync: (*attack).testsFsync, PromiseGroupCommit: (*attack).testsGroupCommit, PromiseFailedSync: (*attack).testsFailedSync,
 		PromiseWrite: (*attack).testsWrite, PromiseReplication: (*attack).testsReplication, PromiseCrash: (*attack).testsCrash,
 		PromiseCommits: (*attack).testsCommits, PromiseFreshReads: (*attack).testsFreshReads, PromiseSnapshots: (*attack).testsSnapshots,
-		PromiseShutdown: (*attack).testsShutdown,
+		PromiseShutdown: (*attack).testsShutdown, PromiseRestart: (*attack).testsRestart,
 	}
 	run := j.facts.run
 	commits := len(run.GroupOffsets) > 0 || len(run.Txns) > 0

@@ -60,6 +60,7 @@ func describePromise(p Promise) string {
 		PromiseWrite:       "writing before the acknowledgement",
 		PromiseCrash:       "surviving a crash",
 		PromiseShutdown:    "surviving a clean shutdown",
+		PromiseRestart:     "restarting after a power loss",
 		PromiseCommits:     "durable commits",
 		PromiseFreshReads:  "fresh reads",
 		PromiseSnapshots:   "recovery from a snapshot",

@@ -87,8 +87,8 @@ var (
 	incompleteWrite = contract.Definition{
 		Name:    "target-file/incomplete-write",
 		Classes: []checker.Class{checker.Stall},
-		Condition: "a power loss drops data, or a disk is full or failing. With `flushed`, only the latter, and the node " +
-			"must start again. The other brokers must stay available as for `node-needs-replacement`",
+		Condition: "a power loss drops data, or a disk is full or failing. With `flushed` or `restarts-after`, only the latter. " +
+			"With `flushed`, the node must start again. The other brokers must stay available as for `node-needs-replacement`",
 		Reason:      "the guarantee does not say whether a node recovers from an incomplete write",
 		Source:      guaranteeSource,
 		Unspecified: true,

@@ -24,6 +24,7 @@ type file struct {
 	Reads     scalar
 	Observers yaml.Node // unlike a scalar, it has a line even if the value is empty
 	Exits     yaml.Node
+	Restarts  scalar `yaml:"restarts-after"`
 	Version   scalar
 	Fetch     scalar
 	Election  scalar `yaml:"election-timeout"`

@@ -32,6 +32,9 @@ const (
 
 const optReplicationFactor = "replication.factor"
 
+// powerLoss is the value of the key restarts-after.
+const powerLoss = "power-loss"
+
 const (
 	storageFlushed  = "flushed"
 	storageWritten  = "written"
@@ -184,6 +187,7 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	p.AckersServe = false // another server may separate its read and write paths
 	p.StepsDown = 0       // that limit depends on the built-in server's timers
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
+	p.RestartsAfterPowerLoss = d.Restarts.text == powerLoss
 	p.MayFailStop = c.Nodes > 1 || p.NeedsHelpers
 	p.SnapshotsOnly, p.FencesWiped = false, false
 	if d.protocol.Custom {
@@ -289,7 +293,8 @@ func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, mat
 
 // outageRule allows a node with a destroyed disk to stay down. A node that flushes acknowledged
 // messages must also restart after an incomplete write, or else they would not survive a power loss.
-// For any other node that is unspecified, as is whether a node resumes after its disk returned errors.
+// For any other node that is unspecified, unless the file promises a restart. So is whether a node
+// resumes after its disk returned errors.
 func (d *definition) outageRule(ackLevel string, storage contract.Storage, q quorum) contract.Rule {
 	stallRule := func(exemption contract.Definition, matches func(*contract.Damage) bool, cause histories.Cause) contract.Rule {
 		return func(f contract.Facts) []contract.Permit {
@@ -317,7 +322,8 @@ func (d *definition) outageRule(ackLevel string, storage contract.Storage, q quo
 	}
 	failedWrites := func(damage *contract.Damage) bool { return damage.Harm == histories.HarmWrites }
 	mayNotRestart := func(damage *contract.Damage) bool {
-		return (damage.LostUnflushed() || failedWrites(damage)) && !flushes(damage.Node)
+		lostUnflushed := damage.LostUnflushed() && d.Restarts.text != powerLoss
+		return (lostUnflushed || failedWrites(damage)) && !flushes(damage.Node)
 	}
 	return contract.All(
 		stallRule(needsReplacement, contract.Flushed.Destroys, ""),

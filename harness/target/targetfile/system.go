@@ -52,9 +52,8 @@ func (d *definition) newSystem(config target.Config, place target.Place) (*targe
 	canUseImages, canUseCommands := true, d.Version.text == "" || d.Fetch.text != ""
 	for _, id := range c.system.Nodes {
 		n := c.node(id)
-		_, programErr := c.findProgram(id, n.Command)
 		canUseImages = canUseImages && n.Image.text != ""
-		canUseCommands = canUseCommands && (programErr == nil || n.Image.text == "") // without an image, process reports the missing program
+		canUseCommands = canUseCommands && n.Command.isGiven() // process reports a missing program
 	}
 	if canUseImages {
 		c.system.Container = c.container

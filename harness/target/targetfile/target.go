@@ -78,7 +78,8 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 	if err = d.chooseProtocol(p, !verify); err != nil {
 		return nil, err
 	}
-	if err = cmp.Or(d.readCluster(), d.readExits(), d.checkVersion(), d.readOptions()); err != nil {
+	restartsErr := d.Restarts.checkOptional("restarts-after", powerLoss)
+	if err = cmp.Or(d.readCluster(), d.readExits(), restartsErr, d.checkVersion(), d.readOptions()); err != nil {
 		return nil, err
 	}
 	base := d.protocol.Target
