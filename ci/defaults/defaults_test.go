@@ -48,14 +48,17 @@ func TestDocker(t *testing.T) {
 	}
 }
 
-// run must state no faults, time or workload: those are what the table tests. The -parallel flag of
-// go test limits how many rows run at once.
+// run must state no time or workload, and no faults but crash steps: those are what the table tests. The
+// -parallel flag of go test limits how many rows run at once.
 func (r row) run(t *testing.T, env string) {
 	t.Parallel()
 	start := time.Now()
 	defer func() { t.Logf("took %.1f s", time.Since(start).Seconds()) }()
 	spec := assaytest.Spec{
 		Env: env, Target: filepath.Join("testdata", r.target+".yaml"), Options: map[string]string{"variant": r.variant},
+	}
+	if r.nemesis != "" {
+		spec.Nemesis = []string{r.nemesis}
 	}
 	catalog := assaytest.With(newCatalog(!r.withoutStatus))
 	if strings.HasPrefix(r.target, queue) {

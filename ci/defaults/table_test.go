@@ -17,12 +17,16 @@ const (
 	singleConsumer = "queue-single-consumer"
 	slowRedelivery = "queue-slow-redelivery"
 	bufferedQueue  = "queue-buffered"
+	behindScript   = "queue-buffered-script"
 )
+
+const tornFirstStart = "swarm/crash@first-start@tear=header"
 
 // row is one test. testdata/server/variants.go describes the variants.
 type row struct {
 	target, variant string
 	classes         []checker.Class // a bug must cause an anomaly of one of these; nil for a correct server
+	nemesis         string          // replaces the standard test, for a bug that needs a crash step
 	withoutStatus   bool            // the client has no Status
 	inDocker        bool            // the row runs in Docker too
 }
@@ -50,6 +54,8 @@ func correctRows() []row {
 		{target: singleConsumer, variant: "displaces-consumer"},
 		{target: slowRedelivery, variant: "slow-redelivery"},
 		{target: bufferedQueue, variant: "flushes-at-shutdown"},
+		{target: behindScript, variant: "flushes-at-shutdown"},
+		{target: oneNode, variant: "repairs-header", nemesis: tornFirstStart},
 	}
 	for _, target := range []string{oneNode, threeNodes} {
 		rows = append(rows, row{target: target, variant: "plain", withoutStatus: true})
@@ -93,6 +99,7 @@ func bugRows() []row {
 		{target: oneNode, variant: "replays-twice", classes: []checker.Class{checker.Duplicate}},
 		{target: oneNode, variant: "drops-last-record", classes: lost},
 		{target: oneNode, variant: "rejects-torn-tail", classes: down},
+		{target: oneNode, variant: "trusts-header", classes: down, nemesis: "swarm/crash-steps"},
 		{target: oneNode, variant: "replay-skips-cas", classes: wrongValue},
 
 		// Replication and elections.

@@ -26,6 +26,11 @@ func main() {
 	if *slowStart {
 		time.Sleep(3 * time.Second)
 	}
+	if *repairsHeader || *trustsHeader {
+		if err := checkHeader(*dir); err != nil {
+			log.Fatalf("cannot start: %v", err)
+		}
+	}
 	n, err := openNode(*dir, *self, strings.Split(*peers, ","))
 	if err != nil {
 		log.Fatalf("cannot recover: %v", err)
