@@ -60,6 +60,8 @@ func (d *episodeDraft) arrange(s crashsteps.Situation) (subject *harness.Strike)
 		d.now += surveyTime
 	case crashsteps.Restart:
 		d.heal(d.inject(nil, "kill:"+d.widestRole()))
+	case crashsteps.FirstStart:
+		subject = d.arrangeFirstStart()
 	case crashsteps.Lag:
 		d.require(d.size > 1, "a second replica")
 		subject = d.inject(nil, "kill:"+d.role(RoleFollower))

@@ -3,7 +3,6 @@ package steplearn
 // This file learns the steps of a node's first start.
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/assay-project/assay/checker/recorded"
@@ -16,7 +15,7 @@ import (
 //
 // A node with peers starts differently after a wipe, and may need to be replaced. Its steps therefore come
 // from a survey, in which it must have recovered. A run that is no such survey only suggests it.
-func firstStartsIn(run *recorded.Run) (all []crashsteps.Episode) {
+func (l *Learner) firstStartsIn(run *recorded.Run) (all []crashsteps.Episode) {
 	disks, faults := disktrace.Of(run).Disks, run.Events.Struck()
 	survey := crashsteps.Episode{Situation: crashsteps.FirstStart}
 	isSurvey := len(faults) > 0 && faults[0].Scenario == survey.Name()
@@ -30,8 +29,11 @@ func firstStartsIn(run *recorded.Run) (all []crashsteps.Episode) {
 	var kinds []disktrace.Step
 	for _, disk := range disks {
 		for _, o := range disk.Steps {
-			if isOfFirstStart(disk.Node, o.At) && !slices.Contains(kinds, o.Kind) {
-				kinds = append(kinds, o.Kind)
+			if !isOfFirstStart(disk.Node, o.At) {
+				continue
+			}
+			if kind := (disktrace.Step{Op: o.Kind.Op, Path: l.names.kindOf(pathOf(o))}); !slices.Contains(kinds, kind) {
+				kinds = append(kinds, kind)
 			}
 		}
 	}
@@ -39,12 +41,22 @@ func firstStartsIn(run *recorded.Run) (all []crashsteps.Episode) {
 	if len(kinds) > 0 && hasPeers && !isSurvey {
 		return []crashsteps.Episode{survey}
 	}
-	rank := map[disktrace.Op]int{disktrace.OpTear: -1}
-	slices.SortStableFunc(kinds, func(a, b disktrace.Step) int { return cmp.Compare(rank[a.Op], rank[b.Op]) })
-	for _, kind := range kinds {
-		all = append(all, crashsteps.Episode{Situation: crashsteps.FirstStart, Steps: []disktrace.Step{kind}})
+	if l.atFirstStart == nil {
+		l.atFirstStart = make(map[disktrace.Step]bool)
 	}
-	return all
+	var others []crashsteps.Episode
+	for _, kind := range kinds {
+		e := crashsteps.Episode{Situation: crashsteps.FirstStart, Steps: []disktrace.Step{kind}}
+		switch {
+		case !isSurvey && !l.atFirstStart[kind]: // a generated name would be new in every run
+			l.atFirstStart[kind] = true
+		case kind.Op.IsTear():
+			all = append(all, e)
+		default:
+			others = append(others, e)
+		}
+	}
+	return append(all, others...)
 }
 
 func isExit(n histories.Noted) bool { return n.Note == histories.NoteExit }

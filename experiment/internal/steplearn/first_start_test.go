@@ -10,13 +10,15 @@ import (
 )
 
 func TestFirstStartIsLearnedWhereItCanBeRepeated(t *testing.T) {
+	var l Learner
 	firstStarts := func(run *recorded.Run) (names []string) {
-		for _, e := range firstStartsIn(run) {
+		for _, e := range l.firstStartsIn(run) {
 			names = append(names, e.Name())
 		}
 		return names
 	}
 	alone := runWith(t, nil, shown{4, "n1", "create=header"}, shown{5, "n1", "tear=header"}, shown{20, "n1", "sync=log"})
+	require.Empty(t, firstStarts(alone), "the names have not recurred yet")
 	require.Equal(t, []string{"crash@first-start@tear=header", "crash@first-start@create=header"}, firstStarts(alone))
 
 	cluster := runWith(t, nil, shown{4, "n1", "create=header"}, shown{5, "n2", "create=header"})

@@ -21,7 +21,9 @@ type Learner struct {
 	tried map[string]bool // by the name of an episode
 	names fileNames
 	// waiting has the candidates whose file has been seen only once.
-	waiting []*candidate
+	waiting       []*candidate
+	atFirstStart  map[disktrace.Step]bool // the kinds that an earlier run has shown before its load
+	sawCompaction bool
 }
 
 // candidate is an episode that ends with a step which a run has shown.
@@ -45,6 +47,7 @@ func (l *Learner) Learn(run *recorded.Run) (all []crashsteps.Episode) {
 	if l.known == nil {
 		l.known, l.tried = make(map[disktrace.Step]bool), make(map[string]bool)
 	}
+	l.sawCompaction = l.sawCompaction || showsCompaction(run)
 	l.names.learn(run)
 	candidates := l.recurring(l.candidatesIn(run))
 	slices.SortStableFunc(candidates, func(a, b *candidate) int { return a.cost() - b.cost() })
@@ -68,17 +71,20 @@ func (l *Learner) Learn(run *recorded.Run) (all []crashsteps.Episode) {
 			}
 		}
 	}
+	for _, e := range l.firstStartsIn(run) { // last, because each needs a run of its own
+		if !l.tried[e.Name()] {
+			l.tried[e.Name()], all = true, append(all, e)
+		}
+	}
 	return all
 }
 
 // NoCompaction is the warning for a pass without Learner.SawCompaction.
-const NoCompaction = "snapshots and compaction were not tested, because no file was renamed or deleted: " +
+const NoCompaction = "snapshots and compaction were not tested, because no file was renamed or deleted under load: " +
 	"lower the server's snapshot threshold or segment size, or raise --rate"
 
-// SawCompaction reports whether a server has renamed or deleted a file.
-func (l *Learner) SawCompaction() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(l.known)), func(s disktrace.Step) bool { return s.Op.RemovesName() })
-}
+// SawCompaction reports whether a server has renamed or deleted a file under load.
+func (l *Learner) SawCompaction() bool { return l.sawCompaction }
 
 // candidatesIn returns an episode for each kind of step and each period in which it occurred, sorted by name.
 func (l *Learner) candidatesIn(run *recorded.Run) (all []*candidate) {

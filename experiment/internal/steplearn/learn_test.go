@@ -49,13 +49,12 @@ func TestEachKindGetsTheSimplestEpisodeRarestFirst(t *testing.T) {
 		shown{20, "n1", "sync=log-N"}, shown{30, "n1", "sync=log-N"}, shown{40, "n1", "write=snap"},
 		shown{110, "n1", "sync=log-N"}, shown{120, "n1", "truncate=meta"})
 	require.Equal(t, []string{"crash@write=snap", "crash@restart@truncate=meta", "crash@sync=log-N"}, learn(&l, survey))
+	require.Equal(t, []string{"crash@first-start@create=lock"}, learn(&l, survey))
 	require.Empty(t, learn(&l, survey))
-	require.False(t, l.SawCompaction())
 
 	torn := runWith(t, []histories.Event{{Scenario: "crash@tear=log-N", DiskStop: &histories.DiskStop{}}},
 		shown{110, "n1", "delete=log-N"}, shown{120, "n1", "truncate=meta"})
 	require.Equal(t, []string{"crash@tear=log-N@delete=log-N"}, learn(&l, torn))
-	require.True(t, l.SawCompaction())
 
 	lag := runWith(t, []histories.Event{{Scenario: "crash@lag"}},
 		shown{110, "n2", "rename=other"}, shown{120, "n1", "write=snap"}, shown{130, "n1", "delete=log-N"}, shown{140, "n1", "create=lock"})

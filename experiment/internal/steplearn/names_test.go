@@ -76,6 +76,7 @@ func TestGeneratedNamesAreOneKind(t *testing.T) {
 				}
 				dir, _, _ := strings.Cut(c.want, "/data")
 				require.ElementsMatch(t, []string{"crash@create=parts/" + dir, "crash@sync=parts/" + c.want, "crash@sync=parts/base"}, learn(&l, next()))
+				require.Equal(t, []string{"crash@first-start@create=parts/base"}, learn(&l, next()))
 				require.Empty(t, learn(&l, next()))
 			}
 		})
@@ -92,6 +93,7 @@ func TestFixedNamesKeepTheirKinds(t *testing.T) {
 	}
 	run := runOfSteps(len(start), append(start, load...)...)
 	require.ElementsMatch(t, want, learn(&l, run))
+	require.Len(t, learn(&l, run), len(start), "those of the first start")
 	require.Empty(t, learn(&l, run))
 }
 
