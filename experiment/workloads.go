@@ -30,7 +30,10 @@ func RegisterWorkload() Workload {
 		Name: register.Name, Judging: register.Judging, Standard: true,
 		Doc: "get, put and compare-and-set of unique values in registers; checks that they are linearizable",
 		New: func(c WorkloadConfig) (harness.Workload, error) {
-			return register.New(register.Config{NoCAS: c.Functions != nil && !slices.Contains(c.Functions, histories.CAS)}), nil
+			return register.New(register.Config{
+				NoCAS:         c.Functions != nil && !slices.Contains(c.Functions, histories.CAS),
+				ReadsReplicas: slices.Contains(c.Functions, histories.GetLocal),
+			}), nil
 		},
 	}
 }

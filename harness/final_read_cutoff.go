@@ -20,7 +20,7 @@ func (fr *finalReader) shouldGiveUp() bool {
 	}
 	persistent := fr.failures > 1 && time.Since(fr.endOffsets.stageStart) >= attemptTimeout
 	switch fr.Op.F {
-	case histories.Scan:
+	case histories.Scan, histories.GetLocal:
 		// NoteAway marks a node that was still unresponsive after the recovery timeout.
 		return persistent || slices.ContainsFunc(fr.nemesisOps(), func(op histories.Op) bool {
 			return op.F == histories.Note && op.Fault == histories.NoteAway && op.Node == fr.Op.Node

@@ -68,7 +68,10 @@ const (
 	// Get returns Op.Value, or Unset if the register has none. After the load phase, Op.From is 0,
 	// and the read must see every completed write regardless of the options.
 	Get = "get"
-	Put = "put" // store Op.Value
+	// GetLocal is like Get, but returns the value that one replica (Op.Node) has applied. It follows
+	// the final reads.
+	GetLocal = "get-local"
+	Put      = "put" // store Op.Value
 	// CAS stores Op.Value if the register holds Op.From, which is never Unset. If it holds anything
 	// else, the op is fail.
 	CAS = "cas"

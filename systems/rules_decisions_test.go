@@ -177,5 +177,6 @@ var commonDecisions = []decision{
 	{fields: "Buffered Queue.Redelivery Queue.SingleConsumer Queue.FIFO Queue.Subscribes Queue.DurableRemovals", status: notApplicable,
 		basis: "Only a target file or a Go target declares them."},
 	{fields: "SequentialReads", status: notApplicable, basis: "Only a target file or a Go target declares it."},
+	{fields: "LocalScans", status: notApplicable, basis: "Only a user's own client has them."},
 	{fields: "Observers", status: notApplicable, basis: "Only target files declare observers."},
 }

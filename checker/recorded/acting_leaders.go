@@ -75,6 +75,9 @@ func (v *Run) ActingLeaders(part int32) ActingLeaders { return v.actingLeaders()
 // IsQueue reports whether the run's clients used a queue.
 func (v *Run) IsQueue() bool { return v.invoked[histories.Enqueue] > 0 }
 
+// Invoked returns how many ops with a function the clients invoked.
+func (v *Run) Invoked(f string) int { return v.invoked[f] }
+
 // HasTerms reports whether event logs or sampled epochs put the run's leaders in order.
 func (v *Run) HasTerms() bool {
 	for _, samples := range v.Events.Observations {

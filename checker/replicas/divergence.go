@@ -26,6 +26,7 @@ type replica struct {
 	log          recorded.Grid[slot]
 	highestStart *recorded.Read // the chunk that reported the highest log start offset
 	nextOffset   int64          // after the last message or transaction marker
+	lags         bool           // it was reported as inconclusive
 }
 
 // checkDivergence compares every replica with a reference replica: the leader if its log is
@@ -95,7 +96,7 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 			d.add(&d.conflicts, m, read)
 		case !at.present && ref.scannedPast(m.Offset):
 			d.add(&d.holes, m, read)
-		case !at.present && m.Offset >= ref.chain.End && settled:
+		case !at.present && m.Offset >= ref.chain.End && settled && !cs.mayLagBehind(p, ref, m):
 			d.add(&d.extraTail, m, read)
 		}
 	})
@@ -104,7 +105,7 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 		case m.Offset < from, r.log.Get(m.Offset).present, cs.mayHaveRemoved(r, m):
 		case r.scannedPast(m.Offset):
 			d.add(&d.holes, m, read)
-		case m.Offset >= r.chain.End && settled && r.chain.Complete:
+		case m.Offset >= r.chain.End && settled && r.chain.Complete && !cs.mayLagBehind(p, r, m):
 			d.add(&d.missingTail, m, read)
 		}
 	})
@@ -115,6 +116,22 @@ func (cs *checkState) compare(p *recorded.Part, ref, r *replica, from int64, set
 		cs.run.Reads[ref.chain.Reads[0]].Done, cs.run.Reads[r.chain.Reads[0]].Done)
 	d.anomaly.Explanation = d.explain(p, ref, r)
 	cs.findings.Add(d.anomaly)
+}
+
+// mayLagBehind reports whether a replica that ends before a message may yet apply it, and records
+// that doubt.
+func (cs *checkState) mayLagBehind(p *recorded.Part, r *replica, m histories.Message) bool {
+	s := cs.run.SendOf(m.Value)
+	isInFinalLog := s >= 0 && cs.run.InFinalLog(s) && slices.ContainsFunc(p.FinalLog.Chains, func(c recorded.Chain) bool { return m.Offset < c.End })
+	if !cs.cfg.LaggingScans || !isInFinalLog {
+		return false
+	}
+	if !r.lags {
+		r.lags = true
+		cs.findings.AddInconclusive(fmt.Sprintf("%s did not show the messages of partition %d from offset %d on, and may only lag",
+			r.chain.Node, p.ID, r.chain.End))
+	}
+	return true
 }
 
 // mayHaveRemoved reports whether retention or compaction explains that a replica lacks a message.

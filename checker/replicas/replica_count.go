@@ -14,7 +14,7 @@ import (
 // complete scan is assumed to hold the message. If a fault may have destroyed the message on a
 // disk, the shortfall is only counted, and the lost-write check still applies.
 func (cs *checkState) checkReplicaCounts(p *recorded.Part) {
-	if cs.cfg.Copies < 2 || len(p.Scans) == 0 {
+	if cs.cfg.Copies < 2 || cs.cfg.LaggingScans || len(p.Scans) == 0 {
 		return
 	}
 	unscanned := len(cs.run.Members(p))

@@ -24,6 +24,10 @@ type Config struct {
 	Copies int
 	// CommittedScans means that scans return committed entries only.
 	CommittedScans bool
+	// LaggingScans means that a scan may trail the replica's log for any time, because it shows a
+	// state machine. A replica that lacks only the newest messages is then inconclusive, and the
+	// scans prove nothing about Copies.
+	LaggingScans bool
 	// Compacted reports whether compaction may have removed a message before an interim scan. It may
 	// be nil.
 	Compacted func(value int64) bool

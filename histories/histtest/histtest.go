@@ -121,6 +121,11 @@ func (b *Builder) Get(process int, key int64) *Pending {
 	return b.invoke(process, histories.Get, 0, func(op *histories.Op) { op.Key = key })
 }
 
+// GetLocal invokes a read of one replica's copy of a register. Got completes it.
+func (b *Builder) GetLocal(process int, node string, key int64) *Pending {
+	return b.invoke(process, histories.GetLocal, 0, func(op *histories.Op) { op.Node, op.Key = node, key })
+}
+
 // Put invokes a write of a register. Done completes it.
 func (b *Builder) Put(process int, key, value int64) *Pending {
 	return b.invoke(process, histories.Put, 0, func(op *histories.Op) { op.Key, op.Value = key, value })

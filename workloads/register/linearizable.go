@@ -48,7 +48,7 @@ func (linearizabilityChecker) Name() string { return "register" }
 // FollowsLoss returns the anomaly classes that can be mere consequences of data loss. It implements
 // checker.Follower, which is unrelated to follower replicas.
 func (linearizabilityChecker) FollowsLoss() []checker.Class {
-	return []checker.Class{checker.StaleRead, checker.Nonlinearizable}
+	return []checker.Class{checker.StaleRead, checker.Nonlinearizable, checker.ReplicaDivergence}
 }
 
 // ReportsLosses tells package judge to allow those anomalies only for a loss that Check reports.
@@ -148,6 +148,7 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 	default:
 		l.Result = checker.Linearizable
 	}
+	compareReplicas(run, &res)
 	return res
 }
 
@@ -202,6 +203,9 @@ func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Resul
 		sessions = run.Sessions()
 	}
 	for inv, done := range run.Pairs() {
+		if inv.F == histories.GetLocal {
+			continue
+		}
 		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
 			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
 				inv.Index, inv.F, inv.Key)

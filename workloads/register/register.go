@@ -34,7 +34,8 @@ const (
 
 // Config configures the workload.
 type Config struct {
-	NoCAS bool // the target cannot compare and set
+	NoCAS         bool // the target cannot compare and set
+	ReadsReplicas bool // the target supports histories.GetLocal
 }
 
 // Workload is the register workload, for one run.
@@ -74,6 +75,9 @@ func (w *Workload) Functions() []harness.Function {
 	if !w.cfg.NoCAS {
 		all = append(all, harness.Function{Name: histories.CAS})
 	}
+	if w.cfg.ReadsReplicas {
+		all = append(all, harness.Function{Name: histories.GetLocal, ReadOnly: true, Answer: harness.FieldValue})
+	}
 	return all
 }
 
@@ -104,15 +108,22 @@ func (w *Workload) newFinalGet(key int64) histories.Op {
 	return op
 }
 
-// Finals implements harness.Workload. It reads every register of the load.
-func (w *Workload) Finals(harness.Cluster) [][]harness.FinalRead {
+// Finals implements harness.Workload. It reads every register of the load, and then each replica's copy.
+func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
 	var all []harness.FinalRead
+	finals := make([]*int64, w.keys+1) // by key; nil until it is read
 	for first := int64(1); first <= min(finalReaders, w.keys); first++ {
-		all = append(all, harness.FinalRead{Op: w.newFinalGet(first), Next: func(req, _ histories.Op) (histories.Op, bool) {
+		all = append(all, harness.FinalRead{Op: w.newFinalGet(first), Next: func(req, resp histories.Op) (histories.Op, bool) {
+			if req.Key < int64(len(finals)) {
+				finals[req.Key] = new(resp.Value)
+			}
 			return w.newFinalGet(req.Key + finalReaders), req.Key+finalReaders > w.keys
 		}})
 	}
-	return [][]harness.FinalRead{all}
+	if !w.cfg.ReadsReplicas || w.keys == 0 {
+		return [][]harness.FinalRead{all}
+	}
+	return [][]harness.FinalRead{all, w.replicaReads(c, func(key, value int64) bool { return finals[key] == nil || *finals[key] == value })}
 }
 
 // Generator implements harness.Workload.

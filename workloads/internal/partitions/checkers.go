@@ -38,7 +38,7 @@ func CheckerRules(t contract.Terms) judge.Rules {
 		Checkers: []checker.Checker{
 			delivery.New(),
 			&order.Checker{SequentialReads: t.SequentialReads},
-			replicas.New(replicas.Config{Copies: t.Copies, CommittedScans: t.CommittedScans}),
+			replicas.New(replicas.Config{Copies: t.Copies, CommittedScans: t.CommittedScans, LaggingScans: t.LocalScans}),
 			availability.New(availabilityConfig(t)),
 			lookups.New(lookups.Config{OneLeader: t.OneLeader, Fresh: t.Linear, StableLeader: t.StableLeader, Removes: t.Removes}),
 			// The slowest checker comes last.

@@ -1,0 +1,41 @@
+package register_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/checker"
+)
+
+func TestReplicaDivergesOnlyIfLagCannotExplainIt(t *testing.T) {
+	// Register 1 ends with value 2, and value 3 is written to register 2 afterwards.
+	for name, c := range map[string]struct {
+		newest, local, confirmed int64 // n2's registers 2 and 1, and a later get of register 1
+		want                     checker.Verdict
+	}{
+		"same values":              {3, 2, 2, checker.Valid},
+		"skipped a write":          {3, 1, 2, checker.Invalid},
+		"lacks the register":       {3, unset, 2, checker.Invalid},
+		"lags":                     {unset, 1, 2, checker.Unknown},
+		"never written":            {unset, 77, 2, checker.Invalid},
+		"late indeterminate write": {3, 4, 4, checker.Valid},
+		"uncommitted write":        {3, 4, 2, checker.Invalid},
+	} {
+		res := check(t, true, afterInitialPut(func(h builder) {
+			h.Put(1, 1, 2).Done()
+			h.Put(2, 1, 4).Info()
+			h.Put(1, 2, 3).Done()
+			finalRead(h, 2)
+			h.Get(99, 2).Got(3)
+			h.GetLocal(100, "n2", 2).Got(c.newest)
+			h.Get(100, 2).Got(3)
+			h.GetLocal(100, "n2", 1).Got(c.local)
+			h.Get(100, 1).Got(c.confirmed)
+		}))
+		require.Equal(t, c.want, res.Verdict, name)
+		for _, a := range res.Anomalies {
+			require.Equal(t, checker.ReplicaDivergence, a.Class, name)
+		}
+	}
+}
