@@ -236,6 +236,7 @@ func (f *forecast) sampleFacts(injections []harness.Strike, sample uint64) contr
 		for _, n := range affected {
 			facts.Damages = append(facts.Damages, contract.Damage{
 				Harm: k.Harm, Node: n, Led: n == nodes[0], From: from, Over: until, Until: until + int64(catchUpTime),
+				Replaced: k.Harm == histories.HarmDisk && k.Traits.Has(histories.RemovesMember),
 			})
 		}
 	}

@@ -17,6 +17,8 @@ type decisiveDefinition struct {
 	name, why string
 	write     func(*episodeDraft)
 	isFinal   bool
+	// changesMembers means that SwarmDecisive includes it only if real nodes can be removed and added.
+	changesMembers bool
 	// needs has the states without which the episode does not test its purpose. If an optional wait for one of them
 	// expires, the remaining steps may still reveal a bug, but the episode has not taken place.
 	needs []harness.Moment
@@ -64,6 +66,14 @@ func decisiveDefinitions() []decisiveDefinition {
 		{
 			name: "crash-after-recovery", write: (*episodeDraft).crashAfterRecovery,
 			why: "A leader crashes again just after it has recovered its log.",
+		},
+		{
+			name: "removed-leader", write: (*episodeDraft).removeLeader, changesMembers: true,
+			why: "The leader is removed from its group, misses writes, and is added back with its data.",
+		},
+		{
+			name: "replaced-follower", write: (*episodeDraft).replaceFollower, changesMembers: true, isFinal: true,
+			why: "A follower is removed and added back with an empty disk, and then all nodes crash.",
 		},
 		{
 			name: "follower-first", write: (*episodeDraft).returnFollowerFirst,

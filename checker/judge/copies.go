@@ -43,7 +43,7 @@ func removalsFromQuorum(events *histories.Events, facts *contract.Facts, acked c
 	for i := range facts.Damages {
 		d := &facts.Damages[i]
 		lostAckedData := d.Harm.DestroysFlushedData() || acked.Synced == 0 && d.LostUnflushed()
-		if d.Harm == histories.HarmMembers || acked.OfVoters && lostAckedData {
+		if d.Harm == histories.HarmMembers || d.Replaced || acked.OfVoters && lostAckedData {
 			all = append(all, copies.Removal{Node: d.Node, From: d.From, Until: max(d.Until, d.Bad())})
 		}
 	}

@@ -36,7 +36,7 @@ func LaggingVoterRule(s contract.Storage, exemption contract.Definition) contrac
 		for i := range f.Damages {
 			d := &f.Damages[i]
 			since := FaultSeriesStart(&f, d.From)
-			if !s.Destroys(d) || d.DroppedNothing() || since == d.From {
+			if !s.Destroys(d) || d.DroppedNothing() || d.Replaced || since == d.From {
 				continue
 			}
 			p := exemption.Permits(f.DamageSpans(func(o *contract.Damage) bool { return o == d }))[0]
