@@ -86,7 +86,29 @@ func (p *Prepared) configure() (err error) {
 	if err := p.configureUpgrade(); err != nil {
 		return err
 	}
-	return p.makeWorkload()
+	if err := p.makeWorkload(); err != nil {
+		return err
+	}
+	p.warnings = append(p.warnings, p.untestedParts()...)
+	return nil
+}
+
+// UntestedParts returns what no run of the spec can test, because its client lacks a part.
+func (r Resolved) UntestedParts() ([]string, error) {
+	r.Nemesis = []string{nemesis.Standard}
+	p, err := r.Prepare()
+	if err != nil {
+		return nil, err
+	}
+	return p.untestedParts(), nil
+}
+
+// untestedParts returns target.Target.Untested for the run.
+func (p *Prepared) untestedParts() []string {
+	if p.target.Untested == nil || p.Nodes == 1 {
+		return nil
+	}
+	return p.target.Untested(p.workloadPerforms)
 }
 
 // checkProgram rejects a --program that would not be used.

@@ -61,3 +61,21 @@ func WithSnapshot[C SnapshotConn](connect func(ctx context.Context, addr string,
 		p.Snapshot = adapt(connect, func(c C) func(context.Context) error { return c.Snapshot })
 	}}
 }
+
+// MembershipConn is a connection to the leader of a cluster whose members can change. Both methods
+// must be idempotent, and return when the change is committed.
+type MembershipConn interface {
+	// AddMember adds a removed node again. It has its old data or an empty disk. The call is repeated
+	// until it succeeds.
+	AddMember(ctx context.Context, node Node) error
+	// RemoveMember removes a node, which may be the leader itself. That node must keep running.
+	RemoveMember(ctx context.Context, node Node) error
+}
+
+// WithMembership enables the faults remove and add, and their episodes. The copies that the guarantee
+// requires then follow the membership. It needs WithStatus, and excludes WithPromote. See WithLog for connect.
+func WithMembership[C MembershipConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
+	return ProtocolPart{func(p *ownclient.Protocol) {
+		p.Members = adapt(connect, func(c C) ownclient.Members { return ownclient.Members{Add: c.AddMember, Remove: c.RemoveMember} })
+	}}
+}

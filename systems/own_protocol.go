@@ -77,18 +77,19 @@ type ProtocolPart struct{ addTo func(*ownclient.Protocol) }
 // Close method, if it has one. Methods must not retry a write. Payloads, keys and values are printable ASCII.
 func WithLog[C LogConn](connect func(ctx context.Context, addr string, dial DialFunc) (C, error)) ProtocolPart {
 	return ProtocolPart{func(p *ownclient.Protocol) {
-		p.Log = adapt(connect, func(c C) ownclient.Log {
-			read := func(ctx context.Context, partition int, from int64) ([]ownclient.Entry, int64, error) {
-				entries, end, err := c.Read(ctx, partition, from)
-				converted := make([]ownclient.Entry, len(entries))
-				for i, e := range entries {
-					converted[i] = ownclient.Entry(e)
-				}
-				return converted, end, err
-			}
-			return ownclient.Log{Append: c.Append, Read: read}
-		})
+		p.Log = adapt(connect, func(c C) ownclient.Log { return ownclient.Log{Append: c.Append, Read: adaptRead(c.Read)} })
 	}}
+}
+
+func adaptRead(read func(context.Context, int, int64) ([]Entry, int64, error)) func(context.Context, int, int64) ([]ownclient.Entry, int64, error) {
+	return func(ctx context.Context, partition int, from int64) ([]ownclient.Entry, int64, error) {
+		entries, end, err := read(ctx, partition, from)
+		converted := make([]ownclient.Entry, len(entries))
+		for i, e := range entries {
+			converted[i] = ownclient.Entry(e)
+		}
+		return converted, end, err
+	}
 }
 
 // WithRegister enables the workload register, without compare-and-set. See WithLog for connect.

@@ -16,6 +16,8 @@ type List struct {
 	Entries []*ListEntry `json:"entries"`
 	// Skipped says why the hunt has no list, or is empty.
 	Skipped string `json:"skipped,omitempty"`
+	// UntestedParts says what no episode can test, because the client lacks a part.
+	UntestedParts []string `json:"untested_parts,omitempty"`
 	// Finished means that more time would change no entry.
 	Finished bool  `json:"finished"`
 	WallMS   int64 `json:"wall_ms"` // from the start of the hunt until the last run of the list or its rerun

@@ -23,6 +23,8 @@ type UntestedPromise struct {
 
 // addPromises adds those of a configuration that gets the episodes of the standard test.
 func (r *Result) addPromises(c *Configuration) error {
+	parts, _ := c.listSpec.UntestedParts() // Promises reports the error
+	r.List.UntestedParts = slices.Compact(slices.Sorted(slices.Values(append(r.List.UntestedParts, parts...))))
 	attacks, err := c.listSpec.Promises()
 	for _, a := range attacks {
 		why := cmp.Or(a.Untestable, "no run with the episode "+a.Episode+" has tested it")

@@ -257,6 +257,9 @@ func (r *Result) Text() string {
 	if len(r.List.Entries) > 0 {
 		linef("decisive episodes: %s", r.List)
 	}
+	for _, note := range r.List.UntestedParts {
+		linef("%s", note)
+	}
 	if r.List.Warning != "" {
 		linef("%s", r.List.Warning)
 	}

@@ -64,6 +64,9 @@ type Target struct {
 	// its replica scans, which read and compare the replicas' logs. It is implied if Functions has
 	// send but not scan.
 	NoScans bool
+	// Untested returns a warning for each kind of test that a replicated cluster lacks, because a user
+	// has left a part of its client out. performs describes the workload. It may be nil.
+	Untested func(performs func(function string) bool) []string
 	// Partial reports whether each member of a replication group stores only some of the group's
 	// partitions in a configuration. If so, replica scans are skipped. If Partial is nil, every
 	// member stores all partitions.

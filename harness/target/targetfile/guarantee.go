@@ -175,9 +175,12 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	default:
 		brokerRule = contract.All(brokerRule, forcedPromotionRule)
 	}
-	lossRule := contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true))
 	observers := p.Observers
 	writers := quorum{p.Copies, replicas, observers, electsLeaders}
+	if ackLevel != ackAuxiliary {
+		brokerRule = contract.All(brokerRule, writers.smallerGroupRule(ackLevel, storage))
+	}
+	lossRule := contract.All(d.restrictRule(brokerRule, false), d.restrictRule(auxiliaryRule, true))
 	p.Permitted = contract.All(
 		func(f contract.Facts) []contract.Permit { return lossRule(f.Without(f.Unpromoted(observers))) },
 		d.outageRule(ackLevel, storage, writers),
@@ -276,7 +279,7 @@ func (q quorum) needs(f contract.Facts, ackLevel string, d *contract.Damage, mat
 		return false
 	}
 	f = f.Without(observers)
-	members, damaged := len(f.Members[d.Group]), len(f.Beside(d, matches))
+	members, damaged := len(f.Members[d.Group])-removedBeside(&f, d, matches), len(f.Beside(d, matches))
 	intact := min(members, q.replicas) - damaged
 	switch {
 	case ackLevel == ackMajority:

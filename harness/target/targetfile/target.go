@@ -87,8 +87,8 @@ func (p Protocols) Parse(f target.UserFile, verify bool) (_ *target.Target, err 
 		Name: f.Path, Doc: "a server that speaks the " + d.Protocol.text + " protocol",
 		Modes: []target.Mode{d.mode}, Options: d.options, Configure: d.configure,
 		Functions: base.Functions, Only: base.Only, NoScans: base.NoScans, WorkloadDefaults: d.workloadOptions,
-		WorkloadSwarm: base.WorkloadSwarm,
-		New:           d.newSystem, Promise: d.guarantee, Exemptions: Exemptions(),
+		WorkloadSwarm: base.WorkloadSwarm, Untested: base.Untested,
+		New: d.newSystem, Promise: d.guarantee, Exemptions: Exemptions(),
 		Timeouts: func(target.Config) harness.Timeouts { return harness.Timeouts{Election: d.electionTimeout} },
 	}
 	if d.Fetch.text != "" {

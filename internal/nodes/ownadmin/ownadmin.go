@@ -17,6 +17,8 @@ type Calls struct {
 	Setup    func(ctx context.Context, on string, joining []string) error
 	Promote  func(ctx context.Context, n string) error
 	Snapshot func(ctx context.Context, n string) error
+	// AddMember and RemoveMember are called on the leader. Both or neither are nil.
+	AddMember, RemoveMember func(ctx context.Context, on, n string) error
 }
 
 // Node describes a node that stores data, with the values that its templates have.

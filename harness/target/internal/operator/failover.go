@@ -214,6 +214,9 @@ func (g reportedGroups) State(ctx context.Context, group int, n harness.NodeID) 
 	if m, isBroker := g.o.members[n]; isBroker && s.CaughtUp && m.epoch < g.o.epoch {
 		s.CaughtUp, s.Detail = false, "it has not restarted since the promotion"
 	}
+	if m, isBroker := g.o.members[n]; isBroker && s.CaughtUp && m.mayBeRemoved {
+		s.CaughtUp, s.Detail = false, "it has not been added since its removal"
+	}
 	s.Superseded = s.Superseded && (g.o.epoch == 0 || n != g.o.leader) // it need not have acknowledged anything
 	return s, err
 }

@@ -53,7 +53,7 @@ type Operator struct {
 	ctx      context.Context //nolint:containedctx // limits the background work; Close cancels it
 	cancel   context.CancelFunc
 	workers  sync.WaitGroup
-	callTurn chan struct{} // capacity 1; serializes promotions and the calls of Setup and Promote
+	callTurn chan struct{} // capacity 1; serializes promotions and the calls of the user's methods
 
 	mu          sync.Mutex // guards the fields below and those of the members; never held during I/O
 	members     map[harness.NodeID]*member
@@ -67,6 +67,7 @@ type Operator struct {
 
 // member is what the operator knows about one broker.
 type member struct {
+	membership
 	firstStart chan struct{} // closed after the first attempt to start it
 	attempts   int           // of starting it
 	planned    Start         // the latest attempt
@@ -113,6 +114,9 @@ func (o *Operator) Parts() []any {
 	}
 	if o.Calls.Snapshot != nil {
 		parts = append(parts, snapshotFunc(o.Calls.Snapshot))
+	}
+	if o.Calls.RemoveMember != nil && len(o.Brokers) > 1 {
+		parts = append(parts, memberAdmin{o})
 	}
 	return parts
 }
@@ -195,6 +199,7 @@ func (o *Operator) takeNextStep(n harness.NodeID) {
 	if m.needsSetup {
 		o.setUpJoined(n, m.attempts)
 	}
+	o.retryAdding(n, m.membership)
 }
 
 func (o *Operator) retryStart(n harness.NodeID) {
