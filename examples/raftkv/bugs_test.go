@@ -56,3 +56,29 @@ func TestEarlyAckIsTheCauseOfItsLoss(t *testing.T) {
 	require.GreaterOrEqual(t, i, 0, "nothing was lost")
 	require.Equal(t, cause.EarlyAck, res.Summary.Causes[i].Name, res.Summary.Causes[i].Text)
 }
+
+// No client sees a follower's state, so only the comparison of the replicas finds this bug.
+func TestDivergedFollower(t *testing.T) {
+	t.Parallel()
+	for _, workload := range []string{"log", "register"} {
+		t.Run(workload, func(t *testing.T) {
+			t.Parallel()
+			spec := specWithBug("follower-skips", workload)
+			spec.Nemesis, spec.Time = []string{"none"}, 5*time.Second
+			requireDivergence(t, assaytest.Run(t, spec, assaytest.With(Catalog), assaytest.ExpectInvalid()).Summary.Anomalies)
+		})
+	}
+}
+
+func TestRemovedMemberForgetsItsState(t *testing.T) {
+	t.Parallel()
+	spec := specWithBug("forgets-state", "log")
+	spec.Nemesis = []string{"swarm/removed-leader"}
+	requireDivergence(t, assaytest.Run(t, spec, assaytest.With(Catalog), assaytest.ExpectInvalid()).Summary.Anomalies)
+}
+
+func requireDivergence(t *testing.T, found []judge.AnomalySummary) {
+	t.Helper()
+	isDivergence := func(a judge.AnomalySummary) bool { return a.Class == checker.ReplicaDivergence }
+	require.True(t, slices.ContainsFunc(found, isDivergence), "%+v", found)
+}

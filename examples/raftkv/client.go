@@ -13,7 +13,8 @@ import (
 
 // Catalog lets a target file name the protocol raftkv.
 var Catalog = systems.CatalogWith("raftkv",
-	systems.WithLog(connect), systems.WithCASRegister(connect), systems.WithStatus(connect))
+	systems.WithLog(connect), systems.WithCASRegister(connect), systems.WithStatus(connect),
+	systems.WithLocalRead(connect), systems.WithLocalGet(connect), systems.WithMembership(connect))
 
 type conn struct {
 	url  string
@@ -80,4 +81,24 @@ func (c conn) CompareAndSet(ctx context.Context, key, old, value string) (bool, 
 func (c conn) Status(ctx context.Context) (systems.Status, error) {
 	r, err := c.do(ctx, request{"Do": "status"})
 	return r.Status, err
+}
+
+func (c conn) ReadLocal(ctx context.Context, partition int, from int64) ([]systems.Entry, int64, error) {
+	r, err := c.do(ctx, request{"Do": "read", "Local": true, "Partition": partition, "From": from})
+	return r.Entries, r.End, err
+}
+
+func (c conn) GetLocal(ctx context.Context, key string) (string, error) {
+	r, err := c.do(ctx, request{"Do": "get", "Local": true, "Key": key})
+	return r.Value, err
+}
+
+func (c conn) AddMember(ctx context.Context, n systems.Node) error {
+	_, err := c.do(ctx, request{"Do": "add", "Key": n.Name, "Value": fmt.Sprint(n.Host, ":", n.Ports["raft"])})
+	return err
+}
+
+func (c conn) RemoveMember(ctx context.Context, n systems.Node) error {
+	_, err := c.do(ctx, request{"Do": "remove", "Key": n.Name})
+	return err
 }

@@ -23,10 +23,12 @@ import (
 
 // The values of -bug.
 const (
-	bugNone      = "none"
-	bugEarlyAck  = "early-ack"  // the leader acknowledges a put or an append without waiting for its commit
-	bugNoFsync   = "no-fsync"   // no node syncs its log
-	bugStaleRead = "stale-read" // any node serves reads from its own state
+	bugNone          = "none"
+	bugEarlyAck      = "early-ack"      // the leader acknowledges a put or an append without waiting for its commit
+	bugNoFsync       = "no-fsync"       // no node syncs its log
+	bugStaleRead     = "stale-read"     // any node serves reads from its own state
+	bugFollowerSkips = "follower-skips" // a follower does not apply some entries
+	bugForgetsState  = "forgets-state"  // a node that applies its own removal discards its state
 )
 
 const timeout = time.Second
@@ -36,9 +38,9 @@ func main() {
 	peers := flag.String("peers", "n1=127.0.0.1:7001", "every node, as NAME=ADDRESS of its Raft port")
 	listen := flag.String("http", "127.0.0.1:7000", "the address for clients")
 	dir := flag.String("data", ".", "the data directory, which must exist")
-	bug := flag.String("bug", bugNone, "none, early-ack, no-fsync or stale-read")
+	bug := flag.String("bug", bugNone, "none, early-ack, no-fsync, stale-read, follower-skips or forgets-state")
 	flag.Parse()
-	if !slices.Contains([]string{bugNone, bugEarlyAck, bugNoFsync, bugStaleRead}, *bug) {
+	if !slices.Contains([]string{bugNone, bugEarlyAck, bugNoFsync, bugStaleRead, bugFollowerSkips, bugForgetsState}, *bug) {
 		log.Fatalf("unknown bug %q", *bug)
 	}
 	s := &server{bug: *bug, state: newState()}
@@ -79,13 +81,16 @@ func (s *server) startRaft(id, peers, dir string) error {
 	}
 	config, snapshots := raft.DefaultConfig(), raft.NewDiscardSnapshotStore()
 	config.LocalID, config.LogLevel, config.SnapshotThreshold = raft.ServerID(id), "info", math.MaxUint64
+	config.ShutdownOnRemove = false
 	if last, _ := journal.LastIndex(); last == 0 { // the first entry lists the members
 		first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}
 		if err := journal.StoreLog(first); err != nil {
 			return err
 		}
 	}
-	s.raft, err = raft.NewRaft(config, s.state, journal, journal, snapshots, transport)
+	fsm := &buggyState{state: s.state, bug: s.bug, id: config.LocalID}
+	s.raft, err = raft.NewRaft(config, fsm, journal, journal, snapshots, transport)
+	fsm.node.Store(s.raft)
 	return err
 }
 
@@ -112,10 +117,14 @@ func (s *server) execute(c command, data []byte) (any, error) {
 	switch {
 	case c.Do == "status":
 		return map[string]any{"Leader": isLeader, "Term": s.raft.CurrentTerm(), "Applied": s.raft.AppliedIndex()}, nil
-	case s.bug == bugStaleRead && (c.Do == "get" || c.Do == "read"):
+	case (c.Local || s.bug == bugStaleRead) && (c.Do == "get" || c.Do == "read"):
 		return s.state.execute(c), nil
 	case !isLeader:
 		return nil, raft.ErrNotLeader
+	case c.Do == "add":
+		return result{}, s.raft.AddVoter(raft.ServerID(c.Key), raft.ServerAddress(c.Value), 0, timeout).Error()
+	case c.Do == "remove":
+		return result{}, s.raft.RemoveServer(raft.ServerID(c.Key), 0, timeout).Error()
 	case s.bug == bugEarlyAck && (c.Do == "put" || c.Do == "append"):
 		return s.acknowledgeEarly(c, data)
 	}

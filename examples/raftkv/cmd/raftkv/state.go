@@ -12,10 +12,11 @@ import (
 const maxEntriesPerRead = 100
 
 type command struct {
-	Do              string // append, read, get, put, cas or status
+	Do              string // append, read, get, put, cas, status, add or remove
 	Partition       int
 	From            int64
-	Key, Old, Value string
+	Key, Old, Value string // add and remove have a node in Key, and its address in Value
+	Local           bool   // the node reads its own state
 }
 
 type result struct {

@@ -64,7 +64,7 @@ func (s *server) startRaft(id, peers, dir string) error {
 	}
 	config := raft.DefaultConfig()
 	config.LocalID, config.LogLevel, config.SnapshotThreshold = raft.ServerID(id), "info", 200
-	config.SnapshotInterval, config.TrailingLogs = time.Second, 100
+	config.SnapshotInterval, config.TrailingLogs, config.ShutdownOnRemove = time.Second, 100, false
 	saved, err := snapshots.List()
 	if err != nil {
 		return err
@@ -107,8 +107,14 @@ func (s *server) execute(c command, data []byte) (any, error) {
 	switch {
 	case c.Do == "status":
 		return map[string]any{"Leader": isLeader, "Term": s.raft.CurrentTerm(), "Applied": s.raft.AppliedIndex()}, nil
+	case c.Local && (c.Do == "get" || c.Do == "read"):
+		return s.state.execute(c), nil
 	case !isLeader:
 		return nil, raft.ErrNotLeader
+	case c.Do == "add":
+		return result{}, s.raft.AddVoter(raft.ServerID(c.Key), raft.ServerAddress(c.Value), 0, timeout).Error()
+	case c.Do == "remove":
+		return result{}, s.raft.RemoveServer(raft.ServerID(c.Key), 0, timeout).Error()
 	}
 	future := s.raft.Apply(data, timeout) // reads go through the log too
 	if err := future.Error(); err != nil {
