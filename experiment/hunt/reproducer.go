@@ -75,7 +75,7 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 		spec: resolved, failure: *f, duration: time.Duration(res.Summary.WallMS+res.Summary.CheckMS) * time.Millisecond,
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
-	p.evidence = h.describeRun(res, f, &spec)
+	p.evidence = h.describeRun(res, f, &spec) + describeRestarts(res, f, name)
 	spec.Plan.File = h.path(p.Run)
 	p.Run, err = h.copyRun(res, p.Run, h.catalog.Command(spec))
 	if file := spec.TargetFile; file != nil {
