@@ -1,0 +1,34 @@
+package postgres
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/assaytest"
+)
+
+// A run saves the data directory on which a node cannot start. It fails in the same way without assay.
+func TestSavedDirectoryRepeatsAFailedStart(t *testing.T) {
+	if *env != "linux" {
+		t.Skip("only -env linux saves data directories")
+	}
+	t.Parallel()
+	s := spec(map[string]string{})
+	s.Nemesis = []string{"swarm/crash@restart@create=postmaster.pid"}
+	res := assaytest.Run(t, s, assaytest.With(Catalog), assaytest.ExpectInvalid())
+	restarts := res.Summary.Incidents[0].Restarts
+	require.NotEmpty(t, restarts)
+
+	archive, err := os.Open(filepath.Join(res.Summary.Run, restarts[0].Archive))
+	require.NoError(t, err)
+	defer archive.Close()
+	start := exec.CommandContext(t.Context(), "sh", "-c", "tar -xzf - && sh start.sh")
+	start.Dir, start.Stdin = t.TempDir(), archive
+	output, err := start.CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(output), `lock file "postmaster.pid" is empty`)
+}

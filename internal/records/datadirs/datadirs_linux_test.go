@@ -1,0 +1,117 @@
+package datadirs
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/output/secret"
+)
+
+func startWith(t *testing.T, files map[string]string) (start Start, dir string) {
+	dir = t.TempDir()
+	for name, content := range files {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
+	}
+	return Start{Node: "n1", Root: "/run/node", Dirs: map[string]string{"data": dir, "logs": ""}}, dir
+}
+
+// unpack returns the content or the link target of each entry.
+func unpack(t *testing.T, c *Copy, secrets *secret.Set) map[string]string {
+	var archive bytes.Buffer
+	require.NoError(t, c.WriteArchive(&archive, secrets))
+	plain, err := gzip.NewReader(&archive)
+	require.NoError(t, err)
+	files := make(map[string]string)
+	for r := tar.NewReader(plain); ; {
+		h, err := r.Next()
+		if err == io.EOF {
+			return files
+		}
+		require.NoError(t, err)
+		content, err := io.ReadAll(r)
+		require.NoError(t, err)
+		files[h.Name] = string(content) + h.Linkname
+	}
+}
+
+func TestArchiveHasTheFilesFromBeforeTheRestart(t *testing.T) {
+	start, dir := startWith(t, map[string]string{"log": "torn", "empty": "", "conf": "old"})
+	start.Files = map[string][]byte{"data/conf": []byte("new")}
+	sparse, err := os.Create(filepath.Join(dir, "sparse"))
+	require.NoError(t, err)
+	_, err = sparse.WriteAt([]byte("x"), 4<<20)
+	require.NoError(t, err)
+	require.NoError(t, sparse.Truncate(8<<20))
+	require.NoError(t, sparse.Close())
+
+	temp := t.TempDir()
+	s := NewStore(temp)
+	defer s.Close()
+	s.copyLimit = 1 << 20 // holes do not count
+	c := s.Add(start)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "log"), []byte("repaired"), 0o600))
+
+	files := unpack(t, c, nil)
+	require.Subset(t, files, map[string]string{"data/": "", "data/log": "torn", "data/empty": "", "data/conf": "new"})
+	require.Len(t, files["data/sparse"], 8<<20)
+	require.Equal(t, 4<<20, strings.IndexByte(files["data/sparse"], 'x'))
+	left, err := os.ReadDir(temp)
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
+
+func TestArchiveHasNoSecretsAndNoHostFiles(t *testing.T) {
+	const password = "correct-horse"
+	start, dir := startWith(t, map[string]string{"users": "\x00admin\x00" + password, "log": "x"})
+	start.Files = map[string][]byte{"config/server.conf": []byte("auth " + password)}
+	start.Command, start.Env = []string{"server", "it's $HOME", password}, []string{"AUTH=" + password}
+	_, host := startWith(t, map[string]string{"key": "the host's key"})
+	for name, target := range map[string]string{
+		"current": "log", "absolute": "/run/node/data/log", "self": ".",
+		"host-dir": host, "host-file": host + "/key", "up": "../../x", "chain": "self/self/../../x",
+	} {
+		require.NoError(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	secrets, s := new(secret.Set), NewStore(t.TempDir())
+	defer s.Close()
+	secrets.AddExact(password)
+
+	files := unpack(t, s.Add(start), secrets)
+	for name, content := range files {
+		require.NotContains(t, content, password, name)
+		require.NotContains(t, content, "the host's key", name)
+	}
+	require.Subset(t, files, map[string]string{"data/current": "log", "data/absolute": "/run/node/data/log"})
+	for _, omitted := range []string{"data/host-dir", "data/host-file", "data/up", "data/chain"} {
+		require.NotContains(t, files, omitted)
+		require.Contains(t, files["start.sh"], "the link from "+omitted)
+	}
+	require.Contains(t, files["start.sh"], "asterisks replace a secret in data/users")
+	require.Contains(t, files["start.sh"], `server 'it'\''s $HOME'`)
+}
+
+func TestLimitsSpareAFailedStart(t *testing.T) {
+	small, _ := startWith(t, map[string]string{"log": strings.Repeat("x", 4096)})
+	large, _ := startWith(t, map[string]string{"log": strings.Repeat("x", 2*4096)})
+	s, begin := NewStore(t.TempDir()), time.Now()
+	defer s.Close()
+	s.copyLimit, s.combinedLimit = 4096, 2*4096
+	s.Add(small).MarkFailed()
+	s.Add(small)
+	s.Add(large)
+	s.Add(small)
+	var errs []error
+	for _, c := range s.Between("n1", begin, time.Now()) {
+		errs = append(errs, c.WriteArchive(io.Discard, nil))
+	}
+	require.Equal(t, []error{nil, errDisplaced, errTooLarge, nil}, errs)
+}
