@@ -197,7 +197,7 @@ func nextResponse(run *recorded.Run, node string, after int64) int64 {
 }
 
 // lastLines returns the last lines that a node logged between two times, without the frames of stack
-// traces, and the time of the last one.
+// traces and hex dumps, and the time of the last one.
 func lastLines(logs serverlog.Logs, node string, from, to int64) (lines []string, at int64) {
 	if logs[node] == nil {
 		return nil, 0
@@ -206,7 +206,8 @@ func lastLines(logs serverlog.Logs, node string, from, to int64) (lines []string
 		if int64(line.At) < from || int64(line.At) > to {
 			continue
 		}
-		if isFrame := framePattern.MatchString(line.Text) && !timePattern.MatchString(line.Text); !isFrame {
+		isFrame := framePattern.MatchString(line.Text) && !timePattern.MatchString(line.Text)
+		if !isFrame && !serverlog.IsHexDump(line.Text) {
 			lines, at = append(lines[max(0, len(lines)-maxLastLines+1):], line.Quote()), int64(line.At)
 		}
 	}

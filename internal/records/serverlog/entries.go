@@ -2,6 +2,7 @@ package serverlog
 
 import (
 	"iter"
+	"regexp"
 	"strings"
 
 	"github.com/assay-project/assay/internal/output/text"
@@ -62,6 +63,12 @@ func beginsEntry(line string, afterMultiline bool) bool {
 // isTrace reports whether a line looks like a part of a stack trace.
 func isTrace(line string) bool { return isIndented(line) || strings.HasPrefix(line, "Caused by: ") }
 
+// hexDumpPattern matches an offset and the first bytes of a row.
+var hexDumpPattern = regexp.MustCompile(`^\s*(0x)?[[:xdigit:]]{4,16}:?(\s+[[:xdigit:]]{2,16}){4,}(\s|$)`)
+
+// IsHexDump reports whether a line is a row of a hex dump, which follows the message that explains it.
+func IsHexDump(line string) bool { return hexDumpPattern.MatchString(line) }
+
 func isBlank(line string) bool { return strings.TrimSpace(line) == "" }
 
 // isCrashMessage recognizes a runtime's messages that have no timestamp, such as "panic: ...".
@@ -92,7 +99,7 @@ func (e Entry) Quote() string {
 		if !isIndented(line) {
 			frames = 0
 		}
-		if frames <= maxQuotedFrames && len(lines) <= maxQuotedLines {
+		if frames <= maxQuotedFrames && len(lines) <= maxQuotedLines && !IsHexDump(line) {
 			lines = append(lines, Line{Text: line}.Quote())
 		}
 	}

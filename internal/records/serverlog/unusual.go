@@ -39,8 +39,9 @@ var sideEffectPattern = regexp.MustCompile(
 	`(?i)connect(ion)?\b.*\b(fail|refused|reset|closed|lost|timed out|could not)|(fail|unable|not)\w* (to )?connect|` +
 		`Connect\w*Exception|broken pipe|no route to host|jstack|thread dump`)
 
-// isSideEffect looks at the first line of an entry, and at the exception below it.
-func isSideEffect(e Entry) bool {
+// IsSideEffect reports whether an entry is a connection error or a thread dump. It looks at the first
+// line, and at the exception below it.
+func (e Entry) IsSideEffect() bool {
 	return sideEffectPattern.MatchString(e.Text) || len(e.Continuation) > 0 && sideEffectPattern.MatchString(e.Continuation[0])
 }
 
@@ -79,7 +80,7 @@ func (e Excerpt) Quote() string { return e.entry.Quote() }
 
 // IsSpecific reports whether the entry is rare, and names the affected partition or node.
 func (e Excerpt) IsSpecific() bool {
-	return e.Count <= maxRare && (e.namesPartition || e.namesPeer && !isSideEffect(e.entry))
+	return e.Count <= maxRare && (e.namesPartition || e.namesPeer && !e.entry.IsSideEffect())
 }
 
 // templateUsage records when and on which nodes a template was logged.
@@ -186,7 +187,7 @@ func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
 	if mayBeRoutine && len(u.nodes) > 1 && u.outsidePeriod {
 		score += weightRoutine
 	}
-	if !e.namesPartition && isSideEffect(e.entry) {
+	if !e.namesPartition && e.entry.IsSideEffect() {
 		score += weightSideEffect
 	}
 	if damagePattern.MatchString(e.template) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/output/text"
+	"github.com/assay-project/assay/internal/records/serverlog"
 )
 
 // Limits on what is kept of the output of a node.
@@ -49,11 +50,11 @@ func (x *Exits) Report(e harness.Exit, output string) {
 func IsCrash(status int) bool { return slices.Contains([]int{4, 5, 6, 7, 8, 11}, status-128) }
 
 // lastLines returns the last lines of output, shortened and without control characters. It prefers
-// lines that are not indented, so that the frames of a stack trace do not displace its message.
+// the lines that are neither indented nor a hex dump, so that those do not displace an error's message.
 func lastLines(output string) []string {
 	lines := slices.DeleteFunc(strings.Split(output, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
-	isIndented := func(line string) bool { return line[0] == ' ' || line[0] == '\t' }
-	if messages := slices.DeleteFunc(slices.Clone(lines), isIndented); len(messages) > 0 {
+	isDetail := func(line string) bool { return line[0] == ' ' || line[0] == '\t' || serverlog.IsHexDump(line) }
+	if messages := slices.DeleteFunc(slices.Clone(lines), isDetail); len(messages) > 0 {
 		lines = messages
 	}
 	lines = lines[max(0, len(lines)-maxLastLines):]

@@ -57,3 +57,13 @@ func TestStartErrorQuotesAnExceptionInsteadOfItsFrames(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte(exception+frames+cause+"\n"+frames+"\t... 9 more\n"), 0o600))
 	require.Equal(t, exception+cause, output.LastLines())
 }
+
+func TestExitQuotesAnErrorInsteadOfItsHexDump(t *testing.T) {
+	const message = "Caused by: ERROR XSDG2: Invalid checksum, page dump follows:"
+	dump := strings.Repeat("00007fc0: 0000 0000 0000 0000 0000 0000 0000 0000  ................\n", 200)
+	var exits fleet.Exits
+	var got harness.Exit
+	exits.OnExit(func(e harness.Exit) { got = e })
+	exits.Report(harness.Exit{}, message+"\n"+dump+"\t... 93 more\n")
+	require.Equal(t, []string{message}, got.LastLines)
+}

@@ -4,7 +4,10 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/assay-project/assay/internal/records/serverlog"
 )
 
 // Limits on how much of a log's tail is read.
@@ -32,13 +35,14 @@ func OutputFromNow(path string) Output {
 }
 
 // LastLines returns the last three lines of output, for error messages. It skips the frames of a Java
-// stack trace, which follow its message.
+// stack trace and hex dumps, which follow their message.
 func (o Output) LastLines() string {
 	text, err := o.readTail(maxCrashBytes)
 	if err != nil {
 		return "its log cannot be read: " + err.Error()
 	}
 	text = stackFrame.ReplaceAllString(text, "")
+	text = strings.Join(slices.DeleteFunc(strings.Split(text, "\n"), serverlog.IsHexDump), "\n")
 	lines := strings.Split(strings.TrimSpace(text[max(0, len(text)-maxTailBytes):]), "\n")
 	return strings.Join(lines[max(0, len(lines)-3):], "\n")
 }
