@@ -123,6 +123,9 @@ func (an *analyzer) describeIncident(g *grouping.Grouping, inc *grouping.Inciden
 		out.Restarts = an.restartsOf(inc, &cause)
 	}
 	inc.Add(diagnosis.Citations{Nodes: cause.Nodes, Faults: cause.Faults})
+	if cause.Location != nil && records.IsEarlyAck(inc.Namesake.Anomaly) { // its cause cites none of the active faults
+		inc.Add(diagnosis.Citations{Faults: cause.Location.Faults})
+	}
 	if cause.Location != nil && !inc.Namesake.IsExplained() {
 		an.addFirstEvidence(inc, cause.Location)
 	}

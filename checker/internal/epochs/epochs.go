@@ -40,9 +40,10 @@ type History struct {
 	Epochs  map[int64]*Epoch        // those that a sample mentions
 	Terms   []*Term                 // in order of time, with ascending epochs
 
-	faults timeline.Timeline
-	epochs []Epoch // in ascending order, without gaps
-	termOf []*Term // parallel to Samples
+	faults   timeline.Timeline
+	epochs   []Epoch // in ascending order, without gaps
+	termOf   []*Term // parallel to Samples
+	isFormer []bool  // parallel to Samples; see ShowsFormerLeader
 	// The bounds of each node, in order of time.
 	lower, upper map[string][]bound
 }

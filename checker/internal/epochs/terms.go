@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker/internal/search"
+	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -36,10 +37,12 @@ func (h *History) indexTerms() {
 	var all []*Term // with those that h.Terms omits
 	var current *Term
 	reports, previous := make(map[string]logReport), int64(0)
-	h.termOf = make([]*Term, len(h.Samples))
+	h.termOf, h.isFormer = make([]*Term, len(h.Samples)), make([]bool, len(h.Samples))
 	for i := range h.Samples {
 		o := &h.Samples[i]
-		if o.Leader != "" {
+		if former := h.resumedTerm(i); former != nil {
+			h.termOf[i], h.isFormer[i] = former, true
+		} else if o.Leader != "" {
 			isNext := current == nil || current.endsWith(o)
 			t := findTerm(all, current, o)
 			if isNext || t == nil {
@@ -69,6 +72,41 @@ func (h *History) indexTerms() {
 		previous = o.Asked
 	}
 }
+
+// resumedTerm returns the old term that the leader of the i-th sample still claims, or nil. Without epochs,
+// that is so if a fault kept the node away while its successor took over, it has not restarted since, and
+// the successor still claims to lead, now or before the next fault.
+func (h *History) resumedTerm(i int) *Term {
+	o, n := &h.Samples[i], len(h.Terms)
+	if o.Epoch != nil || n < 2 || h.Terms[n-2].Leader != o.Leader || h.Terms[n-1].Leader == o.Leader {
+		return nil
+	}
+	former, successor := h.Terms[n-2], h.Terms[n-1]
+	keptAway := func(fault *histories.Strike) bool {
+		isOnNode := slices.Contains(fault.Nodes, o.Leader) && fault.Has(histories.Freezes|histories.CutsNetwork)
+		return isOnNode || fault.Parts(o.Leader, successor.Leader, successor.FirstSeen, successor.FirstSeen)
+	}
+	fault := h.faults.First(timeline.Between(successor.NotBefore, successor.FirstSeen), keptAway)
+	restarts := timeline.With(histories.Crashes | histories.Restarts | histories.StopsCleanly)
+	if fault == nil || h.faults.Any(timeline.Between(fault.From, o.Answered), timeline.On(o.Leader), restarts) {
+		return nil
+	}
+	until := int64(histories.Never)
+	isLater := func(next *histories.Strike) bool { return next.From > o.Answered }
+	if next := h.faults.First(timeline.Ever(), isLater); next != nil {
+		until = next.From
+	}
+	for _, later := range h.Samples[i:] {
+		if later.Answered < until && slices.Contains(later.Leaders(), successor.Leader) {
+			return former
+		}
+	}
+	return nil
+}
+
+// ShowsFormerLeader reports whether the leader of the i-th sample only resumed an old term, in a system
+// without epochs.
+func (h *History) ShowsFormerLeader(i int) bool { return h.isFormer[i] }
 
 // findTerm returns the term that an earlier sample showed with the same leader and epoch, or nil.
 // Without epochs to compare, that is the current one.

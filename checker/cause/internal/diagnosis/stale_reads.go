@@ -65,7 +65,13 @@ func (r staleAnalysis) readersTerm() int {
 // the leader of a later term wrote what the read missed.
 func (r staleAnalysis) explainByFormerLeader() *Explanation {
 	node, terms, own := r.Response.Node, r.termsUntilResponse(), r.readersTerm()
-	wasSuperseded := !r.WasOnlyRead && own >= 0 && own+1 < len(terms) && r.failovers.TermOfAck(r.Missed) > own
+	if own < 0 || own+1 == len(terms) {
+		return nil
+	}
+	wasSuperseded := !r.WasOnlyRead && r.failovers.TermOfAck(r.Missed) > own
+	if terms[own].Epoch == nil { // any node may have forwarded the write to the successor
+		wasSuperseded = r.Missed.Node != node && terms[own+1].NotBefore <= r.Missed.Return
+	}
 	if !wasSuperseded || failover.LeaderCrashedBy(terms[own], r.Response.Time, r.Run.Timeline) {
 		return nil
 	}

@@ -100,7 +100,7 @@ func (f *Finder) narrowToLeaderWithoutWrite(w *lostWrite, o *Onset) {
 		for _, log := range s.Logs {
 			longest[log.Node] = max(longest[log.Node], log.End)
 		}
-		log := s.Log(s.Leader)
+		log := ReportedLog(f.Run, &s, s.Leader)
 		if log == nil || log.End > w.offset || s.Asked <= w.lastServedAt || s.Answered >= o.FirstBad.At {
 			continue
 		}

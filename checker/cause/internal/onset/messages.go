@@ -222,7 +222,7 @@ func (m *messageSearch) backdateToElection(o *Onset) {
 	}
 	var first Sighting
 	for _, s := range m.Failovers.ViewOf(m.part.ID).SamplesBetween(covered.At, o.FirstBad.At) {
-		switch log := s.Log(covered.Node); {
+		switch log := ReportedLog(m.Run, &s, covered.Node); {
 		case log == nil:
 		case log.End > m.Offset:
 			first = Sighting{}
@@ -366,7 +366,7 @@ func (m *messageSearch) setLastGood(o *Onset) {
 func (m *messageSearch) lastSampleWith(damaged Sighting) Sighting {
 	var covered Sighting
 	for _, o := range m.Failovers.ViewOf(m.part.ID).SamplesBetween(m.firstSeenAt, damaged.At+1) {
-		switch log := o.Log(damaged.Node); {
+		switch log := ReportedLog(m.Run, &o, damaged.Node); {
 		case log == nil:
 		case log.End > m.Offset:
 			covered = Sightingf(o.Asked, log.Node, "%s's log of partition %d reached offset %d, past message %d at offset %d",

@@ -30,6 +30,10 @@ type notableEntry struct {
 	Parts    []int32 // the partitions that it names
 	Change   Change
 	isError  bool
+	// IsOwnError means that it is an error, other than about a connection.
+	IsOwnError bool
+	Repeats    int   // how many entries it stands for
+	LastAt     int64 // the time of the last of them
 }
 
 // NotableEntriesOf returns a node's truncations, recoveries and errors. Of the entries with one template
@@ -49,7 +53,7 @@ func (f *Finder) NotableEntriesOf(node string) []notableEntry {
 		part     int32
 		period   int
 	}
-	seen := make(map[key]bool)
+	seen := make(map[key]int) // positions in all
 	for e := range serverlog.Entries(f.Logs[node]) {
 		entry := notableEntry{Change: ChangeIn(e.Text), isError: isError(&e)}
 		if entry.Change == Recovery && f.LastCrashOf(node, int64(e.At)) == 0 {
@@ -64,11 +68,13 @@ func (f *Finder) NotableEntriesOf(node string) []notableEntry {
 		if len(entry.Parts) > 0 {
 			k.part = entry.Parts[0]
 		}
-		if !seen[k] {
-			seen[k] = true
-			entry.Sighting = LogSighting(node, e.Line, e.Quote())
+		if _, isRepeat := seen[k]; !isRepeat {
+			seen[k] = len(all)
+			entry.Sighting, entry.IsOwnError = LogSighting(node, e.Line, e.Quote()), entry.isError && !e.IsSideEffect()
 			all = append(all, entry)
 		}
+		all[seen[k]].Repeats++
+		all[seen[k]].LastAt = int64(e.At)
 	}
 	f.notable[node] = all
 	return all

@@ -191,7 +191,7 @@ func (f *Finder) laggingOnset(part int32, node string) *Onset {
 	o := &Onset{Part: part, LastGood: RunStart()}
 	highest := int64(-1) // highest log end since it last caught up; a stuck replica may keep starting over
 	for _, s := range f.Run.Events.Observations[part] {
-		replica, leader := s.Log(node), s.Log(s.Leader)
+		replica, leader := ReportedLog(f.Run, &s, node), ReportedLog(f.Run, &s, s.Leader)
 		if replica == nil || leader == nil {
 			continue
 		}
@@ -220,6 +220,8 @@ func (f *Finder) unresponsiveOnset(part int32, node string) *Onset {
 	o := &Onset{Part: part}
 	for _, s := range f.Run.Events.Observations[part] {
 		switch log := s.Log(node); {
+		case log != nil && ReportedLog(f.Run, &s, node) == nil:
+			o.LastGood, o.FirstBad = Sightingf(s.Asked, node, "%s claimed to lead %s", node, f.NameOf(part)), Sighting{}
 		case log != nil:
 			o.LastGood, o.FirstBad =
 				Sightingf(s.Asked, node, "%s reported its replica of %s%s", node, f.NameOf(part), f.atOffset(log.End)),

@@ -32,7 +32,7 @@ const (
 // cause cites, and the last fault on the affected node.
 func (src *Source) faultsBefore(o *onset.Onset, cited []int) []int {
 	if o.OnlyCitedFaults {
-		return records.Sorted(cited)
+		return slices.Compact(records.Sorted(slices.Concat(cited, src.activeFaults(o))))
 	}
 	found, lastOnNode := []int{}, -1
 	unrelated := src.nodesWithoutReplica(o.Part)
@@ -53,6 +53,20 @@ func (src *Source) faultsBefore(o *onset.Onset, cited []int) []int {
 	}
 	slices.Sort(found)
 	return slices.Compact(found)
+}
+
+// activeFaults returns the indexes of the faults that affected an onset's partition at either of its bounds.
+func (src *Source) activeFaults(o *onset.Onset) (found []int) {
+	unrelated := src.nodesWithoutReplica(o.Part)
+	for i := range src.Run.Events.Strikes {
+		fault := &src.Run.Events.Strikes[i]
+		isActiveAt := func(s onset.Sighting) bool { return s.Seen() && fault.From < s.At && s.At <= fault.To }
+		tookEffect := !fault.Missed && !fault.Refused()
+		if tookEffect && (isActiveAt(o.LastGood) || isActiveAt(o.FirstBad)) && src.affectsPartition(fault, o.Part, unrelated) {
+			found = append(found, i)
+		}
+	}
+	return found
 }
 
 // earliestStart returns when a fault may have begun, in ns. An outage of an existing cluster is
@@ -90,11 +104,11 @@ func (b *timelineBuilder) addFaults(cited []int) {
 	if len(cited) == 0 {
 		cited = b.suspectedFaults()
 	}
-	unrelated := b.nodesWithoutReplica(o.Part)
+	unrelated, active := b.nodesWithoutReplica(o.Part), b.activeFaults(o)
 	for i := range b.Run.Events.Strikes {
 		fault, rank := &b.Run.Events.Strikes[i], background
 		switch {
-		case slices.Contains(cited, i):
+		case slices.Contains(cited, i), slices.Contains(active, i):
 			rank = Decisive
 		case slices.Contains(b.faults, i):
 			rank = nearby
@@ -106,9 +120,11 @@ func (b *timelineBuilder) addFaults(cited []int) {
 		if len(fault.Nodes) == 1 {
 			injected.Node = fault.Nodes[0]
 		}
+		files := injected
+		injected.isRequired = slices.Contains(active, i)
 		b.add(injected)
 		for _, node := range fault.Nodes {
-			b.addDroppedFiles(fault, node, injected)
+			b.addDroppedFiles(fault, node, files)
 		}
 	}
 	for _, s := range b.Stops {
@@ -153,7 +169,7 @@ func (b *timelineBuilder) addClusterChanges() {
 // leaderChanges returns the sampled changes of a partition. Without terms, the acknowledgements show
 // its leaders instead, in a split brain or for a queue without samples. A log shows them by its offsets.
 func (src *Source) leaderChanges(part int32) []step {
-	all := sampledChanges(evidence.Of(src.Run, part), src.Run.IsQueue())
+	all := sampledChanges(src.Run, evidence.Of(src.Run, part))
 	if src.Run.HasTerms() {
 		return all
 	}
@@ -249,7 +265,7 @@ func (b *timelineBuilder) subjectFiles() (paths []string) {
 
 // sampledChanges returns the changes between consecutive samples, the harness's periodic snapshots
 // of a partition's leader, ISR and log end offsets.
-func sampledChanges(view *evidence.Partition, isQueue bool) (all []step) {
+func sampledChanges(run *recorded.Run, view *evidence.Partition) (all []step) {
 	var term *epochs.Term
 	var last histories.Observation // the latest value of each field
 	ends := make(map[string]int64)
@@ -259,6 +275,9 @@ func sampledChanges(view *evidence.Partition, isQueue bool) (all []step) {
 			all = append(all, step{Sighting: onset.Sightingf(o.Answered, node, format, args...), Kind: leaderKind})
 		}
 		for _, l := range o.Logs {
+			if onset.ReportedLog(run, o, l.Node) == nil {
+				continue
+			}
 			if l.End < ends[l.Node] {
 				fell := onset.Sightingf(o.Answered, l.Node, "%s's reported log end fell from %d to %d", l.Node, ends[l.Node], l.End)
 				all = append(all, step{Sighting: fell, Kind: seenKind, change: onset.Truncation})
@@ -276,8 +295,10 @@ func sampledChanges(view *evidence.Partition, isQueue bool) (all []step) {
 		}
 		switch {
 		case o.Leaderless && !last.Leaderless:
-			add("", "the %s had no leader", map[bool]string{false: "partition", true: "queue"}[isQueue])
+			add("", "the %s had no leader", map[bool]string{false: "partition", true: "queue"}[run.IsQueue()])
 			term, last.Leaderless = nil, true
+		case view.ShowsFormerLeader(i):
+			add(o.Leader, "%s still claimed to lead", o.Leader)
 		case o.Leader != "" && view.TermOfSample(i) != term:
 			all = append(all, termStep(o.Answered, o.Leader, wording.Leader(o.Leader, view.TermOfSample(i).Epoch)))
 			term, last.Leaderless = view.TermOfSample(i), false

@@ -52,6 +52,8 @@ const (
 	maxSteps = 60
 	// maxDecisiveSteps is the number of steps that fit on the first screen of a report.
 	maxDecisiveSteps = 10
+	// minOptionalSteps is the room that the required steps always leave for the others.
+	minOptionalSteps = 6
 )
 
 // stepKind is the source of a step. See cause.StepKind.
@@ -86,6 +88,7 @@ type step struct {
 	Witness                bool
 	duringOnset            bool // a location lists it among its events
 	ofOnset                bool // the search for the onset found it
+	isRequired             bool // it stays decisive, however many others are
 	LastIntact, FirstWrong bool
 }
 
@@ -126,6 +129,9 @@ func (src *Source) buildTimeline(a *checker.Anomaly, o *onset.Onset, c *judge.Ca
 	b.addRemovals()
 	b.addNodeEvents()
 	b.addLogLines(c.Name == diagnosis.NotKnown)
+	if o.FirstBad.Seen() {
+		b.addRepeatedError()
+	}
 	if c.Location != nil && len(src.Logs) == 0 {
 		b.addStoredLines(c.Location.Log)
 	}
@@ -203,19 +209,20 @@ func mostDirect(find stepSearch, from, to int64, node string, c onset.Change) *s
 	return nil
 }
 
-// limitDecisive leaves at most maxDecisiveSteps decisive. After the bounds of the onset, each kind of step
-// and of change gets an equal share, beginning with the steps that are nearest to the damage.
+// limitDecisive leaves about maxDecisiveSteps decisive. After the bounds of the onset and the required
+// steps, each kind of step and of change gets an equal share, beginning with those nearest to the damage.
 func (b *timelineBuilder) limitDecisive() {
 	var candidates []*step
 	room := maxDecisiveSteps
 	for i := range b.steps {
 		switch s := &b.steps[i]; {
-		case s.LastIntact || s.FirstWrong:
+		case s.LastIntact || s.FirstWrong || s.isRequired:
 			room--
 		case s.Relevance == Decisive:
 			candidates = append(candidates, s)
 		}
 	}
+	room = max(room, minOptionalSteps)
 	if len(candidates) <= room {
 		return
 	}
@@ -303,7 +310,8 @@ func (s *step) repeats(earlier step) bool {
 
 func (s *step) merge(repeat *step) {
 	s.Relevance, s.Witness = max(s.Relevance, repeat.Relevance), s.Witness || repeat.Witness
-	s.duringOnset = s.duringOnset || repeat.duringOnset
+	s.duringOnset, s.isRequired = s.duringOnset || repeat.duringOnset, s.isRequired || repeat.isRequired
+	s.Count = max(s.Count, repeat.Count)
 	if repeat.change != onset.NoChange {
 		s.Kind, s.change = repeat.Kind, repeat.change
 	}
