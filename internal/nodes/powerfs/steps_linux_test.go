@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -196,4 +197,25 @@ func TestWriteThatTheKernelSplitsTearsAsOne(t *testing.T) {
 			require.Equal(t, want, contentsAfterPowerLoss(t, d, loseAllSeed)["log"])
 		})
 	}
+}
+
+func TestUnalignedWriteOnAMountKeepsItsLastSectors(t *testing.T) {
+	const offset, size = pageSize + pageSize/2, 3 * pageSize
+	old, data := strings.Repeat("o", offset+size), strings.Repeat("x", size)
+	if mountIfChild(t) {
+		_, _ = syscall.Pwrite(int(openFile(t, "log", 0).Fd()), []byte(data), offset) // the disk interrupts it
+		return
+	}
+	d := openDiskForChild(t, Options{})
+	require.NoError(t, d.Put("log", []byte(old)))
+	d.SetFaults(Faults{StopAt: disktrace.Step{Op: disktrace.OpTearMiddle, Path: "log"}})
+	go func() {
+		for d.Counters().Stop == (Stop{}) && t.Context().Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+		d.Killed()
+	}()
+	serveChild(t, d, "-test.run=^"+t.Name()+"$")
+	want := old[:offset] + data[:pageSize] + old[:pageSize] + data[:pageSize]
+	require.True(t, want == contentsAfterPowerLoss(t, d, loseAllSeed)["log"], "only the middle third must be lost")
 }
