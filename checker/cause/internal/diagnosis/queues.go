@@ -83,14 +83,15 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 			offline = append(offline, d)
 		}
 	}
-	if len(offline) < minOfflineLosses || len(dg.Run.Events.OfflinePeriods()) == 0 && !dg.MayUseProof() {
+	if len(offline) == 0 {
 		return
 	}
-	enqueues := dg.Run.Queue().Enqueues
-	exposed := search.Count(enqueues, func(s recorded.Send) bool { return s.Type == histories.OK && dg.offlinePeriodOf(&s) != nil })
-	// One more loss is assumed for the others, so that a few losses in a large backlog prove nothing.
-	if len(offline)*max(len(enqueues)-exposed, minSample) < offlineLossFactor*(lostOnline+1)*exposed {
-		return
+	if !dg.exceedsChance(len(offline), lostOnline) {
+		// A group's ID must not depend on how many messages were lost, so it needs only that no other one was.
+		isInDoubt := lostOnline > 0 || slices.ContainsFunc(offline, func(d *Diagnosis) bool { return !dg.WasSentOffline(dg.EnqueueOf(d.Anomaly)) })
+		if isInDoubt || dg.MayUseProof() {
+			return
+		}
 	}
 	slices.SortStableFunc(offline, func(a, b *Diagnosis) int { return cmp.Compare(a.From, b.From) })
 	backlogs := make(map[*histories.OfflinePeriod]int64) // when the first lost message was sent
@@ -109,6 +110,14 @@ func (dg *diagnoser) explainOfflineLosses(all []Diagnosis, accounts *AccountTree
 		ex.Outcome, ex.Until = []fact.Fact{outcome}, min(period.To, dg.Run.End())
 		d.Account, d.Particulars, d.Cause = accounts.Shared(ex), ex.Particulars, ex.Cause
 	}
+}
+
+// exceedsChance reports whether too many of the lost messages waited for a disconnected consumer to be a coincidence.
+func (dg *diagnoser) exceedsChance(lostOffline, lostOnline int) bool {
+	enqueues := dg.Run.Queue().Enqueues
+	exposed := search.Count(enqueues, func(s recorded.Send) bool { return s.Type == histories.OK && dg.offlinePeriodOf(&s) != nil })
+	// One more loss is assumed for the others, so that a few losses in a large backlog prove nothing.
+	return lostOffline >= minOfflineLosses && lostOffline*max(len(enqueues)-exposed, minSample) >= offlineLossFactor*(lostOnline+1)*exposed
 }
 
 // offlinePeriodOf returns the period without consumers in which a lost message was sent, whose backlog the
