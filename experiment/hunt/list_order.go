@@ -13,7 +13,11 @@ import (
 
 // The episodes of one run share the start of a cluster. Longer runs would lose more to a failure, and
 // delay the other tasks.
-const crashesPerRun, episodesPerRun = 6, 3
+const (
+	crashesPerRun          = 4
+	crashesPerRunOfOneNode = 6 // they take half as long
+	episodesPerRun         = 2
+)
 
 // stage is a part of the list. Each precedes the next.
 type stage int
@@ -80,6 +84,8 @@ func (p *listProgress) nextBatch(t *listTask) []*ListEntry {
 	switch {
 	case first.isControl(), mayHideOthers:
 		return batch[:1]
+	case t.crash != nil && t.nodes == 1:
+		return batch[:min(len(batch), crashesPerRunOfOneNode)]
 	case t.crash != nil:
 		return batch[:min(len(batch), crashesPerRun)]
 	case !p.hasCrashes():

@@ -293,10 +293,7 @@ func (h *hunter) updateList() {
 	elapsed := time.Since(h.start)
 	l.WallMS, l.NeededBudgetMS = elapsed.Milliseconds(), 0
 	if !l.Finished {
-		margin := 1.2 // for first reruns, and for stopping the hunt
-		if h.estimateRemaining((*ListEntry).isCrash) > 0 {
-			margin = 1 / crashShare
-		}
+		const margin = 1.2 // for first reruns, for crashShare, and for stopping the hunt
 		remaining := h.estimateRemaining(func(*ListEntry) bool { return true })
 		l.NeededBudgetMS = int64(margin * float64(max(elapsed+remaining, h.Budget).Milliseconds()))
 	}
