@@ -45,7 +45,7 @@ func (a *acceptance) dropCoveredByEarlyAcks() {
 // hasSignature reports whether a failure was accepted on its evidence, and not only by its symptom's ID.
 func (a *acceptance) hasSignature(f *failure) bool {
 	g := a.bySymptom[f.Symptom]
-	return g == nil || g.needsSignature
+	return g == nil || g.isPartlyAccepted
 }
 
 // joinEarlyAcks puts the chains of early acknowledgements first, and appends to each the chains with its

@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause"
-	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/replay"
@@ -30,6 +28,16 @@ type failure struct {
 	incident  *judge.Incident
 	anomaly   report.Finding
 	cause     *judge.Cause // may be nil
+	// aliases are less exact symptoms of a stopped node, whose IDs also accept the failure. See identifyStop.
+	aliases []Symptom
+}
+
+// symptoms returns f's symptom, and then its aliases.
+func (f *failure) symptoms() []Symptom { return append([]Symptom{f.Symptom}, f.aliases...) }
+
+// isRecurrenceOf is like Symptom.isRecurrenceOf, but also takes the ID of an alias.
+func (f *failure) isRecurrenceOf(id string) bool {
+	return slices.ContainsFunc(f.symptoms(), func(s Symptom) bool { return s.isRecurrenceOf(id) })
 }
 
 // newFailure returns the failure of an anomaly. explainedBy completes its symptom.
@@ -116,6 +124,7 @@ func allFailures(full *experiment.Result) (all []failure) {
 			seen[k] = true
 			explained := f.withOwnCause(res)
 			explained.After = cmp.Or(explained.undoingFaultTypeIn(full), explained.After)
+			explained.identifyStop(res)
 			all = append(all, explained)
 		}
 	}
@@ -297,7 +306,7 @@ func lineTemplate(line string) string {
 func symptomDetail(res *experiment.Result, a *report.Finding) string {
 	run := res.Recorded()
 	switch recovery := run.Events.Recovery(); {
-	case a.Rule == "no-panic":
+	case a.Rule == exitRule:
 		return a.Rule + ": " + exitDetail(a)
 	case a.Rule != "":
 		return a.Rule
@@ -311,22 +320,6 @@ func symptomDetail(res *experiment.Result, a *report.Finding) string {
 		return judge.FormOf(run, &a.Anomaly)
 	}
 	return cmp.Or(judge.FormOf(run, &a.Anomaly), string(a.Kind))
-}
-
-// fatalWord marks a line with which a server reports a failure of its own.
-var fatalWord = regexp.MustCompile(`(?i)\bfatal\b`)
-
-// exitDetail tells the kinds of panics and exits apart. A node that chooses to stop goes on logging, so its
-// last line is chance, and its exit code names it. A violation with a fatal error is named by that error, so
-// that an accepted exit does not accept it.
-func exitDetail(a *report.Finding) string {
-	event, line, _ := strings.Cut(a.Detail, " logged: ") // a template is short, so an exit's line gets its own
-	isFatalError := !a.Permitted && fatalWord.MatchString(line)
-	if a.Kind == impossible.Deliberate && !isFatalError {
-		event, _, _ = strings.Cut(strings.TrimPrefix(event, a.Node+" "), ")")
-		return event + ") when it was isolated or deposed"
-	}
-	return strings.TrimSpace(serverlog.Template(event) + " " + lineTemplate(line))
 }
 
 // settingValue returns the value that an option had in a run, or "".

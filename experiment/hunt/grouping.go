@@ -220,7 +220,7 @@ func (gr *grouping) hasSameSymptom(f *failure, g *Group) bool {
 	if gr.kind == kindShrink && g.Symptom.Detail == detailLaterOffsets && s.Detail == detailLogStart {
 		s.Detail = detailLaterOffsets
 	}
-	if gr.kind != kindSearch && g.Symptom.recursAs(s) {
+	if gr.kind != kindSearch && g.Symptom.recursAs(s) || f.hasStopOf(g) {
 		return true
 	}
 	a := gr.assignmentTo(g)

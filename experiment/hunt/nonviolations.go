@@ -33,13 +33,13 @@ func (h *hunter) addGateFailures(run *completedRun) (err error) {
 	}
 	for _, kind := range h.Spec.Gate.FailOn {
 		for _, f := range gateFailures(run.Result, kind) {
-			a := h.result.assignWithPrefix("gate", &f)
+			a := h.assignWithPrefix("gate", &f)
 			g := a.group
 			if slices.Contains(run.groupIDs(), g.ID) { // two kinds cover it
 				continue
 			}
 			run.assignments = append(run.assignments, a)
-			g.FailOn, g.Accepted = cmp.Or(g.FailOn, kind), h.known.accepted[g.ID]
+			g.FailOn = cmp.Or(g.FailOn, kind)
 			if !g.Accepted {
 				run.openFailures++
 				h.result.openFailures++
@@ -77,8 +77,7 @@ func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) (err er
 		return nil
 	}
 	for _, f := range nonViolations(run.Result, func(checker.Class) bool { return true }) {
-		a := h.result.assignWithPrefix(string(f.ruling()), &f)
-		a.group.Accepted = h.known.accepted[a.group.ID]
+		a := h.assignWithPrefix(string(f.ruling()), &f)
 		if isUndecidedLoss := f.anomaly.Doubtful && f.Class.IsLoss(); isUndecidedLoss && !a.group.Accepted {
 			h.result.undecidedLoss = cmp.Or(h.result.undecidedLoss, a.group.ID)
 		}
@@ -113,6 +112,7 @@ func nonViolations(res *experiment.Result, selects func(checker.Class) bool) (al
 		isRepresented[a.Incident] = true
 		f := newFailure(res, a)
 		f = f.withOwnCause(res)
+		f.identifyStop(res)
 		f.size = f.incidentSize()
 		if first := findValue(all, func(old *failure) bool { return old.Symptom == f.Symptom }); first != nil {
 			first.size += f.size
@@ -125,8 +125,9 @@ func nonViolations(res *experiment.Result, selects func(checker.Class) bool) (al
 
 // assignWithPrefix assigns a failure to the group of its symptom. The prefix distinguishes its ID from that of
 // a violation with the same symptom.
-func (r *Result) assignWithPrefix(prefix string, f *failure) *assignment {
-	own := &Group{ID: prefix + "-" + f.id(), Symptom: f.Symptom, Seeds: []uint64{}}
-	existing := find(r.reported(), func(g *Group) bool { return g.ID == own.ID })
+func (h *hunter) assignWithPrefix(prefix string, f *failure) *assignment {
+	own := &Group{Symptom: f.Symptom, Seeds: []uint64{}}
+	own.ID, own.Accepted = h.known.idOf(f, prefix+"-", "")
+	existing := find(h.result.reported(), func(g *Group) bool { return g.ID == own.ID })
 	return &assignment{group: cmp.Or(existing, own), opens: existing == nil, failures: []*failure{f}, members: chain{f}}
 }

@@ -130,7 +130,11 @@ func (h *hunter) openGroup(g *Group, run *completedRun, f *failure) (err error) 
 	}
 	g.Title = f.provenTitle(run.Result)
 	if g.WithoutFaults = run.isControl(); g.WithoutFaults {
-		g.Title = g.Symptom.titleWithoutFaults()
+		s := g.Symptom
+		if _, shown := f.asReported(run.Result); shown.cause != nil && shown.cause.Name != s.Cause { // as in provenTitle
+			s.Cause = ""
+		}
+		g.Title = s.titleWithoutFaults()
 	}
 	switch {
 	case !g.isViolation():

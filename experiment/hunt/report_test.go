@@ -105,6 +105,6 @@ func TestSymptomHasOneTitle(t *testing.T) {
 	own.Title = "a proven title"
 	other.addOtherSymptoms(map[Symptom]*Group{f.Symptom: own})
 	require.Equal(t, own.Title, other.Also[own.ID])
-	require.Equal(t, own.Title, newSighting(f.Symptom, own).Title)
-	require.NotContains(t, newSighting(f.Symptom, other).Title, "power loss")
+	require.Equal(t, own.Title, (&assignment{group: own}).newSighting(f.Symptom).Title)
+	require.NotContains(t, (&assignment{group: other}).newSighting(f.Symptom).Title, "power loss")
 }

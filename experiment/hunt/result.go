@@ -180,17 +180,18 @@ type Group struct {
 	FailOn    string `json:"fail_on,omitempty"`
 	NoVerdict string `json:"no_verdict,omitempty"`
 
-	head       Symptom                 // with which its first incident began
-	twin       Symptom                 // of AcceptedTwin
-	linked     []Symptom               // what its failures can have caused in their incidents
-	firstSizes map[checker.Class]int64 // of its first failure of each class in a complete run
+	head        Symptom                 // with which its first incident began
+	withoutFile Symptom                 // of its first failure; see failure.withoutFile
+	twin        Symptom                 // of AcceptedTwin
+	linked      []Symptom               // what its failures can have caused in their incidents
+	firstSizes  map[checker.Class]int64 // of its first failure of each class in a complete run
 	// controlSymptoms are those of its failures in runs without faults. They have no Symptom.After.
 	controlSymptoms []Symptom
 	// needsFullRuns means that the first run was stopped early. Only a complete run can show that the
 	// stop did not cause the failure. It never changes, so it may be read without the lock.
 	needsFullRuns bool
-	// needsSignature means that the group is accepted only for failures that match a finding.
-	needsSignature bool
+	// isPartlyAccepted means that the group is accepted only for failures that match a finding or an alias.
+	isPartlyAccepted bool
 }
 
 func (g *Group) isViolation() bool { return g.FailOn == "" && g.NoVerdict == "" }

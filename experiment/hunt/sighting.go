@@ -29,7 +29,7 @@ func Sightings(ctx context.Context, catalog experiment.Catalog, run string) (all
 	for _, a := range new(knownFailures).groupRun(res, independentFailures(res), nil, kindSearch).assignments {
 		origin, related := a.origin(res)
 		a.group.Title = a.failures[0].provenTitle(res)
-		s := newSighting(origin, a.group)
+		s := a.newSighting(origin)
 		s.Count, s.Related, s.Report, s.Plan = 1, related, "report.html", savedPlan(&spec, origin)
 		all = append(all, s)
 	}
@@ -53,7 +53,9 @@ func (a *assignment) origin(res *experiment.Result) (_ Symptom, related []memory
 }
 
 func (s Symptom) stored() memory.Symptom {
-	out := memory.Symptom{Target: s.Target, Mode: s.Mode, Workload: s.Workload, Class: string(s.Class), Cause: s.Cause, After: s.After}
+	out := memory.Symptom{
+		Target: s.Target, Mode: s.Mode, Workload: s.Workload, Class: string(s.Class), Cause: s.Cause, After: s.After, File: s.File,
+	}
 	if s.Class == checker.Invariant {
 		out.Rule = s.Detail
 	} else {
@@ -62,8 +64,16 @@ func (s Symptom) stored() memory.Symptom {
 	return out
 }
 
-func newSighting(s Symptom, g *Group) memory.Sighting {
-	return memory.Sighting{ID: s.id(), Title: g.titleOf(s), Symptom: s.stored(), Group: g.ID, Accepted: g.Accepted, Report: g.Report}
+// newSighting takes the symptom of one of the assignment's failures.
+func (a *assignment) newSighting(s Symptom) memory.Sighting {
+	g := a.group
+	out := memory.Sighting{ID: s.id(), Title: g.titleOf(s), Symptom: s.stored(), Group: g.ID, Accepted: g.Accepted, Report: g.Report}
+	if f := find(a.members, func(f *failure) bool { return f.Symptom == s }); f != nil {
+		for _, alias := range f.aliases {
+			out.OtherIDs = append(out.OtherIDs, alias.id())
+		}
+	}
+	return out
 }
 
 // savedPlan takes a spec from experiment.RerunSpec. The plan is for any version of the target.
@@ -88,7 +98,7 @@ func (r *Result) addSighting(a *assignment, run *completedRun) error {
 	}
 	o := &r.Observation
 	origin, related := a.origin(run.Result)
-	s := newSighting(origin, a.group)
+	s := a.newSighting(origin)
 	if run.problem != nil && a.repeats(origin, run.problem.Plan.Symptom) {
 		s.Of = run.problem.ID
 	}
@@ -120,7 +130,8 @@ func (r *Result) addSighting(a *assignment, run *completedRun) error {
 // been saved for a loss whose early acknowledgement was not proven then.
 func (a *assignment) repeats(origin Symptom, id string) bool {
 	isSavedLoss := func(f *failure) bool { return f.followsEarlyAck() && f.isRecurrenceOf(id) }
-	return origin.isRecurrenceOf(id) || origin.Class == checker.EarlyAck && slices.ContainsFunc(a.members, isSavedLoss)
+	isOrigin := func(f *failure) bool { return f.Symptom == origin && f.isRecurrenceOf(id) }
+	return slices.ContainsFunc(a.members, isOrigin) || origin.Class == checker.EarlyAck && slices.ContainsFunc(a.members, isSavedLoss)
 }
 
 // indexOfSighting returns the sighting for which s counts, or -1. In a rerun, other damage in the same

@@ -55,7 +55,9 @@ func effectiveSetting(res *experiment.Result, name string) string {
 // a run, so a signature with specific evidence also matches their earlier signs.
 func (f *failure) hasSymptom(s *findings.Signature, res *experiment.Result) bool {
 	hasClass := s.Class == f.Class
-	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool { return strings.HasPrefix(f.Detail, d) })
+	hasDetail := len(s.Detail) == 0 || slices.ContainsFunc(s.Detail, func(d string) bool {
+		return slices.ContainsFunc(f.symptoms(), func(own Symptom) bool { return strings.HasPrefix(own.Detail, d) })
+	})
 	switch isSpecific := s.Unlinked != "" || s.Cause != "" || s.LogBeforeAck != "" || s.LastLog != ""; {
 	case hasClass && hasDetail:
 		return true

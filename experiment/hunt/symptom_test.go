@@ -378,7 +378,9 @@ func TestDeliberateExitsShareAnIDWhateverTheyLogged(t *testing.T) {
 		a.Permitted, a.Doubtful = !isViolation, !isViolation
 		addIncident(res, a)
 		f := newFailure(res, &res.Findings[0])
-		return f.withOwnCause(res).id()
+		f = f.withOwnCause(res)
+		f.identifyStop(res)
+		return f.id()
 	}
 	const lostLock, fatal = "n1 exited (exit code 1) after it logged: WARN lost the lock", "n1 exited (exit code 1) after it logged: FATAL bad index"
 	for _, isViolation := range []bool{false, true} {
@@ -396,7 +398,7 @@ func TestDeliberateExitsShareAnIDWhateverTheyLogged(t *testing.T) {
 	require.NotEqual(t, idOf("", true, lostLock), idOf("", true, "n1 exited (exit code 1) after it logged: WARN bad index"))
 }
 
-func TestTitleOfAnExitGivesItsReason(t *testing.T) {
-	s := Symptom{Class: checker.Invariant, Detail: "no-panic: failed to start exit code after it not a segment"}
-	require.Equal(t, "a node failed to start: not a segment", s.title())
+func TestTitleOfAFailedStartGivesItsFile(t *testing.T) {
+	s := Symptom{Class: checker.Invariant, Detail: detailFailedStart, File: "log-N"}
+	require.Equal(t, "a node failed to start (log-N lost data)", s.title())
 }

@@ -89,8 +89,11 @@ func (h *History) sameAs(s *Sighting) *Problem {
 	return cmp.Or(h.withID(s.ID), h.find(func(p *Problem) bool {
 		isRecurrence := p.ID == s.Of && p.isIdentified()
 		// A consequence is no evidence of p by itself, because another bug can have the same one.
-		isAlias := slices.Contains(p.Aliases, s.Symptom) && p.Symptom.Rule == s.Symptom.Rule
+		isAlias := slices.Contains(p.Aliases, s.Symptom) && p.Symptom.ruleName() == s.Symptom.ruleName()
 		return isRecurrence || isAlias || p.Symptom.matches(s.Symptom)
+	}), h.find(func(p *Problem) bool {
+		hasOtherFile := slices.ContainsFunc(p.Aliases, func(alias Symptom) bool { return alias.File != "" && s.Symptom.File != "" })
+		return slices.Contains(s.OtherIDs, p.ID) && !hasOtherFile
 	}))
 }
 

@@ -4,6 +4,7 @@ package memory
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -40,6 +41,13 @@ type Symptom struct {
 	Detail   string `json:"detail,omitempty"`
 	Cause    string `json:"cause,omitempty"`
 	After    string `json:"after,omitempty"`
+	File     string `json:"file,omitempty"`
+}
+
+// ruleName returns Rule without the description of an exit.
+func (s Symptom) ruleName() string {
+	name, _, _ := strings.Cut(s.Rule, ":")
+	return name
 }
 
 // matches reports whether two symptoms are equal. A simulation does not record the preceding fault,
@@ -65,6 +73,8 @@ type Sighting struct {
 	Plan     *Plan     `json:"plan,omitempty"`
 	Command  []string  `json:"command,omitempty"` // assay arguments, if there is no plan
 	Of       string    `json:"of,omitempty"`      // the problem that recurred in this form when it was rerun
+	// OtherIDs are those of less exact symptoms, under which a history may have the problem.
+	OtherIDs []string `json:"other_ids,omitempty"`
 }
 
 // The target and class of failures that have only a command.
