@@ -121,10 +121,10 @@ func (c steppingCluster) DiskStop(_ context.Context, n harness.NodeID) (stop *hi
 
 func TestListContinuesOnTheNextNight(t *testing.T) {
 	trials.Integration(t, "long hunts")
-	o := optionsWithPast(t, 120*time.Second)
+	o := optionsWithPast(t, 100*time.Second)
 	o.Spec.Rate, o.Spec.Clients, o.Spec.Pinned = 60, 4, []string{"nodes", "rate", "clients"}
 	var learned []memory.ListItem
-	for _, file := range strings.Fields("gone a b c d e f g h i j k l m n o p") {
+	for _, file := range strings.Fields("gone a b c d e f g h i j k l m n o p q r s t u v w x y z") {
 		key := memory.ListKey{Env: "fake", Mode: "master-slave", Workload: "log", Nodes: o.Spec.Nodes, Episode: "crash@write=" + file}
 		learned = append(learned, memory.ListItem{ListKey: key})
 	}
