@@ -14,6 +14,8 @@ import (
 // have a glob that earlier runs have learned for a generated name.
 func FileKinds(run *recorded.Run, fault *histories.Strike, files []string) (kinds []string) {
 	episode, _ := crashsteps.Parse(fault.Scenario) // another episode has no steps
+	var names fileNames
+	names.learn(run)
 	for _, file := range files {
 		isLearnedGlob := func(s disktrace.Step) bool {
 			return s.Path != disktrace.AnyFile && strings.ContainsAny(s.Path, "*?") && s.Includes(disktrace.Step{Op: s.Op, Path: file})
@@ -21,7 +23,7 @@ func FileKinds(run *recorded.Run, fault *histories.Strike, files []string) (kind
 		if i := slices.IndexFunc(episode.Steps, isLearnedGlob); i >= 0 {
 			kinds = append(kinds, episode.Steps[i].Path)
 		} else {
-			kinds = append(kinds, disktrace.Step{Path: file}.Kind().Path)
+			kinds = append(kinds, names.kindOf(file))
 		}
 	}
 	return kinds
