@@ -16,7 +16,7 @@ import (
 
 // crashShare is the part of the budget in which runs with crash episodes may start. A server can have hundreds of
 // kinds of step, and shrinking and the random search wait for the list.
-const crashShare = 0.8
+const crashShare = 0.9
 
 // crashTask is what a listTask with crash episodes has in addition.
 type crashTask struct {

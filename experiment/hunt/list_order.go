@@ -85,15 +85,24 @@ func (p *listProgress) nextBatch(t *listTask) []*ListEntry {
 	case first.isControl(), mayHideOthers:
 		return batch[:1]
 	case t.crash != nil && t.nodes == 1:
-		return batch[:min(len(batch), crashesPerRunOfOneNode)]
+		return crashesOfOneRun(batch, crashesPerRunOfOneNode)
 	case t.crash != nil:
-		return batch[:min(len(batch), crashesPerRun)]
+		return crashesOfOneRun(batch, crashesPerRun)
 	case !p.hasCrashes():
 		return batch
 	case first.stage == stageStandard:
 		return slices.DeleteFunc(batch, func(e *ListEntry) bool { return e.stage != stageStandard })
 	}
 	return batch[:min(len(batch), episodesPerRun)]
+}
+
+// crashesOfOneRun returns the first entries, up to a limit, that can share a run.
+func crashesOfOneRun(entries []*ListEntry, limit int) []*ListEntry {
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Episode)
+	}
+	return entries[:crashsteps.NextRun(names, limit)]
 }
 
 // hasCrashes reports whether the list has crash episodes that apply.
