@@ -266,7 +266,7 @@ func (ev *evidence) unscanned(match func(node string) bool) (reasons []string) {
 
 // checkLoadDuringFaults returns a reason if faults were injected, but no operation was attempted
 // during any of them. An observed fault needs no load: it may be an instant, or precede the sends of a
-// canary's window.
+// canary's window. A crash at a disk step has interrupted the node's work, however soon the node returned.
 func (ev *evidence) checkLoadDuringFaults() []string {
 	injected := false
 	for i := range ev.faults {
@@ -274,7 +274,7 @@ func (ev *evidence) checkLoadDuringFaults() []string {
 		if fault.IsObserved() {
 			continue
 		}
-		if ev.faults[i].Tried > 0 {
+		if ev.faults[i].Tried > 0 || fault.DiskStop != nil {
 			return nil
 		}
 		injected = injected || !fault.Missed
