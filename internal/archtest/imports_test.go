@@ -77,7 +77,7 @@ var layers = []layer{
 	{root: "cluster", allowed: []string{"internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it must stay light: users' tests import it", thirdParty: true},
 
 	{root: "experiment/series", allowed: []string{"=checker", "checker/judge", "=report", "internal/files/atomicfile", "internal/process/osproc"}, reason: "its callers decide what to run"},
-	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program", "internal/testing/testcache"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
+	{root: "experiment", allowed: []string{"checker", "harness", "histories", "nemesis", "report", "workloads", "internal/records/datadirs", "internal/records/disktrace", "internal/records/eventlog", "internal/files/filelock", "internal/trends/memory", "internal/process/program", "internal/testing/testcache"}, reason: "it wires the components together, and imports no system under test", thirdParty: true},
 	{root: "assaytest", allowed: []string{"experiment", "=checker", "checker/judge", "=harness", "=harness/env/docker", "histories", "=nemesis", "=report", "=workloads/log", "=workloads/register", "internal/testing/reprocmd", "internal/testing/testcache"}, reason: "it is built on experiment", thirdParty: true},
 	{root: "cli/internal/nodemetrics", allowed: []string{"broker"}, reason: "it only measures a node", thirdParty: true},
 	{root: "cli/internal/userlog/view", allowed: []string{"=cli/internal/userlog", "=report"}, reason: "reports only present results", thirdParty: true},
