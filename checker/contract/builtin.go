@@ -54,7 +54,7 @@ var (
 		Condition: "`UncommittedAfterRestart`, or a target file's `reads: uncommitted-after-restart`: the leader restarts, and " +
 			"another node then replaces it. Only for unacknowledged writes from before the restart, first read from that node after it",
 		Reason:    "the leader restarted, and then served writes that it had not replicated",
-		Source:    "https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION-HA",
+		Source:    "https://www.postgresql.org/docs/current/warm-standby.html",
 		Mechanism: Failover,
 	}
 	unreliableEnvironment = Definition{
