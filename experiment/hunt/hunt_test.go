@@ -32,6 +32,7 @@ type fakeSystem struct {
 	options          func(cluster int64) fakecluster.Options // adds bugs to the n-th cluster; may be nil
 	permitted        contract.Rule                           // replaces the exemptions of the guarantee; may be nil
 	snapshot         func() error                            // nil: the nodes take no snapshots
+	hasDiskSteps     bool
 	startDelay       time.Duration
 	closeErr         error
 	startErr         error
@@ -57,7 +58,10 @@ type snapshottingCluster struct {
 
 func (c snapshottingCluster) Snapshot(context.Context, harness.NodeID) error { return c.snapshot() }
 
-func (s *fakeSystem) withSnapshots(c fakeCluster) harness.Cluster {
+func (s *fakeSystem) withCapabilities(c fakeCluster) harness.Cluster {
+	if s.hasDiskSteps {
+		return steppingCluster{c, new(atomic.Value)}
+	}
 	if s.snapshot == nil {
 		return c
 	}
@@ -68,7 +72,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	copies := min(2, cfg.Config.Nodes) // as the safest settings guarantee
 	c := fakeCluster{Cluster: fakecluster.New(fakecluster.Options{Latency: time.Millisecond, MinRunning: copies}, cfg.Config.Nodes)}
 	if cfg.Run == nil {
-		return s.withSnapshots(c), nil, nil
+		return s.withCapabilities(c), nil, nil
 	}
 	number := s.created.Add(1)
 	c.faulty = number <= s.faulty
@@ -79,7 +83,7 @@ func (s *fakeSystem) newCluster(cfg experiment.ClusterConfig) (harness.Cluster, 
 	}
 	s.running.Add(1)
 	time.Sleep(s.startDelay)
-	return s.withSnapshots(c), func() error { s.running.Add(-1); return s.closeErr }, s.startErr
+	return s.withCapabilities(c), func() error { s.running.Add(-1); return s.closeErr }, s.startErr
 }
 
 func (s *fakeSystem) catalog() experiment.Catalog {

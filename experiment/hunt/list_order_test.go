@@ -1,13 +1,23 @@
 package hunt
 
 import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/testing/trials"
+	"github.com/assay-project/assay/internal/trends/memory"
 )
 
 func taskWith(nodes int, s stage, episodes ...string) *listTask {
@@ -89,4 +99,63 @@ func TestWorkloadWithTheSameCallsIsNotListed(t *testing.T) {
 	}
 	require.Equal(t, statusNotApplicable, keyedStatus())
 	require.Equal(t, statusNotRun, keyedStatus("log", "keyed"))
+}
+
+// steppingCluster has disks that reach every step at once, except those of the file "gone".
+type steppingCluster struct {
+	fakeCluster
+	step *atomic.Value
+}
+
+func (c steppingCluster) StopDiskAt(_ context.Context, _ harness.NodeID, step string) (harness.Undo, error) {
+	c.step.Store(step)
+	return func(context.Context) (harness.Effect, error) { c.step.Store(""); return harness.Effect{}, nil }, nil
+}
+
+func (c steppingCluster) DiskStop(_ context.Context, n harness.NodeID) (stop *histories.DiskStop, _ error) {
+	if step, _ := c.step.Load().(string); step != "" && step != "write=gone" {
+		stop = &histories.DiskStop{Node: string(n), After: step}
+	}
+	return stop, nil
+}
+
+func TestListContinuesOnTheNextNight(t *testing.T) {
+	trials.Integration(t, "long hunts")
+	o := optionsWithPast(t, 100*time.Second)
+	o.Spec.Rate, o.Spec.Clients, o.Spec.Pinned = 60, 4, []string{"nodes", "rate", "clients"}
+	var learned []memory.ListItem
+	for _, file := range strings.Fields("gone a b c d e f g h i j k l m n o p q r s t u v w x y z") {
+		key := memory.ListKey{Env: "fake", Mode: "master-slave", Workload: "log", Nodes: o.Spec.Nodes, Episode: "crash@write=" + file}
+		learned = append(learned, memory.ListItem{ListKey: key})
+	}
+	require.NoError(t, (&memory.History{Nights: []memory.Night{}, Lists: map[string][]memory.ListItem{"reference": learned}}).Save(o.Past.File))
+
+	var passed []string // crash steps, night after night
+	for day := 0; len(passed) < len(learned); day++ {
+		o.Out = t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Duration(day) * 24 * time.Hour)
+			r, err := Run(t.Context(), (&fakeSystem{hasDiskSteps: true}).catalog(), o)
+			require.NoError(t, err)
+			require.False(t, r.List.Finished)
+			require.Equal(t, statusPassed, statuses(r)["master-slave crash-all"], "the standard test runs every night")
+			require.Equal(t, day == 0, statuses(r)["master-slave crash@write=gone"] != "", "a step that no longer occurs is forgotten")
+			before := len(passed)
+			for _, record := range readRecords(t, r) {
+				for _, variant := range record.Nemesis {
+					if name := strings.TrimPrefix(variant, "swarm/"); strings.Contains(name, "=") && name != "crash@write=gone" {
+						passed = append(passed, name)
+					}
+				}
+			}
+			require.Greater(t, len(passed), before)
+			for _, item := range learned[1:] {
+				ranTonight := slices.Contains(passed[before:], item.Episode)
+				require.Equal(t, ranTonight, statuses(r)["master-slave "+item.Episode] == statusPassed, "%s: %+v", item.Episode, r.List.entryOf(r.Configurations[0], item.Episode))
+			}
+		})
+	}
+	for i, name := range passed {
+		require.Equal(t, learned[1+i%(len(learned)-1)].Episode, name, "each step runs once, and then the list starts over")
+	}
 }
