@@ -7,6 +7,7 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"maps"
@@ -23,6 +24,8 @@ type archive struct {
 	out     *tar.Writer
 	secrets *secret.Set
 	changes []string // how the archive differs from the copy
+	// extensions are the commands that restore the holes at the ends of files.
+	extensions []string
 }
 
 // WriteArchive writes the copy as a .tar.gz, with the script start.sh. It masks secrets, and omits the
@@ -87,7 +90,9 @@ func (a *archive) addEntry(e entry, position int64) error {
 	case e.link != "":
 		h.Typeflag, h.Linkname = tar.TypeSymlink, a.mask(e.name, e.link)
 	default:
-		h.Size = e.info.Size()
+		if h.Size = e.archivedSize(); h.Size < e.info.Size() {
+			a.extensions = append(a.extensions, fmt.Sprintf("truncate -s '>%d' %s\n", e.info.Size(), shellWords(h.Name)))
+		}
 	}
 	if err := a.out.WriteHeader(h); err != nil {
 		return err

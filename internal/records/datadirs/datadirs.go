@@ -24,16 +24,19 @@ import (
 const (
 	maxCopyBytes  = 256 << 20
 	maxTotalBytes = 1 << 30
-	maxFileSizes  = 8 << 30 // of one copy; an archive has the holes as compressed zeros
-	maxFiles      = 100_000 // of one copy
+	maxFileSizes  = 512 << 20 // of one copy when it is unpacked; see entry.archivedSize
+	maxFiles      = 100_000   // of one copy
+	// freeSpaceShare leaves most of the file system to the run's history and disks.
+	freeSpaceShare = 4
 )
 
 // The values of whence for lseek(2) on Linux, the only system on which nodes have assay's disk.
 const seekData, seekHole = 3, 4
 
 var (
-	errTooLarge = fmt.Errorf("it has more than %d MiB of data, %d GiB with holes, or %d files",
-		maxCopyBytes>>20, maxFileSizes>>30, maxFiles)
+	errTooLarge = fmt.Errorf("it has more than %d MiB of data, %d MiB with holes, or %d files",
+		maxCopyBytes>>20, maxFileSizes>>20, maxFiles)
+	errNoSpace   = errors.New("the file system had too little free space for a copy")
 	errDisplaced = fmt.Errorf("the run's other restarts took the %d GiB that it has for copies", maxTotalBytes>>30)
 )
 
@@ -70,6 +73,19 @@ type entry struct {
 	extents    []extent
 }
 
+// archivedSize returns a file's size without a large hole at its end, which start.sh restores. tar would write
+// the hole of a preallocated log as zeros.
+func (e entry) archivedSize() int64 {
+	var end int64
+	if n := len(e.extents); n > 0 {
+		end = e.extents[n-1].offset + e.extents[n-1].length
+	}
+	if e.info.Size()-end < 1<<20 {
+		return e.info.Size()
+	}
+	return end
+}
+
 // extent is a part of a file that is no hole.
 type extent struct{ offset, length int64 }
 
@@ -98,13 +114,18 @@ func NewStore(dir string) *Store {
 // WriteArchive reports it.
 func (s *Store) Add(start Start) *Copy {
 	c := &Copy{start: start, at: time.Now()}
-	if err := c.read(s.dir, s.copyLimit); err != nil {
-		c.discard(err)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.read(c); err != nil {
+		c.discard(err)
+	}
 	s.copies = append(s.copies, c)
-	var total int64
+	return c
+}
+
+// makeRoom discards the oldest copies until one of a size fits.
+func (s *Store) makeRoom(size int64) error {
+	total := size
 	for _, other := range s.copies {
 		total += other.size
 	}
@@ -114,7 +135,17 @@ func (s *Store) Add(start Start) *Copy {
 			oldest.discard(errDisplaced)
 		}
 	}
-	return c
+	if total > s.combinedLimit {
+		return errDisplaced
+	}
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(s.dir, &disk); err != nil {
+		return err
+	}
+	if uint64(size) > disk.Bavail*uint64(disk.Bsize)/freeSpaceShare {
+		return errNoSpace
+	}
+	return nil
 }
 
 // Between returns the copies of a node from a period, in order.
@@ -149,7 +180,7 @@ func (c *Copy) discard(reason error) {
 }
 
 // read lists the directories first, so that one that is too large costs no copying.
-func (c *Copy) read(tempDir string, limit int64) (err error) {
+func (s *Store) read(c *Copy) (err error) {
 	roots := make(map[string]*os.Root)
 	for name, dir := range c.start.Dirs {
 		root, err := os.OpenRoot(dir)
@@ -166,12 +197,15 @@ func (c *Copy) read(tempDir string, limit int64) (err error) {
 	}
 	var fileSizes int64
 	for _, e := range c.entries {
-		fileSizes += e.info.Size()
+		fileSizes += e.archivedSize()
 	}
-	if c.size > limit || fileSizes > maxFileSizes {
+	if c.size > s.copyLimit || fileSizes > maxFileSizes {
 		return errTooLarge
 	}
-	if c.content, err = os.CreateTemp(tempDir, ".copy-"); err != nil {
+	if err := s.makeRoom(c.size); err != nil {
+		return err
+	}
+	if c.content, err = os.CreateTemp(s.dir, ".copy-"); err != nil {
 		return err
 	}
 	if err := os.Remove(c.content.Name()); err != nil {

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,7 +63,8 @@ func TestArchiveHasTheFilesFromBeforeTheRestart(t *testing.T) {
 
 	files := unpack(t, c, nil)
 	require.Subset(t, files, map[string]string{"data/": "", "data/log": "torn", "data/empty": "", "data/conf": "new"})
-	require.Len(t, files["data/sparse"], 8<<20)
+	require.Less(t, len(files["data/sparse"]), 5<<20, "unpacking must not fill the hole at its end")
+	require.Contains(t, files["start.sh"], "truncate -s '>8388608' data/sparse\n")
 	require.Equal(t, 4<<20, strings.IndexByte(files["data/sparse"], 'x'))
 	left, err := os.ReadDir(temp)
 	require.NoError(t, err)
@@ -114,4 +116,7 @@ func TestLimitsSpareAFailedStart(t *testing.T) {
 		errs = append(errs, c.WriteArchive(io.Discard, nil))
 	}
 	require.Equal(t, []error{nil, errDisplaced, errTooLarge, nil}, errs)
+
+	s.combinedLimit = math.MaxInt64
+	require.Equal(t, errNoSpace, s.makeRoom(1<<60))
 }

@@ -21,7 +21,7 @@ set -eu
 cd "$(dirname "$0")"
 [ "${1-}" = inside ] || exec unshare --map-root-user --mount --net --uts sh ./start.sh inside
 mkdir -p %[2]s
-mount --bind hosts /etc/hosts
+%[10]smount --bind hosts /etc/hosts
 mount -t tmpfs tmpfs /run
 mkdir -p %[3]s
 mount --no-canonicalize --bind . %[3]s
@@ -43,7 +43,8 @@ func (a *archive) script() string {
 		fmt.Fprintf(&warnings, "printf 'start.sh: %%s\\n' %s >&2\n", shellWords(change))
 	}
 	return fmt.Sprintf(scriptFormat, shellWords(s.Node), shellWords(slices.Sorted(maps.Keys(s.Dirs))...), shellWords(s.Root),
-		shellWords(s.Hosts[s.Node]), shellWords(s.WorkDir), warnings.String(), s.UID, s.GID, shellWords(words...))
+		shellWords(s.Hosts[s.Node]), shellWords(s.WorkDir), warnings.String(), s.UID, s.GID, shellWords(words...),
+		strings.Join(a.extensions, ""))
 }
 
 func (a *archive) hostsFile() string {
