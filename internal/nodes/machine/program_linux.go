@@ -42,18 +42,28 @@ func (p *program) stop() bool {
 	isRunning := osproc.Alive(service.First)
 	go func() {
 		if p.isPID1 {
+			wasUnhandled := p.leavesSignalUnhandled() // a handler may remove itself when it runs
 			service.StopBehindScripts()
-			time.AfterFunc(scriptExitTime, p.terminateIfUnhandled)
+			if wasUnhandled {
+				time.AfterFunc(scriptExitTime, p.terminateIfUnhandled)
+			}
 		}
 		service.Stop()
 	}()
 	return isRunning
 }
 
+// leavesSignalUnhandled reports whether the first process would ignore the stop signal as PID 1. An init
+// waits for signals, which its status does not show.
+func (p *program) leavesSignalUnhandled() bool {
+	first, ok := find(osproc.All(), int(p.pid.Load()))
+	return ok && !first.Handles(p.stopSignal) && !isInit(first)
+}
+
 func (p *program) terminateIfUnhandled() {
-	if first, ok := find(osproc.All(), int(p.pid.Load())); ok && !first.Handles(p.stopSignal) {
+	if p.leavesSignalUnhandled() {
 		p.isTerminated.Store(true)
-		_ = unix.Kill(first.PID, unix.SIGKILL) // it may have exited
+		_ = unix.Kill(int(p.pid.Load()), unix.SIGKILL) // it may have exited
 	}
 }
 
@@ -93,11 +103,19 @@ func (p *program) wait() (ExitStatus, error) {
 	if p.isKilled.Load() && slices.Contains(others, Killed) {
 		return Killed, nil
 	}
+	if i := slices.IndexFunc(others, isCrash); i >= 0 { // a script's trap may exit with any status
+		return others[i], nil
+	}
 	others = slices.DeleteFunc(others, func(status ExitStatus) bool { return status == bySignal })
 	if exit == bySignal && len(others) > 0 {
 		return slices.Max(others), nil
 	}
 	return exit, nil
+}
+
+func isCrash(status ExitStatus) bool {
+	crashes := []syscall.Signal{unix.SIGABRT, unix.SIGBUS, unix.SIGFPE, unix.SIGILL, unix.SIGSEGV}
+	return slices.Contains(crashes, syscall.Signal(status-signalExitBase))
 }
 
 // reap waits for any child to exit. It fails if there is none.

@@ -82,8 +82,7 @@ func (s *Service) StopBehindScripts() {
 // that does not handle the signal cannot pass it on, so it counts as a script.
 func (s *Service) launchedBy(p osproc.Process, alive []osproc.Process) (scripts, servers []osproc.Process) {
 	children := slices.DeleteFunc(slices.Clone(alive), func(child osproc.Process) bool { return child.Parent != p.PID })
-	startsScript := slices.Contains([]string{"tini", "tini-static", "docker-init", "dumb-init"}, p.Program) &&
-		slices.ContainsFunc(children, isShell)
+	startsScript := isInit(p) && slices.ContainsFunc(children, isShell)
 	if isServer := p.Handles(s.Signal) && !isShell(p) && !startsScript; isServer {
 		if p.PID != s.First {
 			servers = append(servers, p)
@@ -109,6 +108,10 @@ func (s *Service) signal(pid int) {
 		s.signaled[pid] = true
 		_ = syscall.Kill(pid, s.Signal) // it may have exited
 	}
+}
+
+func isInit(p osproc.Process) bool {
+	return slices.Contains([]string{"tini", "tini-static", "docker-init", "dumb-init"}, p.Program)
 }
 
 func isShell(p osproc.Process) bool {
