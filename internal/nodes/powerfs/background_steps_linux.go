@@ -14,6 +14,9 @@ const (
 	holdTimeout = 300 * time.Millisecond
 	// maxBlockingSteps limits how often holds stall the server during the wait for one step.
 	maxBlockingSteps = 10
+	// maxExpiries is how often the hold of one kind may expire, although other steps completed meanwhile.
+	// Those may be unrelated to the clients' writes, such as the lines of a log.
+	maxExpiries = 3
 	// A write or a sync that recurs within writePathInterval is on the write path. Any other step that
 	// recurs within loopInterval continues a loop. Neither is held.
 	writePathInterval = 250 * time.Millisecond
@@ -28,6 +31,7 @@ type holdState struct {
 	completedAt   map[disktrace.Step]time.Time // by recurrenceOf
 	completions   int64
 	blocking      map[disktrace.Step]bool // the kinds whose hold has stalled the server
+	expiries      map[disktrace.Step]int  // by kind
 	holdsChanged  chan struct{}           // closed when held steps must check their condition; may be nil
 }
 
@@ -69,10 +73,10 @@ func (d *Disk) holdInBackground(s disktrace.Step) {
 		if d.awaitHoldChange(timeout) {
 			continue
 		}
-		if d.completions == completions {
-			if d.blocking == nil {
-				d.blocking = make(map[disktrace.Step]bool)
-			}
+		if d.blocking == nil {
+			d.blocking, d.expiries = make(map[disktrace.Step]bool), make(map[disktrace.Step]int)
+		}
+		if d.expiries[s.Kind()]++; d.completions == completions || d.expiries[s.Kind()] >= maxExpiries {
 			d.blocking[s.Kind()] = true
 		}
 		return

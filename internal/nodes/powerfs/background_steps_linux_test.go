@@ -31,6 +31,13 @@ func (d waitingDisk) delayOf(op disktrace.Op, path string) time.Duration {
 	return time.Since(began)
 }
 
+// noteWrite records a write that was not held.
+func (d waitingDisk) noteWrite(path string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.noteCompletion(disktrace.Step{Op: disktrace.OpWrite, Path: path})
+}
+
 func TestBackgroundStepsAreHeld(t *testing.T) {
 	const write, rename = disktrace.OpWrite, disktrace.OpRename
 	for name, test := range map[string]func(*testing.T, waitingDisk){
@@ -53,6 +60,15 @@ func TestBackgroundStepsAreHeld(t *testing.T) {
 			require.Equal(t, holdTimeout, d.delayOf(rename, "snap.tmp"))
 			time.Sleep(time.Second)
 			require.Equal(t, holdTimeout, d.delayOf(rename, "snap.tmp"))
+		},
+		"but not for ever beside another writer": func(t *testing.T, d waitingDisk) {
+			var total time.Duration
+			for range 2 * maxExpiries {
+				time.AfterFunc(time.Millisecond, func() { d.noteWrite("server.log") })
+				total += d.delayOf(write, "wal")
+				time.Sleep(time.Second)
+			}
+			require.Equal(t, maxExpiries*holdTimeout, total)
 		},
 		"for a limited time in all": func(t *testing.T, d waitingDisk) {
 			var total time.Duration
