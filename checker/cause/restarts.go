@@ -18,7 +18,7 @@ import (
 // maxRestarts is the number of restarts that an incident lists.
 const maxRestarts = 3
 
-// restartsOf returns each node's first failed start, and then the restarts without a lost write.
+// restartsOf returns each node's first stop before it had recovered, and then the restarts without a lost write.
 func (an *analyzer) restartsOf(inc *grouping.Incident, c *judge.Cause) (all []judge.Restart) {
 	add := func(r judge.Restart) {
 		if len(all) < maxRestarts && !slices.ContainsFunc(all, func(other judge.Restart) bool { return other.Node == r.Node }) {
@@ -28,7 +28,8 @@ func (an *analyzer) restartsOf(inc *grouping.Incident, c *judge.Cause) (all []ju
 	for _, s := range an.Stops {
 		if s.Fault != nil && an.hasStop(inc, s) {
 			r := an.restartAfter(s.Fault, s.Note.Node(), s.At)
-			r.FailedStart, r.Files, r.Named = true, s.Files, s.Named
+			r.FailedStart = s.Kind == exits.FailedStart || s.Kind == exits.Silent
+			r.Files, r.Named = s.Files, s.Named
 			add(r)
 		}
 	}

@@ -83,7 +83,11 @@ func (f *runFacts) decideMembers(c contract.Case, notes []histories.Noted, kind 
 // still runs may be waiting for its replacement, unless the crash was aimed at its disk.
 func (f *runFacts) isDownDespiteWipe(away *histories.Noted) bool {
 	crash := exits.CrashAfterWipe(f.run, away.Node(), away.Time)
-	return crash != nil && (crash.DiskStop != nil || slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
+	if crash == nil {
+		return false
+	}
+	wasAimedAtDisk := crash.DiskStop != nil && slices.Contains(crash.DiskStop.Nodes(), away.Node())
+	return wasAimedAtDisk || slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
 		return e.Node() == away.Node() && e.Time > crash.From && e.IsFailedStart()
-	}))
+	})
 }

@@ -35,7 +35,8 @@ func CrashAfterWipe(run *recorded.Run, node string, before int64) *histories.Str
 	ranUndisturbed := !isDisturbed && crash.From-wipe.To >= reactionTime
 	droppedData := crash.Dropped != nil &&
 		slices.ContainsFunc(crash.Dropped.Files, func(f histories.DroppedFile) bool { return f.Node == node })
-	interruptedWrites := crash.DiskStop != nil || droppedData
+	stoppedAtStep := crash.DiskStop != nil && slices.Contains(crash.DiskStop.Nodes(), node)
+	interruptedWrites := stoppedAtStep || droppedData
 	if !wasNoted(histories.NoteExit) && (isAlone || ranUndisturbed || interruptedWrites) {
 		return crash
 	}
