@@ -4,6 +4,7 @@
 package hunt
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,14 +49,18 @@ func (f *failure) identifyStop(res *experiment.Result) {
 	if !isExit && s.LastLine == "" {
 		return
 	}
-	if kind := exitKind(res, &f.anomaly); isExit && kind != "" {
+	var file string
+	isOwn := func(r *judge.Restart) bool { return r.FailedStart && (!isExit || r.Node == f.anomaly.Node) }
+	if r := findValue(f.incident.Restarts, isOwn); r != nil {
+		file = damagedFile(res, r, f.anomaly.Detail+"\n"+f.incident.Cause.LastLine)
+	}
+	kind := exitKind(res, &f.anomaly)
+	matchesAnyFile := file != "" && !strings.Contains(kind, ": ") // accepting a bare exit code must not accept this
+	if isExit && kind != "" && !matchesAnyFile {
 		s.Detail = exitRule + ": " + kind
 		replace(s)
 	}
-	isOwn := func(r *judge.Restart) bool { return r.FailedStart && (!isExit || r.Node == f.anomaly.Node) }
-	if r := findValue(f.incident.Restarts, isOwn); r != nil {
-		s.File = damagedFile(res, r)
-	}
+	s.File = file
 	if s.File != "" {
 		if s.LastLine = ""; isExit {
 			s.Detail = detailFailedStart
@@ -78,12 +83,12 @@ func (f *failure) hasStopOf(g *Group) bool {
 	return (f.File == "") != (g.Symptom.File == "") && f.withoutFile() == g.withoutFile
 }
 
-// damagedFile returns the pattern of the file whose lost data prevented a start: the one that the server names, or
+// damagedFile returns the pattern of the file whose lost data prevented a start: the one that the reason names, or
 // else the only one. It returns "" if there is none, or if that is ambiguous.
-func damagedFile(res *experiment.Result, r *judge.Restart) string {
+func damagedFile(res *experiment.Result, r *judge.Restart, reason string) string {
 	run, files := res.Recorded(), slices.Clone(r.Files)
 	fault := &run.Events.Strikes[r.Fault]
-	if r.Named > 0 {
+	if r.Named > 0 && strings.Contains(reason, path.Base(files[0])) { // a routine line may name any file
 		files = files[:1]
 	} else if stop := fault.DiskStop; stop != nil && slices.Contains(stop.Nodes(), r.Node) {
 		if step, err := disktrace.ParseStep(stop.After); err == nil && step.Op == disktrace.OpTruncate { // even a kill loses that data

@@ -37,6 +37,7 @@ func TestFailedStartIsIdentifiedByItsFile(t *testing.T) {
 		"a panic":                      {exitRun("crashed with: panic: slice bounds out of range", 0, "wal/log-0001"), true},
 		"the same words, another file": {failedStart("unexpected EOF", 0, "meta"), false},
 		"another file is named":        {failedStart("meta: unexpected EOF", 1, "meta", "wal/log-0007"), false},
+		"only a routine line names it": {failedStart("bad term", 1, "wal/log-0007", "meta"), false},
 		"no file lost data":            {failedStart("unknown flag", 0), false},
 		"several files, none named":    {failedStart("bad checksum", 0, "meta", "wal/log-0007"), false},
 	} {
@@ -44,6 +45,11 @@ func TestFailedStartIsIdentifiedByItsFile(t *testing.T) {
 		require.Equal(t, !c.isSame, hasUnacceptedGroup(t, c.res, id), name)
 		require.Equal(t, c.isSame, independentFailures(c.res)[0].isRecurrenceOf(id), name)
 	}
+}
+
+func TestBareExitCodeAcceptsNoFailedStartWithAFile(t *testing.T) {
+	id := firstID(failedStart("INFO closing", 0, "log-1", "meta"))
+	require.True(t, hasUnacceptedGroup(t, failedStart("INFO goodbye", 0, "index"), id))
 }
 
 func TestStallBehindAFailedStartIsIdentifiedByItsFile(t *testing.T) {

@@ -50,7 +50,7 @@ func (h *hunter) describeListProgress() (p memory.ListProgress) {
 		case e.isOnlyRemembered && (e.missedState || e.Status == statusNotApplicable):
 			p.Obsolete = append(p.Obsolete, key)
 		case e.Status == statusNotApplicable:
-		case e.Status == statusNotRun, !e.isDone && e.attempts == 0:
+		case e.attempts == 0 && (e.Status == statusNotRun || !e.isDone):
 			p.Pending = append(p.Pending, key)
 		default:
 			p.Tried = append(p.Tried, key)
