@@ -7,6 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,10 +161,45 @@ func TestImageUserAndStopSignal(t *testing.T) {
 func buildTestImage(t *testing.T, dockerfile string) string {
 	t.Helper()
 	dockertest.RequireDocker(t)
+	return buildImageFrom(t, thirdPartyBuildContext(t, dockerfile))
+}
+
+// buildHostImage is like buildTestImage, for some of this machine's programs with their libraries.
+func buildHostImage(t *testing.T, dockerfile string, programs ...string) string {
+	t.Helper()
+	dockertest.RequireDocker(t)
+	sources := make(map[string]string)
+	for _, name := range programs {
+		path, err := exec.LookPath(name)
+		if err != nil && os.Getenv("CI") != "true" {
+			t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)
+		}
+		libraries, err := exec.Command("ldd", path).Output()
+		require.NoError(t, err, name)
+		sources["/bin/"+name] = path
+		for _, library := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
+			if base := filepath.Base(library); strings.HasPrefix(base, "ld-") {
+				sources[library] = library
+			} else { // the image has no ld.so.conf
+				sources["/usr/lib/"+base] = library
+			}
+		}
+	}
+	files := []tarFile{{"Dockerfile", 0o644, []byte("FROM scratch\nCOPY root /\n" + dockerfile)}}
+	for name, source := range sources {
+		content, err := os.ReadFile(source)
+		require.NoError(t, err)
+		files = append(files, tarFile{"root" + name, 0o755, content})
+	}
+	return buildImageFrom(t, func() (io.Reader, error) { return buildTar(files...) })
+}
+
+func buildImageFrom(t *testing.T, buildContext func() (io.Reader, error)) string {
+	t.Helper()
 	e, err := connect(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(e.close)
-	archive, err := thirdPartyBuildContext(t, dockerfile)()
+	archive, err := buildContext()
 	require.NoError(t, err)
 	name := fmt.Sprintf("assay-test-foreign-%d:%d", os.Getpid(), time.Now().UnixNano())
 	buildUncached(t, e, archive, name, nil)

@@ -29,11 +29,15 @@ type program struct {
 	// PID 1 is spared the default action of a signal. isTerminated means that init has killed it instead of
 	// the stop signal. hasAborted means that it has raised SIGABRT, after which abort(3) causes a fault.
 	isTerminated, hasAborted atomic.Bool
+	// wasHeld means that PID 1 began to exit before its servers had; see protectServers.
+	wasHeld atomic.Bool
+	// serverExits has the statuses of the servers behind PID 1, which init cannot reap.
+	serverExits atomic.Pointer[[]ExitStatus]
 }
 
 // stop implements OpTerm.
 func (p *program) stop() bool {
-	service := Service{First: int(p.pid.Load()), Signal: p.stopSignal, List: func() []osproc.Process {
+	service := Service{First: int(p.pid.Load()), Signal: p.stopSignal, BeforeResume: p.protectServers, List: func() []osproc.Process {
 		return slices.DeleteFunc(osproc.All(), func(other osproc.Process) bool { return other.PID == 1 })
 	}}
 	if p.isStopping.Swap(true) {
@@ -90,17 +94,20 @@ func (p *program) wait() (ExitStatus, error) {
 	bySignal := signalExitBase + ExitStatus(p.stopSignal)
 	switch {
 	case exit == Killed && p.isTerminated.Load():
-		return bySignal, nil
+		exit = bySignal
 	case exit > signalExitBase && exit != Killed && p.hasAborted.Load():
 		return signalExitBase + ExitStatus(unix.SIGABRT), nil
 	case err != nil || !p.isStopping.Load():
 		return exit, err
 	}
 	var others []ExitStatus
+	if servers := p.serverExits.Load(); servers != nil {
+		others = *servers
+	}
 	for _, status, err := reap(); err == nil; _, status, err = reap() {
 		others = append(others, status)
 	}
-	if p.isKilled.Load() && slices.Contains(others, Killed) {
+	if hasOutlivedFirst := p.wasHeld.Load() || slices.Contains(others, Killed); hasOutlivedFirst && p.isKilled.Load() {
 		return Killed, nil
 	}
 	if i := slices.IndexFunc(others, isCrash); i >= 0 { // a script's trap may exit with any status
@@ -114,7 +121,7 @@ func (p *program) wait() (ExitStatus, error) {
 }
 
 func isCrash(status ExitStatus) bool {
-	crashes := []syscall.Signal{unix.SIGABRT, unix.SIGBUS, unix.SIGFPE, unix.SIGILL, unix.SIGSEGV}
+	crashes := []syscall.Signal{unix.SIGABRT, unix.SIGBUS, unix.SIGFPE, unix.SIGILL, unix.SIGSEGV, unix.SIGTRAP}
 	return slices.Contains(crashes, syscall.Signal(status-signalExitBase))
 }
 

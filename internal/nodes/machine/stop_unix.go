@@ -28,6 +28,9 @@ type Service struct {
 	Signal syscall.Signal
 	List   func() []osproc.Process // those that are alive
 
+	// BeforeResume, if not nil, gets the servers of StopBehindScripts while their scripts are still paused.
+	BeforeResume func(servers []osproc.Process)
+
 	signaled map[int]bool
 }
 
@@ -72,6 +75,9 @@ func (s *Service) StopBehindScripts() {
 		if hasTrap && time.Since(begin) >= trapTime { // the server may need the trap's command
 			break
 		}
+	}
+	if s.BeforeResume != nil {
+		s.BeforeResume(servers)
 	}
 	for _, p := range scripts {
 		_ = syscall.Kill(p.PID, syscall.SIGCONT)
