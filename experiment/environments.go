@@ -56,6 +56,9 @@ func dockerEnvironment() Environment {
 			cfg := docker.Config{
 				Target: c.Target, Config: c.Config, RunID: id, LogDir: logDir, Logger: log, Events: c.events, PlannedFaults: c.faultTraits,
 			}
+			if targetFilePath(c.Target.Name) != "" {
+				cfg.DataDirs = c.dataDirs
+			}
 			if len(c.Options) > 0 {
 				age, err := parseWritebackAge(c.Options)
 				if err != nil {

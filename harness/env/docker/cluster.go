@@ -20,6 +20,7 @@ import (
 	"github.com/assay-project/assay/internal/nodes/agent"
 	"github.com/assay-project/assay/internal/nodes/gateway"
 	"github.com/assay-project/assay/internal/output/secret"
+	"github.com/assay-project/assay/internal/records/datadirs"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -48,6 +49,9 @@ type Config struct {
 	// Events collects the nodes' events and the traces of their disks, for package experiment. If it
 	// is nil, neither is recorded.
 	Events *eventlog.Collector
+	// DataDirs receives a copy of a node's data directory before each restart. It must be nil unless the
+	// target is from a file.
+	DataDirs *datadirs.Store
 	// PlannedFaults has the traits of the faults that will be injected. Start fails if the engine's kernel
 	// lacks what they need. Other faults still work, or fail when they are injected.
 	PlannedFaults histories.Traits
@@ -72,6 +76,7 @@ type Cluster struct {
 	engine       *engine             // set by Start, before the lifecycle marks the cluster as usable
 	events       *eventlog.Collector // nil if events are not recorded
 	diskTraces   *eventlog.Collector // nil if disks are not traced
+	dataDirs     *datadirs.Store     // nil if data directories are not copied
 	initialClock *engineClock        // set by Start if either is recorded; nil if that failed
 
 	plannedFaults histories.Traits        // see probeKernel
@@ -107,7 +112,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		runID: cfg.RunID, logDir: cfg.LogDir, secrets: cfg.Config.Secrets, program: cfg.Program, logger: cfg.Logger,
-		clientShaper: newClientShaper(), lifecycle: fleet.NewLifecycle(), plannedFaults: cfg.PlannedFaults,
+		clientShaper: newClientShaper(), lifecycle: fleet.NewLifecycle(), plannedFaults: cfg.PlannedFaults, dataDirs: cfg.DataDirs,
 	}
 	c.disks = newDiskManager(c, cfg.Disk)
 	sys, err := cfg.Target.System(cfg.Config, target.Place{

@@ -40,6 +40,7 @@ func (c *Cluster) superviseNode(e *engine, n *node, output *nodeOutput, started 
 			return err
 		}
 		n.markUnexpectedExit(state)
+		n.copied.MarkFailed()
 		down, _ := c.stateIfDown(n.ID)
 		exit := harness.Exit{Node: n.ID, Status: state.ExitCode, Started: started, Listened: listened, Cause: down.Cause}
 		c.exits.Report(exit, output.lastBytes(ctx))

@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/internal/nodes/agent"
+	"github.com/assay-project/assay/internal/records/datadirs"
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
@@ -39,11 +40,13 @@ type node struct {
 	spec    containerSpec
 	images  map[string]string // derived images by containerSpec.baseImage, one for each version
 	volumes []mount.Mount
-	starts  int      // of all its containers
-	disk    nodeDisk // unused without Config.Disk
+	starts  int            // of all its containers
+	copied  *datadirs.Copy // from before the latest start, or nil
+	disk    nodeDisk       // unused without Config.Disk
 	// containerID is the Docker ID of the current container. A wipe replaces the container.
 	containerID  string
 	stopSignal   string         // what the node gets from a shutdown
+	hasRun       bool           // its server has been started
 	isPreparing  bool           // the container runs a Format or Prepare command
 	frozen       *fleet.Process // nil unless the engine has paused the container
 	appliedRules []byte         // the encoded network rules that are active in the container, or nil
@@ -190,6 +193,7 @@ func (c *Cluster) startNode(ctx context.Context, e *engine, n *node) error {
 	}
 	n.down.Store(nil)
 	n.hasData.Store(true)
+	n.hasRun = true
 	err = c.awaitListening(ctx, e, n)
 	go c.superviseNode(e, n, output, started, err == nil)
 	if err != nil {

@@ -46,6 +46,7 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 		return nil
 	}
 	n.markDown("its preparation has not succeeded")
+	c.copyBeforeRestart(ctx, e, n, desired, step.Command)
 	output, err := c.startContainer(ctx, e, n)
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 	if err == nil || c.lifecycle.Over() {
 		return err
 	}
+	n.copied.MarkFailed()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineCallTimeout)
 	defer cancel()
 	_, _ = c.kill(ctx, e, n) // it may be exiting by itself

@@ -23,6 +23,9 @@ const (
 // DiskReply before it exits. data is Disk.Data.
 func LastReplyPath(data string) string { return path.Join(data, backingDir, "reply.json") }
 
+// TreePath returns the directory that has the disk's files while its container is stopped.
+func TreePath(data string) string { return path.Join(data, backingDir, powerfs.Tree) }
+
 // IsOwnFile reports whether a file in the data directory is the agent's, and not on the node's disk.
 func IsOwnFile(data, file string) bool { return path.Dir(file) == path.Join(data, backingDir) }
 

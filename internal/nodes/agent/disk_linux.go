@@ -58,7 +58,7 @@ func runDisk(command []string, settle bool) (code int, err error) {
 	if powerfs.IsSuspended(dir) {
 		spec.Files, err = takeFiles(disk.Data)
 	} else {
-		err = moveIntoTree(disk.Data, filepath.Join(dir, powerfs.Tree))
+		err = moveIntoTree(disk.Data, TreePath(disk.Data))
 	}
 	if err != nil {
 		return 0, fmt.Errorf("move the node's files onto its disk: %w", err)

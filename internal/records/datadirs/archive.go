@@ -37,15 +37,11 @@ func (c *Copy) WriteArchive(w io.Writer, secrets *secret.Set) error {
 	}
 	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	a := &archive{Copy: c, out: tar.NewWriter(compressed), secrets: secrets}
-	var position int64 // in c.content
 	for _, e := range c.entries {
 		if _, isReplaced := c.start.Files[e.name]; !isReplaced {
-			if err := a.addEntry(e, position); err != nil {
+			if err := a.addEntry(e); err != nil {
 				return err
 			}
-		}
-		for _, x := range e.extents {
-			position += x.length
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.start.Files)) {
@@ -53,7 +49,7 @@ func (c *Copy) WriteArchive(w io.Writer, secrets *secret.Set) error {
 			return err
 		}
 	}
-	return errors.Join(a.addText("hosts", a.hostsFile()), a.addText("start.sh", a.script()), a.out.Close(), compressed.Close())
+	return errors.Join(a.addScript(), a.out.Close(), compressed.Close())
 }
 
 // mask returns a text without secrets. where names it for the list of changes.
@@ -70,15 +66,14 @@ func (a *archive) noteMasked(where string) {
 }
 
 func (a *archive) addText(name, text string) error {
-	if err := a.out.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(text)), ModTime: a.at}); err != nil {
+	if err := a.out.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(text)), ModTime: a.at}); err != nil {
 		return err
 	}
 	_, err := io.WriteString(a.out, text)
 	return err
 }
 
-// addEntry adds an entry whose first extent is at a position in the copy's content.
-func (a *archive) addEntry(e entry, position int64) error {
+func (a *archive) addEntry(e entry) error {
 	if e.link != "" && !a.staysInside(e) || a.isAboveFile(e) {
 		a.changes = append(a.changes, a.secrets.Mask("the link from "+e.name+" to "+e.link+" is omitted"))
 		return nil
@@ -89,6 +84,8 @@ func (a *archive) addEntry(e entry, position int64) error {
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 	case e.link != "":
 		h.Typeflag, h.Linkname = tar.TypeSymlink, a.mask(e.name, e.link)
+	case a.start.Image != "": // the host may lack truncate(1), and AddTar has counted the holes
+		h.Size = e.info.Size()
 	default:
 		if h.Size = e.archivedSize(); h.Size < e.info.Size() {
 			a.extensions = append(a.extensions, fmt.Sprintf("truncate -s '>%d' %s\n", e.info.Size(), shellWords(h.Name)))
@@ -98,7 +95,7 @@ func (a *archive) addEntry(e entry, position int64) error {
 		return err
 	}
 	original, saved := crc32.NewIEEE(), crc32.NewIEEE()
-	var end int64
+	end, position := int64(0), e.position
 	for _, x := range e.extents {
 		masker := a.secrets.Writer(io.MultiWriter(a.out, saved))
 		holeErr := a.addZeros(x.offset - end)
@@ -126,10 +123,11 @@ func (a *archive) addZeros(n int64) (err error) {
 func (a *archive) staysInside(e entry) bool {
 	target := e.link
 	if !path.IsAbs(target) {
-		target = path.Join(a.start.Root, path.Dir(e.name), target)
+		target = a.start.Root + "/" + path.Join(path.Dir(e.name), target) // keeps a ".." that leaves the archive
 	}
 	ascendsAfterName := strings.Contains(strings.TrimLeft(e.link, "./")+"/", "/../")
-	return !ascendsAfterName && strings.HasPrefix(target, a.start.Root+"/")
+	hasTarget := func(dir string) bool { return strings.HasPrefix(target+"/", a.start.Root+"/"+dir+"/") }
+	return !ascendsAfterName && slices.ContainsFunc(slices.Collect(maps.Keys(a.start.Dirs)), hasTarget)
 }
 
 // isAboveFile reports whether tar would write one of Start.Files through a link.

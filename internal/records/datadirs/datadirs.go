@@ -30,7 +30,7 @@ const (
 	freeSpaceShare = 4
 )
 
-// The values of whence for lseek(2) on Linux, the only system on which nodes have assay's disk.
+// The values of whence for lseek(2) on Linux, the only system on which Add is called.
 const seekData, seekHole = 3, 4
 
 var (
@@ -43,6 +43,8 @@ var (
 // Start describes how a node is about to be started.
 type Start struct {
 	Node string
+	// Image and User are those of a node in a container. Its Root is "", and it has no WorkDir, UID or GID.
+	Image, User string
 	// Root is the path at which the node finds Dirs. It runs in WorkDir.
 	Root, WorkDir string
 	// Dirs has the host's directories to copy, by their names in Root. One that is "" or missing is empty.
@@ -71,6 +73,7 @@ type entry struct {
 	name, link string
 	info       fs.FileInfo
 	extents    []extent
+	position   int64 // of its first extent in the copy's content
 }
 
 // archivedSize returns a file's size without a large hole at its end, which start.sh restores. tar would write
@@ -112,11 +115,13 @@ func NewStore(dir string) *Store {
 
 // Add copies the directories of a node that is down. A failure does not concern the run, so only
 // WriteArchive reports it.
-func (s *Store) Add(start Start) *Copy {
+func (s *Store) Add(start Start) *Copy { return s.add(start, s.read) }
+
+func (s *Store) add(start Start, read func(*Copy) error) *Copy {
 	c := &Copy{start: start, at: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.read(c); err != nil {
+	if err := read(c); err != nil {
 		c.discard(err)
 	}
 	s.copies = append(s.copies, c)
@@ -180,7 +185,7 @@ func (c *Copy) discard(reason error) {
 }
 
 // read lists the directories first, so that one that is too large costs no copying.
-func (s *Store) read(c *Copy) (err error) {
+func (s *Store) read(c *Copy) error {
 	roots := make(map[string]*os.Root)
 	for name, dir := range c.start.Dirs {
 		root, err := os.OpenRoot(dir)
@@ -205,10 +210,7 @@ func (s *Store) read(c *Copy) (err error) {
 	if err := s.makeRoom(c.size); err != nil {
 		return err
 	}
-	if c.content, err = os.CreateTemp(s.dir, ".copy-"); err != nil {
-		return err
-	}
-	if err := os.Remove(c.content.Name()); err != nil {
+	if err := c.createContent(s.dir); err != nil {
 		return err
 	}
 	for _, e := range c.entries {
@@ -222,13 +224,20 @@ func (s *Store) read(c *Copy) (err error) {
 	return nil
 }
 
+func (c *Copy) createContent(dir string) (err error) {
+	if c.content, err = os.CreateTemp(dir, ".copy-"); err != nil {
+		return err
+	}
+	return os.Remove(c.content.Name())
+}
+
 // list adds the entries of a directory. It omits sockets and pipes, which have no content.
 func (c *Copy) list(dir string, root *os.Root) error {
 	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		e := entry{name: path.Join(dir, name)}
+		e := entry{name: path.Join(dir, name), position: c.size}
 		if e.info, err = d.Info(); err != nil {
 			return err
 		}

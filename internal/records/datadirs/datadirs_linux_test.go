@@ -4,10 +4,13 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"io"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -119,4 +122,50 @@ func TestLimitsSpareAFailedStart(t *testing.T) {
 
 	s.combinedLimit = math.MaxInt64
 	require.Equal(t, errNoSpace, s.makeRoom(1<<60))
+}
+
+func TestCopyFromAContainer(t *testing.T) {
+	const password = "correct-horse"
+	log := strings.Repeat("x", blockSize-1) + password + string(make([]byte, 4<<20))
+	var stream bytes.Buffer
+	w := tar.NewWriter(&stream)
+	for _, h := range []*tar.Header{
+		{Name: "tree/", Typeflag: tar.TypeDir},
+		{Name: "tree/log", Size: int64(len(log)), Uid: 70, Gid: 71},
+		{Name: "tree/checkpoint", Typeflag: tar.TypeLink, Linkname: "tree/log"},
+		{Name: "tree/pipe", Typeflag: tar.TypeFifo},
+		{Name: "tree/current", Typeflag: tar.TypeSymlink, Linkname: "/var/db/log"},
+		{Name: "tree/other", Typeflag: tar.TypeSymlink, Linkname: "/var/db2"},
+		{Name: "tree/up", Typeflag: tar.TypeSymlink, Linkname: "../../../var/db/log"},
+	} {
+		require.NoError(t, w.WriteHeader(h))
+		_, err := io.WriteString(w, log[:h.Size])
+		require.NoError(t, err)
+	}
+	require.NoError(t, w.Close())
+	secrets, s, streams := new(secret.Set), NewStore(t.TempDir()), 0
+	defer s.Close()
+	secrets.AddExact(password)
+	start := Start{Node: "n1", Image: "db:1", Dirs: map[string]string{"var/db": ""}, Env: []string{"AUTH=" + password}}
+	add := func() *Copy {
+		return s.AddTar(t.Context(), start, "var/db", func(context.Context) (io.ReadCloser, error) {
+			streams++
+			return io.NopCloser(bytes.NewReader(stream.Bytes())), nil
+		})
+	}
+
+	s.copyLimit = 2 * blockSize // zeros do not count
+	files := unpack(t, add(), secrets)
+	script, masked := files["start.sh"], strings.Replace(log, password, strings.Repeat("*", len(password)), 1)
+	require.ElementsMatch(t, []string{"var/db/", "var/db/log", "var/db/checkpoint", "var/db/current", "start.sh"}, slices.Collect(maps.Keys(files)))
+	require.True(t, files["var/db/log"] == masked && files["var/db/checkpoint"] == masked)
+	require.NotContains(t, script, password)
+	require.Contains(t, script, "--owner 70 --group 71")
+	require.True(t, strings.HasSuffix(script, " db:1\n"), "the image's own command runs")
+
+	s.copyLimit = blockSize
+	for range 2 {
+		require.ErrorIs(t, add().WriteArchive(io.Discard, nil), errTooLarge)
+	}
+	require.Equal(t, 2, streams, "a directory that was too large delays no further restart")
 }
