@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
@@ -224,4 +225,73 @@ func TestLostGenerationDoesNotExcuseOneCoordinatorsConflict(t *testing.T) {
 		j := ignoringCoverage(judgeWith(in, groups.New(contract.Terms{}), lost))
 		require.Equal(t, tc.want, j.Verdict(), "%s: %v", name, j.Unknown)
 	}
+}
+
+// Register 1 loses value 3 in a power loss. Register 2 loses nothing, and register 3 is written last.
+func TestRegisterDivergesOnlyByItsOwnLoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		replica [3]int64 // n2's registers, whose final values are 6, 7 and 8
+		want    string
+	}{
+		"no difference":                     {[3]int64{6, 7, 8}, "permitted"},
+		"keeps the lost value":              {[3]int64{3, 7, 8}, "permitted"},
+		"keeps it, and lacks later writes":  {[3]int64{3, 2, histories.Unset}, "unknown"},
+		"another value where one was lost":  {[3]int64{1, 7, 8}, "unknown"},
+		"an indeterminate write":            {[3]int64{6, 4, 8}, "unknown"},
+		"one from long after the fault":     {[3]int64{6, 9, 8}, "invalid"},
+		"an old value of another register":  {[3]int64{6, 2, 8}, "invalid"},
+		"that, and it keeps the lost value": {[3]int64{3, 2, 8}, "invalid"},
+	} {
+		for _, isWrittenEarly := range []bool{true, false} { // the final value of register 2
+			w := lossyRegister()
+			w.work = func(*lossyNode) {}
+			w.readAll = func(n *lossyNode) {
+				for key := int64(3); key > 0; key-- {
+					n.Get(9, key).On("n1").Got(key + 5)
+					n.GetLocal(10, "n2", key).Got(c.replica[key-1])
+					n.Get(9, key).On("n1").Got(key + 5)
+				}
+			}
+			j := w.judgeSteps(t, 0, func(n *lossyNode) {
+				n.Put(1, 1, 1).On("n1").Done()
+				n.Put(1, 2, 2).On("n1").Done()
+				n.Put(1, 1, 3).On("n1").Done()
+				n.Put(2, 2, 4).On("n1").Info()
+				if isWrittenEarly {
+					n.Put(1, 2, 7).On("n1").Done()
+				}
+				n.losePower()
+				n.Get(1, 1).On("n1").Got(1)
+				n.At(5 * time.Minute)
+				n.Put(3, 2, 9).On("n1").Info()
+				n.Put(1, 1, 6).On("n1").Done()
+				if !isWrittenEarly {
+					n.Put(1, 2, 7).On("n1").Done()
+				}
+				n.Put(1, 3, 8).On("n1").Done()
+			})
+			assert.Equal(t, c.want, j.Verdict(), "%s, %v: %+v %v", name, isWrittenEarly, j.Anomalies, j.Unknown)
+		}
+	}
+}
+
+// Only the final read reveals the loss in register 1, so the divergence of register 2 is within its period.
+func TestConcurrentLossExcusesNoOtherRegister(t *testing.T) {
+	w := lossyRegister()
+	w.work = func(*lossyNode) {}
+	w.readAll = func(n *lossyNode) {
+		n.Get(9, 2).On("n1").Got(2)
+		n.Get(9, 3).On("n1").Got(3)
+		n.GetLocal(10, "n2", 3).Got(3)
+		n.GetLocal(10, "n2", 2).Got(histories.Unset)
+		n.Get(9, 2).On("n1").Got(2)
+		n.Get(9, 1).On("n1").Got(histories.Unset)
+	}
+	j := w.judgeSteps(t, 0, func(n *lossyNode) {
+		n.Put(1, 2, 2).On("n1").Done()
+		n.Put(1, 3, 3).On("n1").Done()
+		n.Put(1, 1, 4).On("n1").Done()
+		n.losePower()
+	})
+	require.Equal(t, "invalid", j.Verdict(), "%+v", j.Anomalies)
 }

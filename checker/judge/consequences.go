@@ -70,7 +70,8 @@ var consequences = []consequence{
 	},
 	{
 		[]checker.Class{checker.ReplicaDivergence},
-		"The first offset at which the replicas differ was lost, and they did not differ before that loss. A lost tail explains no hole.",
+		"The first offset at which the replicas differ was lost, and they did not differ before that loss. A lost tail explains no hole. " +
+			"Each register that differs has kept a lost value. It is unspecified if the register lost another value, or has one that no client saw.",
 		anomaly.ruleOnDivergence,
 	},
 	{

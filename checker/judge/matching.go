@@ -204,10 +204,40 @@ func (a anomaly) ruleOnKeyOrder() ruling {
 
 // ruleOnDivergence looks for a loss at the first offset at which two replicas differ.
 func (a anomaly) ruleOnDivergence() ruling {
+	if a.Response > 0 {
+		return a.ruleOnRegisterDivergence()
+	}
 	if len(a.Offsets) == 0 {
 		return a.rulingFromLostOffsets()
 	}
 	return a.restrictIfReplicaHole(a.rulingFromFirstDifference())
+}
+
+// ruleOnRegisterDivergence looks for a loss among the anomaly's values, which belong to the register that
+// differs. Only the loss of the value that the replica kept is a proven explanation.
+func (a anomaly) ruleOnRegisterDivergence() (r ruling) {
+	for _, value := range a.Values {
+		switch loss := a.losses.LossOfRecord(a.Part, histories.Unset, value); {
+		case loss == nil:
+			r = losses.MostLenient(r, a.rulingFromUnseenWrite(value))
+		case value == a.run.Op(a.Response).Value:
+			return loss.ConsequenceRuling(loss.Ruling)
+		default:
+			r = losses.MostLenient(r, loss.ConsequenceRuling(loss.Ruling).Unproven())
+		}
+	}
+	return r
+}
+
+// rulingFromUnseenWrite rules on a write that only the diverged replica shows. It may have been in a lost tail.
+func (a anomaly) rulingFromUnseenWrite(value int64) ruling {
+	isOfOtherValue := func(witness int64) bool { return a.run.Op(witness).Value != value }
+	rollback := checker.Anomaly{
+		Class: checker.RolledBackRead, Part: a.Part, Values: []int64{value},
+		Witnesses: slices.DeleteFunc(slices.Clone(a.Witnesses), isOfOtherValue),
+	}
+	possible := losses.Loss{Log: losses.Partition, Evidence: losses.Possible}
+	return possible.ConsequenceRuling(a.losses.RulingOnReported(&rollback))
 }
 
 func (a anomaly) rulingFromFirstDifference() ruling {

@@ -148,7 +148,7 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 	default:
 		l.Result = checker.Linearizable
 	}
-	compareReplicas(run, &res)
+	compareReplicas(run, c.mayLose, &res)
 	return res
 }
 

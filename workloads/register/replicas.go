@@ -59,30 +59,41 @@ type replicaCheck struct {
 	storedBy map[int64]int64      // value -> history index of the first completion that shows it
 	gets     map[int64][]*access  // by key
 	local    map[string][]*access // by node; every node that was asked has an entry
+	lost     map[int64][]int64    // by key: the values that are reported as lost
+	mayLose  func(sent, seen int64) bool
 }
 
-// compareReplicas adds a replica-divergence for each replica that has diverged. In a cluster that has
-// recovered, a replica that lags or was not read makes the result inconclusive.
-func compareReplicas(run *recorded.Run, res *checker.Result) {
+// difference is a replica's read of a register, and the final read that it contradicts.
+type difference struct{ read, final *access }
+
+// compareReplicas adds the divergences to a result that has the losses. In a cluster that has recovered, a
+// replica that lags or was not read makes the result inconclusive. mayLose is contract.Terms.MayLose.
+func compareReplicas(run *recorded.Run, mayLose func(sent, seen int64) bool, res *checker.Result) {
 	if run.Invoked(histories.GetLocal) == 0 {
 		return
 	}
-	c := newReplicaCheck(run)
+	c := newReplicaCheck(run, mayLose)
+	for _, a := range res.Anomalies {
+		if a.Class.IsLoss() {
+			key := run.Invocation(a.Response).Key
+			c.lost[key] = append(c.lost[key], a.Values...)
+		}
+	}
 	for _, node := range slices.Sorted(maps.Keys(c.local)) {
 		diverged, undecided := c.compare(node)
 		switch {
 		case diverged != nil:
-			res.Anomalies = append(res.Anomalies, *diverged)
+			res.Anomalies = append(res.Anomalies, diverged...)
 		case undecided != "" && run.Recovered() && !run.Flipped(node): // a corrupt replica may reject reads
 			res.Verdict, res.Reason = checker.Unknown, cmp.Or(res.Reason, undecided)
 		}
 	}
 }
 
-func newReplicaCheck(run *recorded.Run) *replicaCheck {
+func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *replicaCheck {
 	c := &replicaCheck{
 		writes: make(map[int64]*access), storedBy: map[int64]int64{histories.Unset: -1},
-		gets: make(map[int64][]*access), local: make(map[string][]*access),
+		gets: make(map[int64][]*access), local: make(map[string][]*access), lost: make(map[int64][]int64), mayLose: mayLose,
 	}
 	for inv, done := range run.Pairs() {
 		a := &access{invoke: inv, done: done}
@@ -106,22 +117,27 @@ func newReplicaCheck(run *recorded.Run) *replicaCheck {
 	return c
 }
 
-// compare returns the divergence of a replica, or else why it may have one.
-func (c *replicaCheck) compare(node string) (diverged *checker.Anomaly, undecided string) {
+// compare returns the divergences of a replica, or else why it may have one.
+func (c *replicaCheck) compare(node string) (diverged []checker.Anomaly, undecided string) {
 	compared := make(map[int64]bool) // the keys that match, or have changed since their final read
-	differing := make(map[int64]bool)
-	newestWrite := int64(-1) // the history index at which the newest write in the replica was invoked
+	differing := make(map[int64]difference)
+	progress := int64(-1) // the history index at which the replica's newest surviving write was invoked
 	for _, read := range c.local[node] {
 		if !read.completedAs(histories.OK) {
 			continue
 		}
 		key, value := read.invoke.Key, read.done.Value
-		w := c.writes[value]
-		isWritten := w != nil && w.invoke.Key == key && !w.completedAs(histories.Fail)
-		if isWritten {
-			newestWrite = max(newestWrite, w.invoke.Index)
-		}
+		w := c.writeOf(key, value)
 		before, after := c.getsAround(read)
+		newestWrite := progress
+		if w != nil {
+			newestWrite = max(progress, w.invoke.Index)
+			isFinal := before != nil && before.done.Value == value
+			mayBeLost := c.mayLose != nil && c.mayLose(w.invoke.Time, read.done.Time)
+			if isFinal || !mayBeLost { // a former leader's lost write says nothing about its other registers
+				progress = newestWrite
+			}
+		}
 		if before == nil {
 			continue
 		}
@@ -131,12 +147,12 @@ func (c *replicaCheck) compare(node string) (diverged *checker.Anomaly, undecide
 			compared[key] = true
 			delete(differing, key)
 		case after == nil:
-		case !isWritten && value != histories.Unset, newestWrite > c.storedBy[final]:
-			differing[key] = true
+		case w == nil && value != histories.Unset, newestWrite > c.storedBy[final]:
+			differing[key] = difference{read, before}
 		}
 	}
 	if len(differing) > 0 {
-		return c.newDivergence(node, slices.Sorted(maps.Keys(differing))), ""
+		return c.divergences(node, differing), ""
 	}
 	if n := len(c.gets) - len(compared); n > 0 {
 		undecided = fmt.Sprintf("%s did not show the final value of %s, and may only lag", node, text.Count(n, "register"))
@@ -158,24 +174,58 @@ func (c *replicaCheck) getsAround(read *access) (before, after *access) {
 	return before, after
 }
 
-// newDivergence describes the first of the registers that differ.
-func (c *replicaCheck) newDivergence(node string, keys []int64) *checker.Anomaly {
-	var read, before *access
-	for _, a := range c.local[node] {
-		if a.invoke.Key != keys[0] || !a.completedAs(histories.OK) {
-			continue
-		}
-		if b, next := c.getsAround(a); b != nil && next != nil {
-			read, before = a, b
+// divergences returns an anomaly for each register whose difference a loss may explain, and one for all others.
+func (c *replicaCheck) divergences(node string, differing map[int64]difference) (all []checker.Anomaly) {
+	var others []difference
+	for _, key := range slices.Sorted(maps.Keys(differing)) {
+		if d := differing[key]; len(c.lostValues(d)) > 0 {
+			all = append(all, c.newDivergence(node, d))
+		} else {
+			others = append(others, d)
 		}
 	}
-	anomaly := &checker.Anomaly{
-		Class: checker.ReplicaDivergence, Part: read.invoke.Part, Response: read.done.Index,
+	if len(others) > 0 {
+		all = slices.Insert(all, 0, c.newDivergence(node, others...))
+	}
+	return all
+}
+
+// lostValues returns the values whose loss may explain a difference. That is the replica's own value if it was
+// lost. Otherwise they are the register's lost values, and the replica's if no client saw that it was stored.
+func (c *replicaCheck) lostValues(d difference) []int64 {
+	key, value := d.read.invoke.Key, d.read.done.Value
+	_, wasSeen := c.storedBy[value]
+	switch {
+	case slices.Contains(c.lost[key], value):
+		return []int64{value}
+	case c.writeOf(key, value) != nil && !wasSeen:
+		return append([]int64{value}, c.lost[key]...)
+	}
+	return c.lost[key]
+}
+
+// writeOf returns the op that may have written a value to a register, or nil.
+func (c *replicaCheck) writeOf(key, value int64) *access {
+	if w := c.writes[value]; w != nil && w.invoke.Key == key && !w.completedAs(histories.Fail) {
+		return w
+	}
+	return nil
+}
+
+// newDivergence describes the first of some differences.
+func (c *replicaCheck) newDivergence(node string, all ...difference) checker.Anomaly {
+	read, final := all[0].read, all[0].final
+	anomaly := checker.Anomaly{
+		Class: checker.ReplicaDivergence, Part: read.invoke.Part, Values: c.lostValues(all[0]), Response: read.done.Index,
 		Explanation: fmt.Sprintf("replica %s differs from the final reads in %s: at %s, it had %s in register %d, whose value was %s",
-			node, text.Count(len(keys), "register"), histories.Seconds(read.done.Time),
-			formatValue(read.done.Value), keys[0], formatValue(before.done.Value)),
+			node, text.Count(len(all), "register"), histories.Seconds(read.done.Time),
+			formatValue(read.done.Value), read.invoke.Key, formatValue(final.done.Value)),
 	}
-	for _, a := range []*access{c.writes[before.done.Value], before, read} {
+	witnesses := []*access{c.writes[final.done.Value], final, read}
+	if slices.Contains(anomaly.Values, read.done.Value) {
+		witnesses = append(witnesses, c.writes[read.done.Value])
+	}
+	for _, a := range witnesses {
 		if a != nil && a.done != nil {
 			anomaly.Witnesses = append(anomaly.Witnesses, a.invoke.Index, a.done.Index)
 		}

@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/workloads/register"
 )
 
 func TestReplicaDivergesOnlyIfLagCannotExplainIt(t *testing.T) {
@@ -37,5 +39,29 @@ func TestReplicaDivergesOnlyIfLagCannotExplainIt(t *testing.T) {
 		for _, a := range res.Anomalies {
 			require.Equal(t, checker.ReplicaDivergence, a.Class, name)
 		}
+	}
+}
+
+// n2 lacks value 1 of register 1, and has the later value 3 of register 2, which was lost.
+func TestLostValueDoesNotProveThatAReplicaSkippedAWrite(t *testing.T) {
+	h := afterInitialPut(func(h builder) {
+		h.Put(1, 2, 2).Done()
+		h.Put(1, 2, 3).Done()
+		finalRead(h, 1)
+		h.Get(99, 2).Got(2)
+		h.GetLocal(100, "n2", 2).Got(3)
+		h.Get(100, 2).Got(2)
+		h.GetLocal(100, "n2", 1).Got(unset)
+		h.Get(100, 1).Got(1)
+	})
+	for mayLose, want := range map[bool][][]int64{true: {{3}}, false: {nil, {3}}} {
+		rules := register.Judging(contract.Terms{LinearReads: true, MayLose: func(_, _ int64) bool { return mayLose }})
+		var lostValues [][]int64
+		for _, a := range checker.Run(t.Context(), h, rules.Checkers[0]).Results[0].Result.Anomalies {
+			if a.Class == checker.ReplicaDivergence {
+				lostValues = append(lostValues, a.Values)
+			}
+		}
+		require.Equal(t, want, lostValues, mayLose)
 	}
 }
