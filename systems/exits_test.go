@@ -1,12 +1,14 @@
 package systems_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
@@ -40,7 +42,7 @@ func (s exitStory) during(e histories.Event, node string, steps ...func()) {
 		step()
 	}
 	heal := histories.NewHeal("fault", s.faults, node)
-	heal.Effect, heal.Event.Outcome = "done", histories.OutcomeEffective
+	heal.Effect, heal.Event.Outcome, heal.Event.Dropped = "done", histories.OutcomeEffective, e.Dropped
 	s.Did(heal)
 }
 
@@ -133,7 +135,7 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 		}},
 		{"no start after corruption", flushed, valid, func(s exitStory) { s.during(corrupt, "n1"); s.failStart() }},
 		{"no start after a wipe", flushed, valid, func(s exitStory) { s.during(wipe, "n1", s.failStart) }},
-		{"no start after a torn first start", flushed, invalid, func(s exitStory) {
+		{"no start after a torn first start", flushed, unknown, func(s exitStory) {
 			s.during(wipe, "n1")
 			s.crashAt(7*time.Second, torn)
 		}},
@@ -142,7 +144,12 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			s.crashAt(7*time.Second, torn)
 		}},
 		{"killed before its peers could reject it", flushed, valid, func(s exitStory) { s.during(wipe, "n1"); s.crashAt(7*time.Second, crash) }},
-		{"killed long after a wipe", flushed, invalid, func(s exitStory) { s.during(wipe, "n1"); s.crashAt(12*time.Second, crash) }},
+		{"killed long after a wipe", flushed, unknown, func(s exitStory) { s.during(wipe, "n1"); s.crashAt(12*time.Second, crash) }},
+		{"killed after it had rejoined", flushed, invalid, func(s exitStory) {
+			s.during(wipe, "n1")
+			s.serveUntil(11 * time.Second)
+			s.crashAt(12*time.Second, crash)
+		}},
 		{"long after a wipe", flushed, invalid, func(s exitStory) { s.during(wipe, "n1"); s.serveUntil(12 * time.Second); s.stop() }},
 		{"no start without a peer", flushed, unknown, func(s exitStory) { s.during(crash, "n2", s.failStart) }},
 		{"no start with the peer either", flushed, invalid, func(s exitStory) {
@@ -158,6 +165,38 @@ func TestExitIsJudgedByItsCircumstances(t *testing.T) {
 			j := judgeOnTargetFile(t, s.scenario, c.guarantee)
 			require.Equal(t, c.want, j.Exit, "%s, %+v: %+v %v", c.name, how, j.Anomalies, j.Unknown)
 			require.LessOrEqual(t, len(j.Anomalies), 1, "%s: all exits have one ruling", c.name)
+		}
+	}
+}
+
+func TestCrashAfterAWipeIsBlamedOnlyWithProof(t *testing.T) {
+	const rejection = "panic: tocommit(9) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost? (raft/log.go:203)"
+	for want, all := range map[int][]histories.Exit{
+		judge.ExitUnknown: {
+			{Status: 2, Panic: rejection},
+			{Status: 1, LastLines: []string{"repaired wal/0.wal", "the member has already been bootstrapped"}},
+			{Status: 1, LastLines: []string{"cannot open /data/intact.db"}},
+		},
+		judge.ExitInvalid: {
+			{Status: 128 + 7},
+			{Status: 128 + 11},
+			{Status: 2, Panic: "fatal error: fault, in go.etcd.io/bbolt.(*freelist).read (freelist.go:265)"},
+			{Status: 2, Panic: "panic: runtime error: index out of range"},
+			{Status: 2, Panic: "panic: open /data/log: bad header"},
+			{Status: 1, LastLines: []string{"0.wal has no header"}},
+		},
+	} {
+		for _, how := range all {
+			s, torn := exitStory{newScenario(), how}, powerLossEvent
+			torn.DiskStop = &histories.DiskStop{Node: "n1", After: "tear=log"}
+			torn.Dropped = &histories.Dropped{}
+			for _, path := range []string{"log", "raft", "wal/0.wal"} {
+				torn.Dropped.Files = append(torn.Dropped.Files, histories.DroppedFile{Node: "n1", Path: path, Bytes: 512})
+			}
+			s.during(histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, "n1")
+			s.during(torn, "n1", func() { s.At(7 * time.Second); s.exit(time.Millisecond, "", how.LastLines...) })
+			j := judgeOnTargetFile(t, s.scenario, "majority-flushed")
+			require.Equal(t, want, j.Exit, "%+v: %+v %v", how, j.Anomalies, j.Unknown)
 		}
 	}
 }
@@ -291,5 +330,36 @@ func TestReferenceBrokerNeverPanics(t *testing.T) {
 		guarantee := promise.Config{Mode: promise.DLedger, Groups: 1, Acks: "all"}.Promise()
 		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
 		require.Equal(t, want, j.Exit, "%+v %v", j.Anomalies, j.Unknown)
+	}
+}
+
+// n1 is wiped, crashes at a disk step, and is still down after the recovery.
+func TestWipeExcusesNoNodeThatALaterCrashMayKeepDown(t *testing.T) {
+	for name, c := range map[string]struct {
+		how  *histories.Exit // nil if the process keeps running
+		want judge.Ruling
+	}{
+		"it may wait for its replacement": {nil, judge.Unspecified},
+		"it may reject its disk":          {&histories.Exit{Status: 1}, judge.Unspecified},
+		"it has a memory fault":           {&histories.Exit{Status: 128 + 11}, judge.Forbidden},
+	} {
+		s, torn := exitStory{scenario: newScenario()}, powerLossEvent
+		torn.DiskStop = &histories.DiskStop{Node: "n1", After: "tear=db"}
+		s.during(histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, "n1")
+		s.during(torn, "n1")
+		if s.At(7 * time.Second); c.how != nil {
+			s.how = *c.how
+			s.failStart()
+		}
+		away := histories.NewNote(histories.NoteAway, "n1")
+		away.Part = 0
+		s.Did(away)
+		s.Recovered("n1 does not respond")
+		guarantee, err := etcd.Target().Promise(target.Config{Nodes: 3})
+		require.NoError(t, err)
+		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
+		i := slices.IndexFunc(j.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.Stall })
+		require.GreaterOrEqual(t, i, 0, name)
+		require.Equal(t, c.want, judge.RulingOf(j.Anomalies[i].Permitted, j.Anomalies[i].Doubtful), name)
 	}
 }

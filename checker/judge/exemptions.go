@@ -79,6 +79,15 @@ var (
 		Source:      exitDocs,
 		Unspecified: true,
 	}
+	crashAfterWipe = contract.Definition{
+		Name:    "judge/crash-after-wipe",
+		Classes: []checker.Class{checker.Invariant, checker.Stall},
+		Condition: "a wiped node with peers crashes before it has rejoined, and then fails to start. It has no memory fault or " +
+			"run-time error, and its reason names no file that lost data in the crash",
+		Reason:      "the crash may have damaged the node, or its peers may have shown it that it must be replaced",
+		Source:      exitDocs,
+		Unspecified: true,
+	}
 )
 
 const exitDocs = "docs/anomalies.md"
@@ -87,6 +96,6 @@ const exitDocs = "docs/anomalies.md"
 func Exemptions() []contract.Definition {
 	return []contract.Definition{
 		coordinatorChange, causedByWorkload, losses.ReusedEpoch, exitDueToMachine, exitByDesign, exitAfterLoss,
-		undeclaredExit, hungClient, slowEmulatedDisk,
+		crashAfterWipe, undeclaredExit, hungClient, slowEmulatedDisk,
 	}
 }

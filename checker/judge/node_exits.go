@@ -35,8 +35,9 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		rulings = append(rulings, r)
 	}
 	var applies func(*contract.Permit) bool
-	if e.FailedAfterWipeAndCrash() {
+	if followsCrash, isProven := e.FailedAfterWipeAndCrash(); followsCrash {
 		applies = f.isNotForWipeOf(e.Node())
+		rulings = append(rulings, onlyIf(!isProven, unspecifiedBy(crashAfterWipe)))
 	}
 	lostPower := e.Follows(histories.HarmUnsynced)
 	mayHaveStoppedOnErrors := e.Follows(histories.HarmWrites) && !e.IsProgramFault()

@@ -69,25 +69,27 @@ func (f *runFacts) decideMembers(c contract.Case, notes []histories.Noted, kind 
 	for i := range notes {
 		if n := &notes[i]; n.Note == kind && int(n.Part) == c.Group {
 			c.Down = &contract.Down{Node: n.Node(), Causes: n.PossibleCauses, Lags: kind == histories.NoteLags}
-			var applies func(*contract.Permit) bool
-			if kind == histories.NoteAway && f.isDownDespiteWipe(n) {
-				applies = f.isNotForWipeOf(n.Node())
-			}
-			all = append(all, f.losses.Messages.Decide(checker.Stall, c, applies))
+			all = append(all, f.decideMember(c, n))
 		}
 	}
 	return all
 }
 
-// isDownDespiteWipe reports whether a crash after a wipe explains why a node does not respond. A node that
-// still runs may be waiting for its replacement, unless the crash was aimed at its disk.
-func (f *runFacts) isDownDespiteWipe(away *histories.Noted) bool {
-	crash := exits.CrashAfterWipe(f.run, away.Node(), away.Time)
-	if crash == nil {
-		return false
+// decideMember withholds the exemption for a wipe from a node that a later crash may keep down. A node that
+// still runs keeps it, because it may be waiting for its replacement, unless the crash was aimed at its disk.
+func (f *runFacts) decideMember(c contract.Case, n *histories.Noted) ruling {
+	r := f.losses.Messages.Decide(checker.Stall, c, nil)
+	crash, isProven := exits.CrashAfterWipe(f.run, n.Node(), n.Time)
+	if n.Note != histories.NoteAway || crash == nil || r.Status == losses.Forbidden {
+		return r
 	}
-	wasAimedAtDisk := crash.DiskStop != nil && slices.Contains(crash.DiskStop.Nodes(), away.Node())
-	return wasAimedAtDisk || slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
-		return e.Node() == away.Node() && e.Time > crash.From && e.IsFailedStart()
+	wasAimedAtDisk := crash.DiskStop != nil && slices.Contains(crash.DiskStop.Nodes(), n.Node())
+	failedToStart := slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
+		return e.Node() == n.Node() && e.Time > crash.From && e.IsFailedStart()
 	})
+	if !wasAimedAtDisk && !failedToStart {
+		return r
+	}
+	despiteWipe := f.losses.Messages.Decide(checker.Stall, c, f.isNotForWipeOf(n.Node()))
+	return losses.MostLenient(despiteWipe, onlyIf(!isProven, unspecifiedBy(crashAfterWipe)))
 }

@@ -115,9 +115,10 @@ func (e Exit) IsExplainedByDisk() bool {
 			return true
 		}
 	}
+	followsCrash, _ := e.FailedAfterWipeAndCrash()
 	for fault := range e.ownFaults(destroysFlushedData) {
 		isCorrupt := fault.Harm == histories.HarmBits && e.run.Events.BitsOf(fault, e.Node()) >= e.Time
-		isEmpty := fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) && !e.FailedAfterWipeAndCrash()
+		isEmpty := fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) && !followsCrash
 		if isCorrupt || isEmpty {
 			return true
 		}
