@@ -23,11 +23,12 @@ import (
 // failure is a symptom with its evidence in one run.
 type failure struct {
 	Symptom
-	faultType string // Symptom.After may be coarser
-	size      int64  // the violations in all of the run's incidents with this symptom
-	incident  *judge.Incident
-	anomaly   report.Finding
-	cause     *judge.Cause // may be nil
+	faultType  string // Symptom.After may be coarser
+	size       int64  // the violations in all of the run's incidents with this symptom
+	incident   *judge.Incident
+	anomaly    report.Finding
+	cause      *judge.Cause // may be nil
+	firstEvent firstEvent
 	// aliases are less exact symptoms of a stopped node, whose IDs also accept the failure. See identifyStop.
 	aliases []Symptom
 }
@@ -125,6 +126,7 @@ func allFailures(full *experiment.Result) (all []failure) {
 			explained := f.withOwnCause(res)
 			explained.After = cmp.Or(explained.undoingFaultTypeIn(full), explained.After)
 			explained.identifyStop(res)
+			explained.firstEvent = explained.firstEventIn(res.Recorded())
 			all = append(all, explained)
 		}
 	}

@@ -126,6 +126,9 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 	for _, c := range chains {
 		lead := c[0]
 		g := cmp.Or(gr.withSameID(lead), gr.repeatedBy(c))
+		if g == nil && !gr.hasEventLog {
+			g = gr.withSameFirstEvent(lead)
+		}
 		if g == nil && gr.hasEventLog {
 			originOf[lead] = gr.originOf(c, chains, originOf)
 		} else if g == nil && lead.Class.IsLiveness() {
@@ -249,7 +252,7 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 	if opens {
 		g = gr.bySymptom[f.Symptom]
 		g.needsFullRuns = gr.stopped
-		g.head = c.head().Symptom
+		g.head, g.firstEvent = c.head().Symptom, f.firstEvent
 		gr.groups = append(gr.groups, g)
 	}
 	if g.firstSizes[f.Class] == 0 && !gr.stopped {

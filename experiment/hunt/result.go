@@ -181,6 +181,7 @@ type Group struct {
 	NoVerdict string `json:"no_verdict,omitempty"`
 
 	head        Symptom                 // with which its first incident began
+	firstEvent  firstEvent              // of its first failure
 	withoutFile Symptom                 // of its first failure; see failure.withoutFile
 	twin        Symptom                 // of AcceptedTwin
 	linked      []Symptom               // what its failures can have caused in their incidents
