@@ -143,11 +143,11 @@ func (s *Store) makeRoom(size int64) error {
 	if total > s.combinedLimit {
 		return errDisplaced
 	}
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(s.dir, &disk); err != nil {
+	free, err := freeSpace(s.dir)
+	if err != nil {
 		return err
 	}
-	if uint64(size) > disk.Bavail*uint64(disk.Bsize)/freeSpaceShare {
+	if uint64(size) > free/freeSpaceShare {
 		return errNoSpace
 	}
 	return nil
