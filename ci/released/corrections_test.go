@@ -35,6 +35,7 @@ const (
 	onlyFaultsAcquit = "measured copies do not show that a message survives a power loss or a crash"
 
 	promotedBeforeLoss = "a promotion does not date a loss that a later power loss caused, so those losses have one account"
+	showsEarlierRead   = "the key steps show that a lost message had been read"
 	queueHasNoModel    = "the linearizability of a queue is not checked, even if it lost a message"
 )
 
@@ -51,6 +52,19 @@ var (
 		"incidents[lost-write].cause.location.key_steps[#1].at_ms": "495",
 		"incidents[lost-write].cause.location.key_steps[#2].at_ms": "4194",
 	}
+	readBeforeLoss = map[string]string{
+		"incidents[lost-write].cause.location.key_steps[#1].at_ms":   "2486",
+		"incidents[lost-write].cause.location.key_steps[#1].node":    `"n1"`,
+		"incidents[lost-write].cause.location.key_steps[#2].at_ms":   "17916",
+		"incidents[lost-write].cause.location.key_steps[#3]":         `{"at_ms":20583,"node":"n3"}`,
+		"incidents[lost-write#4].cause.location.key_steps[#2].at_ms": "3597",
+		"incidents[lost-write#4].cause.location.key_steps[#3].node":  `"n2"`,
+		"incidents[lost-write#4].cause.location.key_steps[#4].at_ms": "17750",
+		"incidents[lost-write#4].cause.location.key_steps[#5]":       `{"at_ms":20583,"node":"n3"}`,
+		"incidents[lost-write#5].cause.location.key_steps[#1].at_ms": "14172",
+		"incidents[lost-write#5].cause.location.key_steps[#1].node":  `"n1"`,
+		"incidents[lost-write#5].cause.location.key_steps[#2]":       `{"at_ms":20583,"node":"n3"}`,
+	}
 	uncheckedQueue = map[string]string{
 		"linearizability.guaranteed": "false",
 		"linearizability.result":     `"unchecked"`,
@@ -60,6 +74,8 @@ var (
 )
 
 var corrections = []correction{
+	{showsEarlierRead, "3f75ddff", canaryRuns, readBeforeLoss},
+	{showsEarlierRead, "42f284bc", canaryRuns, readBeforeLoss},
 	{"no client asked the deposed leader for a write that its successor had acknowledged", "3f75ddff",
 		[]string{"3f75ddff-sim-rename"}, map[string]string{"tested": `["fsync","replication","crash"]`}},
 	{"the start script deletes the term with the log, and n3 led in term 1 after term 2", "3f75ddff",
