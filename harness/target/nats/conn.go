@@ -31,6 +31,7 @@ type conn struct {
 	frames natswire.Reader
 	server struct {
 		serverInfo
+		Cluster     string   // its name, or "" for a server without one
 		ConnectURLs []string `json:"connect_urls"` // the addresses of the cluster's servers
 	}
 	inbox        string // prefix of the reply subjects, unique to this connection

@@ -152,6 +152,18 @@ func TestReadReportsOnlyGapsConfirmedByLeader(t *testing.T) {
 	}
 }
 
+func TestServerWithoutAClusterIsItsOwnLeader(t *testing.T) {
+	got, err := newFakeClient(t, func(subject, reply, _ string) string {
+		if strings.Contains(subject, "STREAM.INFO") {
+			return msgFrame(reply, `{"state":{"last_seq":1}}`)
+		}
+		return msgFrame(reply, storedMessage(1, 101, headerBlock(101)))
+	}).Invoke(t.Context(), targettest.NewOp(histories.Final))
+	require.NoError(t, err)
+	require.Equal(t, []histories.Message{{Offset: 0, Value: 101}}, got.Msgs)
+	require.NotEmpty(t, got.Node)
+}
+
 func TestMissingTailMustBeReportedTwiceBySameLeader(t *testing.T) {
 	for secondLeader, wantTruncated := range map[string]bool{"n3": true, "n2": false} {
 		t.Run(secondLeader, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -33,7 +34,11 @@ const (
 // fetchStreamInfo requests a stream's info from its leader. A reply from another replica is an
 // error.
 func (c *conn) fetchStreamInfo(ctx context.Context, stream string) (info streamInfo, err error) {
-	if err = c.request(ctx, apiRequest("STREAM.INFO."+stream, nil), &info); err == nil && !info.isFromLeader() {
+	err = c.request(ctx, apiRequest("STREAM.INFO."+stream, nil), &info)
+	if c.server.Cluster == "" && len(info.Cluster.Replicas) == 0 { // 2.9.10 names no leader if it has no cluster
+		info.Cluster.Leader = cmp.Or(info.Cluster.Leader, c.server.Name)
+	}
+	if err == nil && !info.isFromLeader() {
 		err = errors.New("the reply is not from the stream's leader")
 	}
 	return info, err
