@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/assay-project/assay/harness"
@@ -143,6 +144,21 @@ func (ns *Nodes) hasStoppedDisk(ctx context.Context, c harness.Cluster) bool {
 	isUnwatched := func(n harness.NodeID) bool { return !ns.status(n).diskWatched }
 	stop, _ := findDiskStop(ctx, c, slices.DeleteFunc(slices.Clone(c.Nodes()), isUnwatched)) // the waiting injection reports errors
 	return stop != nil
+}
+
+// untilDiskStops returns a context that ends when a watched disk has stopped.
+func (ns *Nodes) untilDiskStops(ctx context.Context, c harness.Cluster) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		defer cancel()
+		for !ns.hasStoppedDisk(ctx, c) {
+			if !harness.Sleep(ctx, pollInterval) {
+				return
+			}
+		}
+	})
+	return ctx, func() { cancel(); polling.Wait() }
 }
 
 // beginDiskWatch marks the nodes as watched, unless one already is. A disk can stop for only one injection.

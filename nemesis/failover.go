@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -207,7 +208,10 @@ func (f *failover) recreateTopics(ctx context.Context, always bool) {
 	ctx, cancel := context.WithTimeout(ctx, recreateTopicsTimeout)
 	defer cancel()
 	result := "topics recreated"
-	if err := f.stage.Restore(ctx); err != nil {
+	switch err := f.stage.Restore(ctx); {
+	case err != nil && errors.Is(ctx.Err(), context.Canceled):
+		result = "the topics are recreated later"
+	case err != nil:
 		result = fmt.Sprintf("the topics could not be recreated: %v", err)
 	}
 	f.summary = joinText(f.summary, result)

@@ -91,12 +91,20 @@ func (f *wipeFault) restartWiped(ctx context.Context, fo *failover, nodes []harn
 		}
 		return fo.summary, err
 	}
+	topicsCtx := ctx
+	if slices.ContainsFunc(nodes, func(n harness.NodeID) bool { return f.Nodes.status(n).diskWatched }) {
+		// A node whose disk has stopped serves nothing until its crash, which waits for this heal. The topics
+		// are then recreated in the background.
+		untilStop, cancel := f.Nodes.untilDiskStops(fo.waitCtx, fo.stage.Cluster)
+		defer cancel()
+		fo.waitCtx, topicsCtx = untilStop, untilStop
+	}
 	err = fo.promoteIfLeaderless(ctx, append(promoteAfter, fullyWiped...))
 	if err == nil {
 		summary, err = rejoinGroups(ctx, fo.stage, f.Nodes, nodes)
 		fo.summary = joinText(fo.summary, summary)
 	}
-	fo.recreateTopics(ctx, f.anyGroupFullyWiped(fo.stage.Cluster))
+	fo.recreateTopics(topicsCtx, f.anyGroupFullyWiped(fo.stage.Cluster))
 	return fo.summary, err
 }
 

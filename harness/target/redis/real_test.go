@@ -34,3 +34,12 @@ func TestRealRedisLosesWriteAcknowledgedOnFullDisk(t *testing.T) {
 	}}
 	sys.RequireAllowedAnomaly(checker.LostWrite, map[string]string{"appendfsync": "no"})
 }
+
+// The wipe's heal must not wait for a node whose disk has stopped before it listens.
+func TestRealRedisCrashesDuringItsFirstStart(t *testing.T) {
+	sys := realtest.Optional(t, redis.Target())
+	sys.Spec.Nodes, sys.Spec.Nemesis = 1, []string{"swarm/crash@first-start@create=appendonlydir"}
+	summary := sys.Run(map[string]string{"appendfsync": "always"})
+	require.Len(t, summary.Episodes, 1)
+	require.True(t, summary.Episodes[0].TookPlace)
+}
