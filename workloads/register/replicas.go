@@ -95,10 +95,12 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 		writes: make(map[int64]*access), storedBy: map[int64]int64{histories.Unset: -1},
 		gets: make(map[int64][]*access), local: make(map[string][]*access), lost: make(map[int64][]int64), mayLose: mayLose,
 	}
+	var lastKey int64 // of the load; each replica's reader begins with it
 	for inv, done := range run.Pairs() {
 		a := &access{invoke: inv, done: done}
 		switch inv.F {
 		case histories.GetLocal:
+			lastKey = max(lastKey, inv.Key)
 			c.local[inv.Node] = append(c.local[inv.Node], a)
 			continue
 		case histories.Put, histories.CAS:
@@ -114,6 +116,8 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 			c.gets[inv.Key] = append(c.gets[inv.Key], a)
 		}
 	}
+	isScripted := func(key int64, _ []*access) bool { return key > lastKey }
+	maps.DeleteFunc(c.gets, isScripted)
 	return c
 }
 

@@ -42,6 +42,18 @@ func TestReplicaDivergesOnlyIfLagCannotExplainIt(t *testing.T) {
 	}
 }
 
+func TestReplicaNeedNotShowAScriptsRegister(t *testing.T) {
+	const scripted = 1_000_000
+	res := check(t, true, afterInitialPut(func(h builder) {
+		h.Put(1, 1, 2).Done()
+		h.Put(2, scripted, 3).Done()
+		finalRead(h, 2)
+		h.GetLocal(100, "n2", 1).Got(2)
+		h.Get(101, scripted).Got(3)
+	}))
+	require.Equal(t, checker.Valid, res.Verdict, res.Reason)
+}
+
 // n2 lacks value 1 of register 1, and has the later value 3 of register 2, which was lost.
 func TestLostValueDoesNotProveThatAReplicaSkippedAWrite(t *testing.T) {
 	h := afterInitialPut(func(h builder) {
