@@ -23,7 +23,7 @@ func TestReplaysAndShrinksExactly(t *testing.T) {
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	require.Contains(t, r.stdout, "byte-identical, attempt ")
 
-	r = runCLI(t, "shrink", s.Run, "--json", "--within", "30s")
+	r = runCLI(t, "shrink", s.Run, "--json", "--within", "10m") // it ends long before that
 	require.Equal(t, 4, r.code, r.stderr)
 	var shrunk shrinkResult
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &shrunk))

@@ -21,14 +21,14 @@ import (
 	"github.com/assay-project/assay/internal/testing/trials"
 )
 
-// runCanary runs a canary on a topic with a retention time of 5 s. Both before and after action, it
+// runCanary runs a canary on a topic with a retention time of 10 s. Both before and after action, it
 // waits until retention has deleted all messages written so far. It returns the result and the live
 // output.
 func runCanary(t *testing.T, acks string, action func(*scenarioDriver)) (*experiment.Result, string) {
 	trials.Integration(t, "runs brokers in real time")
 	t.Parallel()
 	d := &scenarioDriver{t: t, cluster: cluster.Start(t, cluster.Nodes(3), cluster.Topic("orders", 1), cluster.Set("preset", "vendor"),
-		cluster.Set("min.insync.replicas", "2"), cluster.Set("retention.ms", "5000"), cluster.Set("segment.bytes", "16384"))}
+		cluster.Set("min.insync.replicas", "2"), cluster.Set("retention.ms", "10000"), cluster.Set("segment.bytes", "16384"))}
 	spec := experiment.Default()
 	spec.Env, spec.Target, spec.Time, spec.Seed = experiment.EnvExternal, kafka.Name, 0, 1
 	spec.Store, spec.Keep, spec.Rate, spec.Options = t.TempDir(), experiment.KeepAlways, 400, settings{"acks": acks}
