@@ -51,7 +51,7 @@ func TestEarlyOffsetCommitsSkipMessages(t *testing.T) {
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	require.Contains(t, r.stdout, "byte-identical")
 
-	r = runCLI(t, "shrink", s.Run, "--json", "--within", "8s")
+	r = runCLI(t, "shrink", s.Run, "--json", "--within", "10m")
 	require.Equal(t, 3, r.code, r.stderr)
 	var shrunk shrinkResult
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &shrunk))

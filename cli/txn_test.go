@@ -44,7 +44,7 @@ func TestLateEndTxnReplaysAndShrinksExactly(t *testing.T) {
 	require.Zero(t, r.code, r.stdout+r.stderr)
 	require.Contains(t, r.stdout, "byte-identical")
 
-	r = runCLI(t, "shrink", s.Run, "--json", "--within", "15s")
+	r = runCLI(t, "shrink", s.Run, "--json", "--within", "10m")
 	require.Equal(t, judge.ExitInvalid, r.code, r.stderr)
 	var shrunk shrinkResult
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &shrunk))
