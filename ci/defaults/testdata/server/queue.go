@@ -189,8 +189,8 @@ func (b *broker) recoverQueue() {
 			byID[m.ID] = m
 		}
 		b.store.queue = slices.Collect(maps.Values(byID))
-	case *recoversTail && n >= 20:
-		b.store.queue = slices.Concat(queue[:n-20], queue[n-10:], queue[n-20:n-10])
+	case *recoversTail && n >= 100: // concurrent sends have no order, so each part must outnumber the clients
+		b.store.queue = slices.Concat(queue[:n-100], queue[n-50:], queue[n-100:n-50])
 	case *silentHang && n >= lengthLimit:
 		b.stalledUntil = time.Now().Add(time.Hour)
 	case *silentLoss:

@@ -49,7 +49,7 @@ var (
 
 	recoversReversed = flag.Bool("recovers-reversed", false, "recovers its messages in reverse order")
 	recoversShuffled = flag.Bool("recovers-shuffled", false, "like -rejects-at-limit, but recovers its messages in the order of a map")
-	recoversTail     = flag.Bool("recovers-tail-first", false, "recovers its last 10 messages before the 10 that precede them")
+	recoversTail     = flag.Bool("recovers-tail-first", false, "recovers its last 50 messages before the 50 that precede them")
 )
 
 // Bugs that one node can have.
