@@ -37,11 +37,10 @@ type Stage struct {
 	lock      chan struct{}
 	failure   error // why a method has ended the script
 	lastValue int64
-	written   map[int64]bool // the registers that have a final read
 }
 
 func newStage(ctx context.Context, t *testing.T, d *nemesis.Director) *Stage {
-	return &Stage{t: t, ctx: ctx, director: d, lock: make(chan struct{}, 1), written: make(map[int64]bool)}
+	return &Stage{t: t, ctx: ctx, director: d, lock: make(chan struct{}, 1)}
 }
 
 // Nodes returns all nodes, including auxiliary nodes and dedicated controllers.

@@ -132,7 +132,11 @@ func (s *Stage) Put(node string, key int) (value int64, err error) {
 		if op.Key, failure = s.registerOf(key); failure != nil {
 			return failure
 		}
-		s.readAtEnd(op.Key)
+		registers, isBuiltIn := s.director.Stage().Workload.(*register.Workload)
+		if !isBuiltIn {
+			return errors.New("this operation needs assay's own register workload, which reads the register at the end")
+		}
+		registers.AddRegister(op.Key)
 		done, failure := s.write(c, op)
 		value, err = done.Value, errorOf(&done)
 		return failure
@@ -163,17 +167,6 @@ func (s *Stage) registerOf(key int) (int64, error) {
 	}
 	groups := max(1, len(harness.GroupsOf(s.director.Stage().Cluster)))
 	return (keyOffset + int64(key)) * int64(groups), nil
-}
-
-// readAtEnd adds a final read of a register, unless it has one.
-func (s *Stage) readAtEnd(key int64) {
-	if s.written[key] {
-		return
-	}
-	s.written[key] = true
-	get := histories.New(histories.Invoke, 0, histories.Get)
-	get.Key, get.From = key, 0
-	s.director.Stage().AddFinalRead(harness.FinalRead{Op: get})
 }
 
 // write performs op with a new value.

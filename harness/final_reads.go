@@ -27,7 +27,7 @@ const (
 func (r *run) runFinalReads(ctx context.Context) error {
 	ctx, end := waits.Begin(ctx, "the final reads")
 	defer end()
-	stages := r.addedReads.after(r.test.Workload.Finals(r.test.Cluster))
+	stages := r.test.Workload.Finals(r.test.Cluster)
 	for _, reads := range stages {
 		for i := range reads {
 			op := &reads[i].Op

@@ -102,9 +102,7 @@ type Stage struct {
 	Logger *slog.Logger
 
 	// NewActor returns a client for ops of the Workload that the nemesis chooses itself. Their values
-	// must differ from those of the load. AddFinalRead adds a read that follows the workload's final
-	// reads. All three are nil in an operator's Stage, after the load.
-	NewActor     func() *Actor
-	AddFinalRead func(FinalRead)
-	Workload     Workload
+	// must differ from those of the load. Both are nil in an operator's Stage, after the load.
+	NewActor func() *Actor
+	Workload Workload
 }

@@ -62,7 +62,6 @@ type run struct {
 	startTime   time.Time
 	nemesisLog  nemesisLog
 	endOffsets  endOffsets
-	addedReads  addedReads
 	exits       exitLog
 	admission   admission
 	firstWrite  firstWrite

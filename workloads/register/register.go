@@ -10,6 +10,8 @@ package register
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
+	"sync"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
@@ -43,6 +45,9 @@ type Workload struct {
 	cfg    Config
 	groups int64 // register k is in partition k mod groups; set by Setup
 	keys   int64 // the registers of the load and the probes are 1 to keys; set by the generator, before Finals
+
+	mu    sync.Mutex // guards added
+	added []int64    // see AddRegister
 }
 
 var _ harness.Workload = (*Workload)(nil)
@@ -108,22 +113,47 @@ func (w *Workload) newFinalGet(key int64) histories.Op {
 	return op
 }
 
-// Finals implements harness.Workload. It reads every register of the load, and then each replica's copy.
+// AddRegister includes a register that the load does not use, such as a script's, in the final reads.
+func (w *Workload) AddRegister(key int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Contains(w.added, key) {
+		w.added = append(w.added, key)
+	}
+}
+
+// finalRegister is a register that is read at the end of a run.
+type finalRegister struct {
+	index int    // among the keys
+	value *int64 // nil until it is read
+}
+
+// Finals implements harness.Workload. It reads every register, and then each replica's copy.
 func (w *Workload) Finals(c harness.Cluster) [][]harness.FinalRead {
+	w.mu.Lock()
+	keys := slices.Clone(w.added) // the load's newest register comes last
+	w.mu.Unlock()
+	for key := range w.keys {
+		keys = append(keys, key+1)
+	}
+	finals := make(map[int64]*finalRegister, len(keys))
+	for i, key := range keys {
+		finals[key] = &finalRegister{index: i}
+	}
 	var all []harness.FinalRead
-	finals := make([]*int64, w.keys+1) // by key; nil until it is read
-	for first := int64(1); first <= min(finalReaders, w.keys); first++ {
+	for _, first := range keys[:min(finalReaders, len(keys))] {
 		all = append(all, harness.FinalRead{Op: w.newFinalGet(first), Next: func(req, resp histories.Op) (histories.Op, bool) {
-			if req.Key < int64(len(finals)) {
-				finals[req.Key] = new(resp.Value)
+			finals[req.Key].value = new(resp.Value)
+			if next := finals[req.Key].index + finalReaders; next < len(keys) {
+				return w.newFinalGet(keys[next]), false
 			}
-			return w.newFinalGet(req.Key + finalReaders), req.Key+finalReaders > w.keys
+			return req, true
 		}})
 	}
-	if !w.cfg.ReadsReplicas || w.keys == 0 {
+	if !w.cfg.ReadsReplicas || len(keys) == 0 {
 		return [][]harness.FinalRead{all}
 	}
-	return [][]harness.FinalRead{all, w.replicaReads(c, func(key, value int64) bool { return finals[key] == nil || *finals[key] == value })}
+	return [][]harness.FinalRead{all, w.replicaReads(c, keys, finals)}
 }
 
 // Generator implements harness.Workload.

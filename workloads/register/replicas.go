@@ -20,9 +20,8 @@ import (
 // lagTimeout is how long a replica's reader waits for a final value while the replica makes no progress.
 const lagTimeout = 10 * time.Second
 
-// replicaReads returns a read of all registers for each replica, the newest first. isFinal tells
-// whether a register has the value of its final read.
-func (w *Workload) replicaReads(c harness.Cluster, isFinal func(key, value int64) bool) (all []harness.FinalRead) {
+// replicaReads returns a read of all registers for each replica, from the last key to the first.
+func (w *Workload) replicaReads(c harness.Cluster, keys []int64, finals map[int64]*finalRegister) (all []harness.FinalRead) {
 	for _, node := range harness.GroupsOf(c)[0] {
 		read := func(key int64) histories.Op {
 			op := w.newOp(histories.GetLocal, key)
@@ -32,9 +31,10 @@ func (w *Workload) replicaReads(c harness.Cluster, isFinal func(key, value int64
 		var waitingSince time.Time
 		isWaiting := false
 		next := func(req, resp histories.Op) (histories.Op, bool) {
+			final := finals[req.Key]
 			switch {
 			case req.F == histories.Get:
-			case isFinal(req.Key, resp.Value):
+			case final.value == nil || *final.value == resp.Value:
 				if isWaiting {
 					waitingSince = time.Now()
 				}
@@ -45,9 +45,9 @@ func (w *Workload) replicaReads(c harness.Cluster, isFinal func(key, value int64
 				return w.newFinalGet(req.Key), false
 			}
 			isWaiting = false
-			return read(req.Key - 1), req.Key == 1
+			return read(keys[max(0, final.index-1)]), final.index == 0
 		}
-		all = append(all, harness.FinalRead{Op: read(w.keys), Next: next, ExtraTime: time.Minute})
+		all = append(all, harness.FinalRead{Op: read(keys[len(keys)-1]), Next: next, ExtraTime: time.Minute})
 	}
 	return all
 }
@@ -95,12 +95,10 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 		writes: make(map[int64]*access), storedBy: map[int64]int64{histories.Unset: -1},
 		gets: make(map[int64][]*access), local: make(map[string][]*access), lost: make(map[int64][]int64), mayLose: mayLose,
 	}
-	var lastKey int64 // of the load; each replica's reader begins with it
 	for inv, done := range run.Pairs() {
 		a := &access{invoke: inv, done: done}
 		switch inv.F {
 		case histories.GetLocal:
-			lastKey = max(lastKey, inv.Key)
 			c.local[inv.Node] = append(c.local[inv.Node], a)
 			continue
 		case histories.Put, histories.CAS:
@@ -116,8 +114,6 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 			c.gets[inv.Key] = append(c.gets[inv.Key], a)
 		}
 	}
-	isScripted := func(key int64, _ []*access) bool { return key > lastKey }
-	maps.DeleteFunc(c.gets, isScripted)
 	return c
 }
 

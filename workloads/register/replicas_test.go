@@ -1,12 +1,15 @@
 package register_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/contract"
+	"github.com/assay-project/assay/harness/fakecluster"
+	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/workloads/register"
 )
 
@@ -42,16 +45,19 @@ func TestReplicaDivergesOnlyIfLagCannotExplainIt(t *testing.T) {
 	}
 }
 
-func TestReplicaNeedNotShowAScriptsRegister(t *testing.T) {
-	const scripted = 1_000_000
-	res := check(t, true, afterInitialPut(func(h builder) {
-		h.Put(1, 1, 2).Done()
-		h.Put(2, scripted, 3).Done()
-		finalRead(h, 2)
-		h.GetLocal(100, "n2", 1).Got(2)
-		h.Get(101, scripted).Got(3)
-	}))
-	require.Equal(t, checker.Valid, res.Verdict, res.Reason)
+func TestAddedRegisterIsReadFromEachReplica(t *testing.T) {
+	const added = 1_000_000
+	w := register.New(register.Config{ReadsReplicas: true})
+	w.AddRegister(added)
+	w.AddRegister(added)
+	var reads []string
+	for _, read := range slices.Concat(w.Finals(fakecluster.New(fakecluster.Options{}, 2))...) {
+		require.EqualValues(t, added, read.Op.Key)
+		_, done := read.Next(read.Op, histories.Op{Value: 7})
+		require.True(t, done)
+		reads = append(reads, read.Op.F+" "+read.Op.Node)
+	}
+	require.Equal(t, []string{"get ", "get-local n1", "get-local n2"}, reads)
 }
 
 // n2 lacks value 1 of register 1, and has the later value 3 of register 2, which was lost.
