@@ -40,7 +40,7 @@ type change struct {
 
 // openJournal replays the file, and truncates it at the first incomplete change.
 func openJournal(dir string, syncs bool) (*journal, error) {
-	file, err := os.OpenFile(filepath.Join(dir, "raft.log"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	file, err := os.OpenFile(filepath.Join(dir, "raft.log"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func openJournal(dir string, syncs bool) (*journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	j, intact := &journal{InmemStore: raft.NewInmemStore(), syncs: syncs, file: file}, 0
+	j, last, intact := &journal{InmemStore: raft.NewInmemStore(), syncs: syncs, file: file}, 0, 0
 	for {
 		c, size := decodeChange(data[intact:])
 		if size == 0 {
@@ -57,15 +57,18 @@ func openJournal(dir string, syncs bool) (*journal, error) {
 		if err := j.apply(&c); err != nil {
 			return nil, err
 		}
-		intact += size
+		last, intact = intact, intact+size
 	}
 	parent, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
 	defer parent.Close()
-	// A killed process may have left changes that it never synced.
-	return j, errors.Join(file.Truncate(int64(intact)), j.sync(), parent.Sync())
+	// The last change may be only in the page cache. If its sync failed, Linux has marked its pages as
+	// clean, so it must be written again.
+	_, seekErr := file.Seek(int64(last), io.SeekStart)
+	_, writeErr := file.Write(data[last:intact])
+	return j, errors.Join(seekErr, writeErr, file.Truncate(int64(intact)), j.sync(), parent.Sync())
 }
 
 // decodeChange returns the first change and its size, which is 0 if there is none.
