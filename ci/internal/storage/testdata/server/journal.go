@@ -107,6 +107,9 @@ func (j *journal) recoverSegment(path string, isLast bool) error {
 		return errors.New("not a segment")
 	}
 	s := &segment{path: path, size: int64(len(segmentMagic))}
+	if isLast {
+		rewrite(path, data)
+	}
 	if _, err := fmt.Sscanf(filepath.Base(path), "log-%d", &s.first); err != nil {
 		return err
 	}
@@ -297,4 +300,13 @@ func (j *journal) GetUint64(key []byte) (uint64, error) {
 		return 0, nil
 	}
 	return binary.BigEndian.Uint64(value), nil
+}
+
+// rewrite makes a file's pages dirty again. After a failed sync, they are clean but not on the disk.
+func rewrite(path string, data []byte) {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(err)
+	_, err = f.Write(data)
+	must(err)
+	must(f.Close())
 }
