@@ -70,9 +70,9 @@ func (s *crashSeries) learn(res *Result) {
 
 // nextVariants takes episodes from the queue, and returns those that the guarantee covers.
 func (s *crashSeries) nextVariants(spec Resolved) (variants []string) {
-	for range crashsteps.NextRun(mapSlice(s.queue, crashsteps.Episode.Name), crashEpisodesPerRun) {
-		name := s.queue[0].Name()
-		s.queue, spec.Nemesis = s.queue[1:], append(slices.Clip(variants), nemesis.Swarm+"/"+name)
+	for _, name := range mapSlice(crashsteps.NextRun(s.queue, crashsteps.Episode.Name, crashEpisodesPerRun), crashsteps.Episode.Name) {
+		s.queue = slices.DeleteFunc(s.queue, func(e crashsteps.Episode) bool { return e.Name() == name })
+		spec.Nemesis = append(slices.Clip(variants), nemesis.Swarm+"/"+name)
 		if episodes, err := spec.DecisiveEpisodes(); err == nil && episodes[len(episodes)-1].Omitted != "" {
 			s.untested = append(s.untested, name)
 		} else { // the run reports an error

@@ -85,9 +85,9 @@ func (p *listProgress) nextBatch(t *listTask) []*ListEntry {
 	case first.isControl(), mayHideOthers:
 		return batch[:1]
 	case t.crash != nil && t.nodes == 1:
-		return crashesOfOneRun(batch, crashesPerRunOfOneNode)
+		return crashsteps.NextRun(batch, episodeOf, crashesPerRunOfOneNode)
 	case t.crash != nil:
-		return crashesOfOneRun(batch, crashesPerRun)
+		return crashsteps.NextRun(batch, episodeOf, crashesPerRun)
 	case !p.hasCrashes():
 		return batch
 	case first.stage == stageStandard:
@@ -96,14 +96,7 @@ func (p *listProgress) nextBatch(t *listTask) []*ListEntry {
 	return batch[:min(len(batch), episodesPerRun)]
 }
 
-// crashesOfOneRun returns the first entries, up to a limit, that can share a run.
-func crashesOfOneRun(entries []*ListEntry, limit int) []*ListEntry {
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Episode)
-	}
-	return entries[:crashsteps.NextRun(names, limit)]
-}
+func episodeOf(e *ListEntry) string { return e.Episode }
 
 // hasCrashes reports whether the list has crash episodes that apply.
 func (p *listProgress) hasCrashes() bool {
@@ -112,23 +105,35 @@ func (p *listProgress) hasCrashes() bool {
 	})
 }
 
-// orderCrashes lets the situations take turns, so that a follower's catch-up is tested as early as the load. Steps
-// on a file with a failure come last, because they tend to repeat that failure.
+// orderCrashes lets the situations and their files take turns, so that a short hunt reaches each of them. For each,
+// creations, truncations, renames and deletions precede the many writes and syncs. Steps on a file with a failure
+// come last, because they tend to repeat that failure.
 func (t *listTask) orderCrashes(entries []*ListEntry) {
-	turn, fileOf := make(map[*ListEntry]int), make(map[*ListEntry]string)
-	inSituation, failuresOf := make(map[crashsteps.Situation]int), make(map[string]int)
+	type subject struct {
+		situation crashsteps.Situation
+		file      string
+	}
+	var listed []*ListEntry
+	subjectOf, onlyWrites, failuresOf := make(map[*ListEntry]subject), make(map[*ListEntry]bool), make(map[string]int)
 	for _, e := range t.entries {
 		episode, err := crashsteps.Parse(e.Episode)
 		if err != nil || len(episode.Steps) == 0 || e.Status == statusNotApplicable {
 			continue
 		}
-		turn[e], fileOf[e] = inSituation[episode.Situation], episode.Steps[0].Path
-		inSituation[episode.Situation]++
+		step := episode.Steps[0]
+		listed, subjectOf[e] = append(listed, e), subject{episode.Situation, step.Path}
+		onlyWrites[e] = !step.Op.ChangesFiles()
 		if e.Status == statusFailed {
-			failuresOf[fileOf[e]]++
+			failuresOf[step.Path]++
 		}
 	}
+	slices.SortStableFunc(listed, func(a, b *ListEntry) int { return falseFirst(onlyWrites[a], onlyWrites[b]) })
+	turn, turnsTaken := make(map[*ListEntry]int), make(map[subject]int)
+	for _, e := range listed {
+		turn[e] = turnsTaken[subjectOf[e]]
+		turnsTaken[subjectOf[e]]++
+	}
 	slices.SortStableFunc(entries, func(a, b *ListEntry) int {
-		return cmp.Or(failuresOf[fileOf[a]]-failuresOf[fileOf[b]], turn[a]-turn[b])
+		return cmp.Or(failuresOf[subjectOf[a].file]-failuresOf[subjectOf[b].file], turn[a]-turn[b])
 	})
 }

@@ -46,18 +46,26 @@ func passNext(p *listProgress) (names []string) {
 func TestCrashStepsAlternateWithEpisodesAfterTheStandardTest(t *testing.T) {
 	episodes := taskWith(3, stageRest, "standard", "a", "b", "c")
 	episodes.entries[0].stage = stageStandard
-	crashes := taskWith(3, stageRest, "crash@write=a", "crash@write=b", "crash@write=c", "crash@write=d", "crash@lag@write=a", "crash@rejoin@write=a")
+	crashes := taskWith(3, stageRest, "crash@write=a", "crash@sync=a", "crash@tear=a", "crash@write=b", "crash@lag@write=a", "crash@rejoin@write=a")
 	p := &listProgress{tasks: []*listTask{crashes, episodes}}
 	for _, want := range [][]string{
 		{"standard"},
-		{"crash@write=a", "crash@lag@write=a", "crash@rejoin@write=a", "crash@write=b"},
+		{"crash@write=a", "crash@write=b", "crash@lag@write=a", "crash@rejoin@write=a"},
 		{"a", "b"},
-		{"crash@write=c", "crash@write=d"},
+		{"crash@sync=a", "crash@tear=a"},
 		{"c"},
 	} {
 		require.Equal(t, want, passNext(p))
 	}
 	require.Empty(t, p.nextTurns())
+}
+
+func TestFirstRunReachesEachFileAndIsNotCutShortByAFirstStart(t *testing.T) {
+	crashes := taskWith(1, stageRest, "crash@write=snapshot", "crash@sync=snapshot", "crash@rename=snapshot",
+		"crash@first-start@create=log", "crash@write=log", "crash@delete=log")
+	p := &listProgress{tasks: []*listTask{crashes}}
+	require.Equal(t, []string{"crash@rename=snapshot", "crash@delete=log", "crash@write=snapshot", "crash@write=log", "crash@sync=snapshot"}, passNext(p))
+	require.Equal(t, []string{"crash@first-start@create=log"}, passNext(p))
 }
 
 func TestStepsOnAFileWithAFailureComeLast(t *testing.T) {

@@ -55,9 +55,7 @@ func (l *Learner) Learn(run *recorded.Run) (all []crashsteps.Episode) {
 	for _, c := range candidates {
 		// A node that installs a snapshot or truncates its log uses familiar steps in another order, and it
 		// must repeat them after a crash.
-		op := c.kind().Op
-		changesFiles := op.RemovesName() || op == disktrace.OpCreate || op == disktrace.OpTruncate
-		isOtherProtocol := c.HasOneSubject() && changesFiles
+		isOtherProtocol := c.HasOneSubject() && c.kind().Op.ChangesFiles()
 		if c.isRepeat = l.known[c.kind()]; !l.tried[c.Name()] && (!c.isRepeat || isOtherProtocol) {
 			l.known[c.kind()], l.tried[c.Name()] = true, true
 			chosen = append(chosen, c)

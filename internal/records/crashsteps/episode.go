@@ -46,14 +46,15 @@ func IsFirstStart(name string) bool {
 	return strings.HasPrefix(name+"@", prefix+string(FirstStart)+"@")
 }
 
-// NextRun returns how many of the named episodes, up to a limit, can share a run. One that wipes a node has a
-// run of its own, because the wipe could excuse the damage of another.
-func NextRun(names []string, limit int) int {
-	names = names[:min(limit, len(names))]
-	if i := slices.IndexFunc(names, IsFirstStart); i >= 0 {
-		return max(i, 1)
+// NextRun returns the first episode, and the next ones that can share its run, up to a limit. One that wipes
+// a node has a run of its own, because the wipe could excuse the damage of another.
+func NextRun[E any](episodes []E, nameOf func(E) string, limit int) []E {
+	wipes := func(e E) bool { return IsFirstStart(nameOf(e)) }
+	if wipes(episodes[0]) {
+		return []E{episodes[0]}
 	}
-	return len(names)
+	shared := slices.DeleteFunc(slices.Clone(episodes), wipes)
+	return shared[:min(limit, len(shared))]
 }
 
 // Parse reads a name: crash[@SITUATION][@STEP...].

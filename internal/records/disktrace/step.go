@@ -46,6 +46,9 @@ func (op Op) IsTear() bool { return strings.HasPrefix(string(op), string(OpTear)
 // RemovesName reports whether the operation renames or deletes a file.
 func (op Op) RemovesName() bool { return op == OpRename || op == OpDelete }
 
+// ChangesFiles reports whether the operation creates, truncates, renames or deletes a file.
+func (op Op) ChangesFiles() bool { return op.RemovesName() || op == OpCreate || op == OpTruncate }
+
 // Step is one step of a server's disk protocol: an operation on a file, written as "rename=snapshot.tmp".
 type Step struct {
 	Op   Op
