@@ -45,7 +45,7 @@ func TestTruncationAfterAFailedSync(t *testing.T) {
 	c := r.incidents(t, "n1")[0].Cause
 	require.Equal(t, cause.LostInRecovery, c.Name, c.Text)
 	require.Subset(t, stepsOf(&c), []string{
-		"disk writes on n1 began to fail (fsync, for 0.3 s)", "n1 lost power (power, for 1.0 s)", "n1 truncated log, which removed 1",
+		"fsync calls on n1 began to fail (fsync, for 0.3 s)", "n1 lost power (power, for 1.0 s)", "n1 truncated log, which removed 1",
 	})
 	page, err := os.ReadFile("../../docs/causes.md")
 	require.NoError(t, err)

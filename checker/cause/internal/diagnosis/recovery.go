@@ -72,7 +72,7 @@ func (dg *diagnoser) explainRecovery(w *recorded.Send, node string, rollback *ev
 	ex.AddNodes(node)
 	disk := dg.diskOf(node)
 	stored, _ := disk.Copy(w.Value, 0)
-	ex.addContext(dg.Run, dg.earlierDamage(disk, stored, stops[0]))
+	ex.addContext(dg.Run, dg.earlierDamage(disk, stored, w.Part, stops[0]))
 	for _, stop := range stops {
 		f := ex.Cite(dg.Run, fact.Injected, stop)
 		switch f.Nodes = fact.On(node); {
@@ -118,15 +118,18 @@ func (dg *diagnoser) diskOf(node string) *disktrace.Disk {
 	return disks[slices.IndexFunc(disks, func(d *disktrace.Disk) bool { return d.Node == node })]
 }
 
-// earlierDamage returns the fault that can have left a hole in a copy's file, in the life of the process that
-// stored it: a failed sync, or the torn write before that process started. It returns nil if there is none.
-func (dg *diagnoser) earlierDamage(disk *disktrace.Disk, c disktrace.Copy, stop *histories.Strike) *histories.Strike {
+// earlierDamage returns the fault that can have left a hole in a copy's file: a failed sync, or the torn write
+// before the start of the process that stored the copy. It returns nil if there is none. The page cache keeps the
+// pages of a failed sync, so they outlast a restart if the stop that follows the copy drops unsynced data.
+func (dg *diagnoser) earlierDamage(disk *disktrace.Disk, c disktrace.Copy, part int32, stop *histories.Strike) *histories.Strike {
 	mayBeLost := func(w disktrace.Write) bool { return w.MaybeLost && disk.Files[w.File].PathAt(c.Written) == c.Path }
 	failedSync := func(fault *histories.Strike) bool {
 		return fault.FailsWrites() && slices.ContainsFunc(disk.WritesBetween(fault.From, min(fault.To, c.Written)), mayBeLost)
 	}
+	droppedUnsynced := droppedFile(stop, disk.Node, part, c.Path) == c.Path
 	fault := dg.Run.Timeline.Last(timeline.Until(c.Written), timeline.On(disk.Node), func(fault *histories.Strike) bool {
-		return fault != stop && (records.StopsProcess(fault) || failedSync(fault))
+		keepsFailedPages := fault.Harm == histories.HarmNone && droppedUnsynced
+		return fault != stop && (records.StopsProcess(fault) && !keepsFailedPages || failedSync(fault))
 	})
 	if fault == nil || failedSync(fault) || tore(fault, c.Path) {
 		return fault

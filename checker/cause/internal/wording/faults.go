@@ -70,6 +70,8 @@ func plainFaultClause(fault *histories.Strike, nodes []string) clause {
 	case fault.Harm == histories.HarmDisk: // "killed" or "removed" would hide the lost disk
 	case fault.FailsReads():
 		return clausef("", "disk reads on %s began to fail", subject)
+	case fault.Has(histories.FailsSyncs):
+		return clausef("", "fsync calls on %s began to fail", subject)
 	case fault.Harm == histories.HarmWrites:
 		return clausef("", "disk writes on %s began to fail", subject)
 	case fault.Has(histories.DelaysDisk):
