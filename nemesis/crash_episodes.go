@@ -39,7 +39,7 @@ func crashDefinition(name string) (decisiveDefinition, error) {
 // have written, it crashes again, because the first recovery may have hidden damage that the second cannot.
 func (d *episodeDraft) crashAtSteps(e crashsteps.Episode) {
 	d.require(hasCapability[harness.DiskStopper](d.Cluster), "a disk that can stop at a step")
-	subject := d.arrange(e.Situation)
+	subject := d.arrange(e)
 	for i, step := range e.Steps {
 		if len(d.steps) > 0 {
 			d.now -= minGap // the disks are watched from before the preceding heal
@@ -54,14 +54,14 @@ func (d *episodeDraft) crashAtSteps(e crashsteps.Episode) {
 }
 
 // arrange adds the steps of a situation. It returns the one whose node is in that situation, or nil for all nodes.
-func (d *episodeDraft) arrange(s crashsteps.Situation) (subject *harness.Strike) {
-	switch s {
+func (d *episodeDraft) arrange(e crashsteps.Episode) (subject *harness.Strike) {
+	switch e.Situation {
 	case crashsteps.Load:
 		d.now += surveyTime
 	case crashsteps.Restart:
 		d.heal(d.inject(nil, "kill:"+d.widestRole()))
 	case crashsteps.FirstStart:
-		subject = d.arrangeFirstStart()
+		subject = d.arrangeFirstStart(len(e.Steps) == 0)
 	case crashsteps.Lag:
 		d.require(d.size > 1, "a second replica")
 		subject = d.inject(nil, "kill:"+d.role(RoleFollower))

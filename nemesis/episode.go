@@ -183,7 +183,7 @@ func (e *episode) runActions(ctx, deadlineCtx context.Context) error {
 		case actInject:
 			e.holdDelivery(ctx, a.step)
 			e.inject(ctx, a.step)
-			e.nemesis.endFirstSuspension()
+			e.nemesis.allowWritesAfter(a.step.planned)
 			e.suspendWrites(a.step)
 		case actSwap:
 			if len(a.step.nodes) > 1 {

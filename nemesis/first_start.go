@@ -3,6 +3,7 @@ package nemesis
 // This file has the situation in which a node starts for the first time. A wipe brings it about.
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/assay-project/assay/harness"
@@ -12,28 +13,51 @@ import (
 // wipeOnlyNode is the fault that renews a cluster of one node. No write precedes it, so it loses nothing.
 const wipeOnlyNode = "wipe:" + RoleAll
 
+// firstStartWipes is the number of wipes before a crash at a step. A node that recovers from the first shows
+// that the second is not why it fails after the crash.
+const firstStartWipes = 2
+
 // PrecedesWrites reports whether a step is injected before clients may write.
 func PrecedesWrites(s harness.Strike) bool {
-	return s.ID == 1 && s.Fault == wipeOnlyNode && crashsteps.IsFirstStart(s.Scenario)
+	return s.ID <= firstStartWipes && s.Fault == wipeOnlyNode && crashsteps.IsFirstStart(s.Scenario)
 }
 
 // arrangeFirstStart is the part of arrange for crashsteps.FirstStart.
-func (d *episodeDraft) arrangeFirstStart() (subject *harness.Strike) {
-	if len(d.Cluster.Nodes()) > 1 {
+func (d *episodeDraft) arrangeFirstStart(isSurvey bool) (subject *harness.Strike) {
+	wipe := func() *harness.Strike {
+		switch {
+		case len(d.Cluster.Nodes()) == 1:
+			return d.inject(nil, wipeOnlyNode)
+		case subject != nil:
+			return d.injectOn(subject, "wipe")
+		}
 		subject = d.inject(nil, "wipe:"+d.role(RoleFollower))
-		d.heal(subject)
 		return subject
 	}
-	d.require(d.template.ID == 0, "a run of its own")
-	d.now = 0
-	d.heal(d.inject(nil, wipeOnlyNode))
-	return nil
+	if len(d.Cluster.Nodes()) == 1 {
+		d.require(d.template.ID == 0, "a run of its own")
+		d.now = 0
+	}
+	d.heal(wipe())
+	if !isSurvey {
+		second := wipe()
+		second.When = d.await(harness.When{Moment: harness.StateRecovered}, decisiveRecoveryTime)
+		d.heal(second)
+	}
+	return subject
 }
 
 // BeforeLoad implements harness.LoadPreparer.
 func (n *Nemesis) BeforeLoad(s harness.Stage) {
 	if len(n.plan.Strikes) > 0 && PrecedesWrites(n.plan.Strikes[0]) {
 		n.allowWrites = sync.OnceFunc(s.SuspendWrites())
+	}
+}
+
+// allowWritesAfter calls endFirstSuspension, unless a later step must precede the writes too.
+func (n *Nemesis) allowWritesAfter(injected harness.Strike) {
+	if !slices.ContainsFunc(n.plan.Strikes, func(s harness.Strike) bool { return s.ID > injected.ID && PrecedesWrites(s) }) {
+		n.endFirstSuspension()
 	}
 }
 

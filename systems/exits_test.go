@@ -16,6 +16,7 @@ import (
 	"github.com/assay-project/assay/harness/target/etcd"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 	"github.com/assay-project/assay/systems"
 	"github.com/assay-project/assay/workloads/log"
 )
@@ -176,6 +177,7 @@ func TestCrashAfterAWipeIsBlamedOnlyWithProof(t *testing.T) {
 			{Status: 2, Panic: rejection},
 			{Status: 1, LastLines: []string{"repaired wal/0.wal", "the member has already been bootstrapped"}},
 			{Status: 1, LastLines: []string{"cannot open /data/intact.db"}},
+			{Status: 1, LastLines: []string{`{"level":"fatal","logger":"raft","msg":"the member was removed"}`}},
 		},
 		judge.ExitInvalid: {
 			{Status: 128 + 7},
@@ -184,13 +186,14 @@ func TestCrashAfterAWipeIsBlamedOnlyWithProof(t *testing.T) {
 			{Status: 2, Panic: "panic: runtime error: index out of range"},
 			{Status: 2, Panic: "panic: open /data/log: bad header"},
 			{Status: 1, LastLines: []string{"0.wal has no header"}},
+			{Status: 1, LastLines: []string{"cannot parse meta.json"}},
 		},
 	} {
 		for _, how := range all {
 			s, torn := exitStory{newScenario(), how}, powerLossEvent
-			torn.DiskStop = &histories.DiskStop{Node: "n1", After: "tear=log"}
+			torn.DiskStop = &histories.DiskStop{Node: "n1", After: "create=meta.json"}
 			torn.Dropped = &histories.Dropped{}
-			for _, path := range []string{"log", "raft", "wal/0.wal"} {
+			for _, path := range []string{"0", "log", "raft", "wal/0.wal"} {
 				torn.Dropped.Files = append(torn.Dropped.Files, histories.DroppedFile{Node: "n1", Path: path, Bytes: 512})
 			}
 			s.during(histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, "n1")
@@ -333,29 +336,86 @@ func TestReferenceBrokerNeverPanics(t *testing.T) {
 	}
 }
 
-// n1 is wiped, crashes at a disk step, and is still down after the recovery.
+// n1 is wiped, crashes at a disk step, and is still unhealthy after the recovery.
 func TestWipeExcusesNoNodeThatALaterCrashMayKeepDown(t *testing.T) {
+	wipe := histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}
+	recovers := func(s exitStory) {
+		s.during(wipe, "n1")
+		s.Did(histories.NewNote(histories.NoteCaughtUp, "n1"))
+	}
+	isReplaced := func(s exitStory) {
+		s.during(wipe, "n1", s.failStart)
+		s.Did(histories.NewNote(histories.NoteCaughtUp, "n1"))
+	}
 	for name, c := range map[string]struct {
-		how  *histories.Exit // nil if the process keeps running
-		want judge.Ruling
+		earlier func(exitStory)
+		how     *histories.Exit // nil if the process keeps running
+		note    string
+		want    judge.Ruling
 	}{
-		"it may wait for its replacement": {nil, judge.Unspecified},
-		"it may reject its disk":          {&histories.Exit{Status: 1}, judge.Unspecified},
-		"it has a memory fault":           {&histories.Exit{Status: 128 + 11}, judge.Forbidden},
+		"it may wait for its replacement":    {nil, nil, histories.NoteAway, judge.Unspecified},
+		"it may lag until its replacement":   {nil, nil, histories.NoteLags, judge.Unspecified},
+		"it may reject its disk":             {nil, &histories.Exit{Status: 1}, histories.NoteAway, judge.Unspecified},
+		"it has a memory fault":              {nil, &histories.Exit{Status: 128 + 11}, histories.NoteAway, judge.Forbidden},
+		"it hangs, unlike after a wipe":      {recovers, nil, histories.NoteAway, judge.Forbidden},
+		"it lags, unlike after a wipe":       {recovers, nil, histories.NoteLags, judge.Forbidden},
+		"it exits, unlike after a wipe":      {recovers, &histories.Exit{Status: 1}, histories.NoteAway, judge.Forbidden},
+		"it had to be replaced after a wipe": {isReplaced, &histories.Exit{Status: 1}, histories.NoteAway, judge.Unspecified},
 	} {
 		s, torn := exitStory{scenario: newScenario()}, powerLossEvent
+		if c.how != nil {
+			s.how = *c.how
+		}
+		if c.earlier != nil {
+			c.earlier(s)
+		}
 		torn.DiskStop = &histories.DiskStop{Node: "n1", After: "tear=db"}
-		s.during(histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, "n1")
+		s.during(wipe, "n1")
 		s.during(torn, "n1")
 		if s.At(7 * time.Second); c.how != nil {
-			s.how = *c.how
 			s.failStart()
 		}
-		away := histories.NewNote(histories.NoteAway, "n1")
-		away.Part = 0
-		s.Did(away)
-		s.Recovered("n1 does not respond")
+		unhealthy := histories.NewNote(c.note, "n1")
+		unhealthy.Part = 0
+		s.Did(unhealthy)
+		s.Recovered("n1 is unhealthy")
 		guarantee, err := etcd.Target().Promise(target.Config{Nodes: 3})
+		require.NoError(t, err)
+		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
+		i := slices.IndexFunc(j.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.Stall })
+		require.GreaterOrEqual(t, i, 0, name)
+		require.Equal(t, c.want, judge.RulingOf(j.Anomalies[i].Permitted, j.Anomalies[i].Doubtful), name)
+	}
+}
+
+// The only node responds after a crash during its first start, but never becomes the leader.
+func TestWipeExcusesNoGroupThatALaterCrashLeftWithoutALeader(t *testing.T) {
+	wipe, atStep := histories.Event{Harm: histories.HarmDisk, Traits: histories.Crashes}, crash
+	atStep.DiskStop = &histories.DiskStop{Node: "n1", After: "rename=term"}
+	for name, c := range map[string]struct {
+		ledAfterAWipe bool
+		crash         histories.Event
+		want          judge.Ruling
+	}{
+		"it led after the preceding wipe": {true, atStep, judge.Forbidden},
+		"it may need to be bootstrapped":  {false, atStep, judge.Unspecified},
+		"the crash was at no disk step":   {false, crash, judge.Allowed},
+	} {
+		s := exitStory{scenario: &scenario{Builder: histtest.New()}}
+		s.Did(histories.NewGroupNote(0, "n1"))
+		if c.ledAfterAWipe {
+			s.during(wipe, "n1")
+			s.Did(histories.NewNote(histories.NoteCaughtUp, "n1"))
+		}
+		s.during(wipe, "n1")
+		s.during(c.crash, "n1")
+		unwell := histories.NewNote(histories.NoteUnwell)
+		unwell.Part = 0
+		s.At(7 * time.Second).Did(unwell)
+		s.Recovered("there is no leader")
+		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget)}, true)
+		require.NoError(t, err)
+		guarantee, err := parsed.Promise(target.Config{Mode: "replication", Nodes: 1, Options: map[string]string{"guarantee": "leader-flushed"}})
 		require.NoError(t, err)
 		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: guarantee})
 		i := slices.IndexFunc(j.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.Stall })

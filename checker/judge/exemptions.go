@@ -82,8 +82,8 @@ var (
 	crashAfterWipe = contract.Definition{
 		Name:    "judge/crash-after-wipe",
 		Classes: []checker.Class{checker.Invariant, checker.Stall},
-		Condition: "a wiped node with peers crashes before it has rejoined, and then fails to start. It has no memory fault or " +
-			"run-time error, and its reason names no file that lost data in the crash",
+		Condition: "a wiped node crashes before it has rejoined, and then does not recover. It has not just recovered from another " +
+			"wipe, has no memory fault or run-time error, and names no file that the crash left incomplete",
 		Reason:      "the crash may have damaged the node, or its peers may have shown it that it must be replaced",
 		Source:      exitDocs,
 		Unspecified: true,

@@ -35,9 +35,9 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		rulings = append(rulings, r)
 	}
 	var applies func(*contract.Permit) bool
-	if followsCrash, isProven := e.FailedAfterWipeAndCrash(); followsCrash {
+	if crash := e.CrashAfterWipe(); crash != nil {
 		applies = f.isNotForWipeOf(e.Node())
-		rulings = append(rulings, onlyIf(!isProven, unspecifiedBy(crashAfterWipe)))
+		rulings = append(rulings, onlyIf(!f.keptNodeDown(crash), unspecifiedBy(crashAfterWipe)))
 	}
 	lostPower := e.Follows(histories.HarmUnsynced)
 	mayHaveStoppedOnErrors := e.Follows(histories.HarmWrites) && !e.IsProgramFault()
@@ -54,6 +54,12 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 		rulings = append(rulings, unspecifiedBy(exitAfterLoss))
 	}
 	return losses.MostLenient(rulings...)
+}
+
+// keptNodeDown reports whether a crash, and not the earlier wipe, is why a node does not respond. A single
+// node cannot learn from another that it must be replaced.
+func (f *runFacts) keptNodeDown(crash *exits.CrashAfterWipe) bool {
+	return crash.IsProven || f.guarantee.SingleNode
 }
 
 // isNotForWipeOf selects the permits that do not begin with a wipe of a node.

@@ -43,7 +43,7 @@ func appliesTo(part int32) func(*contract.Permit) bool {
 // strictestOverPartitions returns the strictest ruling on a group that did not recover, and on each
 // of its partitions that was then offline or under-replicated.
 func (f *runFacts) strictestOverPartitions(c contract.Case) ruling {
-	rulings := []ruling{f.losses.Messages.Decide(checker.Stall, c, nil)}
+	rulings := []ruling{f.decideGroup(c)}
 	for _, p := range f.run.Parts {
 		if f.losses.Group(p.ID) == c.Group && !p.Over.Is() && unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
 			rulings = append(rulings, f.losses.Messages.Decide(checker.Stall, c, appliesTo(p.ID)))
@@ -75,21 +75,39 @@ func (f *runFacts) decideMembers(c contract.Case, notes []histories.Noted, kind 
 	return all
 }
 
-// decideMember withholds the exemption for a wipe from a node that a later crash may keep down. A node that
-// still runs keeps it, because it may be waiting for its replacement, unless the crash was aimed at its disk.
+// decideMember withholds the exemption for a wipe from a node that a later crash may keep unhealthy. A node that
+// still runs keeps it, because it may be waiting for its replacement, unless a crash was aimed at its disk.
 func (f *runFacts) decideMember(c contract.Case, n *histories.Noted) ruling {
 	r := f.losses.Messages.Decide(checker.Stall, c, nil)
-	crash, isProven := exits.CrashAfterWipe(f.run, n.Node(), n.Time)
-	if n.Note != histories.NoteAway || crash == nil || r.Status == losses.Forbidden {
+	crash := exits.FindCrashAfterWipe(f.run, n.Node(), n.Time)
+	if crash == nil || r.Status == losses.Forbidden {
 		return r
 	}
-	wasAimedAtDisk := crash.DiskStop != nil && slices.Contains(crash.DiskStop.Nodes(), n.Node())
-	failedToStart := slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
-		return e.Node() == n.Node() && e.Time > crash.From && e.IsFailedStart()
+	isDown := n.Note == histories.NoteAway
+	failedToStart := isDown && slices.ContainsFunc(f.nodeExits, func(e exits.Exit) bool {
+		return e.Node() == n.Node() && e.Time > crash.Crash.From && e.IsFailedStart()
 	})
-	if !wasAimedAtDisk && !failedToStart {
+	if !crash.WasAimedAtDisk && !failedToStart {
 		return r
 	}
-	despiteWipe := f.losses.Messages.Decide(checker.Stall, c, f.isNotForWipeOf(n.Node()))
-	return losses.MostLenient(despiteWipe, onlyIf(!isProven, unspecifiedBy(crashAfterWipe)))
+	return f.decideDespiteWipe(c, n.Node(), crash.RecoversFromWipes || isDown && f.keptNodeDown(crash))
+}
+
+// decideGroup rules on a group that has no leader, or does not serve. Like decideMember, it withholds the
+// exemption for a wipe if a crash was then aimed at that disk.
+func (f *runFacts) decideGroup(c contract.Case) ruling {
+	r := f.losses.Messages.Decide(checker.Stall, c, nil)
+	for _, node := range f.run.Events.Groups()[c.Group] {
+		if crash := exits.FindCrashAfterWipe(f.run, node, c.Seen); crash != nil && crash.WasAimedAtDisk {
+			r = losses.Strictest(r, f.decideDespiteWipe(c, node, crash.RecoversFromWipes))
+		}
+	}
+	return r
+}
+
+// decideDespiteWipe rules on a stall without the exemption for a node's wipe. Without proof that the
+// wipe is not its cause, the stall is at most unspecified.
+func (f *runFacts) decideDespiteWipe(c contract.Case, node string, isProven bool) ruling {
+	r := f.losses.Messages.Decide(checker.Stall, c, f.isNotForWipeOf(node))
+	return losses.MostLenient(r, onlyIf(!isProven, unspecifiedBy(crashAfterWipe)))
 }

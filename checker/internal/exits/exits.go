@@ -115,7 +115,7 @@ func (e Exit) IsExplainedByDisk() bool {
 			return true
 		}
 	}
-	followsCrash, _ := e.FailedAfterWipeAndCrash()
+	followsCrash := e.CrashAfterWipe() != nil
 	for fault := range e.ownFaults(destroysFlushedData) {
 		isCorrupt := fault.Harm == histories.HarmBits && e.run.Events.BitsOf(fault, e.Node()) >= e.Time
 		isEmpty := fault.Harm == histories.HarmDisk && !e.recoveredFrom(fault) && !followsCrash

@@ -24,3 +24,10 @@ func TestRealEtcdLosesWritesOnlyWithoutFsync(t *testing.T) {
 	sys.Spec.Nodes = 3
 	require.Equal(t, judge.ExitValid, sys.Run(nil).Exit)
 }
+
+// This is etcd's issue 16596.
+func TestRealEtcdCannotStartAfterATornFirstStart(t *testing.T) {
+	sys := realtest.Optional(t, etcd.Target())
+	sys.Spec.Nodes, sys.Spec.Nemesis = 1, []string{"swarm/crash@first-start@tear=data/member/snap/db"}
+	require.Contains(t, sys.RequireViolation(), "a torn write to data/member/snap/db")
+}

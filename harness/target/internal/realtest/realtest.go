@@ -79,6 +79,12 @@ func (s *System) Run(options map[string]string) judge.Summary {
 	return assaytest.Run(s.t, spec, assaytest.With(s.catalog), assaytest.AllowPermitted()).Summary
 }
 
+// RequireViolation runs the spec, which must be INVALID, and returns the cause of its first incident.
+func (s *System) RequireViolation() string {
+	s.t.Helper()
+	return assaytest.Run(s.t, s.Spec, assaytest.With(s.catalog), assaytest.ExpectInvalid()).Summary.Incidents[0].Cause.Text
+}
+
 // RequireAllowedAnomaly requires that a run shows an anomaly of the given class that the guarantee
 // allows. It makes several attempts, because a simulated power loss keeps a random amount of data,
 // which may be all of it.
