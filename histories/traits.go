@@ -48,7 +48,7 @@ const (
 	SelectsClients   // only requests of clients, or their responses, are affected
 	ReordersRequests // a client's request may reach the broker after its later requests
 
-	FailsSyncs // the disk fails every sync; the node may exit, so Unclassified can apply too
+	FailsSyncs // the disk fails syncs; the node may exit, so Unclassified can apply too
 
 	allTraits = 1<<iota - 1
 )

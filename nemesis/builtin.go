@@ -86,7 +86,10 @@ func diskKinds() []Kind {
 			Build: newCorrupt,
 		},
 		{
-			Info:   Info{Name: "fsync", Moments: rare, Kind: Lasting, Roles: Roles(), Doc: "fail every fsync"},
+			Info: Info{
+				Name: "fsync", Moments: rare, Kind: Lasting, Roles: Roles(), Shapes: []string{variantEvery, variantPages},
+				Doc: "fail every fsync, or those that cover several pages",
+			},
 			Traits: histories.FailsSyncs,
 			Harm:   histories.HarmWrites,
 			Build:  newFsync,

@@ -92,7 +92,7 @@ func (c *composer) injectOnNodesOf(earlier *draftStep, k *Kind, when *harness.Wh
 func (c *composer) randomVariant(fault string, k *Kind, except ...string) string {
 	all := []string{fault}
 	for _, variant := range without(k.Shapes[min(1, len(k.Shapes)):],
-		append(except, variantFlush, variantElection, variantBackup, variantBridge)...) {
+		append(except, variantFlush, variantElection, variantBackup, variantBridge, variantPages)...) {
 		for _, text := range []string{fault + "/" + variant, fault + "/" + variant + "/" + withClients} {
 			if c.allows(text) {
 				all = append(all, text)

@@ -72,11 +72,9 @@ func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode,
 	if err != nil {
 		return plan, nil, err
 	}
-	if !hasCapability[harness.Membership](cfg.Cluster) || hasCapability[harness.Simulator](cfg.Cluster) {
-		selected = slices.DeleteFunc(selected, func(d decisiveDefinition) bool {
-			return d.changesMembers && !slices.Contains(cfg.Selected, Swarm+"/"+d.name)
-		})
-	}
+	selected = slices.DeleteFunc(selected, func(d decisiveDefinition) bool {
+		return d.appliesTo != nil && !d.appliesTo(cfg.Cluster) && !slices.Contains(cfg.Selected, Swarm+"/"+d.name)
+	})
 	if hasCapability[harness.Simulator](cfg.Cluster) {
 		plan.Hardware, plan.Scans = randomHardware(cfg.SwarmConfig), true
 	}

@@ -17,11 +17,15 @@ type decisiveDefinition struct {
 	name, why string
 	write     func(*episodeDraft)
 	isFinal   bool
-	// changesMembers means that SwarmDecisive includes it only if real nodes can be removed and added.
-	changesMembers bool
+	// appliesTo, if set, selects the clusters for which SwarmDecisive includes it.
+	appliesTo func(harness.Cluster) bool
 	// needs has the states without which the episode does not test its purpose. If an optional wait for one of them
 	// expires, the remaining steps may still reveal a bug, but the episode has not taken place.
 	needs []harness.Moment
+}
+
+func changesRealMembers(c harness.Cluster) bool {
+	return hasCapability[harness.Membership](c) && !hasCapability[harness.Simulator](c)
 }
 
 // needsState reports whether a scenario is a decisive episode that must reach a state.
@@ -68,11 +72,15 @@ func decisiveDefinitions() []decisiveDefinition {
 			why: "A leader crashes again just after it has recovered its log.",
 		},
 		{
-			name: "removed-leader", write: (*episodeDraft).removeLeader, changesMembers: true,
+			name: "write-after-failed-sync", write: (*episodeDraft).writeAfterFailedSyncs, isFinal: true, appliesTo: hasCapability[pageSyncFailer],
+			why: "A sync fails on each node in turn, clients write after the recovery, and all nodes lose power.",
+		},
+		{
+			name: "removed-leader", write: (*episodeDraft).removeLeader, appliesTo: changesRealMembers,
 			why: "The leader is removed from its group, misses writes, and is added back with its data.",
 		},
 		{
-			name: "replaced-follower", write: (*episodeDraft).replaceFollower, changesMembers: true, isFinal: true,
+			name: "replaced-follower", write: (*episodeDraft).replaceFollower, appliesTo: changesRealMembers, isFinal: true,
 			why: "A follower is removed and added back with an empty disk, and then all nodes crash.",
 		},
 		{
@@ -217,6 +225,25 @@ func (d *episodeDraft) failSyncs() {
 	d.heal(failed)
 	d.now += writeTime / 3
 	crashed := d.inject(nil, d.crash+":"+d.widestRole())
+	d.now += briefDowntime
+	d.heal(crashed)
+}
+
+// writeAfterFailedSyncs finds a server that appends after the pages of a failed sync, which only the page cache has,
+// even after a restart. The nodes take turns, because a leader whose sync fails may send its followers nothing.
+func (d *episodeDraft) writeAfterFailedSyncs() {
+	d.require(d.crash == "power", "a power loss that the guarantee covers")
+	var recovered *harness.When
+	for range d.size {
+		failed := d.inject(d.steps, "fsync:"+RoleOne+"/"+variantPages)
+		failed.When = recovered
+		d.now += writeTime
+		d.heal(failed)
+		d.heal(d.injectOn(failed, "kill")) // a server may reject writes until it is restarted
+		recovered = d.await(harness.When{Moment: harness.StateRecovered, Later: rewriteTime}, decisiveRecoveryTime)
+	}
+	crashed := d.inject(nil, d.crash+":"+d.widestRole())
+	crashed.When = recovered
 	d.now += briefDowntime
 	d.heal(crashed)
 }

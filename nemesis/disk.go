@@ -62,8 +62,18 @@ func newDiskErrorFault[T any](s Spec, n *Nodes, capability string, makeFailDisk 
 
 const diskCapability = "inject disk errors"
 
-// newFsync returns the fault that fails every fsync.
+// pageSyncFailer is a cluster whose disks can fail only the syncs of several pages.
+type pageSyncFailer interface {
+	FailMultiPageSync(ctx context.Context, n harness.NodeID) (harness.Undo, error)
+}
+
+// newFsync returns the fault that fails fsync.
 func newFsync(s Spec, n *Nodes) harness.Fault {
+	if s.Shape == variantPages {
+		return newDiskErrorFault(s, n, "fail the syncs of several pages", func(d pageSyncFailer, _ harness.Strike) failDiskFunc {
+			return d.FailMultiPageSync
+		})
+	}
 	return newDiskErrorFault(s, n, diskCapability, func(d harness.Disks, _ harness.Strike) failDiskFunc { return d.FailSync })
 }
 

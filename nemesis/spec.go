@@ -63,6 +63,12 @@ const (
 	variantWriting = "writing" // in the middle of a write to its disk
 )
 
+// Variants of the fsync fault.
+const (
+	variantEvery = "every" // each fsync fails
+	variantPages = "pages" // only an fsync of several pages fails
+)
+
 // Variants of the slowdisk fault.
 const (
 	variantLate = "late" // each fsync is delayed

@@ -48,7 +48,7 @@ func TestDocker(t *testing.T) {
 	}
 }
 
-// run must state no time or workload, and no faults but crash steps: those are what the table tests. The
+// run must state no time or workload, and no faults but the episodes of a hunt: those are what the table tests. The
 // -parallel flag of go test limits how many rows run at once.
 func (r row) run(t *testing.T, env string) {
 	t.Parallel()

@@ -22,18 +22,23 @@ const (
 
 const tornFirstStart = "swarm/crash@first-start@tear=header"
 
+const writeAfterFailedSync = "swarm/write-after-failed-sync"
+
 // row is one test. testdata/server/variants.go describes the variants.
 type row struct {
 	target, variant string
 	classes         []checker.Class // a bug must cause an anomaly of one of these; nil for a correct server
-	nemesis         string          // replaces the standard test, for a bug that needs a crash step
+	nemesis         string          // replaces the standard test, for a bug that needs another episode
 	withoutStatus   bool            // the client has no Status
 	inDocker        bool            // the row runs in Docker too
 }
 
 func (r row) name() string {
-	if r.withoutStatus {
+	switch {
+	case r.withoutStatus:
 		return r.target + "/" + r.variant + "-without-status"
+	case r.nemesis == writeAfterFailedSync:
+		return r.target + "/" + r.variant + "-after-failed-sync"
 	}
 	return r.target + "/" + r.variant
 }
@@ -56,6 +61,7 @@ func correctRows() []row {
 		{target: bufferedQueue, variant: "flushes-at-shutdown"},
 		{target: behindScript, variant: "flushes-at-shutdown"},
 		{target: oneNode, variant: "repairs-header", nemesis: tornFirstStart},
+		{target: threeNodes, variant: "plain", nemesis: writeAfterFailedSync},
 	}
 	for _, target := range []string{oneNode, threeNodes} {
 		rows = append(rows, row{target: target, variant: "plain", withoutStatus: true})
@@ -100,6 +106,7 @@ func bugRows() []row {
 		{target: oneNode, variant: "drops-last-record", classes: lost},
 		{target: oneNode, variant: "rejects-torn-tail", classes: down},
 		{target: oneNode, variant: "trusts-header", classes: down, nemesis: "swarm/crash-steps"},
+		{target: threeNodes, variant: "trusts-page-cache", classes: slices.Concat(lost, down), nemesis: writeAfterFailedSync},
 		{target: oneNode, variant: "replay-skips-cas", classes: wrongValue},
 
 		// Replication and elections.

@@ -119,6 +119,13 @@ func TestDurabilityUnderExt4AndPOSIX(t *testing.T) {
 			require.NoError(t, d.sync(f))
 			require.Equal(t, Counters{FailedSyncs: 1}, d.Counters())
 		}, files{"f": "old\x00\x00"}, files{"f": "old\x00\x00"}},
+		"an fsync of one page, while those of several fail": {func(t *testing.T, d *Disk, f *inode) {
+			d.SetFaults(Faults{FailMultiPageSync: true})
+			require.NoError(t, errors.Join(d.write(f, []byte("new"), 0), d.sync(f)))
+			g := newFile(t, d, "g", string(make([]byte, pageSize+1)))
+			require.ErrorIs(t, d.sync(g), syscall.EIO)
+			require.Equal(t, Counters{FailedSyncs: 1}, d.Counters())
+		}, files{"f": "new"}, files{"f": "new"}},
 		"no fsync after truncation and extension": {func(t *testing.T, d *Disk, f *inode) {
 			require.NoError(t, errors.Join(d.truncate(f, 0), d.truncate(f, 2), d.sync(d.root)))
 		}, files{"f": "\x00\x00"}, files{"f": "old"}},

@@ -121,7 +121,7 @@ func (d *Disk) isHostError(errno syscall.Errno) bool {
 	case syscall.ENOSPC:
 		return !d.faults.Full
 	case syscall.EIO:
-		return !d.faults.FailSync && !d.isPoweredOff()
+		return !d.faults.FailSync && !d.faults.FailMultiPageSync && !d.isPoweredOff()
 	case syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EROFS:
 		return true
 	default:

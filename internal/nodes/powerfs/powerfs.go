@@ -61,6 +61,9 @@ type Faults struct {
 	// FailSync makes every sync fail with EIO. As on Linux, its pages then count as clean: no later
 	// sync makes them durable, unless they are written again.
 	FailSync bool
+	// FailMultiPageSync is like FailSync, for the syncs of several pages of one file. The next append writes
+	// the last of those pages again, so only such a failure leaves a hole in a log.
+	FailMultiPageSync bool `json:",omitzero"`
 	// Full simulates a disk without free space. A write stops at a hole or after the file's last
 	// sector, and fails with ENOSPC if it has written nothing. Writes to mapped files succeed.
 	Full bool

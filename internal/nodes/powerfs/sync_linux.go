@@ -3,6 +3,7 @@
 package powerfs
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"syscall"
 	"time"
@@ -36,7 +37,7 @@ func (d *Disk) sync(n *inode) error { return d.flush(n, syncCall{}) }
 func (d *Disk) flush(n *inode, call syncCall) error {
 	delay := d.chooseDelay(1)
 	overlap := delay / overlapDivisor
-	if d.faults.FailSync {
+	if d.failsSync(n, call) {
 		overlap = 0
 	}
 	d.sleep(delay - overlap)
@@ -55,8 +56,8 @@ func (d *Disk) persist(n *inode, call syncCall) error {
 		return syscall.EIO
 	}
 	defer d.traceCommittedNames(d.uncommittedNames())
-	flushPages := d.writeBackPages
-	if d.faults.FailSync {
+	flushPages, fails := d.writeBackPages, d.failsSync(n, call)
+	if fails {
 		flushPages = d.failPages
 	}
 	switch {
@@ -70,7 +71,7 @@ func (d *Disk) persist(n *inode, call syncCall) error {
 		flushPages(n, allPages)
 	}
 	switch {
-	case d.faults.FailSync:
+	case fails:
 		d.counters.FailedSyncs++
 		return syscall.EIO
 	case n == nil || !d.opts.POSIX && !call.dataOnly:
@@ -81,6 +82,19 @@ func (d *Disk) persist(n *inode, call syncCall) error {
 		}
 	}
 	return nil
+}
+
+// failsSync reports whether a fault makes a sync fail now.
+func (d *Disk) failsSync(n *inode, call syncCall) bool {
+	if d.faults.FailSync || !d.faults.FailMultiPageSync {
+		return d.faults.FailSync
+	}
+	for file := range d.dirtyFiles {
+		if isCovered := n == nil || n == file; isCovered && len(file.dirty.within(cmp.Or(call.only, allPages))) > 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // chooseDelay returns a slow disk's sync delay divided by divisor, and counts it.

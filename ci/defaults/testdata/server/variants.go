@@ -63,6 +63,7 @@ var (
 	lateGroupCommit  = flag.Bool("late-group-commit", false, "credits a sync with the writes that completed during it")
 	ignoresSyncError = flag.Bool("ignores-failed-sync", false, "only logs a failed sync")
 	retriesSync      = flag.Bool("retries-failed-sync", false, "like -aligned, but trusts the retry of a failed sync")
+	trustsPageCache  = flag.Bool("trusts-page-cache", false, "syncs the records that it recovers without writing them again")
 	segfaults        = flag.Bool("segfault-on-disk-error", false, "dies of SIGSEGV while it handles a disk error")
 
 	startsEmpty  = flag.Bool("starts-empty", false, "truncates its log when it opens it")

@@ -86,6 +86,9 @@ func (w *wal) readCommitted() ([]byte, error) {
 // alone would not do: after a failed one, Linux keeps pages readable that it never writes again.
 func (w *wal) rewrite(records []byte) error {
 	w.size = int64(len(records))
+	if *trustsPageCache {
+		records = nil
+	}
 	if _, err := w.file.WriteAt(records, 0); err != nil {
 		return err
 	}

@@ -73,6 +73,7 @@ func (d *Disks) ActiveFaults(n harness.NodeID) (combined powerfs.Faults) {
 	defer d.mu.Unlock()
 	for _, f := range d.stateOf(n).activeFaults {
 		combined.FailSync, combined.Full = combined.FailSync || f.FailSync, combined.Full || f.Full
+		combined.FailMultiPageSync = combined.FailMultiPageSync || f.FailMultiPageSync
 		if f.StopAt.Op != "" {
 			combined.StopAt, combined.WriteRounds = f.StopAt, f.WriteRounds
 		}
@@ -117,7 +118,16 @@ func (d *Disks) injectSustained(ctx context.Context, n harness.NodeID, f powerfs
 // FailSync makes every fsync on a node's disk fail until the fault is healed. It implements
 // harness.Disks.
 func (d *Disks) FailSync(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
-	return d.injectSustained(ctx, n, powerfs.Faults{FailSync: true}, func(before, after powerfs.Counters) harness.Effect {
+	return d.failSyncs(ctx, n, powerfs.Faults{FailSync: true})
+}
+
+// FailMultiPageSync is like FailSync, but a sync of at most one page succeeds.
+func (d *Disks) FailMultiPageSync(ctx context.Context, n harness.NodeID) (harness.Undo, error) {
+	return d.failSyncs(ctx, n, powerfs.Faults{FailMultiPageSync: true})
+}
+
+func (d *Disks) failSyncs(ctx context.Context, n harness.NodeID, f powerfs.Faults) (harness.Undo, error) {
+	return d.injectSustained(ctx, n, f, func(before, after powerfs.Counters) harness.Effect {
 		failed := after.FailedSyncs - before.FailedSyncs
 		return harness.Effect{Count: failed, Text: fmt.Sprintf("%s of %s failed", text.Count(failed, "sync"), n)}
 	})
