@@ -51,6 +51,8 @@ type Start struct {
 	Dirs map[string]string
 	// Files are written before the start, by their paths in Root.
 	Files map[string][]byte
+	// Writable has the host's directories in which a node outside a container may write.
+	Writable []string
 
 	Command, Env []string
 	UID, GID     int

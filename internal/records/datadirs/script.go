@@ -12,24 +12,59 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// scriptFormat gives the server the paths and the address that it had, because its files may name them. A
-// separate network also keeps it from the host's ports, and from any machine that has a peer's address.
+// scriptFormat confines the server as assay does, because its launch script was only ever run that way. It gives
+// the server the paths and the address that it had, because its files may name them.
+//
+// The outer shell stays, because unshare ignores SIGINT and SIGTERM while it waits. The inner one stays as PID 1,
+// which gets no signal without a handler. A new user namespace keeps the server from undoing the mounts.
 const scriptFormat = `#!/bin/sh
 # Starts the server of %[1]s on the directories beside this script, which it will change. It gets the paths,
-# host name and address that it had, in Linux namespaces without a network. That needs unshare and ip,
-# but not root. To run a client there: nsenter --target SERVER_PID --user --net --preserve-credentials
+# host name and address that it had. Linux namespaces keep it from changing your other files, and from
+# your processes and network. That needs util-linux and ip, but not root. Ctrl-C kills it. To run a client:
+#   nsenter --target "$(pgrep -nf 'start.sh inside')" --user --net --preserve-credentials
 set -eu
 cd "$(dirname "$0")"
-[ "${1-}" = inside ] || exec unshare --map-root-user --mount --net --uts sh ./start.sh inside
+if [ "$$ ${1-}" != '1 inside' ]; then
+  setpriv --pdeathsig KILL unshare --map-root-user --mount --net --uts --ipc --pid --kill-child --mount-proc \
+    sh ./start.sh inside &
+  wait $!
+  exit
+fi
 mkdir -p %[2]s
-%[10]smount --bind hosts /etc/hosts
-mount -t tmpfs tmpfs /run
+%[10]shostname %[1]s
+(PATH=$PATH:/usr/sbin:/sbin && ip link set lo up && ip address add %[4]s dev lo)
+echo 30000 >/proc/sys/kernel/ns_last_pid || true # a saved PID file must not name a new process
+
+# Make every reachable mount read-only, and disable all other devices than these.
+remount() { mount --no-mtab --options-source mtab -o "remount,bind,$1" "$2"; }
+for file in /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty /proc/sys*; do
+  mount --no-mtab --bind "$file" "$file"
+done
+mounts=$(findmnt --raw --noheadings --output TARGET)
+printf '%%s\n' "$mounts" | while read -r escaped; do
+  dir=$(env printf %%b "$escaped")
+  if mountpoint -q "$dir"; then remount ro "$dir"; fi
+done
+remount nodev /dev
+remount rw /proc
+
+mount --no-mtab -t tmpfs tmpfs /run
 mkdir -p %[3]s
 mount --no-canonicalize --bind . %[3]s
-hostname %[1]s
-(PATH=$PATH:/usr/sbin:/sbin && ip link set lo up && ip address add %[4]s dev lo)
+remount rw %[3]s
+mount --bind %[3]s/hosts /etc/hosts
+
+# These directories show your files, but changes stay in memory. Without overlayfs, links lead to the files.
+for dir in %[11]s; do
+  [ -d "$dir" ] || continue
+  layers=$(mktemp -d -p /run) && mkdir "$layers/host" "$layers/changes" "$layers/work"
+  mount --rbind "$dir" "$layers/host"
+  mount -t overlay -o "lowerdir=$layers/host,upperdir=$layers/changes,workdir=$layers/work,userxattr" overlay "$dir" 2>/dev/null ||
+    { mount -t tmpfs tmpfs "$dir" && find "$layers/host" -mindepth 1 -maxdepth 1 -exec ln -s -t "$dir" {} +; }
+done
+
 cd %[5]s
-%[6]sexec unshare --map-user=%[7]d --map-group=%[8]d env \
+%[6]sunshare --map-user=%[7]d --map-group=%[8]d env --default-signal --unset TMPDIR \
   %[9]s
 `
 
@@ -60,7 +95,7 @@ func (a *archive) addScript() error {
 	}
 	script := fmt.Sprintf(scriptFormat, shellWords(s.Node), shellWords(slices.Sorted(maps.Keys(s.Dirs))...), shellWords(s.Root),
 		shellWords(s.Hosts[s.Node]), shellWords(s.WorkDir), a.warnings(), s.UID, s.GID, shellWords(slices.Concat(env, command)...),
-		strings.Join(a.extensions, ""))
+		strings.Join(a.extensions, ""), shellWords(append([]string{"/tmp", "/dev/shm"}, s.Writable...)...))
 	return errors.Join(a.addText("hosts", a.hostsFile()), a.addText("start.sh", script))
 }
 
