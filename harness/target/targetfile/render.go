@@ -15,6 +15,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 	"github.com/assay-project/assay/harness/target/internal/operator"
 	"github.com/assay-project/assay/internal/files/usertemplate"
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 // renderer renders the templates of one node, and keeps the first error.
@@ -22,6 +23,9 @@ type renderer struct {
 	values   map[string]any
 	expander *usertemplate.Expander
 	err      error
+
+	secrets   *secret.Set       // may be nil
+	variables map[string]string // those that the latest template has read; empty without secrets
 }
 
 func (c *cluster) newRenderer(id harness.NodeID, start operator.Start, data, config string) *renderer {
@@ -45,16 +49,31 @@ func (c *cluster) newRenderer(id harness.NodeID, start operator.Start, data, con
 	if c.Version.text != "" {
 		v["version"] = c.config.ForNode(id).Options[target.OptVersion]
 	}
-	expander := newExpander()
+	r := &renderer{values: v, expander: newExpander()}
 	if secrets := c.config.Secrets; secrets != nil {
 		secrets.Add(c.secret)
-		expander.Funcs["env"] = func(name string) (string, error) {
-			value, err := lookupEnv(name)
-			secrets.Add(value)
-			return value, err
-		}
+		r.reportVariablesTo(secrets)
 	}
-	return &renderer{values: v, expander: expander}
+	return r
+}
+
+// reportVariablesTo makes a secret of each environment variable that a template reads.
+func (r *renderer) reportVariablesTo(secrets *secret.Set) {
+	r.secrets, r.variables = secrets, make(map[string]string)
+	r.expander.Funcs["env"] = func(name string) (string, error) {
+		value, err := lookupEnv(name)
+		secrets.AddVariable(name, value)
+		r.variables[name] = value
+		return value, err
+	}
+}
+
+// track returns the words or the file that the latest template has produced, and records which variables are in them.
+func (r *renderer) track(rendered ...string) []string {
+	for name, value := range r.variables {
+		r.secrets.AddVariable(name, value, rendered...)
+	}
+	return rendered
 }
 
 // nodeValues returns the template values that identify a node.
@@ -82,6 +101,7 @@ func (r *renderer) render(s scalar) string {
 	if r.err != nil {
 		return ""
 	}
+	clear(r.variables)
 	out, err := r.expander.Expand("value", s.text, r.values)
 	if err != nil {
 		message := err.Error()
@@ -109,13 +129,13 @@ func (r *renderer) args(c command) (all []string) {
 	for _, arg := range c.args {
 		text := r.render(arg)
 		if !c.split {
-			all = append(all, text)
+			all = append(all, r.track(text)...)
 			continue
 		}
 		if strings.ContainsAny(text, `"'`) && r.err == nil {
 			r.err = arg.errorf("no shell interprets the quotes in this command: write it as a list of arguments")
 		}
-		all = append(all, strings.Fields(text)...)
+		all = append(all, r.track(strings.Fields(text)...)...)
 	}
 	return all
 }
@@ -129,7 +149,7 @@ func (r *renderer) command(c command) []string {
 
 func (r *renderer) env(variables map[string]scalar) (all []string) {
 	for _, name := range sortedKeys(variables) {
-		all = append(all, name+"="+r.render(variables[name]))
+		all = append(all, r.track(name+"="+r.render(variables[name]))...)
 	}
 	return all
 }
@@ -137,7 +157,9 @@ func (r *renderer) env(variables map[string]scalar) (all []string) {
 func (r *renderer) files(templates map[string]scalar, dir string) map[string][]byte {
 	all := make(map[string][]byte)
 	for _, name := range sortedKeys(templates) {
-		all[path.Join(dir, name)] = []byte(r.render(templates[name]))
+		content := r.render(templates[name])
+		r.track(content)
+		all[path.Join(dir, name)] = []byte(content)
 	}
 	return all
 }

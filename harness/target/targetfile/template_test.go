@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/internal/output/secret"
 )
 
 func testRenderer() *renderer {
@@ -31,6 +33,21 @@ func TestTemplates(t *testing.T) {
 		require.NoError(t, r.err, c.text)
 		require.Equal(t, c.want, got, c.text)
 	}
+}
+
+func TestShortVariableIsASecretOnlyWhereATemplatePutIt(t *testing.T) {
+	t.Setenv("PIN", "2")
+	r, secrets := testRenderer(), new(secret.Set)
+	r.reportVariablesTo(secrets)
+	words := r.env(map[string]scalar{"CODE": {text: `{{env "PIN"}}`}, "ID": {text: "{{.id}}"}})
+	words = append(words, r.args(command{args: []scalar{{text: `{{.id}} --pin={{env "PIN"}}`}}, split: true})[1])
+	for i, want := range []string{`CODE="${PIN:?}"`, "ID=2", `--pin="${PIN:?}"`} {
+		quoted, _ := secrets.ScriptWord(words[i])
+		require.Equal(t, want, quoted)
+	}
+	files := r.files(map[string]scalar{"a": {text: `cookie {{env "PIN"}}, port 2379`}, "b": {text: "id {{.id}}"}}, ".")
+	require.Equal(t, "cookie *, port 2379", secrets.MaskRendered(string(files["a"])))
+	require.Equal(t, "id 2", secrets.MaskRendered(string(files["b"])))
 }
 
 func TestTemplateErrorsIncludeLocation(t *testing.T) {

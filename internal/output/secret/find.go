@@ -22,12 +22,13 @@ const (
 
 // The parts of the patterns. A zero byte separates the words of a command that no shell splits.
 const (
-	blanks    = `[ \t]+`
-	quoted    = `"((?:[^"\\\n\x00]|\\.)+)"|'([^'\n\x00]+)'|\\"([^"\n\x00]+)\\"`
-	bare      = `([^\s\x00"'=\\][^\s\x00"']*)`
-	value     = `(?:` + quoted + `|` + bare + `)`
-	nextWord  = `(?:\x00([^\x00-][^\x00]*)|` + blanks + `(?:` + quoted + `|([^\s\x00"'-][^\s\x00"']*)))`
-	untilFlag = `(?:[ \t\x00][^|;&\n]*?)?[ \t\x00]` // from a program's name to one of its flags
+	blanks      = `[ \t]+`
+	quoted      = `"((?:[^"\\\n\x00]|\\.)+)"|'([^'\n\x00]+)'|\\"([^"\n\x00]+)\\"`
+	bare        = `([^\s\x00"'=\\][^\s\x00"']*)`
+	value       = `(?:` + quoted + `|` + bare + `)`
+	nextWord    = `(?:\x00([^\x00-][^\x00]*)|` + blanks + `(?:` + quoted + `|([^\s\x00"'-][^\s\x00"']*)))`
+	pemKeyStart = `-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----`
+	untilFlag   = `(?:[ \t\x00][^|;&\n]*?)?[ \t\x00]` // from a program's name to one of its flags
 )
 
 func lazyPatterns(patterns ...string) func() []*regexp.Regexp {
@@ -55,7 +56,7 @@ var (
 	)
 	// exactPatterns capture exactly a secret.
 	exactPatterns = lazyPatterns(
-		`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----.+?-----END [A-Z ]+-----)`,
+		`(?s)(`+pemKeyStart+`.+?-----END [A-Z ]+-----)`,
 		`\buser_\w+="([^"\n\x00]+)"`,                         // JAAS
 		`\b(?:nats|tls|rediss?|https?)://([^\s\x00/:@"']+)@`, // the user name is a token
 		`(?:^|[\s\x00="'])[\w.@-]+:([^\s\x00/"][^\s\x00"]*?)@(?:tcp\(|unix\(|/)`,

@@ -27,7 +27,7 @@ var diagnostic = lazyPattern(`(?:: )?(?:panic|fatal error|SIG(?:SEGV|ABRT|ILL|FP
 func (k secrets) occurrences(text []byte) (all []span) {
 	for _, secret := range k.values {
 		for _, found := range positions(text, secret) {
-			if len(secret) >= minDistinctBytes || isInPasswordPosition(text, found) {
+			if len(secret) >= minDistinctBytes || k.isInPasswordPosition(text, found) {
 				all = append(all, found)
 			}
 		}
@@ -70,7 +70,7 @@ func (k secrets) mask(text []byte) []span {
 	return all
 }
 
-func isInPasswordPosition(text []byte, s span) bool {
+func (k secrets) isInPasswordPosition(text []byte, s span) bool {
 	if s.from == 0 {
 		return false
 	}
@@ -85,7 +85,8 @@ func isInPasswordPosition(text []byte, s span) bool {
 	if !isWholeValue {
 		return false
 	}
-	return IsName(string(bytes.TrimRight(text[max(0, s.from-contextBytes):s.from], "=: \"'\\")))
+	label := string(bytes.TrimRight(text[max(0, s.from-contextBytes):s.from], "=: \"'\\"))
+	return IsName(label) || k.endsWithNameOf(label, string(text[s.from:s.to]))
 }
 
 func overwrite(secret []byte) {

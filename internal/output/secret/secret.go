@@ -4,7 +4,8 @@
 // secret becomes a placeholder like $ASSAY_SECRET_DSN (placeholder.go). assay works with that text, and
 // reveals the value only to the code that needs it. In a rerun, the value comes from the environment
 // variable. In text from other programs, such as errors and logs, the known secrets are overwritten
-// with asterisks (mask.go, logs.go).
+// with asterisks (mask.go, logs.go). A saved data directory also hides private keys (private_keys.go) and
+// the values that templates take from the environment (variables.go).
 //
 // Never redact a whole JSON document or history: a password can also be a number or a field's name.
 package secret
@@ -30,8 +31,9 @@ type Set struct {
 
 // secrets is the content of a Set. Its slices are replaced, never changed in place.
 type secrets struct {
-	values []string // the longest first
-	logins []string // NAME:PASSWORD, in which even a short password is recognized
+	values    []string   // the longest first
+	logins    []string   // NAME:PASSWORD, in which even a short password is recognized
+	variables []variable // their values are also in values
 }
 
 // Clone returns an independent copy. The copy of nil is empty.

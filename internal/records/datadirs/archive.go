@@ -54,7 +54,7 @@ func (c *Copy) WriteArchive(w io.Writer, secrets *secret.Set) error {
 
 // mask returns a text without secrets. where names it for the list of changes.
 func (a *archive) mask(where, text string) string {
-	masked := a.secrets.Mask(text)
+	masked := a.secrets.MaskRendered(text)
 	if masked != text {
 		a.noteMasked(where)
 	}
@@ -97,7 +97,7 @@ func (a *archive) addEntry(e entry) error {
 	original, saved := crc32.NewIEEE(), crc32.NewIEEE()
 	end, position := int64(0), e.position
 	for _, x := range e.extents {
-		masker := a.secrets.Writer(io.MultiWriter(a.out, saved))
+		masker := a.secrets.FileWriter(io.MultiWriter(a.out, saved))
 		holeErr := a.addZeros(x.offset - end)
 		_, err := io.Copy(io.MultiWriter(original, masker), io.NewSectionReader(a.content, position, x.length))
 		if err := errors.Join(holeErr, err, masker.Flush()); err != nil {

@@ -169,3 +169,24 @@ func TestCopyFromAContainer(t *testing.T) {
 	}
 	require.Equal(t, 2, streams, "a directory that was too large delays no further restart")
 }
+
+func TestArchiveHasNoPrivateKeysOrVariables(t *testing.T) {
+	const key = "-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----\n"
+	secrets, s := new(secret.Set), NewStore(t.TempDir())
+	defer s.Close()
+	secrets.AddVariable("PIN", "q7zx", "CODE=q7zx", "cookie q7zx")
+	secrets.AddVariable("IMAGE", "private/db:1")
+	for _, image := range []string{"", "private/db:1"} {
+		start, _ := startWith(t, map[string]string{"tls.key": key})
+		start.Files = map[string][]byte{"config/tls.key": []byte(key), "config/server.conf": []byte("cookie q7zx")}
+		start.Image, start.Command, start.Env = image, []string{"server", key}, []string{"CODE=q7zx"}
+
+		files := unpack(t, s.Add(start), secrets)
+		for name, content := range files {
+			require.NotRegexp(t, "MC4CAQAw|q7zx|private/db", content, name)
+		}
+		require.Contains(t, files["start.sh"], "asterisks replace a secret in data/tls.key")
+		require.Contains(t, files["start.sh"], ` CODE="${PIN:?}" `)
+		require.Equal(t, image != "", strings.Contains(files["start.sh"], `--entrypoint server "${IMAGE:?}" `))
+	}
+}

@@ -89,19 +89,20 @@ COPYFILE_DISABLE=1 tar --no-xattrs --numeric-owner $owner -cf - %[6]s | docker c
 // addScript adds start.sh, and the files that it needs.
 func (a *archive) addScript() error {
 	s := &a.start
-	env, command := a.maskWords(s.Env), a.maskWords(s.Command)
+	env, command := a.commandWords(s.Env...), a.commandWords(s.Command...)
 	if s.Image != "" {
 		return a.addText("start.sh", a.containerScript(env, command))
 	}
 	script := fmt.Sprintf(scriptFormat, shellWords(s.Node), shellWords(slices.Sorted(maps.Keys(s.Dirs))...), shellWords(s.Root),
-		shellWords(s.Hosts[s.Node]), shellWords(s.WorkDir), a.warnings(), s.UID, s.GID, shellWords(slices.Concat(env, command)...),
+		shellWords(s.Hosts[s.Node]), shellWords(s.WorkDir), a.warnings(), s.UID, s.GID, strings.Join(slices.Concat(env, command), " "),
 		strings.Join(a.extensions, ""), shellWords(append([]string{"/tmp", "/dev/shm"}, s.Writable...)...))
 	return errors.Join(a.addText("hosts", a.hostsFile()), a.addText("start.sh", script))
 }
 
+// containerScript takes the results of commandWords.
 func (a *archive) containerScript(env, command []string) string {
 	s := &a.start
-	image, dirs := a.mask("the command", s.Image), slices.Sorted(maps.Keys(s.Dirs))
+	image, dirs := a.commandWords(s.Image)[0], slices.Sorted(maps.Keys(s.Dirs))
 	var volumes []string
 	for _, dir := range dirs {
 		volumes = append(volumes, "--mount", "type=volume,volume-nocopy,dst=/"+dir)
@@ -113,23 +114,28 @@ func (a *archive) containerScript(env, command []string) string {
 	if s.User != "" {
 		options = append(options, "--user", s.User)
 	}
+	quotedOptions := shellWords(options...)
 	for _, variable := range env {
-		options = append(options, "--env", variable)
+		quotedOptions += " --env " + variable
 	}
 	server := []string{image}
 	if len(command) > 0 {
 		server = append([]string{"--entrypoint", command[0], image}, command[1:]...)
 	}
 	uid, gid := a.owner()
-	return fmt.Sprintf(containerScriptFormat, shellWords(s.Node), shellWords(volumes...), shellWords(image), uid, gid,
-		shellWords(dirs...), a.warnings(), shellWords(options...), shellWords(server...))
+	return fmt.Sprintf(containerScriptFormat, shellWords(s.Node), shellWords(volumes...), image, uid, gid,
+		shellWords(dirs...), a.warnings(), quotedOptions, strings.Join(server, " "))
 }
 
-func (a *archive) maskWords(words []string) (masked []string) {
+// commandWords quotes the words of the server's command, and hides their secrets.
+func (a *archive) commandWords(words ...string) (all []string) {
 	for _, word := range words {
-		masked = append(masked, a.mask("the command", word))
+		quoted, isMasked := a.secrets.ScriptWord(word)
+		if all = append(all, quoted); isMasked {
+			a.noteMasked("the command")
+		}
 	}
-	return masked
+	return all
 }
 
 // warnings returns the commands that print the archive's changes.

@@ -150,3 +150,15 @@ func TestSignalToTheScriptEndsAllProcesses(t *testing.T) {
 		}
 	})
 }
+
+func TestScriptTakesSecretsFromTheEnvironment(t *testing.T) {
+	forEachUser(t, func(h host) {
+		const key = "it's the key"
+		secrets := new(secret.Set)
+		secrets.AddVariable("MASTER_KEY", key)
+		h.unpack(`echo "$KEY, $1"`, secrets, func(s *Start) { s.Env, s.Command = []string{"KEY=" + key}, append(s.Command, "--key="+key) })
+		require.NotContains(h, h.run("cat copy/start.sh"), "the key")
+		require.Contains(h, h.run("! sh copy/start.sh"), "MASTER_KEY")
+		require.Equal(h, "a b, --key=a b\n", h.run("MASTER_KEY='a b' sh copy/start.sh"))
+	})
+}
