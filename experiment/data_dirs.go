@@ -63,7 +63,7 @@ func (r *Recording) saveDataDirs(res *Result) {
 		case saved[name]:
 		case len(saved) == maxArchives:
 			err = fmt.Errorf("a run saves at most %d", maxArchives)
-		case restart.FailedStart: // what the failing command saw, even if another prepared the restart
+		case restart.FailedStart: // what the server saw, after any command that prepared the restart
 			err = r.writeArchive(name, copies[len(copies)-1])
 		default:
 			err = r.writeArchive(name, copies[0])

@@ -16,8 +16,8 @@ import (
 // targetFileConfigDir has all files that a target file gives a node.
 const targetFileConfigDir = "etc/assay"
 
-// copyBeforeRestart sets n.copied for a start of command.
-func (c *Cluster) copyBeforeRestart(ctx context.Context, e *engine, n *node, desired target.Container, command []string) {
+// copyBeforeRestart sets n.copied. The copy gets the server's command, even if a preparation runs first.
+func (c *Cluster) copyBeforeRestart(ctx context.Context, e *engine, n *node, desired target.Container) {
 	n.copied = nil
 	hasServerData := n.hasRun && n.hasData.Load()
 	if c.dataDirs == nil || !hasServerData {
@@ -25,7 +25,7 @@ func (c *Cluster) copyBeforeRestart(ctx context.Context, e *engine, n *node, des
 	}
 	data := desired.Data[1:]
 	start := datadirs.Start{
-		Node: string(n.ID), Image: desired.Image, User: desired.User, Command: command, Env: desired.Env,
+		Node: string(n.ID), Image: desired.Image, User: desired.User, Command: desired.Command, Env: desired.Env,
 		Dirs: map[string]string{data: ""}, Files: map[string][]byte{}, Hosts: map[string]string{},
 	}
 	for name, content := range desired.Files {

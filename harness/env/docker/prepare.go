@@ -46,7 +46,7 @@ func (c *Cluster) prepareDisk(ctx context.Context, e *engine, n *node, desired t
 		return nil
 	}
 	n.markDown("its preparation has not succeeded")
-	c.copyBeforeRestart(ctx, e, n, desired, step.Command)
+	c.copyBeforeRestart(ctx, e, n, desired)
 	output, err := c.startContainer(ctx, e, n)
 	if err != nil {
 		return err

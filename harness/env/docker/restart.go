@@ -62,7 +62,7 @@ func (c *Cluster) startWithCurrentSpec(ctx context.Context, e *engine, n *node) 
 	if err := c.prepareDisk(ctx, e, n, desired); err != nil {
 		return err
 	}
-	c.copyBeforeRestart(ctx, e, n, desired, desired.Command)
+	c.copyBeforeRestart(ctx, e, n, desired)
 	return c.startNode(ctx, e, n)
 }
 

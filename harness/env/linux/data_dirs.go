@@ -19,14 +19,16 @@ import (
 	"github.com/assay-project/assay/internal/records/eventlog"
 )
 
-// copyBeforeRestart returns nil if the node's server has never run. spec has only the target's
-// variables. The caller holds the node's lock.
+// copyBeforeRestart returns nil if the node's server has never run, or its disk is about to be formatted.
+// The copy gets the server's command, even if spec is a preparation. spec has only the target's variables.
+// The caller holds the node's lock.
 func (c *Cluster) copyBeforeRestart(n *fleet.Member, spec machine.Spec) *datadirs.Copy {
 	_, hasRun := c.hasRun.Load(n.ID)
 	if !spec.Settle {
 		c.hasRun.Store(n.ID, true)
 	}
-	if !hasRun || c.cfg.DataDirs == nil {
+	isFormat := spec.Settle && c.IsEmpty(n.ID)
+	if !hasRun || isFormat || c.cfg.DataDirs == nil {
 		return nil
 	}
 	nodeDir := filepath.Join(c.cfg.Dir, string(n.ID))
@@ -43,12 +45,19 @@ func (c *Cluster) copyBeforeRestart(n *fleet.Member, spec machine.Spec) *datadir
 			path.Base(logsDir): "",
 		},
 		Files: map[string][]byte{}, Hosts: map[string]string{},
-		Command: append([]string{program}, spec.Args...),
+		Command: append([]string{program}, n.Args()...),
 		Env:     slices.DeleteFunc(slices.Clone(spec.Env), isEventsVariable),
 		UID:     os.Geteuid(), GID: os.Getegid(),
 	}
 	if spec.User != nil {
 		start.UID, start.GID = int(spec.User.UID), int(spec.User.GID)
+	}
+	writable, _ := c.resolveWritable(n.Writable()) // spawn reports any error
+	for _, dir := range writable {
+		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+			dir = filepath.Dir(dir)
+		}
+		start.Writable = append(start.Writable, dir)
 	}
 	for dir, files := range map[string]map[string][]byte{data: spec.Files, config: spec.Config} {
 		for name, content := range files {

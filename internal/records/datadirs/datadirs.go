@@ -54,7 +54,7 @@ type Start struct {
 	// Writable has the host's directories in which a node outside a container may write.
 	Writable []string
 
-	Command, Env []string
+	Command, Env []string // of the server, and never of a command that prepares its start
 	UID, GID     int
 	Hosts        map[string]string // the IP address of each node
 }

@@ -75,6 +75,9 @@ func (n *Member) Running() *Process {
 // Writable returns target.Process.Writable for the current start. The caller holds the node's lock.
 func (n *Member) Writable() []string { return n.spec.Writable }
 
+// Args returns target.Process.Args for the current start. The caller holds the node's lock.
+func (n *Member) Args() []string { return n.spec.Args }
+
 // Config returns target.Process.Config for the current start. The caller holds the node's lock.
 func (n *Member) Config() map[string][]byte { return n.spec.Config }
 
