@@ -20,7 +20,7 @@ guarantee: leader-flushed
 nodes: 1
 image: %s
 command: sh {{.config}}/server.sh
-env: {REASON: stale lock}
+env: {REASON: '{{env "STALE_REASON"}}'}
 files:
   server.sh: |
     cd {{.data}}
@@ -39,7 +39,7 @@ func TestPrintedCommandRepeatsAFailedStart(t *testing.T) {
 	})
 	run := func(program string, args ...string) string {
 		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+dir)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+dir, "STALE_REASON=stale lock")
 		output, err := cmd.CombinedOutput()
 		require.Error(t, err, "%s", output)
 		return string(output)
