@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/assaytest"
+	"github.com/assay-project/assay/experiment"
 )
 
 // A run saves the data directory on which a node cannot start. It fails in the same way without assay.
@@ -19,6 +20,7 @@ func TestSavedDirectoryRepeatsAFailedStart(t *testing.T) {
 	t.Parallel()
 	s := spec(map[string]string{})
 	s.Nemesis = []string{"swarm/crash@restart@create=postmaster.pid"}
+	s.Store, s.Keep = t.TempDir(), experiment.KeepAlways // Run removes an expected failure
 	res := assaytest.Run(t, s, assaytest.With(Catalog), assaytest.ExpectInvalid())
 	restarts := res.Summary.Incidents[0].Restarts
 	require.NotEmpty(t, restarts)
