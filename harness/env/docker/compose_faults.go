@@ -19,6 +19,7 @@ import (
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/harness/env/internal/fleet"
 	"github.com/assay-project/assay/internal/nodes/agent"
+	"github.com/assay-project/assay/internal/nodes/machine"
 )
 
 // stopTimeoutSeconds is the time for a clean shutdown. Compose's default of 10 s is too short for a
@@ -72,7 +73,7 @@ func (p *Project) Act(ctx context.Context, verb string, n harness.NodeID) error 
 		case verb != "stop" || !ctr.state.Running:
 		case status == sigkillExitCode:
 			return fmt.Errorf("service %s was killed, because it ignored its stop signal for %d s", ctr.service, stopTimeoutSeconds)
-		case fleet.IsCrash(status):
+		case machine.ExitStatus(status).IsCrash():
 			started, _ := time.Parse(time.RFC3339Nano, ctr.state.StartedAt) // the engine always sets it
 			exit := harness.Exit{Node: n, Status: status, Started: started, Listened: true, Stopping: true}
 			p.exits.Report(exit, p.logTail(ctx, ctr))

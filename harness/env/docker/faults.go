@@ -3,7 +3,9 @@ package docker
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"strconv"
 	"time"
@@ -98,13 +100,19 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	if err != nil || !before.Running {
 		return harness.Effect{}, err
 	}
-	begin := time.Now()
-	seconds := int(fleet.ShutdownTimeoutFor(c.sys).Seconds())
-	if c.disks != nil { // let the agent kill the node before the engine does
-		seconds += int(containerExitTimeout.Seconds())
-	} else if n.frozen == nil { // the engine would signal only the first process
-		seconds = e.stopThroughAgent(ctx, n, fleet.ShutdownTimeoutFor(c.sys))
+	begin, timeout := time.Now(), fleet.ShutdownTimeoutFor(c.sys)
+	var servers machine.ServerExits
+	left := timeout
+	switch {
+	case c.disks != nil: // let the agent kill the node before the engine does
+		left += containerExitTimeout
+	case n.frozen != nil: // the agent cannot run
+		servers.HasUnseen = true
+	default: // the engine would signal only the first process
+		servers = e.stopThroughAgent(ctx, n, timeout)
+		left = max(0, timeout-time.Since(begin))
 	}
+	seconds := int(math.Ceil(left.Seconds()))
 	if _, err := e.api.ContainerStop(ctx, n.name, client.ContainerStopOptions{Timeout: &seconds}); err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
 	}
@@ -112,29 +120,43 @@ func (c *Cluster) shutdown(ctx context.Context, e *engine, n *node) (harness.Eff
 	if err != nil {
 		return harness.Effect{}, err
 	}
-	if fleet.IsCrash(after.ExitCode) {
+	outcome := fleet.ShutdownOutcome{
+		Node: n.ID, Signal: n.stopSignal, Took: time.Since(begin), Timeout: timeout,
+		Exit: servers.NodeStatus(machine.ExitStatus(after.ExitCode)), HasUnseenExit: servers.HasUnseen,
+	}
+	outcome.WasKilled = outcome.Exit == machine.Killed && outcome.Took >= timeout
+	if outcome.Exit.IsCrash() {
 		started, _ := time.Parse(time.RFC3339Nano, before.StartedAt) // the engine always sets it
-		exit := harness.Exit{Node: n.ID, Status: after.ExitCode, Started: started, Listened: true, Stopping: true}
+		exit := harness.Exit{Node: n.ID, Status: int(outcome.Exit), Started: started, Listened: true, Stopping: true}
 		c.exits.Report(exit, n.output.Load().lastBytes(ctx))
 	}
 	n.markDown("it was shut down")
 	n.clearFrozen()
-	description := fmt.Sprintf("%s exited on %s after %v, exit code %d",
-		n.ID, n.stopSignal, time.Since(begin).Round(time.Millisecond), after.ExitCode)
-	if after.ExitCode == sigkillExitCode {
-		description = fmt.Sprintf("%s did not exit within %v of %s and was killed", n.ID, fleet.ShutdownTimeoutFor(c.sys), n.stopSignal)
-	}
-	return harness.Effect{Count: 1, Text: description}, nil
+	return outcome.Effect(), nil
 }
 
-// stopThroughAgent shuts down a node without a disk, and returns the seconds that are left of the timeout.
-func (e *engine) stopThroughAgent(ctx context.Context, n *node, timeout time.Duration) (seconds int) {
-	deadline := time.Now().Add(timeout)
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+// stopThroughAgent shuts down a node without a disk. After a failure, it is left to the engine.
+func (e *engine) stopThroughAgent(ctx context.Context, n *node, timeout time.Duration) machine.ServerExits {
+	ctx, cancel := context.WithTimeout(ctx, timeout+containerExitTimeout)
 	defer cancel()
-	// The container's exit ends the agent before it can respond. After any other failure, the engine stops the node.
-	_ = e.execAgent(ctx, n.name, agent.CmdStop, []byte(n.stopSignal), new(struct{}))
-	return max(0, int(time.Until(deadline).Seconds()))
+	call := func(isFirstPaused bool) (reply agent.StopReply, err error) {
+		req, err := json.Marshal(agent.StopRequest{Signal: n.stopSignal, Timeout: timeout, IsFirstPaused: isFirstPaused})
+		if err == nil {
+			err = e.execAgent(ctx, n.name, agent.CmdStop, req, &reply)
+		}
+		return reply, err
+	}
+	reply, err := call(false)
+	if err == nil && reply.NeedsPause {
+		if _, err = e.api.ContainerKill(ctx, n.name, client.ContainerKillOptions{Signal: "SIGSTOP"}); err == nil {
+			reply, err = call(true)
+		}
+	}
+	if err != nil {
+		_, _ = e.api.ContainerKill(ctx, n.name, client.ContainerKillOptions{Signal: "SIGCONT"}) // it may have exited
+		return machine.ServerExits{HasUnseen: true}
+	}
+	return reply.Servers
 }
 
 // Boot starts a node, unless it is already running. It implements harness.Killer.

@@ -33,7 +33,8 @@ type process struct {
 	*fleet.Process // its PID is also the process group ID
 	cmd            *exec.Cmd
 	stopSignal     string
-	stopping       sync.Mutex // held by a shutdown until the whole group has exited
+	stopping       sync.Mutex          // held by a shutdown until the whole group has exited
+	servers        machine.ServerExits // guarded by stopping
 	drainLog       func()
 	freeze         *freezeState // nil unless frozen; guarded by the node's lock
 }
@@ -48,6 +49,7 @@ func (p *process) reap(id harness.NodeID, logger *slog.Logger) {
 		p.Exit = machine.ExitStatusOf(p.cmd.ProcessState.Sys().(syscall.WaitStatus))
 	}
 	p.stopping.Lock() // never unlocked, because the group ID may be reused
+	p.Exit, p.HasUnseenExit = p.servers.NodeStatus(p.Exit), p.servers.HasUnseen
 	if !killGroupAndWait(p.PID) {
 		logger.Warn("a node's process group did not exit", "node", id, "group", p.PID)
 	}
@@ -76,7 +78,7 @@ func (p *process) signal(ctx context.Context, op machine.Op) (hit bool, err erro
 		if p.stopping.TryLock() {
 			go func() {
 				defer p.stopping.Unlock()
-				stopGroup(p.PID, p.stopSignal)
+				p.servers = stopGroup(p.PID, p.stopSignal)
 			}()
 		}
 		return true, nil

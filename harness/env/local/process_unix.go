@@ -6,6 +6,7 @@ package local
 
 import (
 	"cmp"
+	"context"
 	"io/fs"
 	"os"
 	"syscall"
@@ -21,16 +22,21 @@ func killGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGKILL) }
 func freezeGroup(pgid int) error { return syscall.Kill(-pgid, syscall.SIGSTOP) }
 func thawGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGCONT) }
 
-// sysProcAttr puts a node in its own process group. Only Linux kills it when this process dies, so
-// elsewhere Clean has to kill orphaned nodes.
+// sysProcAttr puts a node in its own session, and so in its own process group. In this process's session,
+// the exit of a launch script would send SIGHUP to a paused server. Only Linux kills the node when this
+// process dies, so elsewhere Clean has to kill orphaned nodes.
 func sysProcAttr() *syscall.SysProcAttr {
-	return cmp.Or(osproc.ChildAttr(true), &syscall.SysProcAttr{Setpgid: true})
+	attr := cmp.Or(osproc.ChildAttr(false), new(syscall.SysProcAttr))
+	attr.Setsid = true
+	return attr
 }
 
 // stopGroup asks a process group to exit gracefully, and returns when it has.
-func stopGroup(pgid int, signal string) {
+func stopGroup(pgid int, signal string) machine.ServerExits {
 	service := machine.Service{First: pgid, Signal: machine.StopSignal(signal), List: func() []osproc.Process { return osproc.Group(pgid) }}
-	service.Stop()
+	exits := service.StopServers(context.Background())
+	service.Stop(context.Background())
+	return exits
 }
 
 // ownedByCurrentUser reports whether a file belongs to this process's user. Cleanup needs this

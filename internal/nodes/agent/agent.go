@@ -55,7 +55,7 @@ const (
 	CmdRunDisk  = "run-disk" // runs the command after "--" on the Disk in DiskPath; exits with its code
 	CmdRunStep  = "run-step" // is like run-disk, for the command of a Step and with or without a Disk
 	CmdDisk     = "disk"     // forwards a machine.Request from stdin to run-disk; prints a DiskReply
-	CmdStop     = "stop"     // shuts down a node without a Disk, with the signal that stdin names
+	CmdStop     = "stop"     // shuts down a node without a Disk, as in the StopRequest on stdin; prints a StopReply
 	CmdGateway  = "gateway"  // runs gateway.Serve on stdin and stdout
 	CmdClock    = "clock"    // prints the monotonic clock on request, until stdin is closed; see ReadClock
 )
@@ -122,11 +122,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 		code, err := runStep(flags.Args())
 		return cmp.Or[error](err, exitCodeError(code))
 	case CmdStop:
-		signal, err := io.ReadAll(io.LimitReader(stdin, maxEncodedBytes))
-		if err != nil {
-			return fmt.Errorf("read the stop signal: %w", err)
-		}
-		return stopNode(string(signal))
+		return stopNode(stdin, stdout)
 	case CmdGateway:
 		return gateway.Serve(stdin, stdout)
 	case CmdClock:

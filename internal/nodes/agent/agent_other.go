@@ -17,4 +17,4 @@ func runDisk([]string, bool) (int, error)           { return 0, errNotLinux }
 func forwardDiskRequest(io.Reader, io.Writer) error { return errNotLinux }
 func runDelayDaemon(io.Writer) error                { return errNotLinux }
 func runNode([]string, string, io.Writer) error     { return errNotLinux }
-func stopNode(string) error                         { return errNotLinux }
+func stopNode(io.Reader, io.Writer) error           { return errNotLinux }

@@ -1,6 +1,10 @@
 package agent
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -11,14 +15,31 @@ import (
 )
 
 // stopNode shuts down a node without a Disk, whose first process is the container's. The exit of that
-// process usually ends the caller too.
-func stopNode(signal string) error {
-	service := machine.Service{First: 1, Signal: machine.StopSignal(signal), List: func() []osproc.Process {
+// process ends the caller too, so the reply comes before it.
+func stopNode(stdin io.Reader, stdout io.Writer) error {
+	var req StopRequest
+	if err := json.NewDecoder(io.LimitReader(stdin, maxEncodedBytes)).Decode(&req); err != nil {
+		return fmt.Errorf("read how to stop the node: %w", err)
+	}
+	service := machine.Service{First: 1, IsPID1: true, IsFirstPaused: req.IsFirstPaused, Signal: machine.StopSignal(req.Signal), List: func() []osproc.Process {
 		return slices.DeleteFunc(osproc.All(), isAgent)
 	}}
-	service.StopBehindScripts()
-	service.Stop()
-	return nil
+	if !req.IsFirstPaused && service.HasServers() {
+		return json.NewEncoder(stdout).Encode(StopReply{NeedsPause: true})
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), req.Timeout)
+	defer cancel()
+	var reply StopReply
+	if req.IsFirstPaused {
+		reply.Servers = service.StopServers(ctx)
+	}
+	err := json.NewEncoder(stdout).Encode(reply)
+	if reply.Servers.TimedOut { // the server may need a trap that could not run before
+		ctx, cancel = context.WithTimeout(context.Background(), machine.TrapTime)
+		defer cancel()
+	}
+	service.Stop(ctx)
+	return err
 }
 
 // isAgent reports whether a process is one of the agent's, such as the delay daemon.

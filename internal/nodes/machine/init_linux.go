@@ -70,7 +70,7 @@ func Init() (ExitStatus, error) {
 		return 1, err
 	}
 	resumePIDs(lastPID)
-	p := &program{isPID1: s.startsAsPID1(), stopSignal: StopSignal(s.StopSignal)}
+	p := &program{isPID1: s.startsAsPID1(), stopSignal: StopSignal(s.StopSignal), serverExits: make(chan ServerExits, 1)}
 	syncInterceptErr, err := p.spawn(s, outerProc)
 	if err != nil {
 		return 1, responses.Encode(initResponse{Err: err.Error()})

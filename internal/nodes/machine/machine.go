@@ -8,6 +8,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/assay-project/assay/internal/nodes/powerfs"
@@ -31,7 +32,7 @@ type Op string
 const (
 	OpStart   Op = "start"   // writes Spec's files, and starts its program
 	OpWait    Op = "wait"    // waits for the most recently started program to exit
-	OpTerm    Op = "term"    // begins Service.Stop with Spec.StopSignal; does not wait
+	OpTerm    Op = "term"    // begins to stop the Service with Spec.StopSignal; does not wait
 	OpKill    Op = "kill"    // SIGKILL to all processes; unsynced data survives
 	OpFreeze  Op = "freeze"  // SIGSTOP to all processes
 	OpThaw    Op = "thaw"    // SIGCONT; sets Reply.Hit if the program was still stopped
@@ -124,9 +125,18 @@ func ExitStatusOf(status syscall.WaitStatus) ExitStatus {
 	return ExitStatus(status.ExitStatus())
 }
 
+// IsCrash reports whether the status stands for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or SIGSEGV. No
+// clean shutdown ends in that way.
+func (e ExitStatus) IsCrash() bool {
+	crashes := []syscall.Signal{syscall.SIGILL, syscall.SIGTRAP, syscall.SIGABRT, syscall.SIGBUS, syscall.SIGFPE, syscall.SIGSEGV}
+	return slices.Contains(crashes, syscall.Signal(e-signalExitBase))
+}
+
+func (e ExitStatus) isSignal() bool { return e > signalExitBase && e <= signalExitBase+31 }
+
 // String returns "exit code 3" or "signal: killed".
 func (e ExitStatus) String() string {
-	if e > signalExitBase && e <= signalExitBase+31 {
+	if e.isSignal() {
 		return "signal: " + syscall.Signal(e-signalExitBase).String()
 	}
 	return fmt.Sprintf("exit code %d", int(e))

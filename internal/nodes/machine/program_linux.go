@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -29,15 +30,12 @@ type program struct {
 	// PID 1 is spared the default action of a signal. isTerminated means that init has killed it instead of
 	// the stop signal. hasAborted means that it has raised SIGABRT, after which abort(3) causes a fault.
 	isTerminated, hasAborted atomic.Bool
-	// wasHeld means that PID 1 began to exit before its servers had; see protectServers.
-	wasHeld atomic.Bool
-	// serverExits has the statuses of the servers behind PID 1, which init cannot reap.
-	serverExits atomic.Pointer[[]ExitStatus]
+	serverExits              chan ServerExits // capacity 1; gets the result of the first stop
 }
 
 // stop implements OpTerm.
 func (p *program) stop() bool {
-	service := Service{First: int(p.pid.Load()), Signal: p.stopSignal, BeforeResume: p.protectServers, List: func() []osproc.Process {
+	service := Service{First: int(p.pid.Load()), IsPID1: p.isPID1, Signal: p.stopSignal, List: func() []osproc.Process {
 		return slices.DeleteFunc(osproc.All(), func(other osproc.Process) bool { return other.PID == 1 })
 	}}
 	if p.isStopping.Swap(true) {
@@ -45,14 +43,12 @@ func (p *program) stop() bool {
 	}
 	isRunning := osproc.Alive(service.First)
 	go func() {
-		if p.isPID1 {
-			wasUnhandled := p.leavesSignalUnhandled() // a handler may remove itself when it runs
-			service.StopBehindScripts()
-			if wasUnhandled {
-				time.AfterFunc(scriptExitTime, p.terminateIfUnhandled)
-			}
+		wasUnhandled := p.isPID1 && p.leavesSignalUnhandled() // a handler may remove itself when it runs
+		p.serverExits <- service.StopServers(context.Background())
+		if wasUnhandled {
+			time.AfterFunc(scriptExitTime, p.terminateIfUnhandled)
 		}
-		service.Stop()
+		service.Stop(context.Background())
 	}()
 	return isRunning
 }
@@ -84,8 +80,8 @@ func (p *program) kill() bool {
 	return unix.Kill(-1, unix.SIGKILL) == nil
 }
 
-// wait waits for the first process to exit and, during a stop, for all others. If the stop signal has ended a
-// launch script, the status is that of the processes behind it.
+// wait waits for the first process to exit and, during a stop, for all others. Behind a launch
+// script, the status is then that of the servers.
 func (p *program) wait() (ExitStatus, error) {
 	pid, exit, err := reap()
 	for err == nil && pid != int(p.pid.Load()) {
@@ -101,16 +97,14 @@ func (p *program) wait() (ExitStatus, error) {
 		return exit, err
 	}
 	var others []ExitStatus
-	if servers := p.serverExits.Load(); servers != nil {
-		others = *servers
-	}
 	for _, status, err := reap(); err == nil; _, status, err = reap() {
 		others = append(others, status)
 	}
-	if hasOutlivedFirst := p.wasHeld.Load() || slices.Contains(others, Killed); hasOutlivedFirst && p.isKilled.Load() {
+	exit = (<-p.serverExits).NodeStatus(exit)
+	if slices.Contains(others, Killed) && p.isKilled.Load() {
 		return Killed, nil
 	}
-	if i := slices.IndexFunc(others, isCrash); i >= 0 { // a script's trap may exit with any status
+	if i := slices.IndexFunc(others, ExitStatus.IsCrash); i >= 0 { // a process that was left behind
 		return others[i], nil
 	}
 	others = slices.DeleteFunc(others, func(status ExitStatus) bool { return status == bySignal })
@@ -118,11 +112,6 @@ func (p *program) wait() (ExitStatus, error) {
 		return slices.Max(others), nil
 	}
 	return exit, nil
-}
-
-func isCrash(status ExitStatus) bool {
-	crashes := []syscall.Signal{unix.SIGABRT, unix.SIGBUS, unix.SIGFPE, unix.SIGILL, unix.SIGSEGV, unix.SIGTRAP}
-	return slices.Contains(crashes, syscall.Signal(status-signalExitBase))
 }
 
 // reap waits for any child to exit. It fails if there is none.

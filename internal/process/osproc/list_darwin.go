@@ -9,6 +9,7 @@ func Group(group int) (all []Process) {
 		if m.Proc.P_stat != statZombie {
 			all = append(all, Process{
 				PID: int(m.Proc.P_pid), Parent: int(m.Eproc.Ppid), Group: group, Program: unix.ByteSliceToString(m.Proc.P_comm[:]),
+				handled: uint64(m.Proc.P_sigcatch),
 			})
 		}
 	}

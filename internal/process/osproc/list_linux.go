@@ -3,8 +3,10 @@ package osproc
 import (
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // Group returns the members of a process group that are alive.
@@ -23,8 +25,9 @@ func list(keep func(Process) bool) (all []Process) {
 		p := Process{PID: pid}
 		p.Parent, _ = strconv.Atoi(string(stat[statParent]))
 		p.Group, _ = strconv.Atoi(string(stat[statGroup]))
+		p.Session, _ = strconv.Atoi(string(stat[statSession]))
 		if keep(p) {
-			p.Program, p.handled = programOf(pid), handledSignals(pid)
+			p.Program, p.handled = programOf(pid), signalSet(pid, "SigCgt", "SigBlk")
 			all = append(all, p)
 		}
 	}
@@ -38,13 +41,33 @@ func programOf(pid int) string {
 	return path.Base(first)
 }
 
-func handledSignals(pid int) (set uint64) {
-	status, _ := os.ReadFile(procDir(pid) + "/status") // the process may have exited
-	for line := range strings.Lines(string(status)) {
-		if name, value, _ := strings.Cut(line, ":"); name == "SigCgt" || name == "SigBlk" {
-			mask, _ := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
-			set |= mask
-		}
+// ShowsPendingSignals says whether HasPending works on this platform.
+const ShowsPendingSignals = true
+
+// HasPending reports whether one of the signals has been sent to a process, but not yet delivered.
+func HasPending(pid int, signals ...syscall.Signal) bool {
+	pending := signalSet(pid, "ShdPnd")
+	return slices.ContainsFunc(signals, func(sig syscall.Signal) bool { return pending>>(sig-1)&1 != 0 })
+}
+
+// signalSet returns the union of some signal masks in a process's status.
+func signalSet(pid int, names ...string) (set uint64) {
+	status := readStatus(pid)
+	for _, name := range names {
+		mask, _ := strconv.ParseUint(status[name], 16, 64) // the process may have exited
+		set |= mask
 	}
 	return set
+}
+
+// readStatus returns the first value of each line in a process's status, by name.
+func readStatus(pid int) map[string]string {
+	text, _ := os.ReadFile(procDir(pid) + "/status") // the process may have exited
+	status := make(map[string]string)
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) > 1 {
+			status[strings.TrimSuffix(fields[0], ":")] = fields[1]
+		}
+	}
+	return status
 }

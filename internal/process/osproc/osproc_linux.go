@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -29,9 +28,11 @@ const (
 	statState      = 0
 	statParent     = 1
 	statGroup      = 2
+	statSession    = 3
 	statFlags      = 6
 	statUserTime   = 11
 	statKernelTime = 12
+	statThreads    = 17
 	statStartTime  = 19
 	statExitCode   = 49
 )
@@ -79,21 +80,6 @@ func statIsAlive(f [][]byte) bool {
 	}
 	flags, err := strconv.ParseUint(string(f[statFlags]), 10, 64)
 	return err != nil || flags&flagExiting == 0
-}
-
-// AwaitExit waits until a process has exited, and returns its status without reaping it. That needs the
-// permission to trace it. ok is false if its parent has already reaped it.
-func AwaitExit(pid int) (_ syscall.WaitStatus, ok bool) {
-	for ; ; time.Sleep(10 * time.Millisecond) {
-		f := readStat(procDir(pid) + "/stat")
-		if len(f) <= statExitCode {
-			return 0, false
-		}
-		if string(f[statState]) == "Z" {
-			status, err := strconv.Atoi(string(f[statExitCode]))
-			return syscall.WaitStatus(status), err == nil
-		}
-	}
 }
 
 // GroupAlive reports whether any member of a process group is alive.

@@ -45,10 +45,6 @@ func (x *Exits) Report(e harness.Exit, output string) {
 	}
 }
 
-// IsCrash reports whether an exit status stands for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or
-// SIGSEGV. No clean shutdown ends in that way.
-func IsCrash(status int) bool { return slices.Contains([]int{4, 5, 6, 7, 8, 11}, status-128) }
-
 // lastLines returns the last lines of output, shortened and without control characters. It prefers
 // the lines that are neither indented nor a hex dump, so that those do not displace an error's message.
 func lastLines(output string) []string {

@@ -101,16 +101,41 @@ func (f *Processes) shutdown(ctx context.Context, n *Member) (harness.Effect, er
 	waitCtx, cancel := context.WithTimeout(ctx, f.Patience)
 	defer cancel()
 	err := p.Await(waitCtx)
-	signal := cmp.Or(n.spec.StopSignal, "SIGTERM")
-	outcome := fmt.Sprintf("exited on %s after %v", signal, time.Since(begin).Round(time.Millisecond))
+	outcome := ShutdownOutcome{Node: n.ID, Signal: cmp.Or(n.spec.StopSignal, "SIGTERM"), Took: time.Since(begin), Timeout: f.Patience}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		_, err = f.Strike(ctx, n, machine.Request{Op: machine.OpKill})
-		outcome = fmt.Sprintf("did not exit within %v of %s and was killed", f.Patience, signal)
+		outcome.WasKilled = true
 	}
 	if err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
 	}
-	return harness.Effect{Count: 1, Text: fmt.Sprintf("%s %s, exit code %d", n.ID, outcome, int(p.Exit))}, nil
+	outcome.Exit, outcome.HasUnseenExit = p.Exit, p.HasUnseenExit
+	return outcome.Effect(), nil
+}
+
+// ShutdownOutcome is what an environment has seen of a shutdown.
+type ShutdownOutcome struct {
+	Node          harness.NodeID
+	Signal        string
+	Took, Timeout time.Duration
+	Exit          machine.ExitStatus
+	WasKilled     bool // at the timeout
+	HasUnseenExit bool // as in Process
+}
+
+// Effect describes the outcome. It claims no clean shutdown that was not seen.
+func (o ShutdownOutcome) Effect() harness.Effect {
+	how := fmt.Sprintf("exited on %s after %v", o.Signal, o.Took.Round(time.Millisecond))
+	if o.WasKilled {
+		how = fmt.Sprintf("did not exit within %v of %s and was killed", o.Timeout, o.Signal)
+	} else if o.Took >= o.Timeout && o.HasUnseenExit {
+		how = fmt.Sprintf("did not exit within %v of %s and was stopped or killed by its script", o.Timeout, o.Signal)
+	}
+	text := fmt.Sprintf("%s %s, exit code %d", o.Node, how, int(o.Exit))
+	if o.HasUnseenExit && !o.WasKilled {
+		text += "; assay could not see how a server behind a launch script exited"
+	}
+	return harness.Effect{Count: 1, Text: text}
 }
 
 // Boot starts a node, unless it is already running. It returns when the node accepts connections,

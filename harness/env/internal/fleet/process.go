@@ -35,7 +35,9 @@ type Process struct {
 	// afterward. Cause names the disk fault that explains the exit, if there is one.
 	Exit  machine.ExitStatus
 	Cause histories.Cause
-	Lost  error // non-nil if the exit status could not be obtained
+	// HasUnseenExit means that Exit lacks the status of a server behind a launch script.
+	HasUnseenExit bool
+	Lost          error // non-nil if the exit status could not be obtained
 
 	isPreparation bool          // it is a Format or Prepare command
 	onExit        func()        // called by End; may be nil

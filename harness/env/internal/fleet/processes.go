@@ -337,7 +337,7 @@ func (f *Processes) spawn(ctx context.Context, n *Member, spec machine.Spec) (*P
 	p.isPreparation = spec.Settle
 	p.Asked.Store(p.isPreparation) // it is expected to exit
 	p.onExit = func() {
-		isUnexpected := !p.Asked.Load() || p.stopping.Load() && IsCrash(int(p.Exit))
+		isUnexpected := !p.Asked.Load() || p.stopping.Load() && p.Exit.IsCrash()
 		if p.Lost == nil && isUnexpected && !f.Life.Over() {
 			f.Logger.Warn("a node exited unexpectedly", "node", n.ID, "how", p.Exit, "last_lines", p.Log.LastLines())
 			output, _ := p.Log.readTail(maxCrashBytes) // the warning has the error

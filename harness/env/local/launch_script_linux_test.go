@@ -1,0 +1,35 @@
+package local
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/assay-project/assay/harness"
+	"github.com/assay-project/assay/harness/target"
+)
+
+func TestCrashBehindAScriptIsReported(t *testing.T) {
+	// The server is a shell under another name.
+	const server = `./server -c 'trap "kill -SEGV $$" TERM; "$@" & wait' server "$@"`
+	for name, script := range map[string]string{
+		"plain":           server + "; exit 0",
+		"trap that waits": `trap 'kill $pid; wait $pid; exit 0' TERM; ` + server + " & pid=$!; wait",
+	} {
+		t.Run(name, func(t *testing.T) {
+			probes := newProbeSystem(1)
+			probes.configureNode = func(_ harness.NodeID, p *target.Process, _ *config) {
+				script := "ulimit -c 0; ln -s /bin/sh server; " + script
+				p.Program, p.Args = "/bin/sh", append([]string{"-c", script, "sh", p.Program}, p.Args...)
+			}
+			tc := newTestCluster(t, probes)
+			require.NoError(t, tc.cluster.Start(t.Context()))
+			var crashes []int
+			tc.cluster.OnExit(func(e harness.Exit) { crashes = append(crashes, e.Status) })
+			effect, err := tc.cluster.Shutdown(t.Context(), "n1")
+			require.NoError(t, err)
+			require.Regexp(t, "exit code 139$", effect.Text)
+			require.Equal(t, []int{139}, crashes)
+		})
+	}
+}
