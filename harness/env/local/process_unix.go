@@ -35,7 +35,7 @@ func sysProcAttr() *syscall.SysProcAttr {
 func stopGroup(pgid int, signal string) machine.ServerExits {
 	service := machine.Service{First: pgid, Signal: machine.StopSignal(signal), List: func() []osproc.Process { return osproc.Group(pgid) }}
 	exits := service.StopServers(context.Background())
-	service.Stop(context.Background())
+	exits.Statuses = append(exits.Statuses, service.Stop(context.Background())...)
 	return exits
 }
 

@@ -32,6 +32,7 @@ func stopNode(stdin io.Reader, stdout io.Writer) error {
 	var reply StopReply
 	if req.IsFirstPaused {
 		reply.Servers = service.StopServers(ctx)
+		reply.Servers.Statuses = append(reply.Servers.Statuses, service.Crashes(ctx)...)
 	}
 	err := json.NewEncoder(stdout).Encode(reply)
 	if reply.Servers.TimedOut { // the server may need a trap that could not run before

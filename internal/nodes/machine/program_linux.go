@@ -44,11 +44,12 @@ func (p *program) stop() bool {
 	isRunning := osproc.Alive(service.First)
 	go func() {
 		wasUnhandled := p.isPID1 && p.leavesSignalUnhandled() // a handler may remove itself when it runs
-		p.serverExits <- service.StopServers(context.Background())
+		exits := service.StopServers(context.Background())
 		if wasUnhandled {
 			time.AfterFunc(scriptExitTime, p.terminateIfUnhandled)
 		}
-		service.Stop(context.Background())
+		exits.Statuses = append(exits.Statuses, service.Stop(context.Background())...)
+		p.serverExits <- exits
 	}()
 	return isRunning
 }

@@ -28,16 +28,18 @@ func (s *Service) HasServers() bool {
 // exited, or when ctx ends. The scripts stay paused until Stop.
 func (s *Service) StopServers(ctx context.Context) ServerExits {
 	initial := s.List()
+	s.exits = make(map[int]*osproc.ExitWatch)
+	for _, p := range initial {
+		if p.PID != s.First {
+			s.exits[p.PID] = osproc.WatchExit(p.PID)
+		}
+	}
 	scripts, servers := s.findServers(initial)
 	hasPauseFault := len(filter(initial, isPaused)) == len(initial) // which a shutdown must not end
 	if len(servers) == 0 || hasPauseFault {
 		return ServerExits{}
 	}
-	d := shutdown{Service: s, initial: initial, servers: servers, exits: make(map[int]*osproc.ExitWatch)}
-	for _, p := range servers {
-		d.exits[p.PID] = osproc.WatchExit(p.PID)
-		defer d.exits[p.PID].Close()
-	}
+	d := shutdown{Service: s, initial: initial, servers: servers}
 	s.scripts = scripts
 	pause(ctx, scripts)
 	if traps := filter(scripts, s.hasTrap); len(traps) > 0 {
@@ -104,9 +106,8 @@ func (s *Service) hasTrap(p osproc.Process) bool       { return isShell(p) && p.
 // shutdown is the state of StopServers.
 type shutdown struct {
 	*Service
-	initial []osproc.Process          // all processes at the beginning
-	servers []osproc.Process          // the initial ones behind scripts
-	exits   map[int]*osproc.ExitWatch // of the servers, by PID
+	initial []osproc.Process // all processes at the beginning
+	servers []osproc.Process // the initial ones behind scripts
 }
 
 func (d *shutdown) running() []osproc.Process {

@@ -92,6 +92,22 @@ func TestScriptDoesNotHideItsServersStatus(t *testing.T) {
 	}
 }
 
+func TestCrashBehindAnotherLauncherIsSeen(t *testing.T) {
+	child := exec.Command("true")
+	require.NoError(t, child.Start())
+	exit := osproc.WatchExit(child.Process.Pid)
+	defer exit.Close()
+	require.NoError(t, child.Wait())
+	require.True(t, exit.HasExited())
+	if _, ok := exit.Status(); !ok {
+		t.Skip("only Linux 6.15 and later keep the status of a reaped process")
+	}
+	s, _ := startScript(t, `exec -a launcher bash -c "$SCRIPT"`,
+		"SCRIPT=ulimit -c 0; trap 'kill $pid; wait $pid; exit 0'"+inBackground, "LINGER=0", "FINALLY=kill -SEGV $$")
+	require.Zero(t, s.StopServers(t.Context()))
+	require.Equal(t, []ExitStatus{139}, s.Stop(t.Context()))
+}
+
 func TestTrapStopsAServerThatIgnoresTheSignal(t *testing.T) {
 	const deaf = `(trap "" TERM; exec -a server bash -c 'trap "exit 7" USR1; echo ready; while :; do sleep 0.02; done')`
 	s, _ := startScript(t, "trap 'kill -USR1 $pid; wait' TERM; "+deaf+" & pid=$!; wait")

@@ -30,13 +30,14 @@ type Service struct {
 	List          func() []osproc.Process // those that are alive
 
 	signaled map[int]bool
-	scripts  []osproc.Process // paused by StopServers
-	hold     exitHold         // of First, if it is PID 1
+	exits    map[int]*osproc.ExitWatch // by PID, of the processes that StopServers found besides First
+	scripts  []osproc.Process          // paused by StopServers
+	hold     exitHold                  // of First, if it is PID 1
 }
 
 // Stop signals the first process, and then each one that its parent leaves behind, or that a script fails
-// to stop. It returns when none is left, or when ctx ends.
-func (s *Service) Stop(ctx context.Context) {
+// to stop. It returns when none is left, or when ctx ends. The result has the statuses of any crashes.
+func (s *Service) Stop(ctx context.Context) []ExitStatus {
 	initial, begin := s.List(), time.Now()
 	s.signal(s.First)
 	s.hold.isReleased.Store(true)
@@ -58,6 +59,23 @@ func (s *Service) Stop(ctx context.Context) {
 		}
 		return len(alive) == 0
 	})
+	crashes := s.Crashes(ctx)
+	for _, exit := range s.exits {
+		exit.Close()
+	}
+	return crashes
+}
+
+// Crashes returns the statuses of the processes that were seen to crash since StopServers began. A launcher
+// that is not a shell counts as the server, and may hide the crash of its child.
+func (s *Service) Crashes(ctx context.Context) (all []ExitStatus) {
+	for pid, exit := range s.exits {
+		pollUntil(ctx, func() bool { return exit.HasExited() || osproc.Alive(pid) }) // it may be exiting
+		if status, ok := exit.Status(); ok && ExitStatusOf(status).IsCrash() {
+			all = append(all, ExitStatusOf(status))
+		}
+	}
+	return all
 }
 
 // signal sends the stop signal once, because a second one makes some servers skip their shutdown.

@@ -14,7 +14,7 @@ func WatchExit(pid int) *ExitWatch { return &ExitWatch{pid} }
 func (*ExitWatch) Close() {}
 
 // Status returns false, because the status is unavailable on this platform.
-func (*ExitWatch) Status() (_ syscall.WaitStatus, ok bool) { return 0, false }
+func (*ExitWatch) Status() (status syscall.WaitStatus, ok bool) { return status, false }
 
 // HasExited reports whether the process has exited.
 func (w *ExitWatch) HasExited() bool { return !Alive(w.pid) }
