@@ -42,7 +42,7 @@ func TestParseRejectsInvalidFaults(t *testing.T) {
 		"kill:boss":                      "of kill (want one, leader, follower, minority, majority, all",
 		"promote:one":                    "of promote (want leader or follower",
 		"promote:greatest":               "unknown role",
-		"kill/halves":                    "only clock, configure, corrupt, drop, hold, loss, partition, pause, reassign, slowdisk do",
+		"kill/halves":                    "only clock, configure, corrupt, drop, fsync, hold, loss, partition, pause, reassign, slowdisk do",
 		"partition/":                     "want halves, alone, oneway, ring",
 		"partition/star":                 `unknown variant "star"`,
 		"partition/alone/halves":         "only with-clients",

@@ -82,7 +82,7 @@ const forcedShare = 0.1
 func (b *swarmBuilder) allowedSpecs(k *Kind) []string {
 	suffixes := []string{""}
 	for _, s := range without(k.Shapes, variantFlush, variantElection,
-		variantLate, variantBackup, variantAnytime, variantWriting, variantBridge) { // see addBridges
+		variantLate, variantEvery, variantPages, variantBackup, variantAnytime, variantWriting, variantBridge) { // see addBridges
 		suffixes = append(suffixes, "/"+s)
 		if k.Clients {
 			suffixes = append(suffixes, "/"+s+"/"+withClients)

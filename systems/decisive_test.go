@@ -24,13 +24,13 @@ func TestDecisiveEpisodesFollowFromTheGuarantee(t *testing.T) {
 		{target: "kafka", omitted: "forced-promotion"},
 		{target: "etcd", omitted: "forced-promotion"},
 		{target: "nats", omitted: "forced-promotion"},
-		{target: "rocketmq", mode: "dledger", omitted: "failed-sync torn-write forced-promotion"},
-		{target: "rocketmq", mode: "controller", omitted: "failed-sync torn-write forced-promotion"},
-		{target: "rocketmq", mode: "master-slave", omitted: "failed-sync last-replica forced-promotion"},
-		{target: "rocketmq", mode: "master-slave", nodes: 2, omitted: "failed-sync last-replica"},
+		{target: "rocketmq", mode: "dledger", omitted: "failed-sync torn-write write-after-failed-sync forced-promotion"},
+		{target: "rocketmq", mode: "controller", omitted: "failed-sync torn-write write-after-failed-sync forced-promotion"},
+		{target: "rocketmq", mode: "master-slave", omitted: "failed-sync write-after-failed-sync last-replica forced-promotion"},
+		{target: "rocketmq", mode: "master-slave", nodes: 2, omitted: "failed-sync write-after-failed-sync last-replica"},
 		{
 			target: "rocketmq", mode: "master-slave", set: map[string]string{"brokerRole": "ASYNC_MASTER", "inSyncReplicas": "1"},
-			omitted: "lone-follower failed-sync last-replica forced-promotion",
+			omitted: "lone-follower failed-sync write-after-failed-sync last-replica forced-promotion",
 		},
 	} {
 		for seed := range uint64(3) {

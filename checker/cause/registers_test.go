@@ -85,7 +85,7 @@ func (r *raftRun) inject(at float64, fault string, nodes ...string) (heal func(a
 		"kill":           {Harm: histories.HarmNone, Traits: histories.Crashes},
 		"restart":        {Harm: histories.HarmNone, Traits: histories.Restarts | histories.StopsCleanly},
 		"power":          {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
-		"fsync":          {Harm: histories.HarmWrites},
+		"fsync":          {Harm: histories.HarmWrites, Traits: histories.FailsSyncs},
 		"lossless power": {Harm: histories.HarmUnsynced, Traits: histories.Crashes},
 		"wipe":           {Harm: histories.HarmDisk, Traits: histories.Crashes},
 	}[fault]
