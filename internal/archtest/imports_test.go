@@ -38,7 +38,7 @@ var layers = []layer{
 	{root: "checker/replay", allowed: []string{"checker/internal/intervals", "histories", "checker/internal/epochs", "checker/recorded", "checker/timeline", "internal/files/rows"}, reason: "the replay derives state, and checks nothing", thirdParty: true},
 	{root: "checker/contract", allowed: []string{"checker/internal/intervals", "=checker", "checker/internal/search", "checker/recorded", "checker/timeline", "histories"}, reason: "a guarantee is data about anomalies and events", thirdParty: true},
 	{root: "checker/judge", allowed: []string{"checker", "histories"}, reason: "verdicts are pure: they depend only on histories, checkers and contracts", thirdParty: true},
-	{root: "checker/cause", allowed: []string{"=checker", "checker/cause/internal", "checker/contract", "checker/internal", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "a cause is derived from records, after the verdict", thirdParty: true},
+	{root: "checker/cause", allowed: []string{"=checker", "checker/cause/internal", "checker/contract", "checker/fates", "checker/internal", "checker/judge", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "a cause is derived from records, after the verdict", thirdParty: true},
 	{root: "checker/internal/retention", allowed: []string{"=checker", "checker/contract", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "it checks a guarantee's retention rules"},
 	{root: "checker/internal", allowed: []string{"internal/testing/trials", "=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
 	{root: "checker", allowed: []string{"=checker", "checker/internal", "checker/recorded", "checker/replay", "checker/timeline", "histories"}, reason: "checkers are pure and depend only on histories", thirdParty: true},
@@ -128,7 +128,7 @@ var orderExceptions = []string{"harness/target/internal/realtest"}
 var siblingRoots = []string{"broker/replication", "workloads", "checker", "harness/target", "harness/env"}
 
 // sharedSiblings lists the subfolders of siblingRoots that are exempt from that rule.
-var sharedSiblings = []string{"checker/contract", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options", "harness/target/atomicity"}
+var sharedSiblings = []string{"checker/contract", "checker/fates", "checker/recorded", "checker/replay", "checker/timeline", "checker/judge", "broker/replication/options", "harness/target/atomicity"}
 
 func isUnder(pkg, prefix string) bool {
 	if exact, ok := strings.CutPrefix(prefix, "="); ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
 	"github.com/assay-project/assay/checker/cause/internal/records"
-	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
-	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/replay"

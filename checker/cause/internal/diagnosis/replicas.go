@@ -6,7 +6,7 @@ import (
 
 	"github.com/assay-project/assay/checker/cause/internal/failover"
 	"github.com/assay-project/assay/checker/cause/internal/records"
-	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/cause/internal/records"
-	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/records"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/internal/evidence"
-	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/internal/search"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"

@@ -8,8 +8,8 @@ import (
 	"sort"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/internal/evidence"
-	"github.com/assay-project/assay/checker/internal/fates"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/checker/timeline"
 	"github.com/assay-project/assay/histories"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/onset"
-	"github.com/assay-project/assay/checker/internal/fates"
+	"github.com/assay-project/assay/checker/fates"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/replay"
 	"github.com/assay-project/assay/histories"

@@ -37,6 +37,9 @@ func (f Fate) String() string {
 // WasWritten reports whether the trace shows that the node wrote the message.
 func (f Fate) WasWritten() bool { return f >= Intact }
 
+// WasRemoved reports whether the node itself removed the copy.
+func (f Fate) WasRemoved() bool { return f >= Truncated }
+
 // LackedSync reports whether a sync, of the file or of its directory, would have saved the copy.
 func (f Fate) LackedSync() bool { return f == NotSynced || f == NameLost }
 
@@ -45,7 +48,7 @@ type Copy struct {
 	Fate  Fate
 	At    int64             // when a written copy was lost, in ns; histories.Never if it is Intact
 	Fault *histories.Strike // for NotSynced, NameLost and Destroyed
-	Path  string            // of its file at that time; only without a Fault
+	Path  string            // of its file at that time
 }
 
 // Of returns the fates of a message at a time in ns, by node. It returns nil if no disk ever showed the message.
@@ -140,7 +143,7 @@ func (q *query) fateOfWrite(s disktrace.Sighting) Copy {
 	for fault := range q.run.Timeline.All(timeline.Between(w.At, min(end.At, q.period.To)), timeline.On(q.disk.Node)) {
 		at := q.effectTime(fault)
 		if fate := q.damage(w, fault, at); fate != Intact && at <= end.At {
-			return Copy{Fate: fate, At: max(at, w.At), Fault: fault}
+			return Copy{Fate: fate, At: max(at, w.At), Fault: fault, Path: q.disk.Files[w.File].PathAt(max(at-1, w.At))}
 		}
 	}
 	return end
