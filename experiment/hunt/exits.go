@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/impossible"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
@@ -50,8 +52,7 @@ func (f *failure) identifyStop(res *experiment.Result) {
 		return
 	}
 	var file string
-	isOwn := func(r *judge.Restart) bool { return r.FailedStart && (!isExit || r.Node == f.anomaly.Node) }
-	if r := findValue(f.incident.Restarts, isOwn); r != nil {
+	if r := f.failedStart(); r != nil {
 		file = damagedFile(res, r, f.anomaly.Detail+"\n"+f.incident.Cause.LastLine)
 	}
 	kind := exitKind(res, &f.anomaly)
@@ -67,6 +68,25 @@ func (f *failure) identifyStop(res *experiment.Result) {
 		}
 		replace(s)
 	}
+}
+
+// failedStart returns that of an exit's node, or the first one behind a stall. It returns nil if there is none.
+func (f *failure) failedStart() *judge.Restart {
+	return findValue(f.incident.Restarts, func(r *judge.Restart) bool {
+		return r.FailedStart && (f.anomaly.Rule != exitRule || r.Node == f.anomaly.Node)
+	})
+}
+
+// exitDuring returns a forbidden exit of the node that was down throughout a stall, or nil. The stall may have
+// begun with an allowed exit, as after a failed sync, but it lasted because the node then failed to start.
+func exitDuring(res *experiment.Result, stall *judge.Incident) *report.Finding {
+	if stall.Class != checker.Stall || stall.Cause.Name != cause.NodeDown {
+		return nil
+	}
+	return findValue(res.Findings, func(a *report.Finding) bool {
+		isDuringStall := stall.FromMS <= a.At/nsPerMS && a.At/nsPerMS <= stall.ToMS
+		return a.Rule == exitRule && !a.Permitted && isDuringStall && slices.Contains(stall.Cause.Nodes, a.Node)
+	})
 }
 
 // withoutFile returns the symptom that f would have if no file were known to have lost data.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/internal/trends/memory"
@@ -119,4 +120,24 @@ func TestReleasedIDOfAnExitKeepsWorking(t *testing.T) {
 	require.Len(t, history.Problems, 1)
 	add(sightingIn(failedStart("unexpected EOF", 0, "log-1")))
 	require.Len(t, history.Problems, 2)
+}
+
+// n1 was down from 3 s to 9 s, at first because of an allowed exit.
+func TestStallJoinsTheFailedStartOfItsNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		node, cause string
+		failedAt    time.Duration
+		want        int
+	}{
+		"it then failed to start": {"n1", cause.NodeDown, 5 * time.Second, 1},
+		"it had failed earlier":   {"n1", cause.NodeDown, 2 * time.Second, 2},
+		"another node was down":   {"n2", cause.NodeDown, 5 * time.Second, 2},
+		"no node was down":        {"n1", cause.NotKnown, 5 * time.Second, 2},
+	} {
+		res := failedStart("unexpected EOF", 0, "log-1")
+		res.Findings[0].At = int64(c.failedAt)
+		stall := addIncident(res, newFinding(checker.Stall, 0, 0))
+		stall.FromMS, stall.ToMS, stall.Cause.Name, stall.Cause.Nodes = 3000, 9000, c.cause, []string{c.node}
+		require.Len(t, openedBy(t, res, nil, kindSearch), c.want, name)
+	}
 }

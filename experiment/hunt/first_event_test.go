@@ -37,7 +37,6 @@ func forgetfulRun(faulted, reader string, f report.Finding) *experiment.Result {
 func TestDamageOfALogWithoutItsPrefixSharesAGroup(t *testing.T) {
 	divergence, loss, duplicate := newFinding(checker.ReplicaDivergence, 12, 0), newFinding(checker.LostWrite, 10, 0), newFinding(checker.Duplicate, 13, 1)
 	first := forgetfulRun("n2", "n2", divergence)
-	groups := openedBy(t, first, nil, kindSearch)
 	for name, c := range map[string]struct {
 		later *experiment.Result
 		opens int
@@ -49,8 +48,12 @@ func TestDamageOfALogWithoutItsPrefixSharesAGroup(t *testing.T) {
 		"no fault on the node":        {forgetfulRun("n3", "n2", duplicate), 1},
 		"a stall":                     {forgetfulRun("n2", "n2", newFinding(checker.Stall, 0, 0)), 1},
 	} {
-		require.Len(t, openedBy(t, c.later, groups, kindSearch), c.opens, name)
+		require.Len(t, openedBy(t, c.later, openedBy(t, first, nil, kindSearch), kindSearch), c.opens, name)
 	}
+
+	groups := openedBy(t, first, nil, kindSearch)
+	require.Empty(t, openedBy(t, forgetfulRun("n2", "n2", duplicate), groups, kindSearch))
+	require.Empty(t, openedBy(t, forgetfulRun("n3", "n2", duplicate), groups, kindSearch), "the symptom has joined the group")
 
 	accepted := openedBy(t, first, nil, kindSearch, groups[0].ID)
 	require.Len(t, openedBy(t, forgetfulRun("n2", "n2", loss), accepted, kindSearch, groups[0].ID), 1, "only the divergence is accepted")
@@ -92,8 +95,6 @@ func TestLossesThatOneRemovalInARestartExplainsShareAGroup(t *testing.T) {
 	known, err := newKnownFailures(nil)
 	require.NoError(t, err)
 	const inRestart = 2500 * time.Millisecond
-	res, failures := lossOf(detailLogStart, removal{"log-1", inRestart, 1000, 4000})
-	groups := known.groupRun(res, failures, nil, kindSearch).groups
 	for name, c := range map[string]struct {
 		removal
 		want int
@@ -105,13 +106,24 @@ func TestLossesThatOneRemovalInARestartExplainsShareAGroup(t *testing.T) {
 		"a power loss before it was missed": {removal{"log-1", inRestart, 1000, 6000}, 1},
 	} {
 		for _, detail := range []string{detailLaterOffsets, detailDisplaced} {
+			res, failures := lossOf(detailLogStart, removal{"log-1", inRestart, 1000, 4000})
+			groups := known.groupRun(res, failures, nil, kindSearch).groups
 			res, failures = lossOf(detail, c.removal)
 			require.Len(t, known.groupRun(res, failures, groups, kindSearch).groups, c.want, "%s, %s", name, detail)
 		}
 	}
 
-	res, failures = lossOf(detailLogStart, removal{"log-1", inRestart, 1000, 6000})
-	groups = known.groupRun(res, failures, nil, kindSearch).groups
+	res, failures := lossOf(detailLogStart, removal{"log-1", inRestart, 1000, 6000})
+	groups := known.groupRun(res, failures, nil, kindSearch).groups
 	res, failures = lossOf(detailLaterOffsets, removal{"log-1", inRestart, 1000, 6000})
 	require.Len(t, known.groupRun(res, failures, groups, kindSearch).groups, 2, "both removals may be compactions")
+}
+
+func TestOneFailureOfARunCanShowTheEventOfItsSymptom(t *testing.T) {
+	groups := openedBy(t, forgetfulRun("n2", "n2", newFinding(checker.LostWrite, 10, 0)), nil, kindSearch)
+	res := forgetfulRun("n2", "n2", newFinding(checker.Duplicate, 13, 1))
+	withEvent := res.Findings[0]
+	res.Findings[0].Part = 1 // no read shows the start of that partition
+	addIncident(res, withEvent)
+	require.Empty(t, openedBy(t, res, groups, kindSearch))
 }

@@ -45,6 +45,7 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 	}
 	gr.linkSymptoms(res)
 	gr.assignAccepted()
+	gr.noteAcceptedEvents()
 	return gr
 }
 
@@ -150,6 +151,9 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 // or nil if the stall leads it.
 func originOfStall(res *experiment.Result, stall *failure, chains []chain) (origin *failure) {
 	own := stall.inFullAnalysis(res)
+	if own != nil {
+		own = cmp.Or(exitDuring(res, &res.Summary.Incidents[own.Incident-1]), own)
+	}
 	for _, c := range chains {
 		other := c[0].inFullAnalysis(res)
 		isSameIncident := own != nil && other != nil && other.Incident == own.Incident
@@ -254,6 +258,12 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 		g.needsFullRuns = gr.stopped
 		g.head, g.firstEvent = c.head().Symptom, f.firstEvent
 		gr.groups = append(gr.groups, g)
+	}
+	g.noteFirstEvents(c)
+	for _, member := range c {
+		if id := member.id(); !g.Accepted && !slices.Contains(g.Accept, id) {
+			g.Accept = append(g.Accept, id)
+		}
 	}
 	if g.firstSizes[f.Class] == 0 && !gr.stopped {
 		g.firstSizes[f.Class] = f.size

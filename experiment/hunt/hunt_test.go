@@ -159,10 +159,7 @@ func TestFailureIsShrunkReportedAndAccepted(t *testing.T) {
 	require.Regexp(t, `From [\d.]+ s to [\d.]+ s: \*\*kill n\d`, readFile(t, o.Out, g.Report))
 	require.NotContains(t, readFile(t, o.Out, g.Reproducer.Run, "verdict.json"), "/"+workDir)
 
-	o.Out, o.Accept = t.TempDir(), []string{g.ID}
-	for id := range g.Also {
-		o.Accept = append(o.Accept, id)
-	}
+	o.Out, o.Accept = t.TempDir(), g.Accept
 	r = (&fakeSystem{faulty: 1000}).runHunt(t, o, time.Hour)
 	require.Equal(t, judge.ExitValid, r.Exit, r.Text())
 	require.True(t, r.Groups[0].Accepted)

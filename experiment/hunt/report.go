@@ -71,6 +71,9 @@ func (m *markdown) writeReproduction(g *Group) {
 	}
 	m.linef("\nThe directory `%s` has the run that this report describes, with all server logs and the diagrams in `report.html`.", path.Base(p.Run))
 	switch {
+	case len(g.Accept) > 1:
+		m.linef("The failures of this report had %d symptoms, which are listed below. To accept them all in later hunts, use `--accept %s`.",
+			len(g.Accept), strings.Join(g.Accept, ","))
 	case g.isViolation():
 		m.linef("To accept this symptom in later hunts, use `--accept %s`.", g.Symptom.id())
 	case g.FailOn != "":

@@ -158,6 +158,8 @@ type Group struct {
 	// AcceptedTwin is an accepted group ID whose symptom differs from this one only in the cause,
 	// or only in the preceding fault. It does not accept this group.
 	AcceptedTwin string `json:"accepted_twin,omitempty"`
+	// Accept has the IDs that --accept needs for all of an unaccepted group's failures, beginning with its own.
+	Accept []string `json:"accept,omitempty"`
 	// Also has the titles of the other symptoms of these runs, by ID.
 	Also map[string]string `json:"also,omitempty"`
 	// AlsoResembles has the findings that those symptoms resemble.
@@ -181,9 +183,11 @@ type Group struct {
 	NoVerdict string `json:"no_verdict,omitempty"`
 
 	head        Symptom                 // with which its first incident began
-	firstEvent  firstEvent              // of its first failure
+	firstEvent  firstEvent              // of its first failure, or of a later one with its symptom and better evidence
+	sameEvent   []Symptom               // of its failures that had this event
 	withoutFile Symptom                 // of its first failure; see failure.withoutFile
 	twin        Symptom                 // of AcceptedTwin
+	beganLike   string                  // the ID of an accepted group with the same first event
 	linked      []Symptom               // what its failures can have caused in their incidents
 	firstSizes  map[checker.Class]int64 // of its first failure of each class in a complete run
 	// controlSymptoms are those of its failures in runs without faults. They have no Symptom.After.

@@ -98,6 +98,8 @@ func (g *Group) notes() (notes []string) {
 			difference = "preceding fault"
 		}
 		addf("only the %s differs from the accepted %s; if it is the same failure, accept %s too", difference, g.AcceptedTwin, g.ID)
+	} else if g.beganLike != "" {
+		addf("it began with the same event as the accepted %s; if it is the same bug, accept %s too", g.beganLike, strings.Join(g.Accept, ","))
 	}
 	return notes
 }
@@ -234,6 +236,9 @@ func (r *Result) Text() string {
 		}
 		linef("  found in %s; plan with %s; %s",
 			g.describeRuns(), text.Count(g.Reproducer.Faults, "fault"), g.Reproducer.describeRecurrence())
+		if len(g.Accept) > 1 {
+			linef("  its other symptoms: %s", strings.Join(g.Accept[1:], ", "))
+		}
 		for _, known := range g.Resembles {
 			linef("  resembles %s: %s", known.Name, known.Title)
 		}
