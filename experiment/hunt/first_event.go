@@ -212,19 +212,26 @@ func (f *failure) removalInRestart(run *recorded.Run) firstEvent {
 	return firstEvent{fate: last.Fate, file: disktrace.KindOfName(last.Path), isAmbiguous: mayBeCompaction}
 }
 
-// withSameFirstEvent returns the group that began like the run's failures with f's symptom, or nil. That is never an
-// accepted group, which would hide f. The evidence of an event is often missing, so a symptom that has joined a
-// group stays there unless it shows another event.
+// withSameFirstEvent returns the group that began like f, or nil. That is never an accepted group, which would
+// hide f. The evidence of an event is often missing, so a symptom that has joined a group stays there unless
+// it shows another event.
 func (gr *grouping) withSameFirstEvent(f *failure) *Group {
 	isCandidate := func(g *Group) bool { return !g.Accepted && g.Symptom.Mode == f.Mode }
-	g := find(gr.groups, func(g *Group) bool {
-		beginsAlike := func(other *failure) bool { return other.Symptom == f.Symptom && g.firstEvent.matches(other.firstEvent) }
-		return isCandidate(g) && slices.ContainsFunc(gr.open, beginsAlike)
-	})
-	if g != nil || f.firstEvent.identifiesBug() {
+	event := gr.firstEventOf(f)
+	g := find(gr.groups, func(g *Group) bool { return isCandidate(g) && g.firstEvent.matches(event) })
+	if g != nil || event.identifiesBug() {
 		return g
 	}
 	return find(gr.groups, func(g *Group) bool { return isCandidate(g) && slices.Contains(g.sameEvent, f.Symptom) })
+}
+
+// firstEventOf returns f's event, unless only another failure of the run with its symptom identifies a bug.
+func (gr *grouping) firstEventOf(f *failure) firstEvent {
+	hasEvidence := func(other *failure) bool { return other.Symptom == f.Symptom && other.firstEvent.identifiesBug() }
+	if other := find(gr.open, hasEvidence); other != nil && !hasEvidence(f) {
+		return other.firstEvent
+	}
+	return f.firstEvent
 }
 
 // noteFirstEvents updates g's event, and the symptoms that have it, with some failures that were added to g.
@@ -240,14 +247,14 @@ func (g *Group) noteFirstEvents(c chain) {
 }
 
 // noteAcceptedEvents tells the run's unaccepted groups which accepted group began like them. They remain new,
-// because another bug can have the same first event.
+// because another bug can have the same first event, but they take over its evidence.
 func (gr *grouping) noteAcceptedEvents() {
 	for _, a := range gr.assignments {
 		known := find(gr.groups, func(g *Group) bool {
 			return g.Accepted && g.Symptom.Mode == a.group.Symptom.Mode && g.firstEvent.matches(a.group.firstEvent)
 		})
 		if known != nil && !a.group.Accepted {
-			a.group.beganLike = known.ID
+			a.group.beganLike, a.group.firstEvent.isAmbiguous = known.ID, false
 		}
 	}
 }

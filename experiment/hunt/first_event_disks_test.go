@@ -147,3 +147,14 @@ func TestReportNamesTheIDsThatAcceptItsBug(t *testing.T) {
 	all = unsynced(checker.Nonlinearizable, "log-1").groupIn(t, nextNight, g.Accept...)
 	require.Empty(t, all[len(all)-1].notes())
 }
+
+func TestNewSymptomsOfAnAcceptedDivergenceShareAReport(t *testing.T) {
+	divergence := ignored(checker.ReplicaDivergence, "n1", "")
+	id := divergence.groupIn(t, nil)[0].ID
+	groups := divergence.groupIn(t, nil, id)
+	for _, class := range []checker.Class{checker.LostWrite, checker.StaleRead} {
+		groups = ignored(class, "n1", histories.HarmNone).groupIn(t, groups, id)
+	}
+	require.Len(t, groups, 2)
+	require.False(t, groups[1].Accepted)
+}

@@ -45,7 +45,9 @@ func (k *knownFailures) groupRun(res *experiment.Result, failures []failure, exi
 	}
 	gr.linkSymptoms(res)
 	gr.assignAccepted()
-	gr.noteAcceptedEvents()
+	if !gr.hasEventLog {
+		gr.noteAcceptedEvents()
+	}
 	return gr
 }
 
@@ -126,10 +128,11 @@ func (gr *grouping) assignUnaccepted(res *experiment.Result, failures []*failure
 	var consequences []chain
 	for _, c := range chains {
 		lead := c[0]
-		g := cmp.Or(gr.withSameID(lead), gr.repeatedBy(c))
+		g := gr.withSameID(lead)
 		if g == nil && !gr.hasEventLog {
 			g = gr.withSameFirstEvent(lead)
 		}
+		g = cmp.Or(g, gr.repeatedBy(c))
 		if g == nil && gr.hasEventLog {
 			originOf[lead] = gr.originOf(c, chains, originOf)
 		} else if g == nil && lead.Class.IsLiveness() {
