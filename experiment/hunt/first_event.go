@@ -121,13 +121,23 @@ func (f *failure) ignoredWrite(run *recorded.Run) (e firstEvent) {
 	divergesWithoutFault := f.Class == checker.ReplicaDivergence && len(f.firstDamage(run).earlierFaults(run)) == 0
 	for _, value := range f.involvedWrites(run) {
 		copies := f.copiesOf(run, value, op.Time)
-		if copies[op.Node].Fate == fates.Intact {
+		if isOnDisk(run, op.Node, copies[op.Node]) {
 			e = firstEvent{fate: fates.Intact, isAmbiguous: !divergesWithoutFault}
 		} else if wasWritten(copies) {
 			return firstEvent{}
 		}
 	}
 	return e
+}
+
+// isOnDisk reports whether a node still had its copy. A removal from the cluster counts as destroying it, but
+// the trace shows whether the disk was wiped.
+func isOnDisk(run *recorded.Run, node string, c fates.Copy) bool {
+	if c.Fate != fates.Destroyed || c.Fault.Harm.DestroysData() {
+		return c.Fate == fates.Intact
+	}
+	disk := find(disktrace.Of(run.Whole()).Disks, func(d *disktrace.Disk) bool { return d.Node == node })
+	return !slices.ContainsFunc(disk.Resets, func(at int64) bool { return c.Fault.From <= at && at <= c.Fault.To })
 }
 
 func wasWritten(copies map[string]fates.Copy) bool {

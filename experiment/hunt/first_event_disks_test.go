@@ -26,6 +26,7 @@ type missedWrite struct {
 	fault  histories.Harm // empty for none
 	// isUnsynced means that n1 never synced the file. isUnlinked means that it did, and the fault removed the file.
 	isUnsynced, isUnlinked bool
+	isWiped                bool // during the fault
 }
 
 func (w missedWrite) result() *experiment.Result {
@@ -68,6 +69,9 @@ func (w missedWrite) groupIn(t *testing.T, groups []*Group, accept ...string) []
 	if !w.isUnsynced {
 		out.Add(&disktrace.Record{Time: 1.1e9, Node: "n1", Kind: disktrace.KindSync, File: 1})
 	}
+	if w.isWiped {
+		out.Add(&disktrace.Record{Time: 2.5e9, Node: "n1", Kind: disktrace.KindReset})
+	}
 	out.Add(&disktrace.Record{Time: 10e9, Node: "n1", Kind: disktrace.KindClose})
 	require.NoError(t, out.Close())
 
@@ -95,6 +99,9 @@ func ignored(class checker.Class, reader string, fault histories.Harm) missedWri
 func TestFailuresShareAReportOnlyIfTheDisksShowOneEvent(t *testing.T) {
 	const crash = histories.HarmNone
 	loss, divergence := unlinked(checker.LostWrite, "log-1"), ignored(checker.ReplicaDivergence, "n1", "")
+	removed := ignored(checker.LostWrite, "n1", histories.HarmMembers)
+	wiped := removed
+	wiped.isWiped = true
 	for name, c := range map[string]struct {
 		first, second missedWrite
 		want          int
@@ -110,6 +117,8 @@ func TestFailuresShareAReportOnlyIfTheDisksShowOneEvent(t *testing.T) {
 
 		"a diverged replica loses a write":          {divergence, ignored(checker.LostWrite, "n1", crash), 1},
 		"a diverged replica serves a stale read":    {divergence, ignored(checker.StaleRead, "n1", crash), 1},
+		"a diverged replica rejoins with its data":  {divergence, removed, 1},
+		"a divergence, and a wiped member":          {divergence, wiped, 2},
 		"a divergence, and a node without the copy": {divergence, ignored(checker.LostWrite, "n2", crash), 2},
 		"a divergence, and an unsynced write":       {divergence, unsynced(checker.LostWrite, "log-1"), 2},
 		"a divergence, and an unlinked file":        {divergence, loss, 2},
