@@ -135,6 +135,9 @@ func (r *renderer) args(c command) (all []string) {
 		if strings.ContainsAny(text, `"'`) && r.err == nil {
 			r.err = arg.errorf("no shell interprets the quotes in this command: write it as a list of arguments")
 		}
+		for _, value := range r.variables {
+			r.secrets.AddArguments(strings.Fields(value))
+		}
 		all = append(all, r.track(strings.Fields(text)...)...)
 	}
 	return all

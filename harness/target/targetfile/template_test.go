@@ -50,6 +50,16 @@ func TestShortVariableIsASecretOnlyWhereATemplatePutIt(t *testing.T) {
 	require.Equal(t, "id 2", secrets.MaskRendered(string(files["b"])))
 }
 
+func TestVariableWithSeveralArgumentsIsMasked(t *testing.T) {
+	t.Setenv("FLAGS", "--cookie s3cr3tvalue --pepper=an0thervalue")
+	r, secrets := testRenderer(), new(secret.Set)
+	r.reportVariablesTo(secrets)
+	words := r.args(command{args: []scalar{{text: `{{env "FLAGS"}}`}}, split: true})
+	for i, want := range []string{"--cookie", "***********", "--pepper=************"} {
+		require.Equal(t, want, secrets.MaskRendered(words[i]))
+	}
+}
+
 func TestTemplateErrorsIncludeLocation(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`{{.typo}}`, `at <.typo>: map has no entry for key "typo"`},

@@ -34,6 +34,18 @@ func (s *Set) AddVariable(name, value string, rendered ...string) {
 	}
 }
 
+// AddArguments is Add for a variable's value that a command splits into words. The names of flags are no secrets.
+func (s *Set) AddArguments(words []string) {
+	for _, word := range words {
+		if strings.HasPrefix(word, "-") {
+			_, word, _ = strings.Cut(word, "=")
+		}
+		if !isHarmless(word) {
+			s.AddExact(word)
+		}
+	}
+}
+
 // positionsIn returns where a rendered word or file has the variable's value.
 func (v variable) positionsIn(rendered string) []span {
 	all := positions([]byte(rendered), v.value)
