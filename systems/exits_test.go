@@ -395,11 +395,13 @@ func TestWipeExcusesNoGroupThatALaterCrashLeftWithoutALeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		ledAfterAWipe bool
 		crash         histories.Event
+		keys          string
 		want          judge.Ruling
 	}{
-		"it led after the preceding wipe": {true, atStep, judge.Forbidden},
-		"it may need to be bootstrapped":  {false, atStep, judge.Unspecified},
-		"the crash was at no disk step":   {false, crash, judge.Allowed},
+		"it led after the preceding wipe":    {true, atStep, "", judge.Forbidden},
+		"only an empty node is bootstrapped": {true, atStep, "env: {NEW: '{{.bootstrap}}'}", judge.Unspecified},
+		"it may need to be bootstrapped":     {false, atStep, "", judge.Unspecified},
+		"the crash was at no disk step":      {false, crash, "", judge.Allowed},
 	} {
 		s := exitStory{scenario: &scenario{Builder: histtest.New()}}
 		s.Did(histories.NewGroupNote(0, "n1"))
@@ -413,7 +415,7 @@ func TestWipeExcusesNoGroupThatALaterCrashLeftWithoutALeader(t *testing.T) {
 		unwell.Part = 0
 		s.At(7 * time.Second).Did(unwell)
 		s.Recovered("there is no leader")
-		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget)}, true)
+		parsed, err := systems.Catalog().ParseTarget(target.UserFile{Text: []byte(minimalTarget + c.keys)}, true)
 		require.NoError(t, err)
 		guarantee, err := parsed.Promise(target.Config{Mode: "replication", Nodes: 1, Options: map[string]string{"guarantee": "leader-flushed"}})
 		require.NoError(t, err)

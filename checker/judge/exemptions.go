@@ -82,9 +82,9 @@ var (
 	crashAfterWipe = contract.Definition{
 		Name:    "judge/crash-after-wipe",
 		Classes: []checker.Class{checker.Invariant, checker.Stall},
-		Condition: "a wiped node crashes before it has rejoined, and then does not recover. It has not just recovered from another " +
-			"wipe, has no memory fault or run-time error, and names no file that the crash left incomplete",
-		Reason:      "the crash may have damaged the node, or its peers may have shown it that it must be replaced",
+		Condition: "a wiped node crashes before it has rejoined, and then does not recover. It has not recovered from another wipe " +
+			"with the same command, has no memory fault or run-time error, and names no file that the crash left incomplete",
+		Reason:      "the crash may have damaged the node, or it may need an operator to replace or bootstrap it",
 		Source:      exitDocs,
 		Unspecified: true,
 	}

@@ -59,7 +59,12 @@ func (f *runFacts) decideExit(e exits.Exit) ruling {
 // keptNodeDown reports whether a crash, and not the earlier wipe, is why a node does not respond. A single
 // node cannot learn from another that it must be replaced.
 func (f *runFacts) keptNodeDown(crash *exits.CrashAfterWipe) bool {
-	return crash.IsProven || f.guarantee.SingleNode
+	return f.needsNoOperator(crash) || crash.ShowsDamage || f.guarantee.SingleNode && !f.guarantee.InitializesOnce
+}
+
+// needsNoOperator reports whether the run shows that a wiped node recovers with the command that restarted it.
+func (f *runFacts) needsNoOperator(crash *exits.CrashAfterWipe) bool {
+	return crash.HasRejoined || crash.RejoinedBefore && !f.guarantee.InitializesOnce
 }
 
 // isNotForWipeOf selects the permits that do not begin with a wipe of a node.

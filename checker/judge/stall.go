@@ -90,7 +90,7 @@ func (f *runFacts) decideMember(c contract.Case, n *histories.Noted) ruling {
 	if !crash.WasAimedAtDisk && !failedToStart {
 		return r
 	}
-	return f.decideDespiteWipe(c, n.Node(), crash.RecoversFromWipes || isDown && f.keptNodeDown(crash))
+	return f.decideDespiteWipe(c, n.Node(), f.needsNoOperator(crash) || isDown && f.keptNodeDown(crash))
 }
 
 // decideGroup rules on a group that has no leader, or does not serve. Like decideMember, it withholds the
@@ -99,7 +99,7 @@ func (f *runFacts) decideGroup(c contract.Case) ruling {
 	r := f.losses.Messages.Decide(checker.Stall, c, nil)
 	for _, node := range f.run.Events.Groups()[c.Group] {
 		if crash := exits.FindCrashAfterWipe(f.run, node, c.Seen); crash != nil && crash.WasAimedAtDisk {
-			r = losses.Strictest(r, f.decideDespiteWipe(c, node, crash.RecoversFromWipes))
+			r = losses.Strictest(r, f.decideDespiteWipe(c, node, f.needsNoOperator(crash)))
 		}
 	}
 	return r

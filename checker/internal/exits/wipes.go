@@ -21,10 +21,11 @@ type CrashAfterWipe struct {
 	Crash *histories.Strike
 	// WasAimedAtDisk means that this crash, or an earlier one since the wipe, was at a step of the node's disk.
 	WasAimedAtDisk bool
-	// RecoversFromWipes means that the node had caught up by itself after this wipe, or after the preceding one.
-	RecoversFromWipes bool
-	// IsProven means that the wipe does not explain why the node is down.
-	IsProven bool
+	// HasRejoined means that the node had caught up after the wipe. RejoinedBefore means that it did so by
+	// itself after the preceding one.
+	HasRejoined, RejoinedBefore bool
+	// ShowsDamage means that a failed start cannot be the rejection of an empty disk.
+	ShowsDamage bool
 }
 
 // FindCrashAfterWipe returns nil unless such a crash may be why a node is unhealthy at a time.
@@ -50,17 +51,18 @@ func FindCrashAfterWipe(run *recorded.Run, node string, before int64) *CrashAfte
 	isAtDiskStep := func(s *histories.Strike) bool { return s.From > wipe.From && stoppedDiskOf(s, node) }
 	showsDamage := func(e Exit) bool { return e.Node() == node && e.showsDamageBy(crash) && e.started <= before }
 	found := &CrashAfterWipe{
-		Crash: crash, RecoversFromWipes: hasRejoined || rejoinedBefore,
+		Crash: crash, HasRejoined: hasRejoined, RejoinedBefore: rejoinedBefore, ShowsDamage: slices.ContainsFunc(Of(run), showsDamage),
 		WasAimedAtDisk: run.Timeline.Any(timeline.Between(wipe.From, crash.From), isAtDiskStep),
 	}
-	found.IsProven = found.RecoversFromWipes || slices.ContainsFunc(Of(run), showsDamage)
 
 	members := slices.Concat(slices.Collect(maps.Values(run.Events.Groups()))...)
 	hasNoPeers := slices.Equal(slices.Compact(members), []string{node})
 	isDisturbed := run.Timeline.Any(timeline.Between(wipe.To, crash.From), timeline.Except(wipe), timeline.Except(crash))
 	ranUndisturbed := !isDisturbed && crash.From-wipe.To >= reactionTime
 	droppedFiles, _ := DamagedFiles(crash, node, nil)
-	if found.IsProven || found.WasAimedAtDisk || hasNoPeers || ranUndisturbed || len(droppedFiles) > 0 {
+	mayHaveDamaged := found.ShowsDamage || found.WasAimedAtDisk || len(droppedFiles) > 0
+	acceptsEmptyDisk := hasRejoined || rejoinedBefore || hasNoPeers || ranUndisturbed
+	if mayHaveDamaged || acceptsEmptyDisk {
 		return found
 	}
 	return nil
