@@ -33,3 +33,18 @@ func TestCrashBehindAScriptIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestKillByAScriptIsReported(t *testing.T) {
+	// The server handles SIGTERM, but does not exit.
+	const script = `ln -s /bin/sh server; trap 'kill $pid; sleep 0.2; kill -9 $pid; wait; exit 0' TERM
+		./server -c 'trap : TERM; "$@" & while :; do wait; done' server "$@" & pid=$!; wait`
+	probes := newProbeSystem(1)
+	probes.configureNode = func(_ harness.NodeID, p *target.Process, _ *config) {
+		p.Program, p.Args = "/bin/sh", append([]string{"-c", script, "sh", p.Program}, p.Args...)
+	}
+	tc := newTestCluster(t, probes)
+	require.NoError(t, tc.cluster.Start(t.Context()))
+	effect, err := tc.cluster.Shutdown(t.Context(), "n1")
+	require.NoError(t, err)
+	require.Regexp(t, "^n1 was killed .* after SIGTERM, but not by assay, exit code 137$", effect.Text)
+}

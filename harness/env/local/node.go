@@ -101,7 +101,7 @@ func (c *Cluster) handleRequest(ctx context.Context, id harness.NodeID, req mach
 		return r, err
 	}
 	if p := n.proc.Load(); p != nil && !p.Over() {
-		r.Hit, err = p.signal(ctx, req.Op)
+		r.Hit, err = p.signal(ctx, req)
 	}
 	if err == nil && req.Op == machine.OpWipe {
 		r.Files, err = n.wipeDir()

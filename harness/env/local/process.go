@@ -70,15 +70,15 @@ func killGroupAndWait(pgid int) bool {
 	return false
 }
 
-// signal sends a running process the signal for op: its stop signal, SIGSTOP, SIGCONT, or SIGKILL
+// signal sends a running process the signal for req.Op: its stop signal, SIGSTOP, SIGCONT, or SIGKILL
 // for any other operation. hit reports whether it took effect.
-func (p *process) signal(ctx context.Context, op machine.Op) (hit bool, err error) {
-	switch op {
+func (p *process) signal(ctx context.Context, req machine.Request) (hit bool, err error) {
+	switch req.Op {
 	case machine.OpTerm:
 		if p.stopping.TryLock() {
 			go func() {
 				defer p.stopping.Unlock()
-				p.servers = stopGroup(p.PID, p.stopSignal)
+				p.servers = stopGroup(p.PID, p.stopSignal, req.Timeout)
 			}()
 		}
 		return true, nil

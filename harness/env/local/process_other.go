@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io/fs"
 	"syscall"
+	"time"
 
 	"github.com/assay-project/assay/internal/nodes/machine"
 )
@@ -16,9 +17,9 @@ import (
 // fails, and ownedByCurrentUser is the only function below that is ever called.
 const supported = false
 
-func killGroup(int) error                       { return errors.ErrUnsupported }
-func freezeGroup(int) error                     { return errors.ErrUnsupported }
-func thawGroup(int) error                       { return errors.ErrUnsupported }
-func stopGroup(int, string) machine.ServerExits { return machine.ServerExits{} }
-func ownedByCurrentUser(fs.FileInfo) bool       { return false }
-func sysProcAttr() *syscall.SysProcAttr         { return nil }
+func killGroup(int) error                                      { return errors.ErrUnsupported }
+func freezeGroup(int) error                                    { return errors.ErrUnsupported }
+func thawGroup(int) error                                      { return errors.ErrUnsupported }
+func stopGroup(int, string, time.Duration) machine.ServerExits { return machine.ServerExits{} }
+func ownedByCurrentUser(fs.FileInfo) bool                      { return false }
+func sysProcAttr() *syscall.SysProcAttr                        { return nil }

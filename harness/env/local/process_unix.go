@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/assay-project/assay/internal/nodes/machine"
 	"github.com/assay-project/assay/internal/process/osproc"
@@ -23,8 +24,7 @@ func freezeGroup(pgid int) error { return syscall.Kill(-pgid, syscall.SIGSTOP) }
 func thawGroup(pgid int) error   { return syscall.Kill(-pgid, syscall.SIGCONT) }
 
 // sysProcAttr puts a node in its own session, and so in its own process group. In this process's session,
-// the exit of a launch script would send SIGHUP to a paused server. Only Linux kills the node when this
-// process dies, so elsewhere Clean has to kill orphaned nodes.
+// the exit of a launch script would send SIGHUP to a paused server.
 func sysProcAttr() *syscall.SysProcAttr {
 	attr := cmp.Or(osproc.ChildAttr(false), new(syscall.SysProcAttr))
 	attr.Setsid = true
@@ -32,8 +32,11 @@ func sysProcAttr() *syscall.SysProcAttr {
 }
 
 // stopGroup asks a process group to exit gracefully, and returns when it has.
-func stopGroup(pgid int, signal string) machine.ServerExits {
-	service := machine.Service{First: pgid, Signal: machine.StopSignal(signal), List: func() []osproc.Process { return osproc.Group(pgid) }}
+func stopGroup(pgid int, signal string, timeout time.Duration) machine.ServerExits {
+	service := machine.Service{
+		First: pgid, Signal: machine.StopSignal(signal), Timeout: timeout,
+		List: func() []osproc.Process { return osproc.Group(pgid) },
+	}
 	exits := service.StopServers(context.Background())
 	exits.Statuses = append(exits.Statuses, service.Stop(context.Background())...)
 	return exits

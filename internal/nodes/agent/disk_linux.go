@@ -187,9 +187,10 @@ func (s *diskServer) superviseNode(disk Disk, spec machine.Spec, stop <-chan os.
 	}()
 	go func() {
 		<-stop
-		s.lockAndExecute(machine.OpTerm)
+		s.lockAndExecute(machine.Request{Op: machine.OpTerm, Timeout: disk.Grace})
 		time.Sleep(disk.Grace)
-		s.lockAndExecute(machine.OpKill) // a kill by Docker would also kill the FUSE server and lose mapped pages
+		// A kill by Docker would also kill the FUSE server and lose mapped pages.
+		s.lockAndExecute(machine.Request{Op: machine.OpKill})
 	}()
 	_, err = s.machine.Do(machine.Request{Op: machine.OpWait})
 	return err
@@ -207,10 +208,10 @@ func (s *diskServer) execute(req machine.Request) DiskReply {
 	return DiskReply{Reply: r}
 }
 
-func (s *diskServer) lockAndExecute(op machine.Op) {
+func (s *diskServer) lockAndExecute(req machine.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.execute(machine.Request{Op: op})
+	s.execute(req)
 }
 
 // handleRequest serves one request, and waits until the client disconnects. Otherwise the node's

@@ -21,9 +21,10 @@ func stopNode(stdin io.Reader, stdout io.Writer) error {
 	if err := json.NewDecoder(io.LimitReader(stdin, maxEncodedBytes)).Decode(&req); err != nil {
 		return fmt.Errorf("read how to stop the node: %w", err)
 	}
-	service := machine.Service{First: 1, IsPID1: true, IsFirstPaused: req.IsFirstPaused, Signal: machine.StopSignal(req.Signal), List: func() []osproc.Process {
-		return slices.DeleteFunc(osproc.All(), isAgent)
-	}}
+	service := machine.Service{
+		First: 1, IsPID1: true, IsFirstPaused: req.IsFirstPaused, Signal: machine.StopSignal(req.Signal), Timeout: req.Timeout,
+		List: func() []osproc.Process { return slices.DeleteFunc(osproc.All(), isAgent) },
+	}
 	if !req.IsFirstPaused && service.HasServers() {
 		return json.NewEncoder(stdout).Encode(StopReply{NeedsPause: true})
 	}
@@ -35,10 +36,6 @@ func stopNode(stdin io.Reader, stdout io.Writer) error {
 		reply.Servers.Statuses = append(reply.Servers.Statuses, service.Crashes(ctx)...)
 	}
 	err := json.NewEncoder(stdout).Encode(reply)
-	if reply.Servers.TimedOut { // the server may need a trap that could not run before
-		ctx, cancel = context.WithTimeout(context.Background(), machine.TrapTime)
-		defer cancel()
-	}
 	service.Stop(ctx)
 	return err
 }

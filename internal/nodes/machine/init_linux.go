@@ -79,8 +79,8 @@ func Init() (ExitStatus, error) {
 		return 1, err
 	}
 	go func() {
-		for op := Op(""); requests.Decode(&op) == nil; {
-			_ = responses.Encode(initResponse{Hit: handleOp(op, p, s)}) // on error, the next read fails too
+		for req := (Request{}); requests.Decode(&req) == nil; req = (Request{}) {
+			_ = responses.Encode(initResponse{Hit: handleOp(req, p, s)}) // on error, the next read fails too
 		}
 		_ = unix.Kill(-1, unix.SIGKILL) // the control socket has closed
 	}()
@@ -211,10 +211,10 @@ func (p *program) start(cmd *exec.Cmd, s Spec) (err error) {
 
 // handleOp applies an operation to the program, and reports whether it took effect. A signal to PID -1
 // reaches all processes of the namespace at once, even one that is being forked.
-func handleOp(op Op, p *program, s Spec) bool {
-	switch op {
+func handleOp(req Request, p *program, s Spec) bool {
+	switch req.Op {
 	case OpTerm:
-		return p.stop()
+		return p.stop(req.Timeout)
 	case OpKill:
 		return p.kill()
 	case OpFreeze:

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/assay-project/assay/internal/nodes/powerfs"
 )
@@ -50,6 +51,8 @@ type Request struct {
 	Faults powerfs.Faults `json:",omitzero"`
 	Path   string         `json:",omitzero"`
 	Seed   uint64         `json:",omitzero"`
+	// Timeout is how long the caller waits after OpTerm before it kills the program.
+	Timeout time.Duration `json:",omitzero"`
 }
 
 // Spec describes the program that a machine runs.

@@ -81,7 +81,7 @@ func (m *Machine) Do(req Request) (r Reply, err error) {
 			r.Exit = inst.exit
 		}
 	case OpTerm, OpFreeze, OpThaw:
-		r.Hit = m.runningInstance().sendOp(req.Op)
+		r.Hit = m.runningInstance().sendOp(req)
 	case OpKill:
 		r.Hit = m.kill(func() {})
 	case OpPower:
@@ -101,7 +101,7 @@ func (m *Machine) Do(req Request) (r Reply, err error) {
 		if r.Flip, err = m.disk.Corrupt(req.Path, req.Seed); errors.Is(err, os.ErrNotExist) {
 			err = nil // the program has just deleted it
 		}
-		m.runningInstance().sendOp(OpCorrupt)
+		m.runningInstance().sendOp(req)
 	default:
 		err = fmt.Errorf("unknown request %q to a machine", req.Op)
 	}
@@ -132,7 +132,7 @@ func (m *Machine) kill(afterSignal func()) bool {
 	if inst == nil {
 		return false
 	}
-	inst.sendOp(OpKill) // init may exit before it responds
+	inst.sendOp(Request{Op: OpKill}) // init may exit before it responds
 	afterSignal()
 	m.disk.Killed()
 	<-inst.exited
@@ -141,14 +141,14 @@ func (m *Machine) kill(afterSignal func()) bool {
 
 // sendOp asks init to apply an operation, and reports whether it took effect. It returns false if
 // inst is nil or init has exited.
-func (inst *instance) sendOp(op Op) bool {
+func (inst *instance) sendOp(req Request) bool {
 	if inst == nil {
 		return false
 	}
 	inst.requestLock <- struct{}{}
 	defer func() { <-inst.requestLock }()
 	var resp initResponse
-	return json.NewEncoder(inst.control).Encode(op) == nil && inst.responses.Decode(&resp) == nil && resp.Hit
+	return json.NewEncoder(inst.control).Encode(req) == nil && inst.responses.Decode(&resp) == nil && resp.Hit
 }
 
 // start starts a program. The disk is mounted only in init's mount namespace. The mount therefore

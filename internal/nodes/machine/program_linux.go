@@ -34,8 +34,8 @@ type program struct {
 }
 
 // stop implements OpTerm.
-func (p *program) stop() bool {
-	service := Service{First: int(p.pid.Load()), IsPID1: p.isPID1, Signal: p.stopSignal, List: func() []osproc.Process {
+func (p *program) stop(timeout time.Duration) bool {
+	service := Service{First: int(p.pid.Load()), IsPID1: p.isPID1, Signal: p.stopSignal, Timeout: timeout, List: func() []osproc.Process {
 		return slices.DeleteFunc(osproc.All(), func(other osproc.Process) bool { return other.PID == 1 })
 	}}
 	if p.isStopping.Swap(true) {

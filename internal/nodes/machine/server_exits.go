@@ -14,7 +14,6 @@ const TrapTime = 3 * time.Second
 type ServerExits struct {
 	Statuses  []ExitStatus `json:",omitempty"`
 	HasUnseen bool         `json:",omitempty"` // Statuses lacks a server
-	TimedOut  bool         `json:",omitempty"` // a server was still running at the deadline
 }
 
 // NodeStatus returns a node's exit status, given that of its first process. A script may exit with any

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,7 +47,7 @@ func startScript(t *testing.T, script string, env ...string) (_ *Service, rest f
 	_, err = output.ReadString('\n')
 	require.NoError(t, err)
 	pollUntil(t.Context(), func() bool { return !osproc.Runnable(pid) }) // it has set $pid
-	return &Service{First: pid, Signal: syscall.SIGTERM, List: list}, func() string {
+	return &Service{First: pid, Signal: syscall.SIGTERM, List: list, Timeout: time.Hour}, func() string {
 		text, err := io.ReadAll(output)
 		require.NoError(t, err)
 		return string(text)
@@ -70,7 +71,7 @@ func TestServerBehindScriptGetsOneSignal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, rest := startScript(t, c.script, "LINGER="+c.linger, "FINALLY=echo clean")
-			require.False(t, s.StopServers(t.Context()).TimedOut)
+			s.StopServers(t.Context())
 			s.Stop(t.Context())
 			require.Equal(t, c.want+"\nclean\n", rest())
 		})
@@ -114,11 +115,80 @@ func TestTrapStopsAServerThatIgnoresTheSignal(t *testing.T) {
 	require.Equal(t, ServerExits{Statuses: []ExitStatus{7}}, s.StopServers(t.Context()))
 }
 
+// waitsForInt handles SIGTERM, but exits only on SIGINT, like PostgreSQL with a connected client.
+const waitsForInt = `(exec -a server bash -c 'trap : TERM; trap "exit 7" INT; echo ready; while :; do sleep 0.02; done')`
+
+// stopWithin fails the test if the servers are still running after the limit.
+func stopWithin(t *testing.T, s *Service, limit time.Duration) ServerExits {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	exits := s.StopServers(ctx)
+	require.NoError(t, ctx.Err())
+	return exits
+}
+
+func TestTrapContinuesAfterHalfTheTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		trap string
+		want ExitStatus
+	}{
+		"escalation":       {"trap 'kill $pid; sleep 0.2; kill $pid; sleep 0.2; kill -INT $pid; wait'", 7},
+		"kill":             {"trap 'kill $pid; sleep 0.2; kill -KILL $pid; wait; exit 0'", Killed},
+		"with job control": {"set -m; trap 'kill -INT $pid; exec sleep 600'", 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, _ := startScript(t, c.trap+" TERM; "+waitsForInt+" & pid=$!; wait")
+			s.Timeout = time.Second
+			require.Equal(t, ServerExits{Statuses: []ExitStatus{c.want}}, stopWithin(t, s, 20*time.Second))
+		})
+	}
+}
+
+func TestSlowServerKeepsItsTimeAndStatus(t *testing.T) {
+	for name, script := range map[string]string{
+		"plain":                   server + "; exit 0",
+		"trap that reaps":         "trap 'kill $pid; wait $pid; exit 0'" + inBackground,
+		"trap that polls":         "trap 'kill $pid; while kill -0 $pid; do sleep 0.1; done'" + inBackground,
+		"trap that does not wait": "trap 'kill $pid; exit'" + inBackground,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, rest := startScript(t, script, "LINGER=2", "FINALLY=exit 7")
+			s.Timeout = time.Second
+			require.Equal(t, ServerExits{Statuses: []ExitStatus{7}}, stopWithin(t, s, 20*time.Second))
+			s.Stop(t.Context())
+			require.Equal(t, "TERM\n", rest())
+		})
+	}
+}
+
+func TestKillByAnExitTrapIsSeen(t *testing.T) {
+	s, _ := startScript(t, "trap 'kill -KILL $pid; wait' EXIT; "+server+" & pid=$!; wait")
+	require.Equal(t, ServerExits{Statuses: []ExitStatus{Killed}}, s.StopServers(t.Context()))
+}
+
+// Every shell catches SIGINT. TrapTime is not spent on a trap that probably does not exist.
+func TestInterruptIsNotDelayed(t *testing.T) {
+	for name, script := range map[string]string{
+		"plain": server + "; :",
+		"trap":  "trap 'kill -INT $pid; wait' INT; " + server + " & pid=$!; wait",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, rest := startScript(t, script, "LINGER=0.1", "FINALLY=echo clean")
+			s.Signal = syscall.SIGINT
+			stopWithin(t, s, TrapTime)
+			s.Stop(t.Context())
+			require.Equal(t, "INT\nclean\n", rest())
+		})
+	}
+}
+
 func TestTimeoutIsNoCleanExit(t *testing.T) {
 	s, _ := startScript(t, server+"; :", "LINGER=600")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Equal(t, ServerExits{HasUnseen: true, TimedOut: true}, s.StopServers(ctx))
+	require.Equal(t, ServerExits{HasUnseen: true}, s.StopServers(ctx))
 }
 
 func TestShutdownDoesNotEndAPause(t *testing.T) {

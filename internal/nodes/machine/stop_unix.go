@@ -28,6 +28,7 @@ type Service struct {
 	IsFirstPaused bool
 	Signal        syscall.Signal
 	List          func() []osproc.Process // those that are alive
+	Timeout       time.Duration           // from StopServers to the caller's kill
 
 	signaled map[int]bool
 	exits    map[int]*osproc.ExitWatch // by PID, of the processes that StopServers found besides First

@@ -95,7 +95,7 @@ func (f *Processes) shutdown(ctx context.Context, n *Member) (harness.Effect, er
 	p.stopping.Store(true)
 	p.Asked.Store(true)
 	begin := time.Now()
-	if _, err := f.Do(ctx, n.ID, machine.Request{Op: machine.OpTerm}); err != nil {
+	if _, err := f.Do(ctx, n.ID, machine.Request{Op: machine.OpTerm, Timeout: f.Patience}); err != nil {
 		return harness.Effect{}, fmt.Errorf("stop node %s: %w", n.ID, err)
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, f.Patience)
@@ -125,10 +125,14 @@ type ShutdownOutcome struct {
 
 // Effect describes the outcome. It claims no clean shutdown that was not seen.
 func (o ShutdownOutcome) Effect() harness.Effect {
-	how := fmt.Sprintf("exited on %s after %v", o.Signal, o.Took.Round(time.Millisecond))
-	if o.WasKilled {
+	took := o.Took.Round(time.Millisecond)
+	how := fmt.Sprintf("exited on %s after %v", o.Signal, took)
+	switch {
+	case o.WasKilled:
 		how = fmt.Sprintf("did not exit within %v of %s and was killed", o.Timeout, o.Signal)
-	} else if o.Took >= o.Timeout && o.HasUnseenExit {
+	case o.Exit == machine.Killed:
+		how = fmt.Sprintf("was killed %v after %s, but not by assay", took, o.Signal)
+	case o.Took >= o.Timeout && o.HasUnseenExit:
 		how = fmt.Sprintf("did not exit within %v of %s and was stopped or killed by its script", o.Timeout, o.Signal)
 	}
 	text := fmt.Sprintf("%s %s, exit code %d", o.Node, how, int(o.Exit))
