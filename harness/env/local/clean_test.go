@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -28,6 +27,7 @@ type childReport struct {
 	Err      string
 	PIDs     []int // the node processes
 	StrayPID int   // a process that left its node's process group
+	ChildPID int   // a process in the first node's process group
 	Root     string
 	Marker   string
 }
@@ -48,6 +48,11 @@ func childMain() {
 		var stray reply
 		stray, err = roundTrip(context.Background(), c.dial, probes.addr("n1"), request{Op: "spawn", N: 1})
 		report.StrayPID = stray.PID
+	}
+	if err == nil {
+		var child reply
+		child, err = roundTrip(context.Background(), c.dial, probes.addr("n1"), request{Op: "spawn"})
+		report.ChildPID = child.PID
 	}
 	if err != nil {
 		report.Err = err.Error()
@@ -78,7 +83,18 @@ func startChild(t *testing.T, runID, dir string) (*exec.Cmd, childReport) {
 	return child, report
 }
 
-// On Linux, the nodes die with a killed run. Clean removes the other leftovers, and does not touch
+func TestKilledRunLeavesNoPausedProcess(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	child, report := startChild(t, "child", "")
+	t.Cleanup(func() { _, _, _ = Clean(context.Background()) }) // ends the stray process
+	require.NoError(t, freezeGroup(report.PIDs[0]))
+	require.True(t, osproc.Alive(report.ChildPID))
+	require.NoError(t, child.Process.Kill())
+	require.Error(t, child.Wait())
+	require.Eventually(t, func() bool { return !osproc.Alive(report.ChildPID) }, testTimeout, time.Millisecond)
+}
+
+// The nodes die with a killed run. Clean removes the other leftovers, and does not touch
 // live runs.
 func TestCleanRemovesLeftoversOfKilledRun(t *testing.T) {
 	for name, dir := range map[string]string{"default directory": "", "custom directory": filepath.Join(t.TempDir(), "nodes")} {
@@ -93,12 +109,10 @@ func TestCleanRemovesLeftoversOfKilledRun(t *testing.T) {
 
 			require.NoError(t, child.Process.Kill())
 			require.Error(t, child.Wait())
-			if runtime.GOOS == "linux" {
-				for _, pid := range report.PIDs {
-					require.Eventually(t, func() bool { return !osproc.Alive(pid) }, testTimeout, time.Millisecond)
-				}
+			for _, pid := range report.PIDs {
+				require.Eventually(t, func() bool { return !osproc.Alive(pid) }, testTimeout, time.Millisecond)
 			}
-			require.True(t, osproc.Alive(report.StrayPID), "the parent-death signal does not reach grandchildren")
+			require.True(t, osproc.Alive(report.StrayPID), "it has left the process group")
 
 			removed, kept, err = CleanProcess(t.Context(), os.Getpid())
 			require.NoError(t, err)

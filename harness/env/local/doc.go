@@ -6,8 +6,8 @@
 // the group.
 //
 // A cluster leaks no processes or files. Stop works at any time, even during Start. If this process
-// dies without calling it (SIGKILL, a panic), Linux kills the nodes as well. Each run directory
-// records its owner process, so that Clean can remove it later.
+// dies without calling it (SIGKILL, a panic), a watchdog process kills each node's group. Each run
+// directory records its owner process, so that Clean can remove it later.
 //
 // Network, power and disk faults are not supported, and are rejected before the run. New returns an
 // error on Windows, which lacks the required signals.

@@ -58,6 +58,9 @@ func (c *Cluster) spawn(ctx context.Context, m *fleet.Member, spec machine.Spec,
 	p.PID, p.Moved, p.Explain = cmd.Process.Pid, p.freezeViolation, func(err error) error {
 		return c.annotatePortConflict(n, p, err)
 	}
+	if p.stopWatchdog, err = startWatchdog(p.PID); err != nil {
+		c.Logger.Warn("if assay is killed, a node's processes may remain", "node", n.ID, "error", err)
+	}
 	n.proc.Store(p)
 	go p.reap(n.ID, c.Logger)
 	return nil

@@ -36,6 +36,7 @@ type process struct {
 	stopping       sync.Mutex          // held by a shutdown until the whole group has exited
 	servers        machine.ServerExits // guarded by stopping
 	drainLog       func()
+	stopWatchdog   func()
 	freeze         *freezeState // nil unless frozen; guarded by the node's lock
 }
 
@@ -53,6 +54,7 @@ func (p *process) reap(id harness.NodeID, logger *slog.Logger) {
 	if !killGroupAndWait(p.PID) {
 		logger.Warn("a node's process group did not exit", "node", id, "group", p.PID)
 	}
+	p.stopWatchdog()
 	p.drainLog()
 	p.End()
 }

@@ -21,5 +21,6 @@ func killGroup(int) error                                      { return errors.E
 func freezeGroup(int) error                                    { return errors.ErrUnsupported }
 func thawGroup(int) error                                      { return errors.ErrUnsupported }
 func stopGroup(int, string, time.Duration) machine.ServerExits { return machine.ServerExits{} }
+func startWatchdog(int) (stop func(), err error)               { return func() {}, errors.ErrUnsupported }
 func ownedByCurrentUser(fs.FileInfo) bool                      { return false }
 func sysProcAttr() *syscall.SysProcAttr                        { return nil }

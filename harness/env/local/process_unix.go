@@ -9,6 +9,8 @@ import (
 	"context"
 	"io/fs"
 	"os"
+	"os/exec"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -29,6 +31,25 @@ func sysProcAttr() *syscall.SysProcAttr {
 	attr := cmp.Or(osproc.ChildAttr(false), new(syscall.SysProcAttr))
 	attr.Setsid = true
 	return attr
+}
+
+// startWatchdog starts a process that kills a process group when this process dies. The parent-death signal
+// reaches only the group's leader, so a paused server behind a script would otherwise keep its ports
+// forever. The caller must call stop when the group has exited, even after an error.
+func startWatchdog(pgid int) (stop func(), err error) {
+	cmd := exec.Command("/bin/sh", "-c", `read line; kill -9 "-$1"`, "assay-watchdog", strconv.Itoa(pgid))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must survive a signal to this process's group
+	_, err = cmd.StdinPipe()                             // open until Wait, or until this process dies
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return func() {}, err
+	}
+	return func() {
+		_ = cmd.Process.Kill() // it may have exited
+		_ = cmd.Wait()         // reports the kill
+	}, nil
 }
 
 // stopGroup asks a process group to exit gracefully, and returns when it has.
