@@ -5,6 +5,7 @@ package nemesis
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/internal/records/crashsteps"
@@ -16,6 +17,9 @@ const wipeOnlyNode = "wipe:" + RoleAll
 // firstStartWipes is the number of wipes before a crash at a step. A node that recovers from the first shows
 // that the second is not why it fails after the crash.
 const firstStartWipes = 2
+
+// timeBetweenWipes exceeds checker.Fenced. Raft may lose writes if a voter is wiped sooner after another fault.
+const timeBetweenWipes = 2200 * time.Millisecond
 
 // PrecedesWrites reports whether a step is injected before clients may write.
 func PrecedesWrites(s harness.Strike) bool {
@@ -40,8 +44,12 @@ func (d *episodeDraft) arrangeFirstStart(isSurvey bool) (subject *harness.Strike
 	}
 	d.heal(wipe())
 	if !isSurvey {
+		recovered := harness.When{Moment: harness.StateRecovered}
+		if subject != nil {
+			recovered.Later = timeBetweenWipes
+		}
 		second := wipe()
-		second.When = d.await(harness.When{Moment: harness.StateRecovered}, decisiveRecoveryTime)
+		second.When = d.await(recovered, decisiveRecoveryTime)
 		d.heal(second)
 	}
 	return subject

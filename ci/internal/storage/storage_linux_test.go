@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,22 +70,25 @@ func TestCrashStepsFindOnlyPlantedBugs(t *testing.T) {
 		require.Contains(t, report, "n1 was killed after truncating meta")
 		require.Contains(t, report, "@truncate=meta")
 	})
-	for name, c := range map[string]struct{ bug, nemesis, cause string }{
-		"correct": {nemesis: "swarm/crash@restart@rename=meta.tmp," + torn},
-		"torn":    {"torn-tail-kept", torn, "n1 lost power after a torn write to log-"},
+	for name, c := range map[string]struct{ bug, nodes, nemesis, cause string }{
+		"correct":          {nodes: "1", nemesis: "swarm/crash@restart@rename=meta.tmp," + torn},
+		"correct follower": {nodes: "3", nemesis: "swarm/crash@first-start@tear=log-N"},
+		"torn":             {"torn-tail-kept", "1", torn, "n1 lost power after a torn write to log-"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), kvassay, "run", "--json", "--env", "linux", "--target", "testdata/raftkv.yaml",
-				"--nodes", "1", "--seed", "1", "--store", t.TempDir(), "--nemesis", c.nemesis)
+				"--nodes", c.nodes, "--seed", "1", "--store", t.TempDir(), "--nemesis", c.nemesis)
 			cmd.Env = append(os.Environ(), "PATH="+buildServer(t, c.bug)+":"+os.Getenv("PATH"))
 			out, _ := cmd.Output() // the summary has the exit code
 			var s judge.Summary
 			require.NoError(t, json.Unmarshal(out, &s), "%s", out)
 			if c.bug == "" {
 				require.Equal(t, judge.ExitValid, s.Exit, "%s", out)
-				require.Len(t, s.Episodes, 2)
-				require.True(t, s.Episodes[0].TookPlace && s.Episodes[1].TookPlace, "%+v", s.Episodes)
+				require.Len(t, s.Episodes, strings.Count(c.nemesis, "swarm/"))
+				for _, e := range s.Episodes {
+					require.True(t, e.TookPlace && e.Writes.Exempt == 0, "%+v", e)
+				}
 				return
 			}
 			require.Equal(t, judge.ExitInvalid, s.Exit, "%s", out)
