@@ -165,11 +165,12 @@ lint: linter
 
 # Regenerates the files that are derived from the code, and that need only Go. Review the changes before you commit them.
 generate: build
-	$(TEST) ./cli -run 'TestManualExactly$$|TestCommandLineCompatibility|TestCommandsPage|TestGlossaryPage' -update
+	$(TEST) ./cli -run 'TestManualExactly$$|TestCommandLineCompatibility|TestAnomaliesPage|TestGlossaryPage' -update
 	$(TEST) ./docs/guide -run TestFaultsPage -update
-	$(TEST) ./systems -run 'ExemptionTables|RuleTables' -update
-	$(TEST) ./checker/invariants ./checker/judge -run Manual -update
-	$(TEST) ./experiment/findings ./experiment/matrix ./cli/internal/table -run Page -update
+	$(TEST) ./systems -run RuleTables -update
+	$(TEST) ./checker/invariants -run Manual -update
+	$(TEST) ./experiment/findings ./cli/internal/table -run Page -update
+	$(TEST) ./experiment/matrix -run StoredResults -update
 	$(TEST) ./harness/target/reference/promise ./report -update
 
 # ci/e2e imports the main module, so run this after changing a dependency.

@@ -24,10 +24,10 @@ const (
 
 // Fenced is the fencing grace period: how long, in ns, a deposed leader may keep responding after a
 // promotion, once every fault is healed. It is a generous bound on the time to learn of the new
-// epoch (docs/exemptions.md).
+// epoch.
 const Fenced = int64(2e9)
 
-// Class names a kind of anomaly. Each has one definition in docs/anomalies.md.
+// Class names a kind of anomaly. Each has one definition in cli/explain.yaml.
 type Class string
 
 // Anomaly classes of logs. They have the same names as in jepsen.tests.kafka where possible. The

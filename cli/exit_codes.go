@@ -1,4 +1,4 @@
-// This file describes the exit codes of every command, for the help and for the manual's table.
+// This file describes the exit codes of every command, for its help.
 
 package cli
 

@@ -1,36 +1,32 @@
 package cli
 
 import (
-	_ "embed" // for explain.yaml
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/assay-project/assay/checker/cause"
-	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/invariants"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/matrix"
-	"github.com/assay-project/assay/internal/files/yamlfile"
 	"github.com/assay-project/assay/internal/output/usage"
 )
 
-//go:embed explain.yaml
-var explainYAML string
+// itemMark begins a paragraph that is an item of a list.
+const itemMark = "- "
 
 // glossaryEntry explains a name or ID that appears in assay's output.
 type glossaryEntry struct {
 	id, kind, text string
-	details        []string // further paragraphs
+	details        []string // further paragraphs, which may begin with itemMark
 	alias          string   // another id, or ""
 	items          []string // a list after the paragraphs
 	command        string   // the arguments of an assay command that demonstrates the entry
 }
 
-// explainResult is the JSON output of `assay explain`: the requested entry, or all of them.
+// explainResult is the JSON output of `assay explain`: the requested entries, or all of them.
 type explainResult struct {
 	Entries []explainedEntry `json:"entries"`
 }
@@ -60,22 +56,32 @@ func (a *app) newExplainedEntry(e *glossaryEntry) explainedEntry {
 
 func (a *app) explainCommand() *cobra.Command {
 	var asJSON bool
+	var target string
 	cmd := &cobra.Command{
 		Use:   "explain [ID]",
 		Short: "Explain a term, verdict, anomaly class, cause, exemption or rule",
-		Example: `  assay explain lost-write     an anomaly class
-  assay explain swarm          a term of the glossary
-  assay explain PERMITTED      a verdict
-  assay explain never-copied   a cause of an anomaly
-  assay explain isr/empty-isr  an exemption
-  assay explain log-matching   a replication rule
-  assay explain rule 3         a replication rule, by number
-  assay explain VMS-04         a verification matrix row
-  assay explain                list all IDs`,
+		Example: `  assay explain lost-write       an anomaly class
+  assay explain swarm            a term of the glossary
+  assay explain PERMITTED        a verdict
+  assay explain never-copied     a cause of an anomaly
+  assay explain isr/empty-isr    an exemption
+  assay explain log-matching     a replication rule
+  assay explain rule 3           a replication rule, by number
+  assay explain VMS-04           a verification matrix row
+  assay explain judge/           all exemptions with this prefix
+  assay explain --target kafka   the exemptions of a target
+  assay explain                  list all IDs`,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return a.explain(args, asJSON)
+			switch {
+			case target == "":
+				return a.explain(args, asJSON)
+			case len(args) > 0:
+				return errors.New("give either an ID or --target, not both")
+			}
+			return a.explainTarget(target, asJSON)
 		},
 	}
+	cmd.Flags().StringVar(&target, "target", "", "print the exemptions of this target, as NAME or FILE.yaml; see assay list targets")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object on standard output")
 	return cmd
 }
@@ -85,93 +91,58 @@ func (a *app) explain(args []string, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	printText := func() error { return a.printf("%s", glossaryIndexText(entries)) }
-	if len(args) > 0 {
-		e, err := a.findGlossaryEntry(entries, strings.Join(args, " "))
+	if len(args) == 0 {
+		return a.printExplained(asJSON, entries, glossaryIndexText(entries))
+	}
+	word := strings.Join(args, " ")
+	found := exemptionsWithPrefix(entries, word)
+	if len(found) == 0 {
+		e, err := a.findGlossaryEntry(entries, word)
 		if err != nil {
 			return err
 		}
-		entries = []glossaryEntry{*e}
-		printText = func() error { return a.printGlossaryEntry(e) }
+		found = []glossaryEntry{*e}
 	}
-	return a.printResult(asJSON, explainResult{convertAll(entries, a.newExplainedEntry)}, 0, printText)
+	return a.printExplained(asJSON, found, a.glossaryEntriesText(found))
+}
+
+// printExplained prints either the entries as JSON, or the text.
+func (a *app) printExplained(asJSON bool, entries []glossaryEntry, text string) error {
+	return a.printResult(asJSON, explainResult{convertAll(entries, a.newExplainedEntry)}, 0, func() error { return a.printf("%s", text) })
 }
 
 // buildGlossary returns all entries of `assay explain`, grouped by kind.
 func buildGlossary(catalog *experiment.Catalog) ([]glossaryEntry, error) {
-	table, err := yamlfile.Decode[struct{ Classes, Aliases map[string]string }](explainYAML)
-	if err != nil {
-		return nil, fmt.Errorf("parsing explain.yaml: %w", err)
-	}
-	var entries []glossaryEntry
-	for _, class := range slices.Sorted(maps.Keys(table.Classes)) {
-		entries = append(entries, glossaryEntry{
-			id:    class,
-			alias: table.Aliases[class],
-			kind:  "an anomaly class",
-			text:  table.Classes[class],
-		})
-	}
-	for _, m := range cause.Meanings() {
-		if i := slices.IndexFunc(entries, func(e glossaryEntry) bool { return e.id == m.Name }); i >= 0 {
-			entries[i].details = []string{"It is also the cause of a later loss of such a message."}
-			continue
-		}
-		entries = append(entries, glossaryEntry{id: m.Name, kind: "a cause", text: m.Text})
-	}
-	entries = append(entries, explainExemptions(catalog)...)
-	rules := invariants.Catalog()
-	for i := range rules {
-		entries = append(entries, explainRule(&rules[i]))
-	}
-	rows, err := matrix.Rows(experiment.EnvSim)
-	for i := range rows {
-		r := &rows[i]
-		entry := glossaryEntry{id: r.ID, kind: "a matrix row", text: r.What, details: []string{matrix.Notes(r.ID)}}
-		if r.Todo == "" {
-			entry.details, entry.command = append(entry.details, "Expected result: "+r.Expected()), "matrix --rows "+r.ID
-		}
-		entries = append(entries, entry)
-	}
+	anomalies, err := explainAnomalies()
 	if err != nil {
 		return nil, err
 	}
-	return appendTerms(append(entries, explainVerdicts()...))
+	rows, err := matrix.Rows(experiment.EnvSim)
+	if err != nil {
+		return nil, err
+	}
+	return appendTerms(slices.Concat(anomalies, explainExemptions(catalog),
+		convertAll(invariants.Catalog(), explainRule), convertAll(rows, explainMatrixRow), explainVerdicts()))
 }
 
-// explainExemptions describes each exemption once, even if several systems share it. An exemption
-// is a documented exception to a guarantee, such as data loss after an unclean leader election.
-func explainExemptions(catalog *experiment.Catalog) (entries []glossaryEntry) {
-	definitions := slices.Clone(catalog.Exemptions)
-	for _, t := range catalog.Targets {
-		definitions = append(definitions, t.Exemptions...)
-	}
-	for i := range definitions {
-		if d := &definitions[i]; !slices.ContainsFunc(entries, func(e glossaryEntry) bool { return e.id == d.Name }) {
-			entries = append(entries, explainExemption(d))
+// splitDetails returns the paragraphs of a text from a YAML file, each as one line. A blank line
+// starts a paragraph, and so does a line that begins with itemMark.
+func splitDetails(text string) (paragraphs []string) {
+	for paragraph := range strings.SplitSeq(strings.ReplaceAll(text, "\n"+itemMark, "\n\n"+itemMark), "\n\n") {
+		if words := strings.Fields(paragraph); len(words) > 0 {
+			paragraphs = append(paragraphs, strings.Join(words, " "))
 		}
 	}
-	return entries
+	return paragraphs
 }
 
-func explainExemption(d *contract.Definition) glossaryEntry {
-	var classes []string
-	for _, class := range d.Classes {
-		classes = append(classes, string(class))
+func explainMatrixRow(r *matrix.Row) glossaryEntry {
+	e := glossaryEntry{id: r.ID, kind: "a matrix row", text: r.What, details: []string{matrix.Notes(r.ID)}}
+	if r.Todo == "" {
+		e.details = append(e.details, "Expected result: "+r.Expected(), "Recorded results: "+matrix.StoredResults(r.ID))
+		e.command = "matrix --rows " + r.ID
 	}
-	effect := "Allows: "
-	if d.Unspecified {
-		effect = "Leaves unspecified, so that the verdict is UNKNOWN: "
-	}
-	effect += strings.Join(classes, ", ") + "."
-	if d.Mechanism != "" {
-		effect += fmt.Sprintf(" It covers only messages that its mechanism (%s) can reach.", d.Mechanism)
-	}
-	condition := strings.ReplaceAll(d.Condition, "`", "")
-	return glossaryEntry{
-		id: d.Name, kind: "an exemption", text: effect,
-		details: []string{"Condition: " + condition + ".", "Reason: " + d.Reason + ".", "Source: " + d.Source},
-	}
+	return e
 }
 
 func explainRule(d *invariants.Definition) glossaryEntry {
@@ -223,22 +194,28 @@ func (a *app) findGlossaryEntry(entries []glossaryEntry, word string) (*glossary
 	return &entries[i], nil
 }
 
-func (a *app) printGlossaryEntry(e *glossaryEntry) error {
+func (a *app) glossaryEntriesText(entries []glossaryEntry) string {
+	return strings.Join(convertAll(entries, a.glossaryEntryText), "\n")
+}
+
+func (a *app) glossaryEntryText(e *glossaryEntry) string {
 	title := e.id
 	if e.alias != "" {
 		title += " (" + e.alias + ")"
 	}
 	text := fmt.Sprintf("%s, %s:\n%s", title, e.kind, wrapHanging("  ", e.text))
 	for _, paragraph := range e.details {
-		if paragraph != "" {
+		if item, isItem := strings.CutPrefix(paragraph, itemMark); isItem {
+			text += wrapHanging("  "+itemMark, item)
+		} else if paragraph != "" {
 			text += "\n" + wrapHanging("  ", paragraph)
 		}
 	}
 	for _, item := range e.items {
-		text += wrapHanging("  - ", item)
+		text += wrapHanging("  "+itemMark, item)
 	}
 	if e.command != "" {
 		text += fmt.Sprintf("\nrun it: %s %s\n", a.programName(), e.command)
 	}
-	return a.printf("%s", text)
+	return text
 }

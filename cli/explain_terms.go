@@ -18,14 +18,15 @@ var glossaryYAML string
 // glossarySection is a section of glossary.yaml, from which docs/glossary.md is generated too.
 type glossarySection struct {
 	Title string
-	Note  string // a paragraph that only the page shows
 	Terms []glossaryTerm
 }
 
 // glossaryTerm defines one term, or two related ones.
 type glossaryTerm struct {
-	Names []string
-	Text  string // Markdown
+	Names   []string
+	Page    bool   // docs/glossary.md shows it
+	Text    string // Markdown
+	Details string // see splitDetails
 }
 
 func readGlossary() ([]glossarySection, error) {
@@ -46,8 +47,8 @@ func appendTerms(entries []glossaryEntry) ([]glossaryEntry, error) {
 	for _, section := range sections {
 		for _, term := range section.Terms {
 			entry := explainTerm(term)
-			if i := slices.IndexFunc(entries, func(e glossaryEntry) bool { return e.id == entry.id }); i >= 0 {
-				entries[i].details = append(entries[i].details, "As a term: "+entry.text)
+			if i := slices.IndexFunc(entries, func(e glossaryEntry) bool { return strings.EqualFold(e.id, entry.id) }); i >= 0 {
+				entries[i].details = slices.Concat(entries[i].details, []string{"As a term: " + entry.text}, entry.details)
 				continue
 			}
 			entries = append(entries, entry)
@@ -58,7 +59,10 @@ func appendTerms(entries []glossaryEntry) ([]glossaryEntry, error) {
 
 func explainTerm(term glossaryTerm) glossaryEntry {
 	id := func(name string) string { return strings.ReplaceAll(name, " ", "-") }
-	entry := glossaryEntry{id: id(term.Names[0]), kind: "a term", text: markupPattern.ReplaceAllString(term.Text, "$1")}
+	entry := glossaryEntry{
+		id: id(term.Names[0]), kind: "a term",
+		text: markupPattern.ReplaceAllString(term.Text, "$1"), details: splitDetails(term.Details),
+	}
 	if len(term.Names) > 1 {
 		entry.alias = id(term.Names[1])
 	}

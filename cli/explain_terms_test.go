@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -9,22 +8,6 @@ import (
 
 	"github.com/assay-project/assay/experiment"
 )
-
-func TestGlossaryPage(t *testing.T) {
-	sections, err := readGlossary()
-	require.NoError(t, err)
-	var b strings.Builder
-	for _, section := range sections {
-		fmt.Fprintf(&b, "\n## %s\n\n| Term | Definition |\n|---|---|\n", section.Title)
-		for _, term := range section.Terms {
-			fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(term.Names, ", "), strings.ReplaceAll(term.Text, "](../docs/", "]("))
-		}
-		if section.Note != "" {
-			fmt.Fprintf(&b, "\n%s\n", section.Note)
-		}
-	}
-	requireGenerated(t, "../docs/glossary.md", "glossary", b.String())
-}
 
 // No name of a term may be ambiguous, or hidden by another entry.
 func TestExplainKnowsEveryTerm(t *testing.T) {
@@ -52,5 +35,15 @@ func TestExplainTerm(t *testing.T) {
 	require.Regexp(t, `(?s)^invariant, an anomaly class:.*As a term: A property`, runCLI(t, "explain", "invariant").stdout)
 	for _, name := range []string{"strength", "protected", "linearizable", "linearizability", "incident", "exemption"} { // released
 		require.Contains(t, runCLI(t, "explain", name, "--json").stdout, `"`+name+`"`)
+	}
+}
+
+func TestExplainKnowsTheTermsOfTheOutput(t *testing.T) {
+	entries, err := buildGlossary(new(experiment.Standard()))
+	require.NoError(t, err)
+	for name := range strings.SplitSeq("promise,not tested,copies,survived,rejected,consequence,first evidence,last seen intact,"+
+		"key steps,crash steps,control,list,fate,signature,assay's disk", ",") {
+		_, err := new(app).findGlossaryEntry(entries, name)
+		require.NoError(t, err)
 	}
 }

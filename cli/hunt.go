@@ -16,7 +16,6 @@ import (
 
 	"github.com/assay-project/assay/experiment/hunt"
 	"github.com/assay-project/assay/experiment/series"
-	"github.com/assay-project/assay/internal/files/yamlfile"
 	"github.com/assay-project/assay/internal/trends/memory"
 )
 
@@ -139,15 +138,15 @@ func (f *huntFlags) isJUnitInOutputDir() bool {
 }
 
 func (a *app) hunt(ctx context.Context, f *huntFlags) error {
-	glossary, err := yamlfile.Decode[struct{ Classes, Aliases map[string]string }](explainYAML)
+	anomalies, err := readAnomalyTable()
 	if err != nil {
-		return fmt.Errorf("parsing explain.yaml: %w", err)
+		return err
 	}
 	ignoreSIGPIPE()
 	ctx, stop := a.cancelOnSignal(ctx, "stopping all runs; the results so far will be saved")
 	defer stop()
 	o := f.options
-	o.Spec, o.Jobs, o.Hooks, o.Meanings = f.run.spec, f.run.jobs, a.hooks(), glossary.Classes
+	o.Spec, o.Jobs, o.Hooks, o.Meanings = f.run.spec, f.run.jobs, a.hooks(), anomalies.classMeanings()
 	o.Spec.Gate = f.run.gate.Gate
 	stopProgress := a.showHuntProgress(f, &o)
 	r, err := hunt.Run(ctx, a.catalog, o)

@@ -224,7 +224,7 @@ Exit codes of a run (each command's help lists its own):
   2  unknown: the run is inconclusive
   3  invalid: an anomaly violates the configuration's guarantees
   4  permitted: all anomalies are allowed by the configuration`,
-		Example: `  assay run                             test three nodes for a minute, no faults
+		Example: `  assay run                             run the standard test on three nodes
   assay run --nemesis kill,power        inject crashes and power losses
   assay run --env docker                run the nodes in containers
   assay check --sent FILE --read FILE   check your producer and consumer logs

@@ -18,6 +18,15 @@ import (
 	"github.com/assay-project/assay/systems"
 )
 
+func allExemptions() []contract.Definition {
+	catalog := systems.Catalog()
+	all := catalog.Exemptions
+	for _, system := range catalog.Targets {
+		all = append(all, system.Exemptions...)
+	}
+	return all
+}
+
 func TestExemptionsAreComplete(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, d := range allExemptions() {

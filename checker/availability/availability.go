@@ -2,7 +2,7 @@
 // and unseen anomalies for the probe messages that are sent after recovery. Other checkers accept a
 // system that rejects every request; this one does not.
 //
-// The definitions are in docs/anomalies.md.
+// The definitions are in cli/explain.yaml.
 package availability
 
 import (

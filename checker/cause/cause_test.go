@@ -175,10 +175,10 @@ func TestCausesFromEventLogs(t *testing.T) {
 			require.Contains(t, causes[0].Text, c.text)
 			require.Equal(t, c.name, causes[0].Name)
 			require.Equal(t, []int64{7}, causes[0].Values)
-			if c.name == cause.Overwritten { // ci/mutants verifies the other examples in docs/causes.md
-				page, err := os.ReadFile("../../docs/causes.md")
+			if c.name == cause.Overwritten { // ci/mutants verifies the other examples
+				examples, err := os.ReadFile("../../cli/explain_causes.yaml")
 				require.NoError(t, err)
-				require.Contains(t, strings.ReplaceAll(string(page), "\n>", ""), causes[0].Text)
+				require.Contains(t, strings.Join(strings.Fields(string(examples)), " "), causes[0].Text)
 			}
 		})
 	}

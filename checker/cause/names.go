@@ -3,7 +3,7 @@ package cause
 import "github.com/assay-project/assay/checker/cause/internal/diagnosis"
 
 // The names of root causes, as reports show them. Meanings, below, describes each one, and
-// docs/causes.md has examples.
+// cli/explain_causes.yaml has examples.
 const (
 	NeverCopied           = diagnosis.NeverCopied
 	NeverFlushed          = diagnosis.NeverFlushed
@@ -36,7 +36,7 @@ const (
 // Meaning is the name of a cause with its one-line description.
 type Meaning struct{ Name, Text string }
 
-// Meanings returns all causes, in the order of docs/causes.md.
+// Meanings returns all causes, in the order in which `assay explain` lists them.
 func Meanings() []Meaning {
 	return []Meaning{
 		{NeverCopied, "Only one node ever had the messages, and a fault destroyed its copy."},

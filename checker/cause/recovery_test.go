@@ -47,9 +47,9 @@ func TestTruncationAfterAFailedSync(t *testing.T) {
 	require.Subset(t, stepsOf(&c), []string{
 		"fsync calls on n1 began to fail (fsync, for 0.3 s)", "n1 lost power (power, for 1.0 s)", "n1 truncated log, which removed 1",
 	})
-	page, err := os.ReadFile("../../docs/causes.md")
+	examples, err := os.ReadFile("../../cli/explain_causes.yaml")
 	require.NoError(t, err)
-	require.Contains(t, strings.ReplaceAll(string(page), "\n>", ""), c.Text)
+	require.Contains(t, strings.Join(strings.Fields(string(examples)), " "), c.Text)
 }
 
 // In each case, n1 is down from 2 s to 3 s.

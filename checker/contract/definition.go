@@ -8,8 +8,8 @@ import (
 )
 
 // Definition declares a named exemption: a condition under which some anomalies are allowed. A
-// Permit applies it to one replication group and period of a run. "assay explain" and the manual's
-// tables are also generated from definitions.
+// Permit applies it to one replication group and period of a run. "assay explain" prints the
+// definitions.
 type Definition struct {
 	Name    string          `json:"name"`    // such as "kafka/acks-1-failover"
 	Classes []checker.Class `json:"classes"` // the anomalies that it allows

@@ -3,7 +3,7 @@ package contract
 // Exemption says why one anomaly is allowed. The zero value means that it is not.
 type Exemption struct {
 	Reason string `json:"reason"`          // the same in every run: it names no nodes or times
-	Rows   string `json:"rows,omitempty"`  // IDs of its test cases in docs/spec/matrix.md
+	Rows   string `json:"rows,omitempty"`  // IDs of its test cases in the verification matrix
 	Scope  string `json:"scope,omitempty"` // the groups, nodes and times that it covers in this run
 
 	Name   string `json:"name,omitempty"`   // such as "kafka/unclean-election"; may be empty

@@ -26,7 +26,7 @@ type Risk struct {
 	// Loses describes the data that may be lost, and is empty if there is none. Why is the reason.
 	Loses string `json:"loses"`
 	Why   string `json:"why,omitempty"`
-	// Reason is Why without its references to test cases in docs/spec/matrix.md.
+	// Reason is Why without its references to test cases in the verification matrix.
 	Reason string `json:"-"`
 	// Doubtful means that the system leaves this loss unspecified.
 	Doubtful bool `json:"doubtful,omitempty"`

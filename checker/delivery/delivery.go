@@ -2,7 +2,7 @@
 // finds lost-write, unseen, duplicate, phantom, aborted-read and inconsistent-offsets. It also
 // counts what became of every message, acknowledged or not. It does not check order or timing.
 //
-// The definitions are in docs/anomalies.md. They follow jepsen.tests.kafka, with one difference:
+// The definitions are in cli/explain.yaml. They follow jepsen.tests.kafka, with one difference:
 // polls that skipped a message do not decide whether it is lost or unseen. That is decided after
 // the faults, when a client reads each whole partition (the final read) and the harness reads each
 // replica directly (a scan).

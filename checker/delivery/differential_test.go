@@ -12,7 +12,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// rules is a set of clauses from the definitions in docs/anomalies.md. The test disables each one
+// rules is a set of clauses from the definitions in cli/explain.yaml. The test disables each one
 // in the oracle to verify that the checker implements it.
 type rules uint
 

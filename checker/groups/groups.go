@@ -2,7 +2,7 @@
 // assigns each partition to one member at a time, rejects commits from fenced members, and recovers
 // after faults. It does not check the log: a lost message does not count as skipped.
 //
-// The definitions are in docs/anomalies.md.
+// The definitions are in cli/explain.yaml.
 package groups
 
 import (

@@ -2,7 +2,7 @@
 // disk, a self-contradictory response, or a response that contradicts the leader's own log. These
 // anomalies have the invariant class. Event logs are not required.
 //
-// The definitions are in docs/anomalies.md.
+// The definitions are in cli/explain.yaml.
 package impossible
 
 import (

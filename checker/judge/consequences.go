@@ -21,11 +21,21 @@ import (
 // consequence describes how a loss can explain the anomalies of some classes.
 type consequence struct {
 	classes      []checker.Class
-	requiredLoss string // describes explain's condition for the manual
+	requiredLoss string // describes explain's condition for RequiredLoss
 	explain      func(anomaly) ruling
 }
 
-// consequences and txnConsequences generate the table in docs/exemptions.md.
+// RequiredLoss describes the loss that can explain an anomaly of a class, in sentences for users.
+// It returns "" if the class has no such rule.
+func RequiredLoss(class checker.Class) string {
+	for _, c := range slices.Concat(consequences, txnConsequences) {
+		if slices.Contains(c.classes, class) {
+			return c.requiredLoss
+		}
+	}
+	return ""
+}
+
 var consequences = []consequence{
 	{
 		[]checker.Class{checker.WeakAckLie},

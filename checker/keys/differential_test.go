@@ -70,7 +70,7 @@ func randomHistory(t *rapid.T) histories.History {
 	return b.History()
 }
 
-// rules is a set of clauses from the definitions in docs/anomalies.md. The test disables each one
+// rules is a set of clauses from the definitions in cli/explain.yaml. The test disables each one
 // in the oracle to verify that the checker implements it.
 type rules uint
 

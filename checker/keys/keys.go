@@ -1,6 +1,6 @@
 // Package keys checks that messages with the same key are stored and read in send order, and that
 // retries do not duplicate them. It ignores messages without a key. The definitions are in
-// docs/anomalies.md.
+// cli/explain.yaml.
 package keys
 
 import (

@@ -2,7 +2,7 @@
 // It finds wrong-list-offset by comparing the responses with the known offsets, send times and
 // timestamps of messages.
 //
-// The definition is in docs/anomalies.md.
+// The definition is in cli/explain.yaml.
 package lookups
 
 import (

@@ -1,6 +1,6 @@
 // Package order checks message order (nonmonotonic-send, nonmonotonic-poll, poll-skip) and reported
 // high watermarks (uncommitted-read). Package delivery checks for loss. The definitions are in
-// docs/anomalies.md, and follow jepsen.tests.kafka.
+// cli/explain.yaml, and follow jepsen.tests.kafka.
 package order
 
 import (

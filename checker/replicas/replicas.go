@@ -4,7 +4,7 @@
 // each replica's log directly. Interim scans, which are made during the workload, are compared with
 // the acknowledgements.
 //
-// The definitions are in docs/anomalies.md.
+// The definitions are in cli/explain.yaml.
 package replicas
 
 import (

@@ -2,7 +2,7 @@
 // isolation, exactly-once processing, fencing, and that every transaction ends.
 //
 // It does not check the log itself. Packages delivery and order find lost, duplicated and skipped
-// records, transactional or not. The definitions are in docs/anomalies.md.
+// records, transactional or not. The definitions are in cli/explain.yaml.
 package txn
 
 import (

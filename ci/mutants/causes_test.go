@@ -15,31 +15,30 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/assay-project/assay/checker/cause"
 	"github.com/assay-project/assay/checker/judge"
 )
 
-var update = flag.Bool("update", false, "regenerate the example output in docs/causes.md")
+var update = flag.Bool("update", false, "regenerate the example output in cli/explain_causes.yaml")
 
-// causeExample matches a section of docs/causes.md, and captures its name, mutant, flags, seed and
-// cause text.
-var causeExample = regexp.MustCompile("(?s)\n## ([a-z-]+)\n\n(?:[^\n]+\n)+\n```\n(?:ASSAY_MUTANT=(\\S+) )?assay run ([^\n]*) --seed (\\d+)\n```\n\n" +
-	"<!-- [a-z-]+: begin -->\n(.*?)<!-- [a-z-]+: end -->")
+// causeExample matches an entry of cli/explain_causes.yaml, and captures its name, mutant, flags,
+// seed and cause text.
+var causeExample = regexp.MustCompile(`(?m)^([a-z-]+):\n(?:  .*\n|\n)*?(?:  mutant: (\S+)\n)?` +
+	`  command: run (.*) --seed (\d+)\n  example: >-\n((?:    .*\n)+)`)
 
 // normalizeCause removes the details of a cause text that vary between builds: numbers, node IDs,
 // and wording that depends on the number of messages or timestamps.
 func normalizeCause(text string) string {
-	text = strings.Join(strings.Fields(strings.ReplaceAll(text, ">", "")), " ")
+	text = strings.Join(strings.Fields(text), " ")
 	text = regexp.MustCompile(`[\d.]*\d`).ReplaceAllString(text, "#")
 	return strings.NewReplacer("from # s to # s", "at # s", ", # of them as follows", "").Replace(text)
 }
 
-// blockquote wraps text as a Markdown block quote.
-func blockquote(text string) string {
-	out, line := "", ">"
+// foldedBlock wraps text as the indented lines of a YAML block.
+func foldedBlock(text string) string {
+	out, line := "", "   "
 	for word := range strings.FieldsSeq(text) {
 		if len(line)+1+len(word) > 100 {
-			out, line = out+line+"\n", ">"
+			out, line = out+line+"\n", "   "
 		}
 		line += " " + word
 	}
@@ -66,20 +65,16 @@ func firstCause(all []judge.Cause, want string) judge.Cause {
 	return append(all, judge.Cause{})[max(i, 0)]
 }
 
-func TestCausesAreDocumented(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "docs", "causes.md"))
+func TestEveryCauseExampleIsRun(t *testing.T) {
+	b, err := os.ReadFile(filepath.Join("..", "..", "cli", "explain_causes.yaml"))
 	require.NoError(t, err)
-	page := string(b)
-	for _, m := range cause.Meanings() {
-		require.Contains(t, page, fmt.Sprintf("## %s\n\n%s", m.Name, m.Text))
-	}
-	require.Len(t, causeExample.FindAllString(page, -1), strings.Count(page, ": begin -->"), "an example would not be run")
+	require.Len(t, causeExample.FindAll(b, -1), strings.Count(string(b), "  command: run "))
 }
 
-// testCauseExamples runs the examples of docs/causes.md. One of ten seeds must produce the
+// testCauseExamples runs the examples of cli/explain_causes.yaml. One of ten seeds must produce the
 // documented text.
 func testCauseExamples(t *testing.T, root string, shared sharedBinary) {
-	file := filepath.Join(root, "docs", "causes.md")
+	file := filepath.Join(root, "cli", "explain_causes.yaml")
 	b, err := os.ReadFile(file)
 	require.NoError(t, err)
 	page := string(b)
@@ -92,7 +87,7 @@ func testCauseExamples(t *testing.T, root string, shared sharedBinary) {
 				got = append(got, c)
 				if c.Name == m[1] && *update {
 					head, _, _ := strings.Cut(m[0], " --seed ")
-					page = strings.Replace(page, m[0], fmt.Sprintf("%s --seed %d\n```\n\n<!-- %s: begin -->\n%s<!-- %[3]s: end -->", head, seed, m[1], blockquote(c.Text)), 1)
+					page = strings.Replace(page, m[0], fmt.Sprintf("%s --seed %d\n  example: >-\n%s", head, seed, foldedBlock(c.Text)), 1)
 					require.NoError(t, os.WriteFile(file, []byte(page), 0o644))
 					return
 				}

@@ -14,7 +14,7 @@ import (
 
 // TestPlansCatchTheirMutants runs each isr-mode plan in nemesis/plans against the mutants that use
 // it for their targeted run. TestClassicsExactly in package cli checks that the unmodified broker
-// passes these plans. This test also runs the examples of examples.md and docs/causes.md, and some
+// passes these plans. This test also runs the examples of examples.md and of the causes, and some
 // mutants in Docker, to reuse the shared binary.
 func TestPlansCatchTheirMutants(t *testing.T) {
 	trials.Integration(t, "builds mutants")

@@ -139,7 +139,7 @@ func TestBrokenLinksAreDetected(t *testing.T) {
 	cache := make(anchorCache)
 	page := "# A `page`, of two\n\n## Two\n\n## Two\n\n<a id=\"x-1\"></a>\n\n"
 	require.Empty(t, cache.brokenLinks(page+"[a](#a-page-of-two), [b](#two-1), [c](#x-1), [d](links_test.go), [e](https://example.com#x)", "."))
-	require.Empty(t, cache.brokenLinks("[a](../spec/matrix.md#vms-04), [b](../../CONTRIBUTING.md#releases)", "."))
+	require.Empty(t, cache.brokenLinks("[a](../spec/matrix.md#verification-matrix), [b](../../CONTRIBUTING.md#releases)", "."))
 	for _, link := range []string{"gone.md#x", "gone.md", "#e", "#two-2", "../spec/matrix.md#vms-99"} {
 		require.Equal(t, []string{link}, cache.brokenLinks(page+"[a]("+link+")", "."))
 	}

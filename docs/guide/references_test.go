@@ -20,7 +20,7 @@ const factsDir = "experiment/matrix/facts"
 type repoIndex struct {
 	topLevel  map[string]bool // entries of the root directory
 	baseNames map[string]bool // file names without their directories
-	ids       map[string]bool // anchors of matrix rows, bugs and facts; a fact has a mode prefix
+	ids       map[string]bool // IDs of matrix rows, bugs and facts; a fact has a mode prefix
 }
 
 func newRepoIndex(t *testing.T) *repoIndex {
@@ -34,7 +34,7 @@ func newRepoIndex(t *testing.T) *repoIndex {
 		idx.topLevel[e.Name()] = !ignored(e.Name())
 	}
 	for page, prefix := range map[string]string{
-		"docs/spec/matrix.md": "", "ci/mutants/bugs.md": "",
+		"ci/mutants/bugs.md":          "",
 		factsDir + "/master-slave.md": "ms ", factsDir + "/dledger.md": "rf ", factsDir + "/isr.md": "is ",
 	} {
 		b, err := os.ReadFile(filepath.Join(repoRoot, filepath.FromSlash(page)))
@@ -42,6 +42,11 @@ func newRepoIndex(t *testing.T) *repoIndex {
 		for id := range parseAnchors(string(b)) {
 			idx.ids[prefix+id] = true
 		}
+	}
+	rows, err := os.ReadFile(filepath.Join(repoRoot, "experiment", "matrix", "matrix.yaml"))
+	require.NoError(t, err)
+	for _, m := range regexp.MustCompile(`(?m)^- id: (\S+)$`).FindAllStringSubmatch(string(rows), -1) {
+		idx.ids[strings.ToLower(m[1])] = true
 	}
 	return idx
 }

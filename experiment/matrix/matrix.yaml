@@ -1,5 +1,5 @@
 # The verification matrix: the guarantees of each configuration under each fault.
-# `assay matrix` runs the rows, and docs/spec/matrix.md is generated from them.
+# `assay matrix` runs the rows, and docs/spec/matrix.md describes the method.
 #
 # A row's comment describes the real system, based on experiment/matrix/facts/README.md.
 # `assay explain` prints it. Messages "survive" if no acknowledged message may ever be lost, and

@@ -62,7 +62,7 @@ func TestReadRejectsInvalidRows(t *testing.T) {
 	}
 }
 
-// The embedded matrix must have every row of docs/spec/matrix.md, and refer only to existing
+// The embedded matrix must have every row, and refer only to existing
 // configurations, faults and plans.
 func TestEveryRowCanBeRun(t *testing.T) {
 	catalog := experiment.Standard()

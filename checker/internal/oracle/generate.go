@@ -1,6 +1,6 @@
 // Package oracle supports the checkers' tests. It runs test cases from text files. For differential
 // tests, it generates small faulty histories of the log workload and extracts the facts that the
-// definitions in docs/anomalies.md refer to. The implementation is deliberately naive and slow, and
+// definitions in cli/explain.yaml refer to. The implementation is deliberately naive and slow, and
 // shares no code with the checkers or package recorded.
 package oracle
 

@@ -2,7 +2,7 @@
 // or that a client deleted with DeleteRecords. The other checkers accept that a read lacks the
 // messages below its log start offset (recorded.Run.Retained), so only this one validates that offset.
 //
-// It does not check that anything is removed at all. The definitions are in docs/anomalies.md.
+// It does not check that anything is removed at all. The definitions are in cli/explain.yaml.
 package retention
 
 import (

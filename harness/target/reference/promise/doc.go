@@ -2,5 +2,5 @@
 // are allowed after which events. It reads only options and imports no broker code, so a broker bug
 // cannot weaken the guarantees.
 //
-// A test keeps docs/exemptions.md equal to these rules.
+// A test keeps the tables of docs/exemptions.md equal to these rules.
 package promise

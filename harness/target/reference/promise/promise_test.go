@@ -13,7 +13,7 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
-// TestMatrixRows checks the allowed anomalies for the master-slave rows of docs/spec/matrix.md. It
+// TestMatrixRows checks the allowed anomalies for the master-slave rows of the verification matrix. It
 // omits the rows about name servers, consumer offsets and slaves that act as master.
 func TestMatrixRows(t *testing.T) {
 	damageBoth := func(atLeader, atFollower string) contract.Facts {

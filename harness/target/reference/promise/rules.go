@@ -20,7 +20,7 @@ type conditions struct {
 // condition is a function of the run's events, and When describes it in prose.
 type Rule struct {
 	Name    string // identifier in reports, such as "isr/unclean-election"
-	Rows    string // row ids in docs/spec/matrix.md, such as "VMS-02"
+	Rows    string // row ids in the verification matrix, such as "VMS-02"
 	When    string
 	Reason  string
 	Permits []checker.Class

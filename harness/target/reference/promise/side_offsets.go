@@ -14,7 +14,7 @@ type Side struct {
 	Acts        bool // a follower acts as coordinator while it cannot reach the leader (follower-read=true)
 }
 
-// sideRows are the rows of docs/spec/matrix.md that describe offsets=side.
+// sideRows are the rows of the verification matrix that describe offsets=side.
 const sideRows = "VMS-17, VRF-20"
 
 // The exemptions of offsets=side: anomalies that are allowed under the stated condition.

@@ -14,42 +14,27 @@ import (
 	"github.com/assay-project/assay/report"
 )
 
-var update = flag.Bool("update", false, "regenerate the table in docs/spec/matrix.md")
+var update = flag.Bool("update", false, "regenerate results.txt")
 
-// regenerateHint says how to bring the page up to date.
-const regenerateHint = "run assay matrix --store ci/results, the same with --env docker and --env linux, and go test ./experiment/matrix -run Page -update"
+// regenerateHint says how to bring results.txt up to date.
+const regenerateHint = "run assay matrix --store ci/results, the same with --env docker and --env linux, and go test ./experiment/matrix -run StoredResults -update"
 
-// The table in docs/spec/matrix.md must match matrix.yaml and the latest stored results.
-func TestPageShowsTheMatrix(t *testing.T) {
-	const page, begin, end = "../../docs/spec/matrix.md", "<!-- matrix: begin -->\n", "<!-- matrix: end -->"
-	b, err := os.ReadFile(page)
-	require.NoError(t, err)
-	head, rest, ok := strings.Cut(string(b), begin)
-	require.True(t, ok)
-	got, foot, ok := strings.Cut(rest, end)
-	require.True(t, ok)
-	want := renderTable(t)
-	if *update {
-		require.NoError(t, os.WriteFile(page, []byte(head+begin+want+end+foot), 0o644))
-		return
-	}
-	require.Equal(t, want, got, regenerateHint)
-}
-
-func renderTable(t *testing.T) string {
-	t.Helper()
-	var b strings.Builder
-	b.WriteString("| Row | Claim | Expected result | `sim` | `docker` | `linux` |\n|---|---|---|---|---|---|\n")
+// results.txt must match matrix.yaml and the latest stored results.
+func TestStoredResults(t *testing.T) {
 	sim, docker, linux := loadStoredResults(t, "sim"), loadStoredResults(t, "docker"), loadStoredResults(t, "linux")
 	rows, err := Rows("sim")
 	require.NoError(t, err)
-	cell := func(text string) string { return strings.ReplaceAll(text, " | ", "<br>") }
-	for i := range rows {
-		r := &rows[i]
-		id := fmt.Sprintf("<a id=%q></a>%s", strings.ToLower(r.ID), r.ID)
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", id, r.What, cell(r.Expected()), outcomeText(sim[r.ID]), outcomeText(docker[r.ID]), outcomeText(linux[r.ID]))
+	var want strings.Builder
+	for _, r := range rows {
+		fmt.Fprintf(&want, "%s sim: %s; docker: %s; linux: %s\n", r.ID, outcomeText(sim[r.ID]), outcomeText(docker[r.ID]), outcomeText(linux[r.ID]))
 	}
-	return b.String()
+	if *update {
+		require.NoError(t, os.WriteFile("results.txt", []byte(want.String()), 0o644))
+		return
+	}
+	require.Equal(t, want.String(), storedResults, regenerateHint)
+	require.Regexp(t, `^sim: [^\n]+$`, StoredResults("VMS-01"))
+	require.Empty(t, StoredResults("VMS"))
 }
 
 // loadStoredResults returns the results of the latest matrix run in an environment, by row ID.
