@@ -169,7 +169,7 @@ generate: build
 	$(TEST) ./docs/guide -run TestFaultsPage -update
 	$(TEST) ./systems -run RuleTables -update
 	$(TEST) ./checker/invariants -run Manual -update
-	$(TEST) ./experiment/findings ./cli/internal/table -run Page -update
+	$(TEST) ./cli/internal/table -run Page -update
 	$(TEST) ./experiment/matrix -run StoredResults -update
 	$(TEST) ./harness/target/reference/promise ./report -update
 
@@ -218,7 +218,7 @@ groundtruth:
 bench:
 	$(GO) test -run '^$$' -bench . -benchtime $(BENCHTIME) -benchmem ./...
 
-# Benchmarks the reference broker against Kafka, RocketMQ and NATS for docs/performance.md. PEERS=-h lists the flags.
+# Benchmarks the reference broker against Kafka, RocketMQ and NATS for broker/bench/README.md. PEERS=-h lists the flags.
 peers:
 	@$(GO) run ./ci/bench/peers $(PEERS)
 

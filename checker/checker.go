@@ -232,7 +232,8 @@ type Checker interface {
 type Follower interface {
 	// FollowsLoss returns the classes of such anomalies. If the loss of a message is allowed, so
 	// are anomalies of these classes about that message. The checker need not report the loss as
-	// well. It should name the missing write in Anomaly.Values; see docs/new-checker.md.
+	// well. It should name the missing write in Anomaly.Values; see
+	// examples/extensions/checker.md.
 	FollowsLoss() []Class
 }
 

@@ -19,8 +19,8 @@ var update = flag.Bool("update", false, "regenerate the output that the manual q
 
 // The English and Chinese versions of the questions page.
 const (
-	questionsPage   = "../docs/questions.md"
-	questionsPageZH = "../docs/questions.zh.md"
+	questionsPage   = "../examples/questions.md"
+	questionsPageZH = "../examples/questions.zh.md"
 )
 
 func readPage(t *testing.T, name string) string {

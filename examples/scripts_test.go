@@ -1,4 +1,4 @@
-// Answers one question of docs/questions.md for each replication mode, with a script.
+// Answers one question of examples/questions.md for each replication mode, with a script.
 // The -env flag of modes_test.go applies here too.
 
 package examples

@@ -40,8 +40,8 @@ func ExampleCatalog_Judge() {
 	// 1 nonlinearizable
 }
 
-// To extend a catalog, append components to its lists. docs/go-target.md, new-workload.md and
-// new-fault.md have complete examples.
+// To extend a catalog, append components to its lists. docs/go-target.md leads to complete
+// examples.
 func ExampleCatalog() {
 	catalog := experiment.Standard()
 	catalog.Workloads = append(catalog.Workloads, experiment.Workload{Name: "register", Doc: "my own"})

@@ -10,7 +10,7 @@ import (
 	"github.com/assay-project/assay/internal/testing/txnscript"
 )
 
-// The broker responds as Apache Kafka does, apart from the differences in docs/broker.md.
+// The broker responds as Apache Kafka does, apart from the differences in broker/KAFKA.md.
 func TestResponsesMatchKafka(t *testing.T) {
 	table := txnscript.Kafka
 	for kafka, ours := range map[string]string{

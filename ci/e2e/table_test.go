@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -151,15 +152,21 @@ func (t *resultTable) formatRow(client string, operations []string) string {
 	return "| " + strings.Join(cells, " | ") + " |"
 }
 
+// otherClients names the row that stands for every client whose operations all work.
+const otherClients = "The [other clients](#versions)"
+
 // markdown renders the result tables, the reasons for failures, and the client versions.
 func (t *resultTable) markdown() string {
 	var b strings.Builder
 	for _, s := range sections {
 		fmt.Fprintf(&b, "## %s\n\n| client | %s |\n|---|%s\n", s.name, strings.Join(s.operations, " | "), strings.Repeat("---|", len(s.operations)))
+		allOK := strings.Repeat(" | "+string(verdictOK), len(s.operations)) + " |\n"
 		for _, client := range t.clients {
-			b.WriteString(t.formatRow(client, s.operations) + "\n")
+			if row := t.formatRow(client, s.operations) + "\n"; row != "| "+client+allOK {
+				b.WriteString(row)
+			}
 		}
-		b.WriteString("\n")
+		b.WriteString("| " + otherClients + allOK + "\n")
 	}
 	b.WriteString("## Client limitations and errors\n\n| client | operation | limitation or error |\n|---|---|---|\n")
 	for _, client := range t.clients {
@@ -275,7 +282,8 @@ func (t *resultTable) check(test *testing.T) {
 		for _, client := range t.clients {
 			for _, operation := range s.operations {
 				got, _, _ := strings.Cut(t.formatCell(client, operation), ", Kafka:")
-				if want, _, _ := strings.Cut(documented[client+operation], ", Kafka:"); want != got {
+				cell := cmp.Or(documented[client+operation], documented[otherClients+operation])
+				if want, _, _ := strings.Cut(cell, ", Kafka:"); want != got {
 					test.Errorf("ci/e2e/README.md lists %s, %s as %q, but the result is %q (`make clients` regenerates the tables)", client, operation, want, got)
 				}
 			}

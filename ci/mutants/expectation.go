@@ -1,5 +1,5 @@
 // This file defines what is expected of each mutant, and when a mutant that was not caught is
-// significant evidence that detection has regressed. docs/mutants.md explains the rates.
+// significant evidence that detection has regressed. README.md explains the rates.
 
 package main
 

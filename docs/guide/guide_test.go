@@ -61,7 +61,9 @@ func TestContentsListEveryPage(t *testing.T) {
 	contents := readPage(t, "README.md")
 	walkTextFiles(t, func(file, _ string) {
 		name, isInManual := strings.CutPrefix(file, "docs/")
-		if isInManual && filepath.Ext(name) == ".md" && name != "README.md" && name != "architecture.md" { // CONTRIBUTING.md links that
+		// CONTRIBUTING.md links the architecture, and operating.md only leads to its successor.
+		isUnlisted := name == "README.md" || name == "architecture.md" || name == "operating.md"
+		if isInManual && filepath.Ext(name) == ".md" && !isUnlisted {
 			assert.Contains(t, contents, "]("+name+")")
 		}
 	})

@@ -14,7 +14,7 @@ import (
 )
 
 // guidePages are the pages whose code blocks come from the tested examples in the subpackages.
-var guidePages = [...]string{"new-target.md", "go-target.md", "new-workload.md", "new-fault.md", "new-checker.md"}
+var guidePages = [...]string{"new-target.md"}
 
 // trimmedLines splits text into lines, and removes indentation and leading and trailing blank
 // lines.

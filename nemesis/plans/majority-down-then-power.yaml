@@ -1,5 +1,5 @@
 # Two of three nodes are down for 8 s. Later, all nodes lose power. Each replication mode handles
-# one of these failures well, but none handles both; docs/questions.md compares them.
+# one of these failures well, but none handles both; examples/questions.md compares them.
 #
 # assay run --mode dledger --time 20s --seed 7 --plan nemesis/plans/majority-down-then-power.yaml
 strikes:

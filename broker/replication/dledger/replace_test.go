@@ -58,7 +58,7 @@ func TestReplaceNode(t *testing.T) {
 	})
 }
 
-// The test follows docs/operating.md: nodes move by restarting with new addresses in their lists.
+// The test follows broker/OPERATING.md: nodes move by restarting with new addresses in their lists.
 func TestMovingAllNodesKeepsMessages(t *testing.T) {
 	m := dledgerMode()
 	m.Run(t, conformance.Case{Nodes: 3}, 1, func(w *conformance.World) {

@@ -153,7 +153,7 @@ func TestSafetyNoOpConfigChangeNeedsReplication(t *testing.T) {
 	})
 }
 
-// The test follows docs/operating.md: to change copies, all nodes restart together, and catch up
+// The test follows broker/OPERATING.md: to change copies, all nodes restart together, and catch up
 // before the next promotion.
 func TestChangingCopiesKeepsMessages(t *testing.T) {
 	for _, change := range [][2]string{{"2", "3"}, {"3", "2"}} {

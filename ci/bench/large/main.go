@@ -1,4 +1,4 @@
-// Command large prints the table of docs/performance.md about long runs:
+// Command large prints the table of docs/measurements.md about long runs:
 //
 //	go run ./ci/bench/large bin/assay
 //

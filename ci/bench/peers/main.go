@@ -1,7 +1,7 @@
 // Command peers benchmarks the reference broker against Apache Kafka, RocketMQ, NATS JetStream and
 // a minimal baseline server (the "floor" of package bench). It prints the tables of
-// docs/performance.md, and reports progress on standard error. It verifies transactional records,
-// but does not check other messages for loss.
+// broker/bench/README.md, and reports progress on standard error. It verifies transactional
+// records, but does not check other messages for loss.
 //
 // Each system runs three nodes with one partition, in the namespaces of the linux environment. All
 // systems get the same load, in alternating rounds. Their data is on the host's disk under $TMPDIR,

@@ -1,4 +1,4 @@
-// Command sim measures the CPU cost of simulated runs, and prints the table of docs/performance.md.
+// Command sim measures the CPU cost of simulated runs, and prints the table of docs/measurements.md.
 // Its arguments are assay binaries. Their runs are interleaved, so that all versions see the same
 // machine conditions.
 package main

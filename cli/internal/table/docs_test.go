@@ -65,17 +65,9 @@ func (p *pageRenderer) localize(english, chinese string, args ...any) string {
 func (p *pageRenderer) render() string {
 	out := p.renderProvenance()
 	for i := range p.rows {
-		r, got := &p.rows[i], &p.results[i]
-		if i == 0 || r.pair != p.rows[i-1].pair {
-			out += "\n## " + r.pair.What[p.language] + "\n\n" + p.localize(
-				"| Acknowledgement level | Fault | %s | Reference broker, `%s` mode | Agreement |\n", "| 确认级别 | 故障 | %s | 参考 Broker，`%s` 模式 | 是否一致 |\n",
-				r.pair.What[p.language], r.pair.Reference.Mode) + "|---|---|---|---|---|\n"
+		if i == 0 || p.rows[i].pair != p.rows[i-1].pair {
+			out += p.renderPair(p.rows[i].pair)
 		}
-		if (r.fault.ID == "load" || r.fault.Copies) && got.Status == Agree { // the pages omit timings, and list copies separately
-			continue
-		}
-		out += fmt.Sprintf("| %s | %s | %s | %s | %s |\n",
-			p.renderAckLevel(r), r.fault.What[p.language], p.renderCell(&got.Cells[0]), p.renderCell(&got.Cells[1]), p.renderStatus(r, got))
 	}
 	out += p.renderCopies() + p.renderLinearizability()
 	if len(p.notes) > 0 {
@@ -83,6 +75,39 @@ func (p *pageRenderer) render() string {
 	}
 	for i, l := range p.notes {
 		out += fmt.Sprintf("%d. %s\n", i+1, l.Why[p.language])
+	}
+	return out
+}
+
+// renderPair renders the table of one system, with a row for each acknowledgement level and a
+// column for each fault.
+func (p *pageRenderer) renderPair(pair *systemPair) string {
+	var levels, faults []string
+	cells := make(map[[2]string]string)
+	for i := range p.rows {
+		r, got := &p.rows[i], &p.results[i]
+		isOmitted := (r.fault.ID == "load" || r.fault.Copies) && got.Status == Agree // the pages omit timings, and list copies separately
+		if r.pair != pair || isOmitted {
+			continue
+		}
+		level, fault := p.renderAckLevel(r), r.fault.What[p.language]
+		if !slices.Contains(levels, level) {
+			levels = append(levels, level)
+		}
+		if !slices.Contains(faults, fault) {
+			faults = append(faults, fault)
+		}
+		cells[[2]string{level, fault}] = p.renderCells(&got.Cells[0], &got.Cells[1]) + p.renderStatus(r, got)
+	}
+	out := "\n## " + pair.What[p.language] + "\n\n" +
+		p.localize("The reference broker runs in `%s` mode.\n\n| Acknowledgement level | ", "参考 Broker 使用 `%s` 模式。\n\n| 确认级别 | ", pair.Reference.Mode) +
+		strings.Join(faults, " | ") + " |\n|---|" + strings.Repeat("---|", len(faults)) + "\n"
+	for _, level := range levels {
+		out += "| " + level
+		for _, fault := range faults {
+			out += " | " + cmp.Or(cells[[2]string{level, fault}], "-")
+		}
+		out += " |\n"
 	}
 	return out
 }
@@ -152,22 +177,41 @@ func (p *pageRenderer) renderAckLevel(r *rowSpec) string {
 	return cmp.Or(strings.Join(all, " "), p.localize("majority", "多数派"))
 }
 
-func (p *pageRenderer) renderCell(c *Cell) string {
-	out := p.localize("none lost; ", "不丢；")
-	if c.Lost > 0 {
-		out = p.localize("**%d of %d lost**; ", "**丢 %d 条（共 %d 条）**；", c.Lost, c.Acked)
+// renderCells describes the real system's result. The reference broker's follows in parentheses,
+// where it differs.
+func (p *pageRenderer) renderCells(system, reference *Cell) string {
+	both := func(render func(*Cell) string) string {
+		if render(system) == render(reference) {
+			return render(system)
+		}
+		return p.localize("%s (%s)", "%s（%s）", render(system), strings.ReplaceAll(render(reference), "**", ""))
 	}
+	return both(p.renderLoss) + p.localize("; ", "；") + both(p.renderAvailability)
+}
+
+func (p *pageRenderer) renderLoss(c *Cell) string {
+	switch {
+	case c.Service == NotMeasured:
+		return p.localize("not measured", "未测量")
+	case c.Lost > 0:
+		return p.localize("**%d of %d lost**", "**丢 %d 条，共 %d 条**", c.Lost, c.Acked)
+	}
+	return p.localize("none lost", "不丢")
+}
+
+func (p *pageRenderer) renderAvailability(c *Cell) string {
+	var out string
 	switch c.Service {
 	case NotMeasured:
 		return p.localize("not measured", "未测量")
 	case ServesOn:
-		out += p.localize("stays available", "继续服务")
+		out = p.localize("stays available", "继续服务")
 	case FailsOver:
-		out += p.localize("fails over", "自动切换")
+		out = p.localize("fails over", "自动切换")
 	case Stops:
-		out += p.localize("unavailable until healed", "停写至故障解除")
+		out = p.localize("unavailable until healed", "停写至故障解除")
 	case StaysDown:
-		out += p.localize("unavailable even after healing", "故障解除后仍停写")
+		out = p.localize("unavailable even after healing", "故障解除后仍停写")
 	}
 	if c.violatesGuarantees() {
 		out += p.localize("; **violates its guarantees**", "；**违背承诺**")
@@ -175,9 +219,10 @@ func (p *pageRenderer) renderCell(c *Cell) string {
 	return out
 }
 
+// renderStatus marks a disagreement, and refers to the notes on known differences.
 func (p *pageRenderer) renderStatus(r *rowSpec, got *Row) string {
-	labels := map[Status]bilingualText{Agree: {"yes", "是"}, Limit: {"no", "否"}, Differ: {"**no, unexplained**", "**否，原因不明**"}}
-	out := cmp.Or(labels[got.Status][p.language], "-")
+	labels := map[Status]bilingualText{Limit: {"; they disagree", "；不一致"}, Differ: {"; **they disagree, unexplained**", "；**不一致，原因不明**"}}
+	out := labels[got.Status][p.language]
 	known, _ := r.classifyDifferences(got.Cells)
 	for _, l := range known {
 		if !slices.Contains(p.notes, l) {

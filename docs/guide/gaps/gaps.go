@@ -1,4 +1,5 @@
-// Package gaps is the example for docs/new-checker.md. It checks that offsets are consecutive.
+// Package gaps is the example for examples/extensions/checker.md. It checks that
+// offsets are consecutive.
 package gaps
 
 import (

@@ -1,4 +1,4 @@
-// Command myassay is assay with the example extensions from docs/new-*.md.
+// Command myassay is assay with the example extensions from docs/go-target.md.
 package main
 
 import (

@@ -18,7 +18,7 @@ type client struct {
 	dial  target.DialFunc
 }
 
-// Invoke implements harness.Client. It also supports "write" and "read" from docs/new-workload.md,
+// Invoke implements harness.Client. It also supports "write" and "read" from package register,
 // treating a partition's last message as a register's value.
 func (c *client) Invoke(ctx context.Context, op histories.Op) (histories.Op, error) {
 	n := c.nodes[int(op.Part)%len(c.nodes)]

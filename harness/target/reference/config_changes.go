@@ -11,7 +11,7 @@ import (
 // run. It omits the options of other modes.
 func changeTable(c target.Config) remedy.Table {
 	const (
-		guide   = "docs/operating.md"
+		guide   = "broker/OPERATING.md"
 		waits   = "Writes wait or fail while too few replicas are in sync."
 		offline = "A partition stays offline until an in-sync replica returns."
 		flushes = "Every write then waits for the disk, which lowers throughput."
