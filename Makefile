@@ -83,7 +83,8 @@ PLAIN = assaytest|checker|ci|cli|docs|experiment|harness/env/docker|internal/arc
 integration-race:
 	$(RACE) $(JOBS) ./cli/internal/externaltest $(call packages-except,$(PLAIN)|broker/replication/masterslave/protocol)
 
-# Every package that has no pass of its own, with containers and namespaces. The LONG packages start first.
+# Every package that has no pass of its own, with containers, namespaces, upgrades and the previous release's programs.
+# The LONG packages start first.
 LONG = ./cli ./experiment ./harness/env/docker ./cli/internal/externaltest ./experiment/replay ./ci/mutants ./ci/released \
 	./cli/internal/service ./harness/env/linux ./systems
 integration-harness:
@@ -102,6 +103,7 @@ integration-packaging:
 	$(TEST) ./ci/outside/...
 	cd ci/kubernetes && $(TEST) ./...
 
+# The HTML report.
 integration-browser:
 	cd ci/browser && $(TEST) -count=1 ./...
 
@@ -109,7 +111,7 @@ integration-browser:
 integration-real:
 	$(TEST) -p 2 -run '^TestReal' -skip '^TestReal(Canary|Group|Upgrade|Compaction)' ./harness/target/kafka ./harness/target/rocketmq
 
-# `assay service` on a Spring Kafka listener, with a real PostgreSQL.
+# `assay service` on a Spring Kafka listener, with a real PostgreSQL. It compiles the samples with javac -Xlint:all -Werror.
 integration-service:
 	cd ci/e2e && GOWORK="$$PWD/test.work" $(TEST) -count=1 -run '^TestServiceWithPostgreSQL' .
 

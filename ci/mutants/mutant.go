@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// mutant is a deliberately introduced bug. README.md documents the patch header that sets these
+// mutant is a deliberately introduced bug. doc.go documents the patch header that sets these
 // fields. Breaks describes the bug, and Source says where the idea for it comes from.
 //
 // A bug in the broker must be caught by the standard seed set (simulated runs with random faults),

@@ -3,6 +3,15 @@
 //
 // The step limit stops a long expansion at the same point on every machine (steps.go). The time
 // limit covers the work that steps do not measure, such as parsing and comparing long strings.
+//
+// The templates of one [Expander] may together use at most:
+//
+//   - 1 MiB of template text, and 1 MiB of output;
+//   - 16 MiB for the strings that print, printf, println, html, js and urlquery compute, whether
+//     printed or not (a call is rejected if its arguments and widths could exceed that);
+//   - 1,000,000 steps, which are actions, loop iterations and other blocks entered;
+//   - 500 levels of nested blocks and template calls;
+//   - 3 seconds.
 package usertemplate
 
 import (
@@ -13,7 +22,7 @@ import (
 	"time"
 )
 
-// The limits apply to all templates of an Expander together. SECURITY.md lists them.
+// The limits apply to all templates of an Expander together. The package comment lists them.
 const (
 	maxSourceBytes = 1 << 20
 	maxOutputBytes = 1 << 20

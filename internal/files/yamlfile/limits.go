@@ -9,7 +9,7 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// MaxBytes limits the size of an input. SECURITY.md states all limits.
+// MaxBytes limits the size of an input. The package comment states all limits.
 const MaxBytes = 16 << 20
 
 const (

@@ -1,6 +1,15 @@
 // Package yamlfile is the only reader of YAML in assay. It limits what a file can expand to, and
 // drops no document that has content. Its errors name the line and quote no value, because a
 // mistyped line may hold a password.
+//
+// One file may have at most:
+//
+//   - 16 MiB;
+//   - 2,000,000 lines, commas, opening brackets and list items;
+//   - 10,000 keys in one map;
+//   - 1,000,000 keys and values, with aliases expanded;
+//   - 64 MiB with aliases expanded, counting each value with the keys that lead to it;
+//   - 100 levels of nesting.
 package yamlfile
 
 import (
