@@ -4,7 +4,7 @@
 #
 #   rootless  rootless Docker
 #   podman    rootless Podman
-#   vpn       Docker on a host in 10.0.0.0/8, with a VPN's routes into the engine's pools
+#   vpn       Docker on a host in 10.0.0.0/8, with a VPN's routes into the engine's pools (10.176.0.0/12, 172.16.0.0/12)
 #
 # Each engine runs as the user nobody, with its own data and its own network, mount and PID
 # namespaces. It ends with them. TESTS selects other tests of harness/env/docker.

@@ -169,12 +169,20 @@ func (t *resultTable) markdown() string {
 		b.WriteString("| " + otherClients + allOK + "\n")
 	}
 	b.WriteString("## Client limitations and errors\n\n| client | operation | limitation or error |\n|---|---|---|\n")
+	var reasons []string
+	clientsByReason := map[string][]string{}
 	for _, client := range t.clients {
 		for _, s := range sections {
 			for _, reason := range t.reasons(client, s.operations) {
-				fmt.Fprintf(&b, "| %s | %s\n", client, reason)
+				if clientsByReason[reason] == nil {
+					reasons = append(reasons, reason)
+				}
+				clientsByReason[reason] = append(clientsByReason[reason], client)
 			}
 		}
+	}
+	for _, reason := range reasons {
+		fmt.Fprintf(&b, "| %s | %s\n", strings.Join(clientsByReason[reason], ", "), reason)
 	}
 	b.WriteString("\n## Versions\n\n| client | version |\n|---|---|\n")
 	for _, client := range t.clients {

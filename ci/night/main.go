@@ -30,9 +30,11 @@ const usage = `Run the verification matrix, the mutants, and hunts in all modes 
   ci/nightly --merge DIR... [--out DIR]    merge the results of several shards
 
 Exit codes (the first that applies):
-  3  a guarantee was violated
-  1  assay missed a known bug, the harness failed, or another job failed
-  2  the run is incomplete, or too many seeds were inconclusive
+  3  a test or job found a violation, even if every rerun passes or its command later crashed
+  1  assay missed a mutant, a matrix row's expected anomaly or a finding; or a job, the harness
+     or saving the results failed
+  2  the run was interrupted; a shard, job or real system has no result; too many results were
+     inconclusive; or no test passed
   0  passed
 
 `
