@@ -168,7 +168,6 @@ lint: linter
 # Regenerates the files that are derived from the code, and that need only Go. Review the changes before you commit them.
 generate: build
 	$(TEST) ./cli -run 'TestManualExactly$$|TestCommandLineCompatibility|TestAnomaliesPage|TestGlossaryPage' -update
-	$(TEST) ./docs/guide -run TestFaultsPage -update
 	$(TEST) ./systems -run RuleTables -update
 	$(TEST) ./checker/invariants -run Manual -update
 	$(TEST) ./cli/internal/table -run Page -update

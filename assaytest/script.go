@@ -26,12 +26,18 @@ const scriptExitTimeout = time.Second
 // after it, or for Spec.Time if that is stated and longer.
 //
 // When the script ends, its faults are healed, and the run is checked like any other. That also holds
-// after t.Fatal, a failed require or a panic, which fail the test and keep the run.
+// after t.Fatal, a failed require or a panic, which fail the test and keep the run. Its verdict then
+// describes the history, and a note has the script's failure.
+//
+// Once Spec.Time has passed, the load stops if the script neither changes a fault nor sends or reads
+// for two minutes. The run fails two minutes later.
 //
 // In a simulation, the script runs inside the synctest bubble. time.Sleep then takes virtual time. The
 // script must not wait for anything outside the bubble, call t.Run, or leave a goroutine behind.
 //
-// The script is not saved with the run, so the run cannot be replayed or shrunk.
+// The script is not saved with the run, so the run cannot be replayed, shrunk or used as a plan. Those
+// commands print the go test command with the same seed instead. That rerun may diverge, even in a
+// simulation.
 func Script(script func(s *Stage)) Option { return func(o *options) { o.script = script } }
 
 var (

@@ -24,6 +24,9 @@ var errRunEnded = errors.New("the run ended before the script did")
 // like t.Fatal. A wait lasts at most 21 s plus 1.5 times the target's longest timeout. Methods return
 // only the errors with which the system under test responds.
 //
+// If a target's client sends or reads through another node than the given one, the script fails and
+// names both.
+//
 // Call the methods from the script's goroutine, and only until the script returns.
 type Stage struct {
 	t        *testing.T
@@ -72,7 +75,7 @@ func (s *Stage) replicas() (leader string, followers []string) {
 // active. Without nodes, the fault selects them by role, as in "kill:leader".
 //
 // The fault lasts until heal is called, or the script ends. heal affects no other fault, and returns
-// when it is done: for a kill, when the node has started again.
+// when it is done: for a kill or a wipe, when the node has started again.
 //
 // A restart or promotion is over when Inject returns. "promote" performs only a safe promotion, of the
 // named node or else the most up-to-date one, and fails the test if the system rejects it.

@@ -40,6 +40,7 @@ func (a *app) listCommand() *cobra.Command {
   assay list options --mode isr    the --set options of one mode
   assay list targets               the systems, and whether they are installed
   assay list plans                 fault schedules, and how to run them
+  assay list plans --all           also the built-in episodes, and their states
   assay list scenarios --all       the swarm scenarios, with their steps`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(listCategories[:], args[0]) {
@@ -160,15 +161,18 @@ func (a *app) list(ctx context.Context, category string, f *listFlags) error {
 		category, harness.OneOf(others))))
 }
 
-func (a *app) listEntries(all []experiment.Entry) error {
+func (a *app) listEntries(all []experiment.Entry) error { return a.printf("%s", entriesText("", all)) }
+
+// entriesText formats entries as two columns.
+func entriesText(indent string, all []experiment.Entry) string {
 	width, text := 0, ""
 	for _, e := range all {
 		width = max(width, len(e.Name))
 	}
 	for _, e := range all {
-		text += wrapHanging(fmt.Sprintf("%-*s  ", width, e.Name), e.Doc)
+		text += wrapHanging(fmt.Sprintf("%s%-*s  ", indent, width, e.Name), e.Doc)
 	}
-	return a.printf("%s", text)
+	return text
 }
 
 // listTargets describes each target, including where it is installed or would be downloaded from.
@@ -256,6 +260,7 @@ func selectPlans(f *listFlags) ([]plans.Plan, error) {
 }
 
 // listPlans describes the built-in plans (fixed fault schedules), with the commands that run them.
+// With --all it also describes the built-in episodes.
 func (a *app) listPlans(f *listFlags) error {
 	all, err := selectPlans(f)
 	for _, p := range all {
@@ -265,7 +270,14 @@ func (a *app) listPlans(f *listFlags) error {
 			fmt.Fprintln(a.stdout, "    $ "+command)
 		}
 	}
-	return err
+	if err != nil || !f.all {
+		return err
+	}
+	ref, err := readListReference()
+	if err != nil {
+		return err
+	}
+	return a.printf("%s", ref.episodesText())
 }
 
 // listScenarios describes the built-in scenarios: the short fault sequences from which --nemesis
@@ -306,6 +318,10 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 	if err != nil {
 		return err
 	}
+	ref, err := readListReference()
+	if err != nil {
+		return err
+	}
 	for _, f := range faults {
 		var suffixes []string
 		for _, r := range f.Roles {
@@ -326,10 +342,14 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 		if len(suffixes) > 0 {
 			a.printIndented(strings.Join(suffixes, " "))
 		}
+		if flags.all {
+			fmt.Fprint(a.stdout, ref.faultDetails(c.Faults, f.Name))
+		}
 	}
 	footer := "A fault is written name[:role][/variant], as in kill, wipe:leader or partition:leader/alone. " +
 		"The default role and variant are the first ones listed (for promote, the node with the longest log)."
 	if flags.all {
+		fmt.Fprint(a.stdout, ref.faultLegend())
 		footer += " In simulations, name@trigger, such as kill@led, injects the fault into the next node that reaches the trigger." +
 			" kill and power can also wait for a disk step, as in kill@rename=snapshot.tmp."
 	}

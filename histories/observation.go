@@ -17,7 +17,9 @@ type Observation struct {
 	Part     int32 `json:"part"`
 	Asked    int64 `json:"asked"`    // request time, in ns since the start of the run
 	Answered int64 `json:"answered"` // response time, in ns
-	// Leader may be out of date if only an isolated node responded: compare the epochs.
+	// Leader is the leader with the highest epoch that any node reported or, without epochs, the one
+	// that last acknowledged a write. It may be out of date if only an isolated node responded: compare
+	// the epochs.
 	Leader     string `json:"leader,omitempty"`
 	Leaderless bool   `json:"leaderless,omitempty"` // the system reported that there is no leader
 	Epoch      *int64 `json:"epoch,omitempty"`      // the leader epoch, or Raft term

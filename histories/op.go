@@ -34,8 +34,9 @@ const (
 	Scan  = "scan"  // read one replica's log (Op.Node), committed or not: see IsInterimScan
 	List  = "list"  // look up the offset of a timestamp (Op.Stamp): Kafka's ListOffsets
 	Trim  = "trim"  // DeleteRecords before Op.From; the result is Op.Start
-	// Retry sends an acknowledged batch again, as if its response had been lost. Op.Value is its first
-	// value, and Op.From its acknowledged offset. The result is Op.Offset, which must be the same.
+	// Retry sends an acknowledged batch again, as if its response had been lost, for the fault serve
+	// or the option vary. Op.Value is its first value, and Op.From its acknowledged offset. The result
+	// is Op.Offset, which must be the same.
 	Retry = "retry"
 
 	// Functions that create and delete a topic (Op.Topic). Part is the number of its first

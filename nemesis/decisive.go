@@ -89,6 +89,14 @@ func (s *Set) DecisivePlan(cfg DecisiveConfig) (harness.Plan, []DecisiveEpisode,
 	return plan, described, nil
 }
 
+// DecisiveEpisodes returns the name and purpose of each built-in decisive episode, the most important first.
+func DecisiveEpisodes() (all []DecisiveEpisode) {
+	for _, d := range decisiveDefinitions() {
+		all = append(all, DecisiveEpisode{Name: d.name, Why: d.why})
+	}
+	return all
+}
+
 // selectDecisive returns the selected built-in episodes in their own order, and then those with disk steps.
 func selectDecisive(variants []string, hasQueue bool) ([]decisiveDefinition, error) {
 	all, valid := decisiveDefinitions(), []string{SwarmDecisive, SwarmControl, SwarmCrashSteps}

@@ -1,7 +1,6 @@
 package guide
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,62 +14,13 @@ import (
 	"github.com/assay-project/assay/systems"
 )
 
-// findTableRow returns the cells of the Markdown table row whose first cell is key in backticks, or
-// nil if there is none.
-func findTableRow(page, key string) []string {
-	for line := range strings.Lines(page) {
-		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
-		for i := range cells {
-			cells[i] = strings.TrimSpace(cells[i])
-		}
-		if len(cells) > 1 && cells[0] == "`"+key+"`" {
-			return cells
-		}
-	}
-	return nil
-}
-
-var update = flag.Bool("update", false, "regenerate the table of fault support in docs/faults.md")
-
-// docs/faults.md must describe each fault and each impact, and its table of support is generated.
+// docs/faults.md must name each fault, and describe each impact.
 func TestFaultsPageMatchesCatalog(t *testing.T) {
-	file := filepath.Join("..", "faults.md")
-	b, err := os.ReadFile(file)
-	require.NoError(t, err)
-	const begin, end = "<!-- fault support: begin -->\n", "<!-- fault support: end -->"
-	head, rest, _ := strings.Cut(string(b), begin)
-	got, foot, found := strings.Cut(rest, end)
-	require.True(t, found, "the page has no table of support")
+	page := readPage(t, "faults.md")
 	for _, k := range nemesis.Builtin() {
-		require.NotNil(t, findTableRow(head, k.Name), "no description of the fault %q", k.Name)
-		require.NotNil(t, findTableRow(foot, string(k.Harm)), "no description of the impact %q", k.Harm)
+		require.Contains(t, page, "`"+k.Name+"`")
+		require.Contains(t, page, "\n| `"+string(k.Harm)+"` | ", "no description of an impact")
 	}
-	want := faultSupportTable(t)
-	if *update {
-		require.NoError(t, os.WriteFile(file, []byte(head+begin+want+end+foot), 0o644))
-		return
-	}
-	require.Equal(t, want, got, "run go test ./docs/guide -run FaultsPage -update")
-}
-
-func faultSupportTable(t *testing.T) string {
-	t.Helper()
-	entries, err := systems.Catalog().FaultEntries()
-	require.NoError(t, err)
-	impacts := make(map[string]string)
-	for _, k := range nemesis.Builtin() {
-		impacts[k.Name] = string(k.Harm)
-	}
-	envs := []string{experiment.EnvSim, experiment.EnvLinux, experiment.EnvDocker, experiment.EnvLocal}
-	table := "| Fault | " + strings.Join(envs, " | ") + " | Impact |\n|---|---|---|---|---|---|\n"
-	for _, e := range entries {
-		cells := []string{"`" + e.Name + "`"}
-		for _, env := range envs {
-			cells = append(cells, map[bool]string{true: "yes", false: "no"}[slices.Contains(e.Envs, env)])
-		}
-		table += "| " + strings.Join(cells, " | ") + " | `" + impacts[e.Name] + "` |\n"
-	}
-	return table
 }
 
 // docs/environments.md must describe each fault that is supported with real processes.

@@ -1,4 +1,15 @@
 // Package shrink searches for a smaller experiment that still has the failure of a saved run.
+//
+// For a plan with episodes, it first tries the episode in which the failure became visible: alone,
+// then with its predecessor, then with all earlier ones. It then removes episodes, single faults
+// and options.
+//
+// A run that repeats a simulated result with real processes replaces these features:
+//
+//   - Individually scheduled operations become a steady load.
+//   - Randomly chosen hardware becomes the actual machine.
+//   - Steps shorter than 100 ms become steps of 100 ms, in the same order.
+//   - A triggered fault such as kill@led becomes kill:leader at the recorded time.
 package shrink
 
 import (

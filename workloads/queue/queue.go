@@ -1,6 +1,22 @@
 // Package queue is the workload for queues in which consuming a message removes it. Clients enqueue
 // and dequeue unique values, and one client drains the queue at the end. It needs no offsets.
 //
+// About 100 messages wait in the queue. The load also reaches the states in which brokers lose
+// messages:
+//
+//   - Large messages. The option large is the percentage of messages with 16 to 48 KiB. A broker
+//     that rejects the first three gets no more.
+//   - A delivery in flight at a crash. Consumers hold a percentage of their deliveries for 2 s (the
+//     option hold), and one before each crash of an episode, which they never acknowledge. They
+//     disconnect without acknowledging another percentage (the option abandon), but at most one in
+//     30 s with "order: fifo", and the first delivery of the drain.
+//   - An offline consumer, and a backlog of thousands. In the episode offline-consumer and some
+//     random ones, all consumers disconnect. Producers add 2,100 messages before the fault,
+//     regardless of the rate.
+//   - A backlog whose order is checked after a crash or restart. With "order: fifo", that backlog
+//     begins 1 s after the disconnect, so no consumer has seen it. The next fault waits up to 20 s
+//     until it has been read.
+//
 // histories.Enqueue and histories.Dequeue specify the client's behaviour.
 package queue
 

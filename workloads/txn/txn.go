@@ -6,8 +6,27 @@
 //   - Consumers read at both isolation levels.
 //   - Optionally, a client deletes old records.
 //
-// Producers crash, abandon transactions and continue as zombies. They always follow the protocol,
-// so every anomaly is the cluster's. histories.CommitTxn specifies the client's operations.
+// The run's rate paces all of them. A transaction has two to four batches, and always uses
+// acks=all. A member produces to the next partition, and seeks back unless its transaction commits.
+// Three consumers use read_committed and one read_uncommitted, and a quarter of their polls reread
+// old offsets. At the end, every partition is read at both isolation levels, to tell aborted
+// records from missing ones.
+//
+// About once in the time of the option churn, 10 s by default, each producer and member fails
+// during a transaction. It crashes, continues as a zombie after a successor has taken its
+// transactional ID, or pauses until its transaction or session has expired. Some offset commits
+// have oversized metadata, to check that a rejected offset does not stay pending. Clients always
+// follow the protocol, so every anomaly is the cluster's. histories.CommitTxn specifies the
+// client's operations.
+//
+// Keys are unique, so only aborted records may disappear from a compacted topic. Kafka compacts it
+// every few seconds. With the option trims, a client deletes up to the older half of each
+// partition. It first rereads that range, and keeps it if a record is missing, corrupt or
+// duplicated. Replicas are then compared from the log start offset. Swarm runs on Kafka choose
+// compaction, deletions or both.
+//
+// On a Kafka cluster that assay starts, the transaction log has one partition, and the topic's
+// replication.factor and min.insync.replicas.
 package txn
 
 import (

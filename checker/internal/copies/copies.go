@@ -4,6 +4,61 @@
 // Each count has two bounds. The lower one counts the copies that were recognized, and is what a run
 // reports. The upper one also counts every copy that the evidence cannot rule out, and only it can
 // prove an anomaly. If the guarantee lies between the two, the message is not measured.
+//
+// # Proofs
+//
+// An acknowledgement is early only if one of these holds from the first attempt to send the message
+// until the response:
+//
+//   - not-written: too few nodes can have written it.
+//   - not-synced: too few disks synced a write that can contain it.
+//   - not-replicated: the node could reach too few others, because they were partitioned, paused or
+//     down. This also covers copies in memory, such as those of RocketMQ's slaves or of Redis's
+//     WAIT. It is not used if the user's script injected the faults, or if a setting was assumed.
+//
+// Any write since the request can contain the message, whether or not it is recognized there,
+// because databases log only the changed bytes of a value, split a record with a header, or
+// compress it. A message is recognized across two writes, and inside Kafka's compressed batches.
+// The measurement takes no account of a server that truncates or deletes a copy.
+//
+// A queue client that reports a removal as confirmed promises as many synced copies of it. The
+// disks cannot recognize a removal, so it is early only if too few of them synced anything during
+// its dequeue.
+//
+// A quorum shrinks while a fault has removed a member. So does a Raft majority while a node that
+// has lost data is catching up. Kafka waits for its whole ISR, but only the minimum is required,
+// because samples cannot prove the ISR between two of them.
+//
+// # What is not measured
+//
+//   - A mapped file, such as RocketMQ's commit log, reaches the disk only at msync or writeback.
+//     Its synced copies are still measured.
+//   - A copy may be in memory. A Redis replica confirms WAIT before it writes, and any server with
+//     a -cached guarantee or a Cached rule may do the same.
+//   - Another write may have held the message, such as one to a compressed write-ahead log beside a
+//     plain store.
+//   - The message has no recognizable form, as with encryption.
+//   - It was stored before its request, because a client retried without recording its first
+//     attempt.
+//   - A wipe, a power loss or a failed sync between the write and the response may have destroyed a
+//     copy.
+//   - A node outside the group had it, such as a replica that is being added.
+//   - The order of the events is within the measured clock error of a remote Docker engine.
+//   - sync and syncfs cannot be intercepted without seccomp notifications.
+//   - The trace is lost, as for an older run, a killed container, or over 256 MiB of records from
+//     one node in real time.
+//
+// # When a measurement tests a promise
+//
+// A measurement suffices for the promise replication. It suffices for write if the guarantee allows
+// a crash to lose messages, and for fsync if it allows a power loss of all nodes to. Such a
+// guarantee promises neither group-commit nor failed-sync. RocketMQ's guarantee leaves a failing
+// disk unspecified, and so omits failed-sync. Otherwise only a fault is a test: with its defaults,
+// SQLite syncs every message in time, and still loses the last ones at a power loss.
+//
+// The disks must confirm the required copies of at least 99% of the messages, and none may be
+// unconfirmed. If a replica may hold its copy in memory, replication needs every message to be
+// measured. A copy in a mapped file counts once it is synced.
 package copies
 
 import (

@@ -1,6 +1,12 @@
 // Package targetfile builds a target from a YAML file, as described in docs/target-file.md. The
 // file says how the nodes start and what they guarantee. A built-in target supplies the clients.
 // Parsing runs no program; only an environment that starts the cluster does.
+//
+// A run checks that the nodes store their messages in the data directory. The check passes if it
+// recognizes one of the messages in the written data. Compressed or encrypted data passes if it is
+// binary or synced, has at least 4 bytes for each successful operation, and the messages can be
+// nowhere else: no other node stored one, and the files that these nodes wrote outside the data
+// directory are smaller than that.
 package targetfile
 
 import (
