@@ -154,7 +154,8 @@ func (f *runFlags) bind(cmd *cobra.Command, environments []string) {
 		"standard: an attack on each promise of the guarantee, with the log, register and queue workloads that the target has\n"+
 		"FAULT,...: these faults, and then a crash of all nodes; see assay list faults\n"+
 		"none: no faults\n"+
-		"all: every supported fault except hold, drop, elect, serve, trim, clock and upgrade\n"+
+		"all: every supported fault except hold, drop, elect, serve, trim, clock and upgrade; "+
+		"in docker, power and disk faults only if the nodes are on assay's disk\n"+
 		"swarm: faults, configuration and load are chosen at random from the seed; "+
 		"swarm/decisive: the episodes that a hunt runs first; "+
 		"swarm/crash-steps: a crash at each kind of disk operation")
