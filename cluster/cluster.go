@@ -226,7 +226,11 @@ func (c *Cluster) Heal() {
 
 // On returns a view of the cluster whose Fail, Delay and Drop affect only requests for a topic
 // ("orders") or a partition ("orders/0"). Fail then rejects only that part of a request, and the
-// rest is processed. All other methods are unchanged.
+// rest is processed. Delay and Drop affect the whole response. All other methods are unchanged.
+//
+// Produce, Fetch, Metadata, ListOffsets, OffsetCommit, OffsetFetch, OffsetForLeaderEpoch and
+// DeleteRecords take a topic or a partition. CreateTopics, CreatePartitions and DeleteTopics take
+// only a topic.
 //
 //	c.On("orders/0").Fail("Produce", kerr.NotEnoughReplicas, 3)
 func (c *Cluster) On(target string) *Cluster {
@@ -238,6 +242,8 @@ func (c *Cluster) On(target string) *Cluster {
 // Fail rejects the next requests to a Kafka API, such as "Produce", without processing them. Every
 // item in a request gets the given error. times is the number of requests, or [Always]. If no
 // request triggers the error, the test fails during cleanup.
+//
+// As in Kafka, NOT_ENOUGH_REPLICAS_AFTER_APPEND appends the records first.
 func (c *Cluster) Fail(api string, kafkaErr *kerr.Error, times int) {
 	c.t.Helper()
 	response := testcluster.Answer{API: api, On: c.target, Times: times}

@@ -11,11 +11,38 @@ import (
 // with the same topic, key and value are treated as attempts to send one message, but every
 // acknowledged send must be accounted for.
 //
-// The messages and offsets of a transaction count only if it commits. Every check also fails for a
-// transaction that was left open, and for an aborted message that is visible or was processed.
+// Its checks wait as long as your program makes progress (see [Patience]). If a group member was
+// killed, the timeout starts when its session expires. A failed check lists the missing messages
+// with the relevant times and faults, and names a producer that lost a message by reusing a
+// sequence number. A check also fails if there are no messages.
 //
-// Its checks wait as long as your program makes progress (see [Patience]). A failed check lists the
-// missing messages with the relevant times and faults. A check also fails if there are no messages.
+// # Removed records
+//
+// Records removed by DeleteRecords, retention or compaction count as stored, and a loss before the
+// removal still fails. A record that was deleted unread fails [Ledger.MustBeProcessed], unless
+// compaction removed it. A tombstone that expires unread fails if a client read the key's earlier
+// value.
+//
+// # Transactions
+//
+// The ledger takes a transaction's outcome from the responses that its producer received:
+//
+//   - Committed: its messages and offsets count as usual. One that is missing or invisible is lost.
+//     If others are visible, the failure says that the transaction is torn.
+//   - Aborted or fenced: its messages and offsets do not count. Every check fails if a message is
+//     visible or was processed, or if an offset took effect. [Ledger.MustBeProcessed] fails if the
+//     group commits past its inputs without a retry (KAFKA-17582).
+//   - A failed commit is checked as aborted, and [Ledger.MustBeStored] also requires a retry.
+//   - A commit without a definite response is checked as committed if any part took effect, and as
+//     a failed commit otherwise.
+//   - Left open: every check waits, and then fails. A transaction that timed out passes after a
+//     retry.
+//
+// A later committed transaction counts as a retry if it has the same messages, if the inputs were
+// fetched again before it, or if it commits the same offsets and has at least as many messages.
+//
+// A busy producer always has an open transaction, so a check ignores one that began after it,
+// unless an input or an expected message depends on it.
 type Ledger struct {
 	inner *testcluster.Cluster
 	scope testcluster.Scope
@@ -35,7 +62,8 @@ func (l Ledger) Group(name string) Ledger {
 
 // Handled reports that your program has finished processing the given messages. An ID is a
 // message's value, its key if the key is unique, or the result of the [ID] function. Every consumer
-// group of the topic must report the message; see [Ledger.Group].
+// group of the topic must report the message; see [Ledger.Group]. A report also covers the
+// message's copies in Spring's retry topics, such as orders-retry-0.
 //
 // [Ledger.MustBeProcessed] needs these reports. [Ledger.MustBeOrdered] uses them if there are any, so
 // call Handled once without IDs if that check may run before the first report.
@@ -105,8 +133,9 @@ func (l Ledger) MustBeProcessedBeforeCommit(t testing.TB) {
 }
 
 // MustBeOrdered is like [Ledger.MustBeStored], but also fails if a partition does not store a
-// producer's messages in the order in which they were first sent. With [Ledger.Handled], every
-// group must also handle all messages of each key in log order. Duplicates are ignored.
+// producer's messages in the order in which they were first sent. A producer is one connection or
+// producer ID. With [Ledger.Handled], every group must also handle all messages of each key in log
+// order. Duplicates are ignored.
 func (l Ledger) MustBeOrdered(t testing.TB) {
 	t.Helper()
 	if v := l.inner.Ordered(context.Background(), l.scope); !v.OK {

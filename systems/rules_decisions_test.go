@@ -1,5 +1,5 @@
 // This file decides, for each real target, every field of contract.Promise. rules_test.go compares
-// the decisions with the targets' guarantees, and generates the "Rules" section of their pages.
+// the decisions with the targets' guarantees, and generates the tables of harness/target/rules.md.
 
 package systems_test
 

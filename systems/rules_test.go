@@ -171,29 +171,18 @@ func TestRuleTablesAreCurrent(t *testing.T) {
 	const page = "../harness/target/rules.md"
 	requireGenerated(t, page, "common rule decisions", ruleTable(commonDecisions))
 	for _, system := range realTargets() {
-		rows := decisions[system.Name]
-		requireGenerated(t, page, system.Name+" rule decisions", ruleTable(rows))
-		requireGenerated(t, "../docs/targets/"+system.Name+".md", system.Name+" unchecked rules", uncheckedRules(rows))
+		requireGenerated(t, page, system.Name+" rule decisions", ruleTable(decisions[system.Name]))
 	}
 }
 
-// uncheckedRules lists the rules that a system does not guarantee, or that assay cannot observe.
-func uncheckedRules(rows []decision) string {
-	var b strings.Builder
-	for _, d := range rows {
-		for field := range strings.FieldsSeq(d.fields) {
-			if statement := ruleStatements[field]; statement != "" && (d.status == notGuaranteed || d.status == notObservable) {
-				fmt.Fprintf(&b, "- %s (%s).\n", statement, d.status)
-			}
-		}
-	}
-	return cmp.Or(b.String(), "- None: every rule that applies is checked.\n")
-}
-
+// ruleTable lists the decisions about the fields that apply to a target.
 func ruleTable(rows []decision) string {
 	var b strings.Builder
 	b.WriteString("| Rule or field | Status | Basis |\n|---|---|---|\n")
 	for _, d := range rows {
+		if d.status == notApplicable {
+			continue
+		}
 		var lines, others []string
 		for field := range strings.FieldsSeq(d.fields) {
 			if statement := ruleStatements[field]; statement != "" {

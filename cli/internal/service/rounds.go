@@ -37,6 +37,7 @@ type round struct {
 	// inject injects the fault while the process runs, and then heals it. It returns a reason with
 	// any status other than RoundFired.
 	inject func(*driver, *process) (view.RoundStatus, string)
+	help   string // describes the fault in --help
 }
 
 // defaultRounds returns the default rounds, beginning with the quick ones for common bugs. Withheld
@@ -44,33 +45,57 @@ type round struct {
 // as an ignored error. Likewise, the backlog precedes the rebalance, which also has one.
 func defaultRounds() []round {
 	return []round{
-		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput},
-		{"rejected-output", needsOutputTopic, 1, (*driver).rejectOutputOnce},
-		{"kill-before-commit", needsCommits, 1, (*driver).killBeforeCommit},
-		{"sigterm", 0, 2, (*driver).terminateWhileBusy},
-		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit},
-		{"aborted-input", 0, 1, (*driver).abortInput},
-		{"kill-after-commit", needsCommits, 1, (*driver).killAfterCommit},
-		{"kill-while-busy", 0, 2, (*driver).killWhileBusy},
-		{"repeated-rejections", needsOutputTopic, 1, (*driver).rejectOutputRepeatedly},
-		{"rejected-dead-letter", needsOutputTopic | needsDeadLetters, 1, (*driver).rejectDeadLetter},
-		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably},
-		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement},
-		{"kill-before-first-commit", needsUnusedPartition, 1, (*driver).killBeforeFirstCommit},
-		{outageRound, needsOutputTopic, 1, (*driver).rejectOutputForLong},
-		{"backlog", 0, 1, (*driver).startBehindBacklog},
-		{"rebalance", needsGroup, 1, (*driver).rebalance},
-		{"pause", needsGroup, 1, (*driver).pauseAndReplace},
-		{"output-failover", needsOutputTopic | needsThreeBrokers, 1, (*driver).failOverOutput},
-		{"input-failover", needsThreeBrokers, 1, (*driver).failOverInput},
-		{"coordinator-failover", needsGroup | needsThreeBrokers, 1, (*driver).failOverCoordinator},
-		{dependencyRound, 0, 1, (*driver).breakDependency},
-		{malformedRound, 0, 2, (*driver).sendMalformed}, // last, because it can block the service permanently
+		{"withheld-output", needsOutputTopic, 1, (*driver).withholdOutput,
+			"one producer connection hangs; the service is killed if it commits past that output, or after two commit intervals"},
+		{"rejected-output", needsOutputTopic, 1, (*driver).rejectOutputOnce,
+			"INVALID_RECORD for one Produce request; if the service then closes all its connections, assay restarts it and says so"},
+		{"kill-before-commit", needsCommits, 1, (*driver).killBeforeCommit,
+			"SIGKILL just before an OffsetCommit or EndTxn takes effect"},
+		{"sigterm", 0, 2, (*driver).terminateWhileBusy,
+			"SIGTERM under load, and SIGKILL after 10 s"},
+		{"kill-at-early-commit", needsCommits, 3, (*driver).killAtEarlyCommit,
+			"SIGKILL at a commit that covers an input without output; a service that makes no such commit avoids the fault"},
+		{"aborted-input", 0, 1, (*driver).abortInput,
+			"the input comes in committed and aborted transactions"},
+		{"kill-after-commit", needsCommits, 1, (*driver).killAfterCommit,
+			"SIGKILL just after an OffsetCommit or EndTxn takes effect"},
+		{"kill-while-busy", 0, 2, (*driver).killWhileBusy,
+			"SIGKILL under load"},
+		{"repeated-rejections", needsOutputTopic, 1, (*driver).rejectOutputRepeatedly,
+			"like rejected-output, for three Produce requests"},
+		{"rejected-dead-letter", needsOutputTopic | needsDeadLetters, 1, (*driver).rejectDeadLetter,
+			"INVALID_RECORD for all output, up to and including the first dead letter; a service that stops instead avoids the fault"},
+		{"retriable-errors", needsOutputTopic, 1, (*driver).failOutputRetriably,
+			"NOT_ENOUGH_REPLICAS for three Produce requests"},
+		{"unacknowledged-output", needsOutputTopic, 1, (*driver).dropAcknowledgement,
+			"an output is stored, and its connection closes before the response"},
+		{"kill-before-first-commit", needsUnusedPartition, 1, (*driver).killBeforeFirstCommit,
+			"a partition gets its first message while the service is down"},
+		{outageRound, needsOutputTopic, 1, (*driver).rejectOutputForLong,
+			"NOT_ENOUGH_REPLICAS for all output, during --outage"},
+		{"backlog", 0, 1, (*driver).startBehindBacklog,
+			"the service starts behind about ten seconds of work, up to 5,000 inputs"},
+		{"rebalance", needsGroup, 1, (*driver).rebalance,
+			"a second instance joins under continuous load, and gets SIGTERM"},
+		{"pause", needsGroup, 1, (*driver).pauseAndReplace,
+			"SIGSTOP until a second instance has taken over, and then SIGCONT"},
+		{"output-failover", needsOutputTopic | needsThreeBrokers, 1, (*driver).failOverOutput,
+			"a leader is killed before it has replicated an output; in each failover, the metadata still lists the broker"},
+		{"input-failover", needsThreeBrokers, 1, (*driver).failOverInput,
+			"a leader of the input is killed"},
+		{"coordinator-failover", needsGroup | needsThreeBrokers, 1, (*driver).failOverCoordinator,
+			"the group coordinator is killed"},
+		{dependencyRound, 0, 1, (*driver).breakDependency,
+			"your own fault, with --break and --heal"},
+		// This round is last, because it can block the service permanently.
+		{malformedRound, 0, 2, (*driver).sendMalformed,
+			"each partition gets the value of --malformed between good inputs; only the good inputs need an output"},
 	}
 }
 
 func allRounds() []round {
-	return append(defaultRounds(), round{"coordinator-removal", needsGroup | needsThreeBrokers, 3, (*driver).removeCoordinator})
+	return append(defaultRounds(), round{"coordinator-removal", needsGroup | needsThreeBrokers, 3, (*driver).removeCoordinator,
+		"the group coordinator is killed, and disappears from the metadata"})
 }
 
 // RoundNames returns the names of all rounds, the default ones first.
@@ -79,6 +104,15 @@ func RoundNames() (names []string) {
 		names = append(names, r.name)
 	}
 	return names
+}
+
+// RoundHelp returns a line "NAME: FAULT" for each round, in the order of RoundNames.
+func RoundHelp() string {
+	var lines []string
+	for _, r := range allRounds() {
+		lines = append(lines, r.name+": "+r.help)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // missingFlags returns the flags without which a round cannot run, or "" if they are set.

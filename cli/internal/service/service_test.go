@@ -181,10 +181,8 @@ func TestInterruptLeavesNoProcess(t *testing.T) {
 	}
 }
 
-func TestManualListsEveryRound(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/service.md")
-	require.NoError(t, err)
+func TestHelpDescribesEveryRound(t *testing.T) {
 	for _, name := range RoundNames() {
-		require.Contains(t, string(page), "`"+name+"`")
+		require.Regexp(t, `(?m)^`+name+`: \S`, RoundHelp())
 	}
 }
