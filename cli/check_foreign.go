@@ -47,7 +47,7 @@ type foreignFlags struct {
 
 func (f *foreignFlags) bind(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.model,
-		"as", "", "check another tool's history against this `MODEL`\n"+strings.Join(models.Names(), "\n"))
+		"as", "", "check another tool's history against this `MODEL`\n"+models.Help())
 	cmd.Flags().StringVar(&f.initial, "initial", "",
 		"with --as: initial `VALUE` of a register or counter, or a bank's total, in EDN "+
 			"(default: nil or 0; for a bank, the first total read)")

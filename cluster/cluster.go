@@ -10,12 +10,21 @@
 // The brokers are instances of assay's reference broker. They run in the test process, with
 // in-memory disks and inter-broker links, and listen on loopback by default.
 //
-// Inside a testing/synctest bubble, time is virtual and the brokers do not listen on loopback.
-// Configure your client with [Cluster.Dial] or [Cluster.Dialer] instead. docs/your-code.md lists
-// the clients that support this.
-//
 // Methods report errors with t.Fatal, so call them from the test's goroutine. Only Brokers, Dial,
 // Dialer, Ledger, Ledger.Handled and Ledger.Expect may be called from any goroutine.
+//
+// # Virtual time
+//
+// Inside a testing/synctest bubble, time is virtual and the brokers do not listen on loopback.
+// Configure your client with [Cluster.Dial] or [Cluster.Dialer] instead:
+//
+//   - With franz-go, use kgo.Dialer(c.Dial), and do not use zstd.
+//   - With sarama, set Net.Proxy.Dialer to c.Dialer(), and enable Net.Proxy.Enable and
+//     metrics.UseNilMetrics. Consumer groups need real time: sarama holds a mutex while it waits,
+//     and a goroutine blocked on it stops the virtual clock. Faults can cause this too, and so can
+//     a real-time SyncProducer in the same test binary.
+//   - confluent-kafka-go needs real time, because its sockets are opened in C.
+//   - Use real time with kafka-go, which is not tested with synctest.
 package cluster
 
 import (

@@ -43,7 +43,6 @@ var decisions = map[string][]decision{
 		{fields: "Groups Unflushed", status: used, basis: "All brokers form one group. Linux writes back within about 30 s."},
 		{fields: "Holes Promoted Unsafe SnapshotsOnly", status: notApplicable,
 			basis: "Replicas append to a log without gaps, and leaders are elected."},
-		mayPanic,
 	},
 	"rocketmq": {
 		{fields: "Acked", status: checked, with: "master-slave flushDiskType=SYNC_FLUSH", without: "dledger",
@@ -72,10 +71,9 @@ var decisions = map[string][]decision{
 		{fields: "Offsets.InLog Offsets.Log Offsets.Retention", status: notApplicable,
 			basis: "Offsets are not in the log."},
 		{fields: "Offsets.Checkpoints", status: used,
-			basis: "The [flush and replication intervals](docs/targets/rocketmq.md#consumer-groups) limit `rocketmq/unfenced-offsets`."},
+			basis: "The [flush and replication intervals](README.md#rocketmq) limit `rocketmq/unfenced-offsets`."},
 		{fields: "Groups TwoLeaders Resends Holes Unsafe Restarts SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention,
-		mayPanic,
 	},
 	"nats": {
 		{fields: "Acked Visible", status: checked, basis: "[A majority][docs] has written it, and synced it with `sync_interval=always`."},
@@ -91,7 +89,6 @@ var decisions = map[string][]decision{
 		{fields: "Holes Resends", status: used, basis: "After an allowed loss, a replica may have a gap, or a message a duplicate."},
 		{fields: "TwoLeaders NeedsHelpers Restarts Promoted Unsafe SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention, noConsumerGroups,
-		mayPanic,
 	},
 	"etcd": {
 		{fields: "Acked Visible", status: checked, without: "raft unsafe-no-fsync=true", basis: "[A majority][api] has synced it."},
@@ -108,7 +105,6 @@ var decisions = map[string][]decision{
 			basis: "All members form one group. A failover may take four election timeouts plus 5 s. An allowed loss may leave a gap."},
 		{fields: "TwoLeaders Resends NeedsHelpers Restarts Promoted Unsafe Unflushed SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention, noConsumerGroups,
-		mayPanic,
 	},
 	"redis": {
 		{fields: "Acked", status: checked, with: "replication appendonly=yes appendfsync=always", without: "replication appendfsync=no",
@@ -128,7 +124,6 @@ var decisions = map[string][]decision{
 		{fields: "SnapshotsOnly", status: used, with: "replication appendonly=no", without: "replication", basis: "With `appendonly=no`."},
 		{fields: "Holes NeedsHelpers Restarts Replaces", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention, noConsumerGroups,
-		mayPanic,
 	},
 	"rabbitmq": {
 		{fields: "Acked", status: checked, basis: "A majority has written it. In a quorum queue, it has synced it too."},
@@ -143,14 +138,12 @@ var decisions = map[string][]decision{
 		{fields: "Groups Restarts", status: used, basis: "All nodes form one group. A restart may take 3 minutes."},
 		{fields: "TwoLeaders Resends Holes NeedsHelpers Promoted Unsafe Unflushed SnapshotsOnly", status: notApplicable, basis: notNeeded},
 		noKafkaFeatures, noRetention, noConsumerGroups,
-		mayPanic,
 	},
 }
 
 const notNeeded = "The target needs none of these allowances and parameters."
 
 var (
-	mayPanic        = decision{fields: "NeverPanics", status: notGuaranteed, basis: "A node may stop in any way when its disk fails."}
 	noKafkaFeatures = decision{fields: "NoAcks Transactional TxnLog TxnExpiry Compacts", status: notApplicable,
 		basis: "assay's client always waits for an acknowledgement, and has no `txn` or `compacted` workload."}
 	noRetention = decision{fields: "Retention.Removes Retention.Bytes Retention.Age Retention.Repeats", status: notApplicable,
@@ -163,6 +156,7 @@ var (
 var commonDecisions = []decision{
 	{fields: "Permitted", status: used, basis: "Each target's page lists its exemptions."},
 	{fields: "Invariants", status: notObservable, basis: "Only the reference broker writes event logs."},
+	{fields: "NeverPanics", status: notGuaranteed, basis: "A node may stop in any way when its disk fails."},
 	{fields: "FencesWiped", status: notApplicable,
 		basis: "It affects no verdict. Where a wipe allows a loss, `assay contract` predicts that of the whole log."},
 	{fields: "Endures", status: notApplicable, basis: "A failing disk already allows an outage for as long as it fails."},

@@ -3,6 +3,7 @@ package systems_test
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -169,32 +170,32 @@ func TestRulesOfApacheKafkaDoNotBindCompatibleServers(t *testing.T) {
 
 func TestRuleTablesAreCurrent(t *testing.T) {
 	const page = "../harness/target/rules.md"
+	requireGenerated(t, page, "rules", statementTable())
 	requireGenerated(t, page, "common rule decisions", ruleTable(commonDecisions))
 	for _, system := range realTargets() {
 		requireGenerated(t, page, system.Name+" rule decisions", ruleTable(decisions[system.Name]))
 	}
 }
 
+func statementTable() string {
+	var b strings.Builder
+	b.WriteString("| Field | Rule |\n|---|---|\n")
+	for _, field := range slices.Sorted(maps.Keys(ruleStatements)) {
+		fmt.Fprintf(&b, "| `%s` | %s. |\n", field, ruleStatements[field])
+	}
+	return b.String()
+}
+
 // ruleTable lists the decisions about the fields that apply to a target.
 func ruleTable(rows []decision) string {
 	var b strings.Builder
-	b.WriteString("| Rule or field | Status | Basis |\n|---|---|---|\n")
+	b.WriteString("| Field | Status | Basis |\n|---|---|---|\n")
 	for _, d := range rows {
 		if d.status == notApplicable {
 			continue
 		}
-		var lines, others []string
-		for field := range strings.FieldsSeq(d.fields) {
-			if statement := ruleStatements[field]; statement != "" {
-				lines = append(lines, fmt.Sprintf("%s (`%s`)", statement, field))
-			} else {
-				others = append(others, "`"+field+"`")
-			}
-		}
-		if len(others) > 0 {
-			lines = append(lines, strings.Join(others, ", "))
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(lines, "<br>"), d.status, strings.ReplaceAll(d.basis, "](docs/", "](../../docs/"))
+		fields := "`" + strings.ReplaceAll(d.fields, " ", "`, `") + "`"
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", fields, d.status, strings.ReplaceAll(d.basis, "](docs/", "](../../docs/"))
 	}
 	return b.String()
 }

@@ -1,5 +1,5 @@
 // Package models checks imported histories (package jepsen) against a model, such as a register, a
-// queue, a set or a log. docs/histories.md lists the models.
+// queue, a set or a log. [Help] lists the models.
 //
 // In every model, as in Knossos, an op that failed did not take effect. An op that ended
 // as info, or never completed, is indeterminate: it may take effect at any time after its
@@ -81,6 +81,7 @@ type model struct {
 	// A linearizable model rejects a history with an unknown function, because such an op could change
 	// the state. Other models check the rest, and are inconclusive if such an op has a value.
 	linearizable bool
+	help         string // its main functions, and the property that it checks
 }
 
 func allModels() []model {
@@ -90,22 +91,38 @@ func allModels() []model {
 		sets   = reads + "add broadcast=add"
 	)
 	return []model{
-		{"log", "send poll assign subscribe txn delete", (*checkState).checkLog, false},
-		{"register", reads + "write", (*checkState).checkRegister, true},
-		{"cas-register", reads + "write cas", (*checkState).checkRegister, true},
-		{"multi-register", "txn read=txn write=txn", (*checkState).checkMultiRegister, true},
-		{"kv", "get put append", (*checkState).checkKV, true},
-		{"mutex", "acquire release lock=acquire unlock=release", (*checkState).checkMutex, true},
-		{"queue", queues, (*checkState).checkQueue, true},
-		{"unordered-queue", queues, (*checkState).checkUnorderedQueue, false},
-		{"total-queue", queues, (*checkState).checkTotalQueue, false},
-		{"set", sets, ofSet((*setCheck).checkSet), false},
-		{"set-full", sets, ofSet((*setCheck).checkSetFull), false},
-		{"linearizable-set", sets, ofSet((*setCheck).checkLinearizableSet), true},
-		{"unique-ids", "generate", (*checkState).checkUniqueIDs, false},
-		{"counter", reads + "add", (*checkState).checkCounter, false},
-		{eventualCounter, reads + "add", (*checkState).checkCounter, false},
-		{"bank", reads + "transfer", (*checkState).checkBank, false},
+		{"log", "send poll assign subscribe txn delete", (*checkState).checkLog, false,
+			"send, poll, txn, assign, subscribe; no anomaly of jepsen.tests.kafka"},
+		{"register", reads + "write", (*checkState).checkRegister, true,
+			"read, write; linearizable"},
+		{"cas-register", reads + "write cas", (*checkState).checkRegister, true,
+			"read, write, cas; linearizable"},
+		{"multi-register", "txn read=txn write=txn", (*checkState).checkMultiRegister, true,
+			"txn of reads and writes; linearizable"},
+		{"kv", "get put append", (*checkState).checkKV, true,
+			"get, put, append; linearizable"},
+		{"mutex", "acquire release lock=acquire unlock=release", (*checkState).checkMutex, true,
+			"acquire, release; linearizable"},
+		{"queue", queues, (*checkState).checkQueue, true,
+			"enqueue, dequeue, drain; linearizable, first in, first out"},
+		{"unordered-queue", queues, (*checkState).checkUnorderedQueue, false,
+			"enqueue, dequeue, drain; each dequeue has its own enqueue (Jepsen's queue)"},
+		{"total-queue", queues, (*checkState).checkTotalQueue, false,
+			"enqueue, dequeue, drain; every acknowledged element is dequeued at least once"},
+		{"set", sets, ofSet((*setCheck).checkSet), false,
+			"add, read; the last read has every acknowledged element"},
+		{"set-full", sets, ofSet((*setCheck).checkSetFull), false,
+			"add, read; no element is lost, but reads may be stale"},
+		{"linearizable-set", sets, ofSet((*setCheck).checkLinearizableSet), true,
+			"add, read; linearizable"},
+		{"unique-ids", "generate", (*checkState).checkUniqueIDs, false,
+			"generate; no duplicate"},
+		{"counter", reads + "add", (*checkState).checkCounter, false,
+			"add, read; no read is out-of-bounds"},
+		{eventualCounter, reads + "add", (*checkState).checkCounter, false,
+			"add, read; no final read is out-of-bounds (Maelstrom's counters)"},
+		{"bank", reads + "transfer", (*checkState).checkBank, false,
+			"transfer, read; no wrong-total or negative-balance"},
 	}
 }
 
@@ -116,6 +133,15 @@ func Names() []string {
 		names = append(names, m.name)
 	}
 	return names
+}
+
+// Help returns a line for each model, with its name, its functions and the property that it checks.
+func Help() string {
+	var lines []string
+	for _, m := range allModels() {
+		lines = append(lines, m.name+": "+m.help)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // functions maps each function and alias of the model to its canonical name.

@@ -9,6 +9,20 @@
 // through `docker exec` (internal/nodes/agent). The active rules are copied into a container before it
 // starts, so a restarted node stays partitioned.
 //
+// The subnet comes from the engine's default-address-pools. The package uses testcontainers-go, but
+// neither follows nor changes its settings, and the reaper of other tests does not remove these
+// containers.
+//
+// A node counts as started when its first port accepts connections. Its user owns its data
+// directory, its configuration files and their directories. The data directory and each VOLUME of
+// the image last until a wipe, even if the container is replaced. Disk and power faults affect a
+// VOLUME only if it is inside the data directory.
+//
+// A restarted node gets new process IDs, as in the linux environment. Its first process is PID 1,
+// as under `docker run`. Without Config.Disk, the IDs of the others repeat after 16 starts. When a
+// node is killed, client connections are refused immediately, but other nodes get no response and
+// time out.
+//
 // Clients connect to the nodes' addresses if the network's bridge is on this machine, and otherwise
 // through a helper container (tunnel.go). No port is published.
 //
