@@ -162,6 +162,7 @@ var commonDecisions = []decision{
 	{fields: "Endures", status: notApplicable, basis: "A failing disk already allows an outage for as long as it fails."},
 	{fields: "RestartsAfterPowerLoss", status: notApplicable, basis: "Only a target file states it apart from its durability."},
 	{fields: "MayFailStop", status: notApplicable, basis: "Only the server of a target file has an unknown design."},
+	{fields: "InitializesOnce", status: notApplicable, basis: "Only a target file has commands that bootstrap a node once."},
 	{fields: "Offsets.Beside Offsets.Moves", status: notApplicable, basis: "They only allow more anomalies of consumer groups."},
 	{fields: "Assumed Retention.Verify Retention.Doubt", status: notApplicable,
 		basis: "They are set from the evidence of a run on an existing cluster."},
