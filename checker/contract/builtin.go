@@ -5,7 +5,7 @@ import "github.com/assay-project/assay/checker"
 // builtinLoss completes an exemption for lost writes, with the document that describes the built-in
 // rules as its source. A target cites its own source with Rule.Named.
 func builtinLoss(d Definition) Definition {
-	d.Classes, d.Source = []checker.Class{checker.LostWrite}, "docs/go-target.md"
+	d.Classes, d.Source = []checker.Class{checker.LostWrite}, "examples/extensions/target.md"
 	return d
 }
 

@@ -19,7 +19,7 @@ const restartHazard = "A restart or upgrade can delete data that is not on a per
 // requireTargetSetting checks that a step describes a state, with its hazard and a guide.
 func requireTargetSetting(t *testing.T, s target.Step) {
 	t.Helper()
-	require.Regexp(t, `^.+\nHazard: \S.+\nGuide: (https://\S+|docs/\w+\.md)(\n.+)?$`, s.Text)
+	require.Regexp(t, `^.+\nHazard: \S.+\nGuide: (https://\S+|\w+/\w+\.md)(\n.+)?$`, s.Text)
 	require.NotRegexp(t, `(?i)^(set|add|run|stop|restart|upgrade|move|wait|enable|raise|bring)\b`, s.Text, "a target is a state")
 }
 
