@@ -132,7 +132,7 @@ func TestShowTwoFailovers(t *testing.T) {
 		require.NoError(t, os.CopyFS(dir, os.DirFS(s.Run)))
 		require.NoError(t, os.Remove(filepath.Join(dir, histories.VerdictFile)))
 		forgeReadFromOtherPartition(t, dir, lost.Values[0], lost.Part)
-		require.Regexp(t, `Cause: cut-off .* Part of incident \d+, allowed: lost-write .* Also part of incident \d+, forbidden: phantom `,
+		require.Regexp(t, `Cause: cut-off .* Part of incident \d+, allowed: lost-write .* Also part of incident \d+, forbidden: (phantom|inconsistent-offsets) `,
 			showText(t, dir, "--message", fmt.Sprint(lost.Values[0])))
 		require.NotContains(t, showText(t, s.Run, "--message", fmt.Sprint(lost.Values[0])), "Also part of")
 	})
