@@ -8,7 +8,7 @@ import (
 	"github.com/assay-project/assay/harness/target"
 )
 
-// This example defines a minimal target. docs/go-target.md shows a complete one.
+// This example defines a minimal target. examples/extensions/target.md shows a complete one.
 func ExampleTarget() {
 	t := &target.Target{
 		Name:    "mylog",

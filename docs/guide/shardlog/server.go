@@ -1,4 +1,4 @@
-// Package shardlog is the example for docs/go-target.md: a small log server and its assay target.
+// Package shardlog is the example for examples/extensions/target.md: a small log server and its assay target.
 //
 // Each partition has one replica: partition p is a file on node p mod n. server.go is the system
 // under test, and uses assay only for its network and disk. client.go and target.go are the code
