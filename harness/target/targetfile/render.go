@@ -136,7 +136,7 @@ func (r *renderer) args(c command) (all []string) {
 			r.err = arg.errorf("no shell interprets the quotes in this command: write it as a list of arguments")
 		}
 		for _, value := range r.variables {
-			r.secrets.AddArguments(strings.Fields(value))
+			r.secrets.AddArguments(text, value)
 		}
 		all = append(all, r.track(strings.Fields(text)...)...)
 	}

@@ -51,13 +51,15 @@ func TestShortVariableIsASecretOnlyWhereATemplatePutIt(t *testing.T) {
 }
 
 func TestVariableWithSeveralArgumentsIsMasked(t *testing.T) {
-	t.Setenv("FLAGS", "--cookie s3cr3tvalue --pepper=an0thervalue")
+	t.Setenv("FLAGS", "-ks3cr3t 12345 wal.log")
 	r, secrets := testRenderer(), new(secret.Set)
 	r.reportVariablesTo(secrets)
-	words := r.args(command{args: []scalar{{text: `{{env "FLAGS"}}`}}, split: true})
-	for i, want := range []string{"--cookie", "***********", "--pepper=************"} {
-		require.Equal(t, want, secrets.MaskRendered(words[i]))
+	words := r.args(command{args: []scalar{{text: `-v {{env "FLAGS"}} n12345`}}, split: true})
+	for i, want := range []string{"-v", "'********'", "'*****'", "'*******'", "n12345"} {
+		quoted, _ := secrets.ScriptWord(words[i])
+		require.Equal(t, want, quoted)
 	}
+	require.Equal(t, "cannot open wal.log", secrets.MaskRendered("cannot open wal.log"))
 }
 
 func TestTemplateErrorsIncludeLocation(t *testing.T) {

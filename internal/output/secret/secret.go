@@ -34,6 +34,7 @@ type secrets struct {
 	values    []string   // the longest first
 	logins    []string   // NAME:PASSWORD, in which even a short password is recognized
 	variables []variable // their values are also in values
+	arguments []string   // see AddArguments
 }
 
 // Clone returns an independent copy. The copy of nil is empty.

@@ -34,16 +34,17 @@ func (s *Set) AddVariable(name, value string, rendered ...string) {
 	}
 }
 
-// AddArguments is Add for a variable's value that a command splits into words. The names of flags are no secrets.
-func (s *Set) AddArguments(words []string) {
-	for _, word := range words {
-		if strings.HasPrefix(word, "-") {
-			_, word, _ = strings.Cut(word, "=")
-		}
-		if !isHarmless(word) {
-			s.AddExact(word)
-		}
+// AddArguments makes ScriptWord mask the arguments into which a command has split a variable's value. Elsewhere
+// they stay, because one may be the name of a file.
+func (s *Set) AddArguments(command, value string) {
+	before, _, isUsed := strings.Cut(command, value)
+	if !isUsed || len(strings.Fields(value)) < 2 {
+		return
 	}
+	first, end := len(strings.Fields(before+"x"))-1, len(strings.Fields(before+value)) // with any text that touches it
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.secrets.arguments = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.secrets.arguments, strings.Fields(command)[first:end]))))
 }
 
 // positionsIn returns where a rendered word or file has the variable's value.
@@ -92,6 +93,9 @@ func (s *Set) MaskRendered(rendered string) string {
 // shell fails unless the variable is set. isMasked reports whether asterisks replace another secret.
 func (s *Set) ScriptWord(word string) (quoted string, isMasked bool) {
 	masked, end := s.MaskRendered(word), 0
+	if slices.Contains(s.known().arguments, word) {
+		masked = strings.Repeat("*", len(word))
+	}
 	addUntil := func(to int) {
 		if to > end || word == "" {
 			quoted += text.ShellWord(masked[end:to])
