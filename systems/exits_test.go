@@ -400,6 +400,7 @@ func TestWipeExcusesNoGroupThatALaterCrashLeftWithoutALeader(t *testing.T) {
 	}{
 		"it led after the preceding wipe":    {true, atStep, "", judge.Forbidden},
 		"only an empty node is bootstrapped": {true, atStep, "env: {NEW: '{{.bootstrap}}'}", judge.Unspecified},
+		"only its format differs":            {true, atStep, "format: sh -c {{.bootstrap}}", judge.Forbidden},
 		"it may need to be bootstrapped":     {false, atStep, "", judge.Unspecified},
 		"the crash was at no disk step":      {false, crash, "", judge.Allowed},
 	} {

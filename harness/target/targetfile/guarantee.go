@@ -192,7 +192,8 @@ func (d *definition) guarantee(c target.Config) (p contract.Promise, err error) 
 	p.NeedsHelpers, p.Unflushed = len(d.Auxiliary) > 0, 0
 	p.RestartsAfterPowerLoss = d.Restarts.text == powerLoss
 	p.MayFailStop = c.Nodes > 1 || p.NeedsHelpers
-	p.InitializesOnce = slices.ContainsFunc([]string{"empty", "bootstrap", "join"}, d.Broker.uses)
+	server := node{Command: d.Broker.Command, Env: d.Broker.Env, Files: d.Broker.Files} // without format and rejoin
+	p.InitializesOnce = slices.ContainsFunc([]string{"empty", "bootstrap", "join"}, server.uses)
 	p.SnapshotsOnly, p.FencesWiped = false, false
 	if d.protocol.Custom {
 		p.Promoted = !electsLeaders && ackLevel != ackMajority && ackLevel != ackAsync
