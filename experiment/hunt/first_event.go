@@ -121,7 +121,7 @@ func (f *failure) ignoredWrite(run *recorded.Run) (e firstEvent) {
 	divergesWithoutFault := f.Class == checker.ReplicaDivergence && len(f.firstDamage(run).earlierFaults(run)) == 0
 	for _, value := range f.involvedWrites(run) {
 		copies := f.copiesOf(run, value, op.Time)
-		if isOnDisk(run, op.Node, copies[op.Node]) {
+		if isOnDisk(run, op, value, copies[op.Node]) {
 			e = firstEvent{fate: fates.Intact, isAmbiguous: !divergesWithoutFault}
 		} else if wasWritten(copies) {
 			return firstEvent{}
@@ -130,14 +130,18 @@ func (f *failure) ignoredWrite(run *recorded.Run) (e firstEvent) {
 	return e
 }
 
-// isOnDisk reports whether a node still had its copy. A removal from the cluster counts as destroying it, but
-// the trace shows whether the disk was wiped.
-func isOnDisk(run *recorded.Run, node string, c fates.Copy) bool {
+// isOnDisk reports whether a node still had its copy when it responded. A removal from the cluster counts as
+// destroying it, but the trace shows whether it was wiped or deleted.
+func isOnDisk(run *recorded.Run, response *histories.Op, value int64, c fates.Copy) bool {
 	if c.Fate != fates.Destroyed || c.Fault.Harm.DestroysData() {
 		return c.Fate == fates.Intact
 	}
-	disk := find(disktrace.Of(run.Whole()).Disks, func(d *disktrace.Disk) bool { return d.Node == node })
-	return !slices.ContainsFunc(disk.Resets, func(at int64) bool { return c.Fault.From <= at && at <= c.Fault.To })
+	disk := find(disktrace.Of(run.Whole()).Disks, func(d *disktrace.Disk) bool { return d.Node == response.Node })
+	wasWiped := slices.ContainsFunc(disk.Resets, func(at int64) bool { return c.Fault.From <= at && at <= response.Time })
+	return !wasWiped && slices.ContainsFunc(disk.Sightings(value), func(s disktrace.Sighting) bool {
+		removal, wasRemoved := disk.RemovalOf(s)
+		return !wasRemoved || removal.At > response.Time
+	})
 }
 
 func wasWritten(copies map[string]fates.Copy) bool {
@@ -257,14 +261,14 @@ func (g *Group) noteFirstEvents(c chain) {
 }
 
 // noteAcceptedEvents tells the run's unaccepted groups which accepted group began like them. They remain new,
-// because another bug can have the same first event, but they take over its evidence.
+// because another bug can have the same first event.
 func (gr *grouping) noteAcceptedEvents() {
 	for _, a := range gr.assignments {
 		known := find(gr.groups, func(g *Group) bool {
 			return g.Accepted && g.Symptom.Mode == a.group.Symptom.Mode && g.firstEvent.matches(a.group.firstEvent)
 		})
 		if known != nil && !a.group.Accepted {
-			a.group.beganLike, a.group.firstEvent.isAmbiguous = known.ID, false
+			a.group.beganLike = known.ID
 		}
 	}
 }

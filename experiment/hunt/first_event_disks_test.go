@@ -157,13 +157,16 @@ func TestReportNamesTheIDsThatAcceptItsBug(t *testing.T) {
 	require.Empty(t, all[len(all)-1].notes())
 }
 
-func TestNewSymptomsOfAnAcceptedDivergenceShareAReport(t *testing.T) {
+func TestAcceptedDivergenceHidesNoOtherBugThatIgnoresWrites(t *testing.T) {
 	divergence := ignored(checker.ReplicaDivergence, "n1", "")
-	id := divergence.groupIn(t, nil)[0].ID
+	first := ignored(checker.StaleRead, "n1", histories.HarmNone).groupIn(t, divergence.groupIn(t, nil))
+	require.Len(t, first, 1)
+	id := first[0].ID
+	require.Equal(t, []string{id}, first[0].Accept, "the stale read may be another bug")
 	groups := divergence.groupIn(t, nil, id)
 	for _, class := range []checker.Class{checker.LostWrite, checker.StaleRead} {
 		groups = ignored(class, "n1", histories.HarmNone).groupIn(t, groups, id)
 	}
-	require.Len(t, groups, 2)
-	require.False(t, groups[1].Accepted)
+	require.Len(t, groups, 3)
+	require.False(t, groups[1].Accepted || groups[2].Accepted)
 }

@@ -263,10 +263,8 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 		gr.groups = append(gr.groups, g)
 	}
 	g.noteFirstEvents(c)
-	for _, member := range c {
-		if id := member.id(); !g.Accepted && !slices.Contains(g.Accept, id) {
-			g.Accept = append(g.Accept, id)
-		}
+	if isSameBug := f.Symptom == g.Symptom || f.firstEvent.identifiesBug(); isSameBug && !g.Accepted {
+		gr.suggestAccepting(c, g)
 	}
 	if g.firstSizes[f.Class] == 0 && !gr.stopped {
 		g.firstSizes[f.Class] = f.size
@@ -277,6 +275,21 @@ func (gr *grouping) assign(c chain, g *Group) *Group {
 		gr.assignments = append(gr.assignments, &assignment{group: g, opens: opens, failures: []*failure{f}, members: slices.Clone(c)})
 	}
 	return g
+}
+
+// suggestAccepting adds the IDs of a chain to g.Accept. No group suggests the ID of another.
+func (gr *grouping) suggestAccepting(c chain, g *Group) {
+	for _, member := range c {
+		if id := member.id(); !slices.Contains(g.Accept, id) {
+			g.Accept = append(g.Accept, id)
+		}
+	}
+	for _, suggesting := range gr.groups {
+		suggesting.Accept = slices.DeleteFunc(suggesting.Accept, func(id string) bool {
+			hasID := func(other *Group) bool { return other.Symptom.id() == id }
+			return !hasID(suggesting) && slices.ContainsFunc(gr.groups, hasID)
+		})
+	}
 }
 
 // assignmentTo returns nil if the run has no failure in g so far.

@@ -72,7 +72,7 @@ func (m *markdown) writeReproduction(g *Group) {
 	m.linef("\nThe directory `%s` has the run that this report describes, with all server logs and the diagrams in `report.html`.", path.Base(p.Run))
 	switch {
 	case len(g.Accept) > 1:
-		m.linef("The failures of this report had %d symptoms, which are listed below. To accept them all in later hunts, use `--accept %s`.",
+		m.linef("This failure has shown %d symptoms. To accept them in later hunts, use `--accept %s`. Any other symptom below may be another bug.",
 			len(g.Accept), strings.Join(g.Accept, ","))
 	case g.isViolation():
 		m.linef("To accept this symptom in later hunts, use `--accept %s`.", g.Symptom.id())
