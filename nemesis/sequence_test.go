@@ -96,6 +96,6 @@ func TestSlowUpgradeSkipsNoStep(t *testing.T) {
 	require.Len(t, injections, 6)
 	for i, s := range injections[1:] {
 		require.True(t, s.Felt(), s.Err)
-		require.GreaterOrEqual(t, s.From, injections[i].To)
+		require.Greater(t, s.Inject, injections[i].Heal)
 	}
 }
