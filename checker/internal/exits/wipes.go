@@ -61,8 +61,8 @@ func FindCrashAfterWipe(run *recorded.Run, node string, before int64) *CrashAfte
 	ranUndisturbed := !isDisturbed && crash.From-wipe.To >= reactionTime
 	droppedFiles, _ := DamagedFiles(crash, node, nil)
 	mayHaveDamaged := found.ShowsDamage || found.WasAimedAtDisk || len(droppedFiles) > 0
-	acceptsEmptyDisk := hasRejoined || rejoinedBefore || hasNoPeers || ranUndisturbed
-	if mayHaveDamaged || acceptsEmptyDisk {
+	mayAcceptEmptyDisk := hasRejoined || rejoinedBefore || hasNoPeers || ranUndisturbed
+	if mayHaveDamaged || mayAcceptEmptyDisk {
 		return found
 	}
 	return nil
