@@ -123,7 +123,7 @@ integration-own-server:
 # PostgreSQL and ZooKeeper from Debian's packages, from their own module.
 integration-databases:
 	cd examples/databases && export GOWORK="$$PWD/test.work" ASSAY_SEED=1 && ./images.sh && $(TEST) -count=1 -p 1 ./... && \
-		PATH="$$(pg_config --bindir):$$PATH" $(TEST) -count=1 -run FailoverLosesNothing ./postgres -env linux
+		PATH="$$(pg_config --bindir):$$PATH" $(TEST) -count=1 -run 'FailoverLosesNothing|SavedDirectory' ./postgres -env linux
 
 # Mosquitto from conda-forge, in a container and in namespaces.
 integration-mosquitto:

@@ -15,7 +15,7 @@ import (
 // A run saves the data directory on which a node cannot start. It fails in the same way without assay.
 func TestSavedDirectoryRepeatsAFailedStart(t *testing.T) {
 	if *env != "linux" {
-		t.Skip("only -env linux saves data directories")
+		t.Skip("SKIPPED, NOT TESTED: this test needs -env linux")
 	}
 	t.Parallel()
 	s := spec(map[string]string{})

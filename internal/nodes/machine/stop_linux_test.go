@@ -101,7 +101,7 @@ func TestCrashBehindAnotherLauncherIsSeen(t *testing.T) {
 	require.NoError(t, child.Wait())
 	require.True(t, exit.HasExited())
 	if _, ok := exit.Status(); !ok {
-		t.Skip("only Linux 6.15 and later keep the status of a reaped process")
+		t.Skip("SKIPPED, NOT TESTED: only Linux 6.15 and later keep the status of a reaped process")
 	}
 	s, _ := startScript(t, `exec -a launcher bash -c "$SCRIPT"`,
 		"SCRIPT=ulimit -c 0; trap 'kill $pid; wait $pid; exit 0'"+inBackground, "LINGER=0", "FINALLY=kill -SEGV $$")

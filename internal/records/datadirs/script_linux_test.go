@@ -35,7 +35,8 @@ func forEachUser(t *testing.T, test func(host)) {
 			h.temp, h.home = h.newDir("/tmp"), h.newDir("/var/tmp")
 			probe := h.shell("PATH=$PATH:/usr/sbin:/sbin unshare --map-root-user --net --pid --fork --mount-proc ip link")
 			if output, err := probe.CombinedOutput(); err != nil {
-				t.Skipf("cannot create namespaces: %v: %s", err, output)
+				require.NotEqual(t, "true", os.Getenv("CI"), "%v: %s", err, output)
+				t.Skipf("SKIPPED, NOT TESTED: cannot create namespaces: %v: %s", err, output)
 			}
 			test(h)
 		})
