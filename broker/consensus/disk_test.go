@@ -244,6 +244,24 @@ func TestLeaderFailsOnCorruptEntry(t *testing.T) {
 	})
 }
 
+// A server that cannot start must not look healthy, or nothing would restart it.
+func TestReadErrorDuringStartFailsTheServer(t *testing.T) {
+	withGroup(t, 1, 1, defaultOptions(), func(g *testGroup) {
+		g.bootstrap()
+		m := g.awaitLeader()
+		for _, value := range []string{"one", "two"} { // the second entry records that the first is committed
+			require.NoError(t, m.write(value))
+		}
+		g.crash(vfs.KeepCache, m.id)
+		m = g.members[m.id]
+		require.NoError(t, m.open())
+		m.disk.FailReads(1)
+		require.ErrorIs(t, m.s.Start(), vfs.ErrRead)
+		require.ErrorIs(t, m.s.Err(), ErrFailed)
+		<-m.s.Failed()
+	})
+}
+
 // Only the first failing read is retried. Otherwise shutdown would wait through the retries for
 // every entry.
 func TestFailedServerDoesNotRetryReads(t *testing.T) {

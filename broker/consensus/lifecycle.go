@@ -148,12 +148,16 @@ func (s *Server) openLog(existing bool) error {
 	return nil
 }
 
-// Start starts Raft and the server's background goroutines.
+// Start starts Raft and the server's background goroutines. After an error the server has failed, so that
+// its node reports the error and can be restarted.
 func (s *Server) Start() error {
 	s.spawn(s.flushLoop)
 	s.spawn(s.checkpointLoop)
 	s.spawn(s.watchDisk)
-	return s.startRaft()
+	if err := s.startRaft(); err != nil {
+		return s.fail("start Raft", err)
+	}
+	return nil
 }
 
 // startRaft starts a hashicorp/raft instance. The caller is Start, or holds lifecycleLock.
