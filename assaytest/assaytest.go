@@ -71,12 +71,10 @@ const StoreEnv = "ASSAY_STORE"
 // exactly. A test with a [Script] cannot be replayed.
 const ReplayEnv = "ASSAY_REPLAY"
 
-// Run runs an experiment, checks its history and returns the result. A pass logs the acknowledged and
-// lost messages, the faults, linearizability, the copies that each acknowledgement had, and the promises
-// that were not tested. Notes follow, such as on a part of the plan that the environment could not run.
+// Run runs an experiment, checks its history and returns the result. It logs the summary that `assay run` prints.
 //
 // The test fails if the harness fails, the run is inconclusive, or it has anomalies that no option
-// accepts. The failure message has the cause, the report's path and a command to rerun the test.
+// accepts. The failure message begins with the reason, and has the report's path and a command to repeat the test.
 //
 // If spec.Seed is 0, the seed comes from [SeedEnv] or is chosen at random. `go test -v` prints it
 // first, as an attribute of the test. Only failed runs are saved, unless spec.Keep is
@@ -127,10 +125,7 @@ func Run(t *testing.T, spec experiment.Spec, opts ...Option) *experiment.Result 
 		fail(t, o, out)
 		return out.res
 	}
-	t.Log(passMessage(s, o.suggestion()))
-	for _, warning := range out.res.Warnings {
-		t.Logf("assay: note: %s", warning)
-	}
+	t.Log(passMessage(t, out.res, o.suggestion()))
 	if o.script != nil && t.Failed() { // the test's earlier failure would hide a failed assertion of the script
 		t.Logf("assay: the test has failed, so the run is kept: %s", s.Run)
 		return out.res
@@ -188,7 +183,7 @@ func replayRun(t *testing.T, o *options, path string, gate experiment.Gate) *exp
 		t.Fatalf("assay: %s=%s: %v", ReplayEnv, path, cmp.Or(out.stopped, out.err))
 	}
 	if s := &out.res.Summary; o.accepts(s) {
-		t.Log(passMessage(s, specFields))
+		t.Log(passMessage(t, out.res, specFields))
 	} else {
 		fail(t, o, out)
 	}

@@ -62,9 +62,8 @@ func TestSeedSelection(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // only the output matters
 		return string(out)
 	}
-	seedPattern := regexp.MustCompile(`=== ATTR +TestSeedSelection seed (\d+)\n +\S+ assay: seed (\d+): ` +
-		`valid, \d+ acknowledged, 0 lost, 0 faults, linearizable \([\d,]+ operations\)\n` +
-		` +when acknowledged, each of \d+ messages was written on at least \d nodes? and synced on at least \d\n`)
+	seedPattern := regexp.MustCompile(`=== ATTR +TestSeedSelection seed (\d+)\n +\S+ assay: seed (\d+)\n` +
+		` +System (?s:.*)Guarantee (?s:.*)Sends +\d+ acknowledged(?s:.*)Repeat +ASSAY_SEED=(?s:.*)VALID \(exit 0\)`)
 	first := run(childEnv + "=none")
 	randomSeeds := seedPattern.FindStringSubmatch(first)
 	require.Len(t, randomSeeds, 3, first)
@@ -95,7 +94,7 @@ func TestReplayReproducesFailure(t *testing.T) {
 		cmd.Env = append(append(os.Environ(), childEnv+"="+dir), env...)
 		out, err := cmd.CombinedOutput()
 		require.Error(t, err, string(out))
-		require.Contains(t, string(out), "assay: permitted (exit 4)")
+		require.Contains(t, string(out), "PERMITTED (exit 4)")
 		return string(out)
 	}
 	replayPattern := regexp.MustCompile(`ASSAY_REPLAY=(\S+) go test`)

@@ -14,7 +14,6 @@ import (
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/internal/output/usage"
 	"github.com/assay-project/assay/internal/testing/reprocmd"
@@ -24,47 +23,8 @@ import (
 // lineWidth leaves room for the indentation and the file name that package testing adds.
 const lineWidth = 88
 
-// maxExplainedIncidents limits the incidents that a failure message explains in full.
-const maxExplainedIncidents = 3
-
-// countAnomalies counts the anomalies of a class, whether or not they are allowed.
-func countAnomalies(s *judge.Summary, class checker.Class) (n int64) {
-	for i := range s.Anomalies {
-		if a := &s.Anomalies[i]; a.Class == class {
-			n += a.Count
-		}
-	}
-	return n
-}
-
-// lostMessages counts the acknowledged messages that were lost.
-func lostMessages(s *judge.Summary) int64 { return countAnomalies(s, checker.LostWrite) }
-
-// totals returns text such as "1,831 acknowledged, 0 lost, 1 fault, linearizable (3,502
-// operations)".
-func totals(s *judge.Summary) string {
-	parts := []string{text.Thousands(s.Strength.Acknowledged) + " acknowledged", text.Thousands(lostMessages(s)) + " lost"}
-	if s.Strength.Acknowledged == 0 && s.Ops.OK > 0 { // the workload may have no messages
-		parts[0] = text.Count(s.Ops.OK, "successful operation")
-	}
-	// These are losses for an application, even if the log has every acknowledged message.
-	for _, class := range []checker.Class{checker.LostTransaction, checker.TornTransaction, checker.SkippedMessage} {
-		if n := countAnomalies(s, class); n > 0 {
-			parts = append(parts, text.Count(n, strings.ReplaceAll(string(class), "-", " ")))
-		}
-	}
-	if loss := report.WeakLoss(&s.Messages); loss != "" {
-		parts = append(parts, loss)
-	}
-	if s.Strength.Unread > 0 {
-		parts = append(parts, text.Thousands(s.Strength.Unread)+" never read back")
-	}
-	faults := text.Count(len(s.Faults), "fault")
-	ineffective := slices.DeleteFunc(slices.Clone(s.Faults), func(f judge.FaultRecord) bool { return f.Effect != "" })
-	if len(ineffective) > 0 {
-		faults += fmt.Sprintf(" (%d without effect)", len(ineffective))
-	}
-	return strings.Join(append(parts, faults, s.Linearizability.String()), ", ")
+func hasLostMessages(s *judge.Summary) bool {
+	return slices.ContainsFunc(s.Anomalies, func(a judge.AnomalySummary) bool { return a.Class == checker.LostWrite })
 }
 
 // message is a list of lines.
@@ -80,20 +40,19 @@ func (m *message) addText(paragraph string) {
 	}
 }
 
-// addLine adds a value that must stay on one line, such as a path or a command.
-func (m *message) addLine(label, value string) { *m = append(*m, label+": "+value) }
-
-func (m *message) addOtherWorkloads(s *judge.Summary) {
-	for _, other := range s.OtherWorkloads {
-		m.addLine("the "+other.Workload+" workload", other.Verdict)
-	}
+// addSummary adds the summary that `assay run` prints. suggest formats the ways to test more of the guarantee.
+func (m *message) addSummary(d *report.Document, st *report.Stats, suggest func(judge.SpecChange) string, commands ...report.Setting) {
+	var b strings.Builder
+	_ = report.WriteSummary(&b, d, st, report.SummaryOptions{Suggest: suggest, Commands: commands}) // a Builder never fails
+	*m = append(*m, strings.TrimSuffix(b.String(), "\n"))
 }
 
-// passMessage describes a result that passes the test. suggest formats the ways to test more promises.
-func passMessage(s *judge.Summary, suggest func(judge.SpecChange) string) string {
-	m := message{fmt.Sprintf("assay: seed %d: %s, %s", s.Seed, s.Verdict, totals(s)), s.Acknowledgements.String()}
-	m = append(m, s.UntestedLines(suggest)...)
-	m.addOtherWorkloads(s)
+// passMessage describes a result that passes the test.
+func passMessage(t *testing.T, res *experiment.Result, suggest func(judge.SpecChange) string) string {
+	d := res.Document
+	d.Summary.Run = "" // it is usually removed
+	m := message{fmt.Sprintf("assay: seed %d", d.Summary.Seed)}
+	m.addSummary(&d, &res.Stats, suggest, report.Setting{Name: "Repeat", Value: reprocmd.Command(t, d.Summary.Seed)})
 	return strings.Join(m, "\n")
 }
 
@@ -125,97 +84,50 @@ func specFields(c judge.SpecChange) string {
 	return strings.Join(fields, ", ")
 }
 
-// failureMessage explains why a result fails the test, and how to rerun it.
+// failureMessage explains why a result fails the test, and how to repeat it.
 func failureMessage(t *testing.T, o *options, out outcome) string {
-	s := &out.res.Summary
+	d := out.res.Document
+	s := &d.Summary
 	var m message
-	for i, cause := range failureCauses(o, out) {
-		if i == 0 {
-			cause = "Cause: " + cause
-		}
-		m.addText(cause)
-	}
-	verdict := fmt.Sprintf("%s (exit %d)", s.Verdict, s.Exit)
-	if len(s.OtherWorkloads) > 0 {
-		verdict += " in the " + s.Workload + " workload"
-	}
-	m.addLine("assay", verdict+", "+totals(s))
-	if s.Acknowledgements.Total > 0 {
-		m = append(m, s.Acknowledgements.String())
-	}
-	if o.requireTested || slices.Contains(s.Reasons, judge.ReasonUntested) {
-		for _, line := range s.UntestedLines(o.suggestion()) {
-			m.addText(line)
-		}
-	}
-	m.addOtherWorkloads(s)
-	if len(s.Anomalies) > 0 {
-		m.addText("anomalies: " + anomalyCounts(s))
-	}
-	run, err := filepath.Abs(s.Run) // go test runs in the directory of the package
-	if err != nil {
-		run = s.Run
-	}
-	if len(s.Incidents) > 0 {
-		m.addLine("evidence", cmp.Or(out.res.Program, "assay")+" show "+text.ShellWord(run)+" --incident 1")
-	}
-	if out.res.NoReport {
-		m.addLine("saved to", run)
-	} else {
-		m.addLine("report", filepath.Join(run, histories.ReportFile))
-	}
-	m.addLine("rerun", reprocmd.Command(t, s.Seed))
-	if o.catalog.IsVirtual(s.Env) && out.stopped == nil && o.script == nil {
-		m.addText("A rerun may diverge. A replay retries until it gets the same failure:")
-		m.addLine("replay", fmt.Sprintf("%s=%s go test -v %s", ReplayEnv, text.ShellWord(run), reprocmd.Flags(t)))
-	}
-	if s.Exit == judge.ExitPermitted && !slices.Contains(o.acceptedExits, s.Exit) && !o.expectsInvalid() {
-		m.addText("The configuration allows these anomalies. To accept them, pass assaytest.AllowPermitted().")
-	}
+	m.addText(fmt.Sprintf("assay: seed %d: %s", s.Seed, strings.Join(failureReasons(o, out), "; ")))
 	if panicked, ok := errors.AsType[*panicError](out.script.err); ok {
 		m = append(m, panicked.stack)
 	}
+	if run, err := filepath.Abs(s.Run); err == nil { // go test runs in the directory of the package
+		s.Run = run
+	}
+	if out.stopped != nil { // a stopped run is inconclusive for many reasons, which all follow from the stop
+		s.Unknown = nil
+	}
+	commands := []report.Setting{{Name: "Repeat", Value: reprocmd.Command(t, s.Seed)}}
+	if o.catalog.IsVirtual(s.Env) && out.stopped == nil && o.script == nil {
+		replay := fmt.Sprintf("%s=%s go test -v %s", ReplayEnv, text.ShellWord(s.Run), reprocmd.Flags(t))
+		commands = slices.Insert(commands, 0, report.Setting{Name: "Replay", Value: replay})
+	}
+	m.addSummary(&d, &out.res.Stats, o.suggestion(), commands...)
 	return strings.Join(m, "\n")
 }
 
-// failureCauses returns the paragraphs that explain a failure, the most direct one first.
-func failureCauses(o *options, out outcome) (causes []string) {
+// failureReasons says why the test fails, the most direct reason first. The summary has the evidence.
+func failureReasons(o *options, out outcome) (reasons []string) {
 	s := &out.res.Summary
 	if out.script.err != nil {
-		causes = append(causes, "the script failed: "+out.script.err.Error())
-	}
-	if s.Gate != nil {
-		for _, c := range s.Gate.Conditions {
-			if c.Status == judge.GateFailed {
-				causes = append(causes, fmt.Sprintf("%s, which fails the condition %q", c.Detail, c.Name))
-			}
-		}
+		reasons = append(reasons, "the script failed: "+out.script.err.Error())
 	}
 	if out.stopped != nil {
-		causes = append(causes, out.stopped.Error())
-	} else { // a stopped run is inconclusive for many reasons, which all follow from the stop
-		causes = append(causes, inconclusiveReasons(s)...)
+		reasons = append(reasons, out.stopped.Error())
 	}
 	if s.WaitingFor != "" {
-		causes = append(causes, "it was waiting for "+s.WaitingFor)
-	}
-	if s.Error != "" {
-		causes = append(causes, "the harness failed: "+s.Error)
+		reasons = append(reasons, "it was waiting for "+s.WaitingFor)
 	}
 	if unmet := unmetExpectation(o, s); unmet != "" && !out.script.aborted {
-		causes = append(causes, unmet)
+		reasons = append(reasons, unmet)
 	}
-	return append(causes, anomalyCause(out.res)...)
-}
-
-// inconclusiveReasons returns why the verdict is unknown. It omits the rows of the verification
-// matrix that an exemption cites.
-func inconclusiveReasons(s *judge.Summary) (reasons []string) {
-	for _, reason := range s.Unknown {
-		for i := range s.Anomalies {
-			reason = strings.ReplaceAll(reason, " ("+s.Anomalies[i].Exemption.Rows+")", "")
-		}
-		reasons = append(reasons, reason)
+	if s.Exit == judge.ExitPermitted && !slices.Contains(o.acceptedExits, s.Exit) && !o.expectsInvalid() {
+		reasons = append(reasons, "the guarantee allows these anomalies; to accept them, pass assaytest.AllowPermitted()")
+	}
+	if len(reasons) == 0 {
+		return []string{report.Headline(s)}
 	}
 	return reasons
 }
@@ -228,51 +140,21 @@ func unmetExpectation(o *options, s *judge.Summary) string {
 	switch {
 	case inconclusive, unexpectedViolation:
 		return ""
-	case o.expectLoss && lostMessages(s) == 0:
+	case o.expectLoss && !hasLostMessages(s):
 		return "no acknowledged message was lost, but the test has assaytest.ExpectLoss"
 	case o.expectsInvalid() && s.Exit != judge.ExitInvalid:
 		return "no guarantee was violated, but the test has assaytest.ExpectInvalid"
 	case o.testedTooLittle(s):
-		return "a promise was not tested, but the test has assaytest.RequireTested"
+		return "a part of the guarantee was not tested, but the test has assaytest.RequireTested"
 	}
 	return ""
-}
-
-// anomalyCause explains the anomalies that decide the verdict, as far as the run's records allow.
-func anomalyCause(res *experiment.Result) []string {
-	s := &res.Summary
-	switch incidents := report.IncidentParagraphs(s, maxExplainedIncidents); {
-	case len(incidents) > 0:
-		return incidents
-	case len(res.Findings) > 0:
-		return []string{string(res.Findings[0].Class) + ": " + res.Findings[0].Explanation}
-	case s.Exit == judge.ExitInvalid && s.Linearizability.Witness != nil: // only a gate objects to it
-		return []string{"witness: " + s.Linearizability.Witness.Explanation}
-	}
-	return nil
-}
-
-// anomalyCounts returns text such as "4 lost-write (forbidden), 2 stale-read (allowed)".
-func anomalyCounts(s *judge.Summary) string {
-	var counts []string
-	for i := range s.Anomalies {
-		a, status := &s.Anomalies[i], "forbidden"
-		switch {
-		case a.Doubtful:
-			status = "unspecified"
-		case a.Permitted:
-			status = "allowed"
-		}
-		counts = append(counts, fmt.Sprintf("%s %s (%s)", text.Thousands(a.Count), a.Class, status))
-	}
-	return strings.Join(counts, ", ")
 }
 
 // errorMessage explains why an experiment has no result.
 func errorMessage(t *testing.T, c experiment.Catalog, spec *experiment.Spec, out outcome) string {
 	var m message
 	if out.stopped != nil {
-		m.addText("Cause: " + out.stopped.Error())
+		m.addText("assay: " + out.stopped.Error())
 	}
 	if out.script.err != nil {
 		m.addText("the script failed: " + out.script.err.Error())
@@ -282,8 +164,7 @@ func errorMessage(t *testing.T, c experiment.Catalog, spec *experiment.Spec, out
 			m.addText(line)
 		}
 	}
-	m.addLine("rerun", reprocmd.Command(t, spec.Seed))
-	return strings.Join(m, "\n")
+	return strings.Join(append(m, "Repeat      "+reprocmd.Command(t, spec.Seed)), "\n")
 }
 
 // remedy returns what to append to an error about an unknown name, so that it says what to write.

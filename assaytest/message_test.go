@@ -43,12 +43,12 @@ func TestFailureStartsWithItsCause(t *testing.T) {
 		options options
 		want    string
 	}{
-		"loss":         {lossySpec(), nil, `\d+ messages were lost: .* permitted \(exit 4\), \d+ acknowledged, [1-9]\d* lost, 1 fault, not linearizable`},
-		"gate":         {gated, options{assaytest.AllowPermitted()}, `\d+ lost-write.* "fail-on lost" \d+ messages were lost`},
-		"stale":        {staleSpec(), options{assaytest.RequireLinearizable()}, `not linearizable.* witness: .* invalid \(exit 3\), \S+ acknowledged, 0 lost`},
-		"allowed-loss": {lossySpec(), options{assaytest.RequireLinearizable(), assaytest.AllowPermitted()}, `not linearizable`},
+		"loss":         {lossySpec(), nil, `the guarantee allows .* \d+ acknowledged \([1-9]\d* lost.* \d+ messages were lost: .* PERMITTED \(exit 4\)`},
+		"gate":         {gated, options{assaytest.AllowPermitted()}, `the gate failed: \d+ lost-write.* --fail-on lost failed.* \d+ messages were lost`},
+		"stale":        {staleSpec(), options{assaytest.RequireLinearizable()}, `the gate failed: not linearizable.* missed message .* INVALID \(exit 3\)`},
+		"allowed-loss": {lossySpec(), options{assaytest.RequireLinearizable(), assaytest.AllowPermitted()}, `the gate failed: not linearizable`},
 		"no-loss":      {quiet, options{assaytest.ExpectLoss()}, `no acknowledged message was lost`},
-		"untested":     {quiet, options{assaytest.RequireTested()}, `a promise .* not tested: .*surviving a crash.* \(try Nemesis: \[\]string\{"standard"\}`},
+		"untested":     {quiet, options{assaytest.RequireTested()}, `a part .* Not tested .*crash recovery.* \(try Nemesis: \[\]string\{"standard"\}`},
 		"no-violation": {lossySpec(), options{assaytest.ExpectLoss(), assaytest.ExpectInvalid()}, `no guarantee was violated`},
 		"gate-passed":  {quiet, options{assaytest.RequireLinearizable(), assaytest.ExpectInvalid()}, `no guarantee was violated`},
 	} {
@@ -59,14 +59,14 @@ func TestFailureStartsWithItsCause(t *testing.T) {
 			}
 			store := t.TempDir()
 			out := failureOf(t, childCommand(t, store))
-			require.Regexp(t, `^(--- FAIL: \S+ \S+ )+message_test.go:\d+: Cause: `+c.want, strings.Join(strings.Fields(out), " "))
-			paths := regexp.MustCompile(`report: (\S+)\n +rerun: ASSAY_SEED=\d go test -run '\^TestFailureStartsWithItsCause\$/\^` +
+			require.Regexp(t, `^(--- FAIL: \S+ \S+ )+message_test.go:\d+: assay: seed \d: `+c.want, strings.Join(strings.Fields(out), " "))
+			paths := regexp.MustCompile(`Report +(\S+)\n +Replay .*\n +Repeat +ASSAY_SEED=\d go test -run '\^TestFailureStartsWithItsCause\$/\^` +
 				name + `\$' .*-count=1 github.com/assay-project/assay/assaytest\n`).FindStringSubmatch(out)
 			require.NotNil(t, paths, out)
 			require.FileExists(t, paths[1])
 			require.Equal(t, name == "loss", strings.Contains(out, "assaytest.AllowPermitted()"), out)
 			if name == "loss" {
-				require.Contains(t, out, "evidence: assay show "+filepath.Dir(paths[1])+" --incident 1\n")
+				require.Contains(t, out, "Evidence    assay show "+filepath.Dir(paths[1])+" --incident 1\n")
 			}
 			require.NotRegexp(t, `V[A-Z]{2}-\d`, out)
 			for line := range strings.Lines(out) {
@@ -98,7 +98,7 @@ func TestReplayAppliesTheGate(t *testing.T) {
 	cmd := childCommand(t, store)
 	cmd.Env = append(cmd.Env, replay[1])
 	out := failureOf(t, cmd)
-	require.Contains(t, out, "Cause: not linearizable")
+	require.Contains(t, out, ": the gate failed: not linearizable")
 	require.Contains(t, out, "assay: replay of")
 }
 
@@ -145,11 +145,11 @@ func TestFailedRunIsAnArtifact(t *testing.T) {
 	}
 	output := t.TempDir()
 	out := failureOf(t, childCommand(t, "", "-test.artifacts", "-test.outputdir="+output))
-	require.Contains(t, out, "report: "+filepath.Join(output, "_artifacts"))
+	require.Contains(t, out, "Report      "+filepath.Join(output, "_artifacts"))
 	require.Equal(t, 1, countReports(output))
 
 	output, store := t.TempDir(), t.TempDir()
 	out = failureOf(t, childCommand(t, store, "-test.artifacts", "-test.outputdir="+output))
-	require.Contains(t, out, "report: "+store)
+	require.Contains(t, out, "Report      "+store)
 	require.Equal(t, 1, countReports(output), "the artifact directory gets a copy")
 }

@@ -76,7 +76,7 @@ func (o *options) expectsInvalid() bool { return slices.Contains(o.acceptedExits
 
 // accepts reports whether a run passes the test.
 func (o *options) accepts(s *judge.Summary) bool {
-	lossMissing := o.expectLoss && lostMessages(s) == 0
+	lossMissing := o.expectLoss && !hasLostMessages(s)
 	return slices.Contains(o.acceptedExits, s.Exit) && !lossMissing && !o.testedTooLittle(s)
 }
 

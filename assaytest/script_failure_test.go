@@ -96,14 +96,14 @@ func TestFailedScriptSavesTheRun(t *testing.T) {
 			t.Parallel()
 			store := t.TempDir()
 			out := unwrapped(failureOf(t, childCommand(t, store)))
-			require.Regexp(t, "Cause: the script failed: .*"+c.want, out)
+			require.Regexp(t, `assay: seed \d+: the script failed: .*`+c.want, out)
 			require.Equal(t, c.continues, strings.Contains(out, "the test continued"), out)
-			require.NotContains(t, out, "replay")
+			require.NotContains(t, out, "Replay")
 
 			reports, err := filepath.Glob(filepath.Join(store, "2*", histories.ReportFile))
 			require.NoError(t, err)
 			require.Len(t, reports, 1)
-			require.Contains(t, out, "report: "+reports[0])
+			require.Contains(t, out, "Report "+reports[0])
 			h, _, err := histories.ReadFile(filepath.Join(filepath.Dir(reports[0]), histories.HistoryFile))
 			require.NoError(t, err)
 			events := histories.EventsOf(h)
@@ -155,7 +155,7 @@ func TestBlockedScriptIsAbandonedBeforeTheDeadline(t *testing.T) {
 	trials.Integration(t, "waits for a timeout")
 	t.Parallel()
 	out := unwrapped(failureOf(t, childCommand(t, t.TempDir(), "-test.timeout=24s")))
-	for _, want := range []string{"the run ended before the script did", "-timeout of go test was about to expire", "report: ", "unhealed: 0"} {
+	for _, want := range []string{"the run ended before the script did", "-timeout of go test was about to expire", "Report ", "unhealed: 0"} {
 		require.Contains(t, out, want)
 	}
 }

@@ -62,7 +62,7 @@ func stopBeforeDeadline(ctx context.Context, t *testing.T, virtual bool) (contex
 func supervise(t *testing.T, o *options, seed uint64, run func(context.Context) outcome) outcome {
 	t.Helper()
 	printSeed := func(event string) {
-		fmt.Fprintf(os.Stderr, "assay: %s %s\n  rerun: %s\n", t.Name(), event, reprocmd.Command(t, seed))
+		fmt.Fprintf(os.Stderr, "assay: %s %s\n  Repeat      %s\n", t.Name(), event, reprocmd.Command(t, seed))
 	}
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

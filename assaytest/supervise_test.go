@@ -60,8 +60,8 @@ func TestTimeoutEndsTheRunWithItsSeed(t *testing.T) {
 			t.Parallel()
 			out, err := childCommand(t, t.TempDir(), "-test.timeout=12s", "-test.v").CombinedOutput()
 			require.Error(t, err, string(out))
-			require.Regexp(t, `Cause: the run .* -timeout of go test`, strings.Join(strings.Fields(string(out)), " "))
-			require.Contains(t, string(out), "rerun: ASSAY_SEED=7 ")
+			require.Regexp(t, `assay: (seed 7: )?the run .* -timeout of go test`, strings.Join(strings.Fields(string(out)), " "))
+			require.Contains(t, string(out), "Repeat      ASSAY_SEED=7 ")
 		})
 	}
 }
@@ -80,8 +80,8 @@ func TestInterruptedTestPrintsItsVerdictAndRun(t *testing.T) {
 	require.Eventually(t, func() bool { return len(runIDs(store)) > 0 }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	require.Error(t, cmd.Wait())
-	require.Contains(t, out.String(), "assay: unknown (exit 2)")
-	require.Contains(t, out.String(), "report: "+store)
+	require.Contains(t, out.String(), "UNKNOWN (exit 2)")
+	require.Contains(t, out.String(), "Report      "+store)
 }
 
 // A test binary that ends early leaves no containers behind.
@@ -96,7 +96,7 @@ func TestContainersAreRemoved(t *testing.T) {
 		signal        syscall.Signal // sent when the containers exist
 	}{
 		"timeout":   {"40s", "-timeout of go test", 0},
-		"interrupt": {"10m", "was interrupted\n  rerun: ASSAY_SEED=", interrupt},
+		"interrupt": {"10m", "was interrupted\n  Repeat      ASSAY_SEED=", interrupt},
 		"kill":      {"10m", "", syscall.SIGKILL},
 		"panic":     {"10m", "panic: a bug in another test", 0},
 	} {

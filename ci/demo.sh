@@ -23,11 +23,11 @@ run() {
 	for pattern; do
 		grep -q "$pattern" "$output" || fail "replication=$replication printed no line that matches $pattern"
 	done
-	# The strength paragraph may wrap anywhere.
-	case $(tr '\n' ' ' <"$output") in
-	*'never read back'* | *'removed by retention'*) fail "replication=$replication left messages unchecked" ;;
+	# The outcomes of the sends may wrap anywhere.
+	case $(tr -s '\n ' ' ' <"$output") in
+	*'never read back'* | *' removed'*) fail "replication=$replication left messages unchecked" ;;
 	esac
-	report=$(sed -n 's/^report: //p' "$output")
+	report=$(sed -n 's/^Report  *//p' "$output")
 	[ -s "$report" ] || fail "replication=$replication wrote no HTML report"
 }
 
@@ -39,9 +39,9 @@ has it. With replication=sync, it waits for the follower.
 END
 
 # The number of lost messages is not checked: it can vary where simulations are not byte-exact.
-run async 4 '^PERMITTED .* lost write' '^Cause: never-copied' ' sent = .* acknowledged'
+run async 4 '^PERMITTED .* lost write' '^Cause  *never-copied' '^Sends .* acknowledged'
 lossy=$report
-run sync 0 '^VALID ' '^strength: '
+run sync 0 '^VALID ' '^Guarantee '
 
 cat <<END
 

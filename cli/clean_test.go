@@ -3,7 +3,6 @@ package cli
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"testing"
 	"time"
 
@@ -30,7 +29,7 @@ func TestSavedRunRetention(t *testing.T) {
 	r := runCLI(t, "run", "--set", "preset=vendor", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1")
 	require.Equal(t, 4, r.code, r.stdout+r.stderr)
 	requireFits80Columns(t, r.stdout)
-	run := regexp.MustCompile(`saved to (\S+)`).FindStringSubmatch(r.stdout)[1]
+	run := savedRunOf(t, r.stdout)
 	require.NoError(t, os.Chtimes(filepath.Join(run, histories.VerdictFile), time.Time{}, time.Now().AddDate(-1, 0, 0)))
 	// Add a newer run with a sparse 200 MB history.
 	large, err := histories.NewStore("runs").Create(histories.RunName{Time: time.Now(), Mode: "m", Workload: "w"})
@@ -63,7 +62,7 @@ func TestRunKeptAlwaysIsDeletedOnlyByName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	r := runCLI(t, "run", "--nemesis", "none", "--time", "1s", "--keep", "always")
-	run := regexp.MustCompile(`saved to (\S+)`).FindStringSubmatch(r.stdout)[1]
+	run := savedRunOf(t, r.stdout)
 	require.Contains(t, runCLI(t, "clean", "--runs", "all", "--force").stdout, "\n  assay clean "+run+"\n")
 	require.Equal(t, 1, runCLI(t, "clean", run, "runs").code, "a store is no run")
 	require.Zero(t, runCLI(t, "clean", run, "--dry-run").code)

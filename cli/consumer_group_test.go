@@ -24,9 +24,9 @@ func TestConsumerGroupSurvivesCoordinatorFailure(t *testing.T) {
 	} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()
-			r := runCLI(t, strings.Fields("run --workload group --set churn=3s --time 12s --interval 5s --rate 20 --seed 1 --store "+t.TempDir()+" "+flags)...)
+			r := runCLI(t, strings.Fields("run --workload group --set churn=3s --time 12s --interval 5s --rate 20 --seed 1 --keep always --store "+t.TempDir()+" "+flags)...)
 			require.Zero(t, r.code, r.stdout+r.stderr)
-			require.Contains(t, r.stdout, "coordinator")
+			require.Regexp(t, `\d s +\w+:coordinator`, runCLI(t, "show", savedRunOf(t, r.stdout)).stdout)
 		})
 	}
 }

@@ -48,7 +48,7 @@ split-brain:
     This explains the messages that one of them discarded or kept from the drain, those that both delivered, and
     a failed recovery in which both still claim to lead.
 
-    The summary and assay show --topology report every split brain, even a harmless one. During a fault, only
+    assay show and its --topology report every split brain, even a harmless one. During a fault, only
     its damage decides the verdict. Afterwards it is a violation in itself (split-brain-ends). A follower that
     forwards writes, or a system without a leader, does not count as a split brain.
   example: >-

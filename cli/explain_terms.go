@@ -73,7 +73,7 @@ func explainVerdicts() []glossaryEntry {
 	verdict := func(id, text string) glossaryEntry { return glossaryEntry{id: id, kind: "a verdict", text: text} }
 	return []glossaryEntry{
 		verdict("VALID", "No anomaly was found (exit 0). The history may still be not linearizable, if that is not guaranteed."),
-		verdict("PERMITTED", "Anomalies were found, and the configuration allows all of them (exit 4). "+
+		verdict("PERMITTED", "Anomalies were found, and the guarantee allows all of them (exit 4). "+
 			"Messages may have been lost. Change the configuration if you need a stronger guarantee."),
 		verdict("INVALID", "The system violated the configuration's guarantee, or a gate such as --fail-on failed (exit 3)."),
 		verdict("UNKNOWN", "The run has too little evidence, or it is unclear whether the guarantee allows an anomaly (exit 2). "+

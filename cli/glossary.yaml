@@ -42,6 +42,8 @@
       text: The number from which all random choices of a run are derived.
     - names: [shrink]
       text: To reduce a failing run to a smaller one that still fails.
+    - names: [simulation]
+      text: The environment in which all nodes, disks and the network run in one process, in virtual time.
     - names: [swarm]
       text: Testing in which each seed chooses its own configuration and faults.
     - names: [target]
@@ -69,10 +71,10 @@
         example, a node may report a corrupt log after a bit flip, but not after a power loss alone.
 - title: Operations
   terms:
-    - names: [ok]
+    - names: [ok, acknowledged]
       page: true
       text: The operation was acknowledged. Guarantees apply only to this outcome.
-    - names: [weak]
+    - names: [weak, weakly acknowledged]
       page: true
       text: The system reported that it stored the write, but on too few replicas or without flushing it.
     - names: [fail]
@@ -116,8 +118,10 @@
       text: An outcome covers all attempts of an operation. It is `ok` if the last was acknowledged, `fail` if all were rejected before the append, and `weak` if one was weakly acknowledged and none was indeterminate. Anything else is `info`, except that a read without a response is `fail`.
     - names: [rejected, refused]
       text: The system answered that it did not perform the operation, so the outcome is `fail`.
-    - names: [survived]
+    - names: [survived, stored]
       text: The final read returned the message, or a queue delivered it. If the workload deletes a topic, it reads the topic just before.
+    - names: [never read back, undetermined]
+      text: The message's partition was not read to the end, or it may have been removed or dequeued unnoticed. It is not checked for loss.
     - names: [missing]
       text: The message was lost or never stored. That includes a committed record that is treated as aborted. Only an acknowledged message that is missing is a lost write.
     - names: [retention, removed]
@@ -307,10 +311,35 @@
       text: One part of a guarantee that a fault can test, such as `fsync` or `fresh-reads`.
       details: |
         In Target.Promise and not_promised, the word means the whole guarantee.
-    - names: [not tested, untested]
-      text: The promises that no fault of the run tested. In the standard test, one that is not waived with `--waive` makes the verdict UNKNOWN.
+    - names: [tested, not tested]
+      text: Whether a fault of the run put a part of the guarantee at risk. In the standard test, an untested one makes the verdict UNKNOWN, unless `--waive` names it.
+      details: |
+        These are the parts, each with its name for --waive:
+        - fsync (fsync): A message is synced before it is acknowledged.
+        - group commit (group-commit): That holds for a message that arrives during the sync of another.
+        - a failed fsync (failed-sync): A message whose sync failed is not acknowledged.
+        - writing before the acknowledgement (write): Replicas that need not sync a message have written it to a file.
+        - replication (replication): Several nodes have the message.
+        - crash recovery (crash): It survives a crash of its leader.
+        - a clean shutdown (shutdown): It survives a clean shutdown of all nodes.
+        - restarting after a power loss (restart): A node starts after a power loss, although that may lose messages.
+        - durable commits (commits): The commit of an offset or a transaction survives a crash.
+        - reads from a deposed leader (fresh-reads): A leader that has been replaced serves no stale reads.
+        - recovery from a snapshot (snapshots): A node recovers from a snapshot that its client requested.
+    - names: [untested]
+      text: Not put at risk by any fault of the run. `assay explain tested` describes each part of a guarantee.
+    - names: [failed-sync]
+      text: The part of a guarantee by which a message whose sync failed is not acknowledged.
+    - names: [fresh-reads]
+      text: The part of a guarantee by which a leader that has been replaced serves no stale reads.
+    - names: [group-commit]
+      text: The part of a guarantee by which a message that arrives during the sync of another is synced too before it is acknowledged.
+    - names: [outage]
+      text: The longest time in which clients tried an operation, such as a send, and none succeeded.
+    - names: [evidence]
+      text: The saved files of a run, which `assay show` presents.
     - names: [remedy]
-      text: Settings that together prevent a loss, though not necessarily other losses. A report prints them after "preventable with".
+      text: Settings that together prevent a loss, though not necessarily other losses. A report prints them after "Remedy" or "preventable with".
       details: |
         The remedy for a loss omits settings that are already in effect. If the server's version lacks a
         setting, the remedy includes a newer version. It advises a minimum ISR only if assay knows the current

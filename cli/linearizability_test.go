@@ -25,8 +25,10 @@ func TestStaleLeaderIsValidButNotLinearizable(t *testing.T) {
 	r := runCLI(t, append(args, "--store", store, "--junit", junit)...)
 	require.Equal(t, 0, r.code, r.stdout+r.stderr)
 	text := strings.Join(strings.Fields(r.stdout), " ")
-	require.Regexp(t, `linearizable: no, and not guaranteed; [\d,]+ operations checked \([\d,]+ outside the guarantee\), \S+ by Porcupine`, text)
-	require.Contains(t, text, "and missed message")
+	require.Contains(t, text, "History not linearizable, which is not guaranteed")
+	details := strings.Join(strings.Fields(runCLI(t, "show", savedRunOf(t, r.stdout)).stdout), " ")
+	require.Regexp(t, `linearizable: no, and not guaranteed; [\d,]+ operations checked \([\d,]+ outside the guarantee\), \S+ by Porcupine`, details)
+	require.Contains(t, details, "and missed message")
 	require.Contains(t, text, "add --fail-on nonlinearizable")
 	require.NotContains(t, text, "no anomalies")
 
@@ -69,7 +71,7 @@ func TestModesUnderIsolatedLeader(t *testing.T) {
 // An exemption that begins only after the run, such as for a periodic rebalance, does not count.
 func TestLinearizabilityIsGuaranteedWithoutFaults(t *testing.T) {
 	r := runCLI(t, "run", "--nemesis", "none", "--mode", "isr", "--time", "2s", "--seed", "1", "--store", t.TempDir())
-	require.Contains(t, r.stdout, "linearizable: yes, as guaranteed")
+	require.Regexp(t, `(?s)reads\s+are\s+linearizable\n.*History +linearizable`, r.stdout)
 }
 
 func TestLogsCannotBeGatedOnLinearizability(t *testing.T) {
@@ -83,8 +85,8 @@ const staleLeader = "run --mode isr --set min.insync.replicas=2 --set flush.mess
 func TestRetentionDoesNotHideAStaleRead(t *testing.T) {
 	r := runCLI(t, strings.Fields(staleLeader+" --set retention.ms=2000 --set segment.bytes=4096 --store "+t.TempDir())...)
 	require.Equal(t, 3, r.code, r.stdout+r.stderr)
-	require.Contains(t, r.stdout, "removed by retention")
-	require.Contains(t, r.stdout, "linearizable: no")
+	require.Regexp(t, `acknowledged \([\d,]+ removed\)`, r.stdout)
+	require.Contains(t, r.stdout, "History     not linearizable")
 }
 
 func TestShrinkKeepsAGatedViolation(t *testing.T) {
@@ -94,5 +96,5 @@ func TestShrinkKeepsAGatedViolation(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.stdout), &s))
 	r = runCLI(t, "shrink", s.Run)
 	require.Equal(t, 3, r.code, r.stdout+r.stderr)
-	require.Contains(t, r.stdout, "linearizable: no")
+	require.Contains(t, r.stdout, "History     not linearizable")
 }

@@ -120,7 +120,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 	require.Equal(t, 4, s.Exit, "%+v", s)
 	r := runCLI(t, "run", "--set", "preset=vendor", "--nemesis", "power:all", "--time", "6s", "--interval", "5s", "--seed", "1", "--seeds", "2")
-	require.Contains(t, r.stdout, "\nCause: never-flushed\n  seed 1: ", "a multi-seed summary must also report the cause")
+	require.Contains(t, r.stdout, "\nCause       never-flushed\n            seed 1: ", "a multi-seed summary must also report the cause")
 }
 
 // With --seeds, the summary aggregates the results of all seeds.
@@ -145,7 +145,7 @@ func TestSeeds(t *testing.T) {
 
 	r := runCLI(t, append([]string{"run"}, args...)...)
 	require.Zero(t, r.code)
-	require.Contains(t, r.stdout, "3 seeds: 3 valid")
+	require.Contains(t, r.stdout, "Seeds       3 valid")
 	require.Regexp(t, `--seed 5 --seeds 3 --jobs 2\n(?s:.*)\nVALID \(exit 0\): .*\n$`, r.stdout)
 }
 
@@ -157,6 +157,6 @@ func TestRunText(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	require.Equal(t, "seed 11", lines[0])
 	require.True(t, strings.HasPrefix(lines[len(lines)-1], "VALID (exit 0): "), r.stdout)
-	require.Contains(t, lines, "assay run --nemesis none --time 3s --seed 11")
+	require.Contains(t, lines, "Repeat      assay run --nemesis none --time 3s --seed 11")
 	require.NotContains(t, r.stdout, "\x1b")
 }

@@ -18,7 +18,7 @@ func TestReportsNameTheScenario(t *testing.T) {
 	const name = "cluster-power-loss"
 	store := t.TempDir()
 	args := []string{"run", "--set", "preset=vendor", "--plan", name, "--time", "6s", "--rate", "50", "--seed", "1", "--store", store, "--keep", "always"}
-	require.Contains(t, runCLI(t, args...).stdout, "(scenario "+name+")")
+	require.Contains(t, runCLI(t, "show", savedRunOf(t, runCLI(t, args...).stdout)).stdout, "(scenario "+name+")")
 	manifests, err := filepath.Glob(filepath.Join(store, "*", "manifest.json"))
 	require.NoError(t, err)
 	require.NotEmpty(t, manifests)

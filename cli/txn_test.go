@@ -21,9 +21,9 @@ func TestTransactionsSurviveCoordinatorFailure(t *testing.T) {
 	} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()
-			r := runCLI(t, append(strings.Fields(common+flags), "--store", t.TempDir())...)
+			r := runCLI(t, append(strings.Fields(common+flags), "--keep", "always", "--store", t.TempDir())...)
 			require.Zero(t, r.code, r.stdout+r.stderr)
-			require.Regexp(t, `Transactions\n  [1-9]\d* committed`, r.stdout)
+			require.Regexp(t, `transactions:\s+[1-9]\d*\s+committed`, r.stdout)
 			requireTotalsAgree(t, r.stdout)
 		})
 	}

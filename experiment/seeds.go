@@ -182,6 +182,7 @@ func mergeSummaries(spec *Spec, all []judge.Summary, reproduce string) judge.Sum
 	}
 	slices.SortStableFunc(sum.Anomalies, judge.CompareAnomalies)
 	sum.Tested, sum.Untested = summaries.MergePromises(all)
+	sum.Guarantee = summaries.CommonGuarantee(all)
 	sum.QueueStates = summaries.MergeQueueStates(all)
 	worsenVerdict(&sum, sum.Exit, nil, undecided...)
 	sum.Acknowledgements = summaries.MergeAcknowledgements(all)

@@ -151,7 +151,7 @@ func TestRunRecordsFetchedVersion(t *testing.T) {
 	require.Equal(t, map[string]string{"disk": "posix"}, f.started[0].Options)
 	require.Contains(t, res.Summary.Reproduce, "--env linux --target pair@1.5.0 --set disk=posix --set log.flush=1 --nodes 2")
 	require.NoError(t, report.Text(&text, &res.Document, &res.Stats, report.Terminal{}))
-	require.Contains(t, text.String(), "pair 1.5.0, mirrored mode, in linux")
+	require.Contains(t, text.String(), "pair 1.5.0 (mirrored), 2 nodes in Linux namespaces")
 
 	rechecked, err := f.Judge(t.Context(), res.Summary.Run, JudgeOptions{})
 	require.NoError(t, err)

@@ -19,7 +19,7 @@ func TestAcksTable(t *testing.T) {
 	}
 	var text, page strings.Builder
 	st := Measure(smallHistory())
-	require.NoError(t, Text(&text, d, &st, Terminal{}))
+	require.NoError(t, DetailsText(&text, d, &st, Terminal{}))
 	require.Contains(t, text.String(), `
 By acks          sent   acked   lost   rejected   unacked lost      p50      p99
   acks=all      1,200   1,100      0         60              1   850 us   300 ms

@@ -129,7 +129,7 @@ Reasons
     assay show runs/r1 --incident 1
   b: valid, no anomalies
 
-reproduce (deterministic):
+repeat (deterministic):
 assay compare --seed 1
 
 PERMITTED (exit 0): a: permitted, b: valid

@@ -15,7 +15,7 @@ import (
 func renderTextAndHTML(t *testing.T, s *judge.Summary, history histories.History) (plain, page string) {
 	t.Helper()
 	var a, b strings.Builder
-	require.NoError(t, Text(&a, &Document{Summary: *s}, new(Measure(history)), Terminal{}))
+	require.NoError(t, DetailsText(&a, &Document{Summary: *s}, new(Measure(history)), Terminal{}))
 	require.NoError(t, HTML(&b, &Document{Summary: *s}, history, Figures{}))
 	return strings.Join(strings.Fields(a.String()), " "), b.String()
 }

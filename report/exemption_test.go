@@ -15,7 +15,7 @@ func TestReportsNameTheExemption(t *testing.T) {
 	d.Findings[0].Exemption = contract.Exemption{Name: "x/failover", Source: "KIP-1", Reason: "the leader changed", Rows: "VMS-02"}
 	d.Findings = append(d.Findings, d.Findings[0], d.Findings[0])
 	d.Findings[2].Exemption.Name = "x/other"
-	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "exemption: x/failover: the leader changed\n")
+	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "Exemption   x/failover: the leader changed\n")
 
 	var shown, page strings.Builder
 	require.NoError(t, NewRecording(d, recorded.Of(smallHistory()), nil).WriteAnomaly(&shown, 1, Terminal{}))

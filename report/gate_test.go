@@ -28,13 +28,6 @@ func TestVerdictLineMentionsHighRejectionRate(t *testing.T) {
 	}
 }
 
-func TestSummaryListsOffsetLookupsForRealSystems(t *testing.T) {
-	var out strings.Builder
-	st := &Stats{Functions: []FunctionStats{{F: histories.List, Ops: histories.OpCounts{OK: 7}}}}
-	require.NoError(t, Text(&out, &Document{Summary: judge.Summary{Verdict: "valid", Target: "kafka"}}, st, Terminal{}))
-	require.Regexp(t, `\n  list +7 `, out.String())
-}
-
 func TestLostRangesSurviveReorderedAcknowledgements(t *testing.T) {
 	var h histories.History
 	var lost []checker.Anomaly

@@ -24,9 +24,10 @@ func TestLocationIsShownInOrderAndEscaped(t *testing.T) {
 	require.NoError(t, Text(&summary, d, &Stats{}, Terminal{}))
 	require.NoError(t, NewRecording(d, recorded.Of(histories.History{}), nil).WriteAnomaly(&anomaly, 1, Terminal{}))
 	require.NoError(t, HTML(&page, d, histories.History{}, Figures{}))
-	for _, out := range []string{summary.String(), anomaly.String(), page.String()} {
+	for _, out := range []string{renderDetails(t, d, nil), anomaly.String(), page.String()} {
 		require.Regexp(t, `(?s)on n2, in episode 3.*it had it.*n2 logged.*an election.*a gap`, out)
 	}
+	require.Regexp(t, `(?s)it had it.*n2 logged.*an election.*a gap`, summary.String())
 	require.NotContains(t, summary.String(), "\x1b")
 	require.NotContains(t, page.String(), "<blink>")
 

@@ -19,8 +19,9 @@ func TestEveryViewShowsLostWeakAcknowledgements(t *testing.T) {
 			require.NoError(t, SeedsText(&seeds, &d.Summary, Terminal{}))
 			require.NoError(t, HTML(&page, d, smallHistory(), Figures{}))
 			require.NoError(t, SummaryJUnit(&junit, &d.Summary, ""))
+			require.Regexp(t, `outcome +sent +survived +missing +undetermined\n +weak +87 +\d+ +\d+ +7\n`, renderDetails(t, d, smallHistory()))
 			for _, out := range []string{renderSummary(t, d, smallHistory(), Terminal{}), seeds.String()} {
-				require.Regexp(t, `outcome +sent +survived +missing +undetermined\n +weak +87 +\d+ +\d+ +7\n`, out)
+				require.Contains(t, out, "87 weakly acknowledged"+Clause(lost > 0, " (57 lost)")+"\n")
 				lines := strings.Split(strings.TrimSpace(out), "\n")
 				require.Equal(t, lost > 0, strings.Contains(lines[len(lines)-1], "57 of 87 weak"), out)
 			}

@@ -15,9 +15,6 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// maxSummaryFiles is the number of damaged files that a summary lists.
-const maxSummaryFiles = 3
-
 // RestartView is a judge.Restart in words. Any part but the title may be empty.
 type RestartView struct {
 	Title   string
@@ -56,15 +53,11 @@ func runDirOf(s *judge.Summary, in *judge.Incident) string {
 	return s.Run
 }
 
-// printRestarts prints at most maxFiles files for each view.
-func (p *Printer) printRestarts(views []RestartView, maxFiles int) {
+func (p *Printer) printRestarts(views []RestartView) {
 	for _, v := range views {
 		p.Section(text.Printable(v.Title))
-		for _, file := range v.Files[:min(len(v.Files), maxFiles)] {
+		for _, file := range v.Files {
 			p.Item(2, "lost data: "+file)
-		}
-		if more := len(v.Files) - maxFiles; more > 0 {
-			p.Item(2, fmt.Sprintf("and %s, which assay show lists", text.Count(more, "other file")))
 		}
 		if v.Saved != "" {
 			p.Paragraph(2, v.Saved)

@@ -19,20 +19,19 @@ func TestPassNamesUntestedPromises(t *testing.T) {
 	var terminal, page strings.Builder
 	require.NoError(t, Text(&terminal, d, &Stats{}, Terminal{}))
 	require.NoError(t, HTML(&page, d, histories.History{}, Figures{}))
-	for _, out := range []string{terminal.String(), page.String()} {
-		require.Contains(t, out, "not tested: fsync and replication (try --set disk=ext4)")
-		require.Contains(t, out, "not tested: surviving a crash")
-	}
+	require.Contains(t, terminal.String(), "Not tested  fsync and replication (try --set disk=ext4); crash recovery\n")
+	require.Contains(t, page.String(), "not tested: fsync and replication (try --set disk=ext4)")
+	require.Contains(t, page.String(), "not tested: crash recovery")
 }
 
 func TestVerdictCountsWritesToRegisters(t *testing.T) {
 	for workload, noun := range map[string]string{"register": "writes", "queue": "messages"} {
 		s := &judge.Summary{Workload: workload, Verdict: "valid", Strength: judge.Strength{Acknowledged: 5, Protected: 5}}
-		require.Equal(t, "no anomalies in 5 acknowledged "+noun, headline(s))
+		require.Equal(t, "no anomalies in 5 acknowledged "+noun, Headline(s))
 		require.Contains(t, strengthText(s), "5 of 5 "+noun+" were protected")
 		s.Verdict = "unknown"
 		s.Anomalies = []judge.AnomalySummary{{Class: checker.LostWrite, Count: 2}}
-		require.Contains(t, headline(s), "2 "+noun+" were lost")
+		require.Contains(t, Headline(s), "2 "+noun+" were lost")
 	}
 }
 

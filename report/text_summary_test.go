@@ -24,7 +24,8 @@ func TestTotalsCountEachMessageInBatch(t *testing.T) {
 	b.Batch(0, 0, 1, 2, 3).OK(0)
 	b.Batch(0, 0, 4, 5).Fail()
 	b.Send(0, 0, 6)
-	require.Contains(t, renderSummary(t, permittedDocument(), b.History(), Terminal{}), "6 sent = 3 acknowledged + 1 with an unknown outcome + 2 rejected\n")
+	require.Contains(t, renderDetails(t, permittedDocument(), b.History()), "6 sent = 3 acknowledged + 1 indeterminate + 2 rejected\n")
+	require.Contains(t, renderSummary(t, permittedDocument(), b.History(), Terminal{}), "3 acknowledged (1 lost), 1 indeterminate, 2 rejected\n")
 }
 
 func TestQueueTotalsCountOnlyEnqueues(t *testing.T) {
@@ -35,9 +36,9 @@ func TestQueueTotalsCountOnlyEnqueues(t *testing.T) {
 func TestAcksTableAddsUpToTotal(t *testing.T) {
 	d := permittedDocument()
 	d.Summary.AckLevels = []judge.AckLevel{{Acks: histories.AcksLeader, Sent: 2}}
-	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "and 1 sent after the load")
+	require.Contains(t, renderDetails(t, d, smallHistory()), "and 1 sent after the load")
 	d.Summary.AckLevels[0].Sent++
-	require.NotContains(t, renderSummary(t, d, smallHistory(), Terminal{}), "after the load")
+	require.NotContains(t, renderDetails(t, d, smallHistory()), "after the load")
 }
 
 func TestSummaryShowsVerdictCaveats(t *testing.T) {
@@ -45,19 +46,21 @@ func TestSummaryShowsVerdictCaveats(t *testing.T) {
 		want   string
 		change func(*judge.Summary, histories.History)
 	}{
-		{"Operations", func(s *judge.Summary, _ histories.History) { s.Verdict = "unknown" }},
-		{"Operations", func(s *judge.Summary, _ histories.History) { s.Env = "external" }},
-		{"Operations", func(s *judge.Summary, _ histories.History) { s.Sends = histories.OpCounts{OK: 3, Fail: 1} }},
-		{"Operations", func(s *judge.Summary, _ histories.History) { s.Anomalies[0].Class = checker.Stall }},
-		{"scan 0 0 0 1", func(_ *judge.Summary, h histories.History) { h[len(h)-1].Type = histories.Fail }},
-		{"no faults", func(s *judge.Summary, _ histories.History) { s.Faults = nil }},
-		{"1 had no measured effect", func(s *judge.Summary, _ histories.History) { s.Faults[6].Effect = "" }},
+		{"Faults none", func(s *judge.Summary, _ histories.History) { s.Faults = nil }},
+		{"1 fault had no effect", func(s *judge.Summary, _ histories.History) { s.Faults[6].Effect = "" }},
 		{"1 ended with an error", func(s *judge.Summary, _ histories.History) { s.Faults[6].Err = "timeout" }},
-		{"1 had no measured effect (1 skipped, rejected or failed)", func(s *judge.Summary, _ histories.History) {
-			s.Faults[6].Effect, s.Faults[6].Err = "", "timeout"
-		}},
-		{"exemption used for 2 duplicate: x/retry", func(s *judge.Summary, _ histories.History) {
+		{"also x/retry", func(s *judge.Summary, _ histories.History) {
 			s.Exemptions = []judge.ExemptionUse{{Name: "x/retry", Anomalies: map[checker.Class]int64{checker.Duplicate: 2}}}
+		}},
+		{"scan errors: 1 CORRUPT_MESSAGE", func(_ *judge.Summary, h histories.History) {
+			h[len(h)-1].Type, h[len(h)-1].Code = histories.Fail, "CORRUPT_MESSAGE"
+		}},
+		{"Note replicas were not compared", func(s *judge.Summary, _ histories.History) { s.Incomplete = []string{"replicas were not compared"} }},
+		{"assumed settings: acks=1", func(s *judge.Summary, _ histories.History) {
+			s.Settings = []histories.EffectiveSetting{{Name: "acks", Value: "1", Source: histories.SourceAssumed}}
+		}},
+		{"Strength low: 8 of 10", func(s *judge.Summary, _ histories.History) {
+			s.Strength = judge.Strength{Acknowledged: 10, Protected: 8}
 		}},
 	} {
 		d, h := documentWithCause(), smallHistory()
@@ -93,8 +96,8 @@ func TestUnsentOperationsAreReported(t *testing.T) {
 	}
 	require.NotContains(t, render(0), "never sent")
 	require.NotContains(t, render(1), "never sent")
-	require.NotContains(t, render(80), "note:")
-	require.Contains(t, render(400), "note: 400 of 1,200 operations (33 %) were never sent")
+	require.NotContains(t, render(80), "Note")
+	require.Contains(t, render(400), "Note        400 of 1,200 operations (33 %) were never sent")
 	require.Contains(t, render(400), "no anomalies, but 33 % of the load was never sent\n")
 	require.Equal(t, "800 ok, 0 weak, 0 info, 0 fail, 400 never sent under 1 fault", Tally(&d.Summary))
 }
@@ -106,14 +109,15 @@ func TestSummaryShowsReadOutageLongerThanWriteOutage(t *testing.T) {
 		poll.Gap = Gap{To: send.Gap.Length() + extra}
 		var b strings.Builder
 		require.NoError(t, Text(&b, permittedDocument(), &st, Terminal{}))
-		require.Equal(t, shown, strings.Contains(b.String(), "without a successful poll"), b.String())
+		require.Equal(t, shown, strings.Contains(unwrapped(b.String()), "without a successful poll"), b.String())
 	}
 }
 
 func TestTotalsOfOneCanaryWindowAreLabeled(t *testing.T) {
 	d := permittedDocument()
 	d.Summary.Env = "external"
-	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "Messages\n  3 sent")
+	require.Contains(t, renderDetails(t, d, smallHistory()), "Messages\n  3 sent")
 	d.Summary.Ops.OK += 100
-	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "Messages (in the saved window only)\n  3 sent")
+	require.Contains(t, renderDetails(t, d, smallHistory()), "Messages (in the saved window only)\n  3 sent")
+	require.Contains(t, unwrapped(renderSummary(t, d, smallHistory(), Terminal{})), "in the saved window only")
 }

@@ -40,6 +40,13 @@ func renderSummary(t *testing.T, d *Document, h histories.History, term Terminal
 	return b.String()
 }
 
+// renderDetails returns what `assay show` prints about a run.
+func renderDetails(t *testing.T, d *Document, h histories.History) string {
+	var b strings.Builder
+	require.NoError(t, DetailsText(&b, d, new(Measure(h)), Terminal{}))
+	return b.String()
+}
+
 // unwrapped returns a text as one line.
 func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
 
@@ -80,7 +87,7 @@ func TestTextGolden(t *testing.T) {
 			require.NoError(t, Text(&b, c.d, c.st, Terminal{}))
 			requireGolden(t, name, b.String())
 			lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
-			require.Contains(t, lines, c.d.Summary.Reproduce, "the command should be on its own line")
+			require.Contains(t, lines, "Repeat      "+c.d.Summary.Reproduce, "the command should not be wrapped")
 			require.True(t, strings.HasPrefix(lines[len(lines)-1], strings.ToUpper(c.d.Summary.Verdict)+" (exit "), "the verdict comes last")
 		})
 	}
@@ -90,7 +97,7 @@ func TestTextGolden(t *testing.T) {
 func documentWithCause() *Document {
 	d := permittedDocument()
 	s := &d.Summary
-	for i := range int64(maxFaultLines) {
+	for i := range int64(fewFaults) {
 		s.Faults = append(s.Faults, judge.FaultRecord{Name: "slow", Target: "follower", Nodes: []string{"n2"}, AtMS: 3000 + i, HealedMS: 3500, Effect: "9 packets delayed"})
 	}
 	s.Causes = []judge.Cause{{
@@ -121,7 +128,9 @@ func TestTextFitsTheTerminal(t *testing.T) {
 			var anomaly strings.Builder
 			require.NoError(t, NewRecording(d, recorded.Of(smallHistory()), nil).WriteAnomaly(&anomaly, 1, term))
 			_, trace := renderTrace(t, smallHistory(), 4, term)
-			summary := renderSummary(t, d, smallHistory(), term)
+			var details strings.Builder
+			require.NoError(t, DetailsText(&details, d, new(Measure(smallHistory())), term))
+			summary := details.String()
 			for line := range strings.Lines(summary + anomaly.String() + trace) {
 				if !strings.HasPrefix(line, "UNKNOWN (exit") { // the verdict line keeps its full reason
 					require.LessOrEqual(t, len(strings.TrimRight(line, "\n")), 80, line)
@@ -131,18 +140,6 @@ func TestTextFitsTheTerminal(t *testing.T) {
 			require.Regexp(t, `\n`+strings.ToUpper(verdict)+` \(exit \d\): .+\n$`, summary)
 		}
 	}
-}
-
-// Operations that the harness adds to the load, such as scans, get a row only if they show a
-// problem.
-func TestScanRowAppearsOnlyOnFailureOrAnomaly(t *testing.T) {
-	d, h := permittedDocument(), smallHistory()
-	d.Summary.Verdict = "unknown" // this verdict prints the operation table
-	require.NotContains(t, renderSummary(t, d, h, Terminal{}), "  scan ")
-	h[len(h)-1].Type = histories.Fail
-	require.Contains(t, renderSummary(t, d, h, Terminal{}), "  scan ", "no scan succeeded")
-	d.Summary.Anomalies[0].Class = checker.ReplicaDivergence
-	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "  scan ")
 }
 
 // Clients that are blocked by a fault do not indicate that there are too few clients.
@@ -197,27 +194,20 @@ func TestConsequenceRefersOnlyToEarlierClass(t *testing.T) {
 		consequence := judge.AnomalySummary{Class: checker.Nonlinearizable, Count: 1, Permitted: !forbidden, Follows: cause.Class}
 		d.Summary.Anomalies = []judge.AnomalySummary{cause, consequence}
 		d.Findings = append(d.Findings, Finding{Permitted: !forbidden, Anomaly: checker.Anomaly{Class: consequence.Class, Explanation: "full explanation"}})
-		text := renderSummary(t, d, smallHistory(), Terminal{})
+		text := renderDetails(t, d, smallHistory())
 		require.Equal(t, forbidden, strings.Contains(text, "full explanation"))
 		require.Equal(t, !forbidden, strings.Contains(text, "; a consequence of the above"))
+		require.Equal(t, !forbidden, strings.Contains(renderSummary(t, d, smallHistory(), Terminal{}), "; as consequences, 1 nonlinearizable"))
 	}
 }
 
-// The text between the cause of a loss and the verdict is short, and concerns the messages that the
-// cause cites.
-func TestSummaryStaysShortAfterCause(t *testing.T) {
-	for _, forbidden := range []bool{true, false} {
-		d := documentWithCause()
-		cited := d.Findings[0]
-		cited.Values, cited.Exemption.Reason, d.Summary.Incidents[0].Cause.Values = []int64{99}, "the later fault", []int64{99}
-		other := judge.AnomalySummary{Class: checker.InconsistentOffsets, Count: 1, Permitted: !forbidden}
-		d.Summary.Anomalies = append(d.Summary.Anomalies, other)
-		d.Findings = append(d.Findings, cited, Finding{Permitted: !forbidden, Anomaly: checker.Anomaly{Class: other.Class, Explanation: "full explanation"}})
-		text := renderSummary(t, d, smallHistory(), Terminal{})
-		require.Contains(t, text, "inconsistent-offsets x 1")
-		require.Equal(t, forbidden, strings.Contains(text, "full explanation"))
-		require.Contains(t, text, "exemption: the later fault")
-	}
+func TestExemptionConcernsTheMessagesThatTheCauseCites(t *testing.T) {
+	d := documentWithCause()
+	cited := d.Findings[0]
+	cited.Values, cited.Exemption.Reason, d.Summary.Incidents[0].Cause.Values = []int64{99}, "the later fault", []int64{99}
+	d.Findings = append(d.Findings, cited)
+	require.Contains(t, renderSummary(t, d, smallHistory(), Terminal{}), "Exemption   the later fault")
+	require.Contains(t, renderDetails(t, d, smallHistory()), "exemption: the later fault")
 }
 
 func TestTextColors(t *testing.T) {
@@ -281,10 +271,11 @@ func TestSummaryShowsOutagesByPartition(t *testing.T) {
 				b.Send(1, 1, 2*i+1).Fail()
 			}
 		}
-		return renderSummary(t, &Document{}, b.History(), Terminal{})
+		return renderDetails(t, &Document{}, b.History()) + renderSummary(t, &Document{}, b.History(), Terminal{})
 	}
 	require.Contains(t, text(true), "longest time without a successful send by partition: 0: 100 ms, 1: 2.20 s\n")
-	require.NotContains(t, text(false), "by partition")
+	require.Contains(t, unwrapped(text(true)), "and 2.20 s in partition 1")
+	require.NotContains(t, text(false), "partition")
 }
 
 func TestFormats(t *testing.T) {

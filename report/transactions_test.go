@@ -38,7 +38,7 @@ func TestTransactionWitnesses(t *testing.T) {
 	}
 	d.Upgrade()
 	var summary, detail, page strings.Builder
-	require.NoError(t, report.Text(&summary, d, &report.Stats{}, report.Terminal{}))
+	require.NoError(t, report.DetailsText(&summary, d, &report.Stats{}, report.Terminal{}))
 	require.NoError(t, report.NewRecording(d, recorded.Of(b.History()), nil).WriteAnomaly(&detail, 1, report.Terminal{}))
 	require.NoError(t, report.HTML(&page, d, b.History(), report.Figures{}))
 	for output, wants := range map[*strings.Builder][]string{

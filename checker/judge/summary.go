@@ -205,6 +205,10 @@ type Summary struct {
 	// workload without messages, and in a verdict that an older version stored.
 	Messages checker.Messages `json:"messages,omitzero"`
 
+	// Guarantee is the zero value for a history without a configuration, for seeds whose guarantees differ, and
+	// in a verdict that an older version stored.
+	Guarantee Guarantee `json:"guarantee,omitzero"`
+
 	// Tested lists the promises of the guarantee that the run measured or attacked, and Untested the
 	// others. They are set only for a valid or permitted run.
 	Tested   []Promise  `json:"tested,omitempty"`

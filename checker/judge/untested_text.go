@@ -9,9 +9,9 @@ import (
 	"github.com/assay-project/assay/internal/output/text"
 )
 
-// UntestedLines returns a line for each suggested change, with the promises that it would test. format
-// describes a change, as SpecChange.Flags does. A last line has the unreached states of a queue.
-func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string) {
+// UntestedPhrases returns a phrase for each suggested change, with the promises that it would test. format
+// describes a change, as SpecChange.Flags does. The unreached states of a queue follow.
+func (s *Summary) UntestedPhrases(format func(SpecChange) string) (phrases []string) {
 	var changes []SpecChange
 	promises := make(map[SpecChange][]string)
 	for _, u := range s.Untested {
@@ -21,19 +21,16 @@ func (s *Summary) UntestedLines(format func(SpecChange) string) (lines []string)
 		if !slices.Contains(changes, u.Change) {
 			changes = append(changes, u.Change)
 		}
-		promises[u.Change] = append(promises[u.Change], describePromise(u.Promise))
+		promises[u.Change] = append(promises[u.Change], u.Promise.Description())
 	}
 	for _, change := range changes {
-		line := "not tested: " + text.And(promises[change])
+		phrase := text.And(promises[change])
 		if try := format(change); try != "" {
-			line += " (try " + try + ")"
+			phrase += " (try " + try + ")"
 		}
-		lines = append(lines, line)
+		phrases = append(phrases, phrase)
 	}
-	if states := s.unreachedStates(); len(states) > 0 {
-		lines = append(lines, "not reached: "+strings.Join(states, "; "))
-	}
-	return lines
+	return append(phrases, s.unreachedStates()...)
 }
 
 // unreachedStates returns the states of a queue that a passing run did not reach.
@@ -53,16 +50,17 @@ func (s *Summary) UntestedNames() string {
 	return strings.Join(names, ", ")
 }
 
-func describePromise(p Promise) string {
+// Description names the promise as a summary does.
+func (p Promise) Description() string {
 	phrases := map[Promise]string{
 		PromiseGroupCommit: "group commit",
-		PromiseFailedSync:  "surviving a failed sync",
+		PromiseFailedSync:  "a failed fsync",
 		PromiseWrite:       "writing before the acknowledgement",
-		PromiseCrash:       "surviving a crash",
-		PromiseShutdown:    "surviving a clean shutdown",
+		PromiseCrash:       "crash recovery",
+		PromiseShutdown:    "a clean shutdown",
 		PromiseRestart:     "restarting after a power loss",
 		PromiseCommits:     "durable commits",
-		PromiseFreshReads:  "fresh reads",
+		PromiseFreshReads:  "reads from a deposed leader",
 		PromiseSnapshots:   "recovery from a snapshot",
 	}
 	return cmp.Or(phrases[p], string(p))

@@ -194,7 +194,7 @@ func TestActionTests(t *testing.T) {
 	}
 	r := runActionStep(t, map[string]string{"test": "-run '^TestActionTests$' ."}, childEnvVar+"=1")
 	require.Equal(t, 1, r.exitCode, r.log)
-	require.Contains(t, r.summary, "assay: permitted (exit 4)")
+	require.Contains(t, r.summary, "PERMITTED (exit 4)")
 	require.Len(t, r.uploadedRuns(t), 1)
 	require.Empty(t, r.path)
 }

@@ -93,8 +93,8 @@ func TestModesExampleInANewModule(t *testing.T) {
 			}
 			out, err := run("go test -v -env " + env)
 			require.NoError(t, err, out)
-			require.Len(t, regexp.MustCompile(`valid, [\d,]+ acknowledged, 0 lost`).FindAllString(out, -1), 3, out)
-			require.Len(t, regexp.MustCompile(`permitted, [\d,]+ acknowledged, [1-9][\d,]* lost`).FindAllString(out, -1), 3, out)
+			require.Len(t, regexp.MustCompile(`VALID \(exit 0\)`).FindAllString(out, -1), 3, out)
+			require.Len(t, regexp.MustCompile(`PERMITTED \(exit 4\): [1-9][\d,]* lost write`).FindAllString(out, -1), 3, out)
 			require.Equal(t, builds, strings.Count(out, "assay: building"), out)
 		})
 	}
@@ -105,14 +105,14 @@ func TestPrintedCommandsRepeatAFailure(t *testing.T) {
 	run := modesExample(t, strings.NewReplacer("assaytest.ExpectLoss()", ""))
 	first, err := run("go test -run TestModes/isr -env sim")
 	require.Error(t, err, first)
-	for _, label := range []string{"rerun", "replay"} {
-		command := regexp.MustCompile(label + `: (ASSAY_.* -args -env sim)\n`).FindStringSubmatch(first)
+	for _, label := range []string{"Repeat", "Replay"} {
+		command := regexp.MustCompile(label + ` +(ASSAY_.* -args -env sim)\n`).FindStringSubmatch(first)
 		require.NotNil(t, command, first)
 		out, err := run(command[1])
 		require.Error(t, err, out)
 		require.Contains(t, out, "--- FAIL: TestModes/isr/unsafe")
-		require.Regexp(t, `Cause: [\d,]+ messages were lost`, out)
-		require.Equal(t, 1, strings.Count(out, "Cause:"), out)
+		require.Regexp(t, `Cause +\S+\s+[\d,]+ messages were lost`, out)
+		require.Equal(t, 1, strings.Count(out, "Cause  "), out)
 	}
 }
 

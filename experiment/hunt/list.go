@@ -99,7 +99,7 @@ func (l List) String() string {
 	case l.Finished:
 		return fmt.Sprintf("%s; finished after %v", l.describeCounts(), wall.Round(time.Second))
 	}
-	return fmt.Sprintf("%s; about --budget %dm would finish the list", l.describeCounts(), (needed+time.Minute-1)/time.Minute)
+	return fmt.Sprintf("%s; about --budget %dm would finish them", l.describeCounts(), (needed+time.Minute-1)/time.Minute)
 }
 
 // listTable has a row for each episode, and a column for each configuration.

@@ -65,7 +65,7 @@ func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
 		require.Equal(t, statusPassed, statuses(r)[mode+" control"])
 	}
 	require.Zero(t, r.List.count(statusNoVerdict), "no episode is cut off")
-	require.Regexp(t, `about --budget \d+m would finish the list(?s:.*)of the decisive list are untested`, r.Text())
+	require.Regexp(t, `about --budget \d+m would finish them(?s:.*)decisive episodes are untested`, r.Text())
 	var junit strings.Builder
 	require.NoError(t, r.JUnit(&junit))
 	require.Regexp(t, `name="decisive-episodes"(?s:.*)<skipped`, junit.String())

@@ -33,12 +33,13 @@ func (r *Result) addPromises(c *Configuration) error {
 	return err
 }
 
-// markTested removes the promises that a run has tested. A failing run, whose failures may be
+// markTested records the promises that a run has tested. A failing run, whose failures may be
 // accepted, counts only if they hid nothing else. The attack of an episode that exposed one counts too.
 func (r *Result) markTested(run *completedRun, entries ...*ListEntry) {
 	if run.Summary.Exit == judge.ExitInvalid && !run.wasCheckedInFull() {
 		return
 	}
+	r.Tested = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Tested, run.Summary.Attacked))))
 	r.Untested = slices.DeleteFunc(r.Untested, func(u UntestedPromise) bool {
 		exposedFailure := u.attack.Untestable == "" && slices.ContainsFunc(entries, func(e *ListEntry) bool {
 			return e.Episode == u.attack.Episode && e.Status == statusFailed
@@ -66,7 +67,7 @@ func (r *Result) untestedReason() string {
 		return "a loss is undecided, and " + r.undecidedLoss + " is not accepted"
 	case len(r.Untested) > 0:
 		u := r.Untested[0]
-		return fmt.Sprintf("the promise %s was not tested in %s mode with the %s workload: %s (to pass without it, waive %[1]s)",
+		return fmt.Sprintf("%s was not tested in %s mode with the %s workload: %s (to pass without it, waive %[1]s)",
 			u.Promise, u.Mode, u.Workload, u.Why)
 	}
 	return ""

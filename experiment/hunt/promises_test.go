@@ -19,7 +19,7 @@ func TestUntestedPromiseKeepsAHuntFromPassing(t *testing.T) {
 		r := new(fakeSystem).runHunt(t, o, time.Hour)
 		require.Equal(t, want, r.Exit, r.Text())
 		if want == judge.ExitUnknown {
-			require.Contains(t, r.Unknown[0], "the promise fsync was not tested in master-slave mode with the log workload: the nodes did not lose power")
+			require.Contains(t, r.Unknown[0], "fsync was not tested in master-slave mode with the log workload: the nodes did not lose power")
 		}
 	}
 }
@@ -69,5 +69,5 @@ func TestSnapshotsAreAPromiseIfTheClientHasThem(t *testing.T) {
 		return (&fakeSystem{snapshot: func() error { return snapshotErr }}).runHunt(t, o, time.Hour).untestedReason()
 	}
 	require.Empty(t, reason(nil))
-	require.Contains(t, reason(errors.New("denied")), "the promise snapshots was not tested")
+	require.Contains(t, reason(errors.New("denied")), "snapshots was not tested")
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment/series"
 	"github.com/assay-project/assay/internal/files/atomicfile"
@@ -159,13 +160,13 @@ func (r *Result) headline() string {
 		s += "; then the harness failed: " + r.Error
 	}
 	if r.Exit == judge.ExitPermitted {
-		s += fmt.Sprintf("; %d had anomalies that the configuration allows", r.Runs.Permitted)
+		s += fmt.Sprintf("; %d had anomalies that the guarantee allows", r.Runs.Permitted)
 	}
 	if n := r.Runs.inconclusive() + r.Runs.Error; n > 0 {
 		s += fmt.Sprintf("; %d had no verdict", n)
 	}
 	if n := r.List.Untested(); n > 0 && r.Exit != judge.ExitInvalid {
-		s += "; " + text.CountOf(n, "entry of the decisive list is", "entries of the decisive list are") + " untested"
+		s += "; " + text.CountOf(n, "decisive episode is", "decisive episodes are") + " untested"
 	}
 	return s + r.describeLosses()
 }
@@ -200,9 +201,7 @@ func (r *Result) describeEffort() string {
 	if r.RerunsOnly {
 		return "only saved plans were rerun"
 	}
-	s := fmt.Sprintf("%s in %v, up to %d at once; %d%% of the run time went to searching", r.Runs,
-		(time.Duration(r.WallMS) * time.Millisecond).Round(time.Second),
-		r.Jobs, 100*r.SearchMS/max(1, r.SearchMS+r.InvestigationMS))
+	s := fmt.Sprintf("%s in %v, up to %d at once", r.Runs, (time.Duration(r.WallMS) * time.Millisecond).Round(time.Second), r.Jobs)
 	if r.Runs.Cancelled > 0 {
 		s += "; " + text.CountOf(r.Runs.Cancelled, "unfinished run was", "unfinished runs were") + " cancelled"
 	}
@@ -224,9 +223,10 @@ func (r *Result) Text() string {
 	if r.Past != nil {
 		b.WriteString(r.Past.Text() + "\n")
 	}
-	linef("%s: %s", r.systemName(), r.describeEffort())
-	for _, note := range r.recommendedNotes() {
-		linef("  %s", note)
+	for _, f := range r.fields() {
+		for _, line := range report.NewPrinter(report.Terminal{}).FieldLines(f.Name, f.Value) {
+			linef("%s", line)
+		}
 	}
 	for _, g := range r.reported() {
 		linef("")
@@ -250,30 +250,59 @@ func (r *Result) Text() string {
 		linef("  %s", filepath.Join(r.Out, g.Report))
 	}
 	linef("")
-	if unmatched := r.describeUnmatchedIDs(); unmatched != "" {
-		linef("%s", unmatched)
-	}
 	for _, p := range r.Problems {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), text.Shorten(p.Why, 300))
 	}
-	for _, use := range r.Exemptions {
-		linef("exemption %s", describeExemption(use))
-	}
-	if len(r.List.Entries) > 0 {
-		linef("decisive episodes: %s", r.List)
-	}
-	for _, note := range r.List.UntestedParts {
-		linef("%s", note)
-	}
-	if r.List.Warning != "" {
-		linef("%s", r.List.Warning)
-	}
-	if r.Runs.Total > 0 {
-		linef("%s", r.Runs.Linearizability())
-	}
-	linef("index, with %s never reached: %s", text.Count(len(r.NeverReached), "item"), filepath.Join(r.Out, indexFile))
+	linef("Report      %s", filepath.Join(r.Out, indexFile))
 	linef("%s", r.verdictLine())
 	return b.String()
+}
+
+// fields describes the whole hunt, with the labels and the words of a run's summary.
+func (r *Result) fields() []report.Setting {
+	var modes, exemptions, untested []string
+	tested := slices.Clone(r.Tested)
+	for _, c := range r.Configurations {
+		modes = append(modes, c.Mode)
+	}
+	for _, use := range r.Exemptions {
+		exemptions = append(exemptions, describeExemption(use))
+	}
+	for _, u := range r.Untested {
+		untested = append(untested, u.Promise.Description())
+		tested = slices.DeleteFunc(tested, func(p judge.Promise) bool { return p == u.Promise })
+	}
+	distinct := func(all []string) string {
+		return strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), ", ")
+	}
+	notes := slices.Concat(r.recommendedNotes(), r.List.UntestedParts, []string{r.List.Warning, r.describeUnmatchedIDs()})
+	return []report.Setting{
+		{Name: "System", Value: report.SystemText(r.systemName(), distinct(modes), "", r.Env)},
+		{Name: "Guarantee", Value: r.describeGuarantees()},
+		{Name: "Runs", Value: r.describeEffort()},
+		{Name: "Episodes", Value: report.Clause(len(r.List.Entries) > 0, r.List.String())},
+		{Name: "Tested", Value: report.TestedText(tested)},
+		{Name: "Not tested", Value: distinct(untested)},
+		{Name: "Sends", Value: report.Clause(r.Messages != checker.Messages{}, report.OutcomesText(&r.Messages))},
+		{Name: "History", Value: report.Clause(r.Runs.Total > 0, r.Runs.Linearizability())},
+		{Name: "Exemption", Value: strings.Join(exemptions, "; ")},
+		{Name: "Note", Value: strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")},
+	}
+}
+
+// describeGuarantees states the guarantee of the runs. If their modes or settings differ, it states the weakest.
+func (r *Result) describeGuarantees() string {
+	if len(r.Guarantees) == 0 {
+		return ""
+	}
+	noun := "write"
+	if r.Messages != (checker.Messages{}) {
+		noun = "message"
+	}
+	weakest := slices.MinFunc(r.Guarantees, func(a, b judge.Guarantee) int { return cmp.Or(a.Copies-b.Copies, a.Synced-b.Synced) })
+	sentence := report.GuaranteeText(weakest, noun)
+	differs := func(g judge.Guarantee) bool { return report.GuaranteeText(g, noun) != sentence }
+	return report.Clause(slices.ContainsFunc(r.Guarantees, differs), "that of each run's settings; in the weakest, ") + sentence
 }
 
 // markdownSummary returns the lists of the failure history, and then the verdict. Empty lists alone

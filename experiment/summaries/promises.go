@@ -27,6 +27,15 @@ func MergePromises(runs []judge.Summary) (tested []judge.Promise, untested []jud
 	return tested, untested
 }
 
+// CommonGuarantee returns the guarantee that all runs have, or the zero value if they differ.
+func CommonGuarantee(runs []judge.Summary) judge.Guarantee {
+	differs := func(s judge.Summary) bool { return s.Guarantee != runs[0].Guarantee }
+	if len(runs) == 0 || slices.ContainsFunc(runs, differs) {
+		return judge.Guarantee{}
+	}
+	return runs[0].Guarantee
+}
+
 // MergeQueueStates returns which states of a queue any of several runs reached, or nil for other workloads.
 func MergeQueueStates(runs []judge.Summary) (merged map[string]bool) {
 	for i := range runs {

@@ -226,23 +226,23 @@ func TestStandardTestPassesAndNamesUnreachedStates(t *testing.T) {
 		"one slow consumer": {how: behaviour{guarantee: contract.Queue{SingleConsumer: true}, dequeueTime: 25 * time.Millisecond}},
 		"rejects when full": {
 			rejectsIf(func(b *broker, _ *histories.Op) bool { return len(b.waiting) >= 500 }),
-			[]string{"not reached: a backlog of thousands"},
+			[]string{"a backlog of thousands"},
 		},
 		"is always full": {
 			rejectsIf(func(b *broker, _ *histories.Op) bool {
 				return len(b.waiting) >= 5 || len(b.consumers) == 0 && len(b.waiting) > 0
 			}),
-			[]string{"not reached: a backlog of thousands; a crash or restart with an offline consumer; an offline consumer"},
+			[]string{"a backlog of thousands", "a crash or restart with an offline consumer", "an offline consumer"},
 		},
 		"rejects large messages": {
 			rejectsIf(func(_ *broker, op *histories.Op) bool { return op.Bytes > 1024 }),
-			[]string{"not reached: large messages"},
+			[]string{"large messages"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := runStandardTest(t, c.how)
 			require.Equal(t, judge.ExitValid, s.Exit)
-			require.Equal(t, c.unreached, s.UntestedLines(judge.SpecChange.Flags))
+			require.Equal(t, c.unreached, s.UntestedPhrases(judge.SpecChange.Flags))
 			require.Equal(t, c.how.guarantee.SingleConsumer, b.maxConsumers == 1)
 		})
 	}
@@ -268,9 +268,9 @@ func TestStandardTestChecksTheOrderOfARecoveredBacklog(t *testing.T) {
 		require.Equal(t, checker.NonmonotonicSend, s.Anomalies[0].Class, name)
 	}
 	s, _ := runStandardTest(t, fifo)
-	require.Empty(t, s.UntestedLines(judge.SpecChange.Flags))
+	require.Empty(t, s.UntestedPhrases(judge.SpecChange.Flags))
 	s, _ = runStandardTest(t, limitedTo(10, fifo))
-	require.Contains(t, s.UntestedLines(judge.SpecChange.Flags)[0], "a check of a backlog's order after a crash or restart")
+	require.Contains(t, s.UntestedPhrases(judge.SpecChange.Flags)[0], "a check of a backlog's order after a crash or restart")
 }
 
 func TestSilentSubscriptionMustDeliverAProbe(t *testing.T) {

@@ -64,7 +64,9 @@ func TestKafkaGroupIsRemoved(t *testing.T) {
 	require.NoError(t, b.produceOrder())
 	for _, flags := range []string{"--set static=some", "--topic orders --topic-prefix team."} {
 		b.requireExit(b.startRun("--workload group --time 20s --seed 1 --set churn=3s --fail-on lost "+flags), 0)
-		require.Regexp(t, `(?s)settings read .*replication.factor=.*\n  commit +[1-9].*\nreport: `, b.output())
+		require.Contains(t, b.output(), "\nEvidence ")
+		b.requireExit(b.startAssay("show"), 0)
+		require.Regexp(t, `(?s)settings read .*replication.factor=.*\n  commit +[1-9]`, b.output())
 		groups, err := kadm.NewClient(b.client).ListGroups(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, groups)

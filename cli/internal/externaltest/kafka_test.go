@@ -241,8 +241,6 @@ func TestKafkaManualKillWithUserTopic(t *testing.T) {
 	b.awaitOKOps(20)
 	require.NoError(t, run.Process.Signal(os.Interrupt))
 	b.requireExit(run, 0)
-	require.Regexp(t, `outage n1 until the end`, b.output())
-	require.NotContains(t, b.output(), "\n  list ", "other producers would decide the results of offset lookups")
 	b.requireNothingLeft()
 
 	b.client.Close()
@@ -252,6 +250,9 @@ func TestKafkaManualKillWithUserTopic(t *testing.T) {
 	runs, err := filepath.Glob(filepath.Join(b.dir, "runs", "2*"))
 	require.NoError(t, err)
 	b.requireExit(b.startAssay("check "+runs[0]), 0) // without a cluster
+	b.requireExit(b.startAssay("show "+runs[0]), 0)
+	require.Regexp(t, `outage n1 until the end`, b.output())
+	require.NotContains(t, b.output(), "\n  list ", "other producers would decide the results of offset lookups")
 }
 
 func TestKafkaExplainsConfigurationErrors(t *testing.T) {
