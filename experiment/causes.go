@@ -21,7 +21,7 @@ func (c Catalog) describeSystem(in *checkInput, guarantee *contract.Promise) cau
 		system.Nodes = append(system.Nodes, string(node))
 	}
 	if in.dir != nil && m.Env != EnvSim { // a simulation's clock does not begin at m.Start
-		system.Logs, system.PartitionNames = serverLogs(in.dir, m.Start), partitionNames(in.run, m.Workload)
+		system.Logs, system.PartitionNames = serverLogs(in.run, in.dir, m.Start), partitionNames(in.run, m.Workload)
 	}
 	t, err := c.TargetOf(recordedTarget(m))
 	if err != nil {

@@ -36,17 +36,10 @@ func findLogLine(log io.Reader, patterns []*regexp.Regexp, start time.Time, from
 }
 
 // serverLogs returns the logs of a run's nodes. A file is opened only when it is iterated.
-func serverLogs(dir *histories.Run, start time.Time) serverlog.Logs {
+func serverLogs(run *recorded.Run, dir *histories.Run, start time.Time) serverlog.Logs {
 	logs, nodesDir := make(serverlog.Logs), os.DirFS(dir.NodesDir())
 	for node, file := range serverlog.Files(nodesDir, ".") {
-		logs[node] = serverlog.Cached(func(yield func(serverlog.Line) bool) {
-			log, err := nodesDir.Open(file)
-			if err != nil {
-				return
-			}
-			defer log.Close()
-			serverlog.Lines(log, start)(yield)
-		})
+		logs[node] = serverlog.Open(run.Whole(), nodesDir, file, start, nil).Lines
 	}
 	return logs
 }

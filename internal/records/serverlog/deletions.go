@@ -7,15 +7,15 @@ import (
 )
 
 var (
-	deletionPattern = regexp.MustCompile(`(?i)\b(delet(e|ed|ing)|clean(ed|ing)? ?up)\b`)
-	negationPattern = regexp.MustCompile(`(?i)\b(not|cannot|unable|failed|skipping)\b|n't\b`)
+	deletionPattern = regexp.MustCompile(`\b(delet(e|ed|ing)|clean(ed|ing)? ?up)\b`)
+	negationPattern = regexp.MustCompile(`\b(not|cannot|unable|failed|skipping)\b|n't\b`)
 )
 
 // Deletions returns a node's warnings that name a partition and mention a deletion, keyed by
 // partition number. partitionsByName maps a word in the log, such as "orders-3", to the partitions
 // that it may refer to. The wording alone does not prove that data was deleted.
 func (logs Logs) Deletions(node string, partitionsByName map[string][]int32) map[int32][]Line {
-	return logs.deletions(node, partitionsByName, func(line Line) iter.Seq[string] { return names(line.Text) })
+	return logs.deletions(node, partitionsByName, func(line Line) iter.Seq[string] { return line.names })
 }
 
 // PlainDeletions is like Deletions, but has only the lines with a timestamp that name their partition in
@@ -35,7 +35,7 @@ func (logs Logs) deletions(node string, partitionsByName map[string][]int32, nam
 		return found
 	}
 	for line := range logs[node] {
-		if !line.Timed || !hasWarningLevel(line.Text) || !deletionPattern.MatchString(line.Text) || negationPattern.MatchString(line.Text) {
+		if !line.Timed || !line.classified().warnsOfDeletion {
 			continue
 		}
 		for word := range namesIn(line) {
@@ -47,10 +47,14 @@ func (logs Logs) deletions(node string, partitionsByName map[string][]int32, nam
 	return found
 }
 
-// ReportsTruncation reports whether a line says that a replica discarded records. Kafka and RocketMQ log that at the
-// INFO level, and also when there was nothing to discard.
-func ReportsTruncation(line string) bool {
-	line = strings.ToLower(line)
+// mentionsDeletion takes a line in lower case.
+func mentionsDeletion(line string) bool {
+	return containsAny(line, "delet", "clean") && deletionPattern.MatchString(line) && !negationPattern.MatchString(line)
+}
+
+// reportsTruncation takes a line in lower case. Kafka and RocketMQ log a truncation at the INFO level, and
+// also when there was nothing to discard.
+func reportsTruncation(line string) bool {
 	return strings.Contains(line, "truncat") && !noTruncationPattern.MatchString(line)
 }
 

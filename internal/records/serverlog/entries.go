@@ -71,22 +71,8 @@ func IsHexDump(line string) bool { return hexDumpPattern.MatchString(line) }
 
 func isBlank(line string) bool { return strings.TrimSpace(line) == "" }
 
-// isCrashMessage recognizes a runtime's messages that have no timestamp, such as "panic: ...".
-func isCrashMessage(line string) bool {
-	if isIndented(line) {
-		return false
-	}
-	at := warningPattern.FindStringIndex(head(line))
-	return at != nil && at[0] == 0 || strings.HasPrefix(line, "Exception in thread ")
-}
-
 func isIndented(line string) bool {
 	return strings.HasPrefix(line, "\t") || strings.HasPrefix(line, " ")
-}
-
-// IsWarning reports whether the entry looks like a warning, an error or a crash.
-func (e Entry) IsWarning() bool {
-	return hasWarningLevel(e.Text) || isCrashMessage(e.Text)
 }
 
 // Quote returns the entry, shortened for a report. Of a stack trace it keeps the exceptions, and the

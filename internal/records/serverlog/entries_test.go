@@ -26,7 +26,7 @@ func TestExcerptIncludesTheException(t *testing.T) {
 	log := "00:00:01 INFO started\n00:00:12.500 ERROR Unexpected error while processing data for partition orders-0\n" +
 		"example.OffsetException: Unexpected offset 7, expected 9\n" + strings.Repeat("\tat example.Log.append(Log.java:1)\n", 30) +
 		"Caused by: java.io.IOException: short read\n\tat example.File.read(File.java:2)\n00:00:13 INFO idle\n"
-	found := serverlog.NewIndex(serverlog.Logs{"n2": slices.Values(readLines(log))}).Unusual(serverlog.Query{
+	found := serverlog.Logs{"n2": slices.Values(readLines(log))}.Unusual(serverlog.Query{
 		Healthy: 5 * time.Second, From: 10 * time.Second, To: 20 * time.Second, Partitions: map[string]bool{"orders-0": true},
 	})
 	require.Len(t, found, 1)

@@ -26,10 +26,11 @@ type Line struct {
 	// At is the time since the start of the run. Timed reports whether the line has a time of its own,
 	// from its timestamp or its arrival. Any other, as in a stack trace, has that of the line before it.
 	At    time.Duration
-	Timed bool
 	Text  string
+	Timed bool
 
-	byArrival bool // it is Timed, but has no timestamp
+	byArrival bool   // it is Timed, but has no timestamp
+	class     *class // nil unless the line comes from a File
 }
 
 // Quote returns the text, shortened for a report.

@@ -4,7 +4,6 @@ package serverlog
 
 import (
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 )
@@ -19,50 +18,91 @@ func PartitionNames(topic string, index, number int32) []string {
 
 // Names yields the words of the entry that may be names from PartitionNames.
 func (e Entry) Names(yield func(string) bool) {
-	if r, _ := parseRecord(e.Text); r.get("topic") != "" && r.get("partition") != "" {
+	e.class = e.classified()
+	if e.class.hasPartitionFields {
+		r, _ := parseRecord(e.Text)
 		yield(r.get("topic") + "-" + r.get("partition"))
 		return
 	}
-	for _, line := range slices.Concat([]string{e.Text}, e.Continuation) {
-		for name := range names(line) {
-			if !yield(name) {
+	for name := range e.names {
+		if !yield(name) {
+			return
+		}
+	}
+	for _, line := range e.Continuation {
+		line = WithoutColors(line)
+		for _, n := range findNames(line) {
+			if !yield(n.in(line)) {
 				return
 			}
 		}
 	}
 }
 
-// names yields the words of a line, and TOPIC-INDEX for fields such as "Topic: T QID: 3",
-// "queueId=3, topic=T" and `"topic":"T","partition":3`. It omits the topic of such a pair, because
-// the topic "log-2" is not partition 2 of "log".
-func names(line string) iter.Seq[string] {
-	all := slices.Collect(words(WithoutColors(line)))
-	var topics, indexes []int // positions in all
-	for i := 1; i < len(all); i++ {
-		switch label := all[i-1]; {
-		case isIndexLabel(label) && isNumber(all[i]):
-			indexes = append(indexes, i)
-		case isTopicLabel(label) && !isIndexLabel(all[i]) && !isTopicLabel(all[i]):
-			topics = append(topics, i)
+// names yields the names in one line.
+func (l Line) names(yield func(string) bool) {
+	found := l.classified().names
+	if len(found) == 0 {
+		return
+	}
+	line := WithoutColors(l.Text)
+	for _, n := range found {
+		if !yield(n.in(line)) {
+			return
 		}
 	}
-	if len(topics) == 0 {
-		return slices.Values(all)
+}
+
+// span is the position of a word in a line.
+type span struct{ from, to int }
+
+// name is a word of the form TOPIC-INDEX, or else an index with the topic that it belongs to.
+type name struct{ topic, word span }
+
+func (n name) in(line string) string {
+	word := line[n.word.from:n.word.to]
+	if n.topic == (span{}) {
+		return word
 	}
-	var paired []int
-	topicComesFirst := len(indexes) > 0 && topics[0] < indexes[0]
+	return line[n.topic.from:n.topic.to] + "-" + word
+}
+
+// findNames returns the words of the form TOPIC-INDEX in a line, and the pairs of fields such as
+// "Topic: T QID: 3", "queueId=3, topic=T" and `"topic":"T","partition":3`. It omits the topic of such a
+// pair, because the topic "log-2" is not partition 2 of "log".
+func findNames(line string) (found []name) {
+	var topics, indexes []span
+	var label string
+	var at span
+	for word := range words(line) {
+		at.from = at.to + strings.Index(line[at.to:], word)
+		at.to = at.from + len(word)
+		switch {
+		case isNumber(word) && isIndexLabel(label):
+			indexes = append(indexes, at)
+		case isTopicLabel(label) && !isIndexLabel(word) && !isTopicLabel(word):
+			topics = append(topics, at)
+		}
+		if dash := strings.LastIndexByte(word, '-'); dash > 0 && isNumber(word[dash+1:]) {
+			found = append(found, name{word: at})
+		}
+		label = word
+	}
+	if len(topics) == 0 || len(indexes) == 0 {
+		return found
+	}
+	byPosition := func(a, b span) int { return a.from - b.from }
+	topicComesFirst := topics[0].from < indexes[0].from
 	for _, index := range indexes {
-		nearest, _ := slices.BinarySearch(topics, index)
+		nearest, _ := slices.BinarySearchFunc(topics, index, byPosition)
 		if topicComesFirst || nearest == len(topics) {
 			nearest--
 		}
-		all[index] = all[topics[nearest]] + "-" + all[index]
-		paired = append(paired, topics[nearest])
+		found = slices.DeleteFunc(found, func(n name) bool { return n.word == topics[nearest] })
+		found = append(found, name{topic: topics[nearest], word: index})
 	}
-	for _, topic := range paired {
-		all[topic] = ""
-	}
-	return slices.Values(slices.DeleteFunc(all, func(word string) bool { return word == "" }))
+	slices.SortFunc(found, func(a, b name) int { return byPosition(a.word, b.word) })
+	return found
 }
 
 func isTopicLabel(word string) bool {
@@ -77,4 +117,6 @@ func isLabel(word string, labels ...string) bool {
 	return slices.ContainsFunc(labels, func(label string) bool { return strings.EqualFold(word, label) })
 }
 
-func isNumber(word string) bool { return strings.Trim(word, "0123456789") == "" }
+func isNumber(word string) bool {
+	return !strings.ContainsFunc(word, func(r rune) bool { return r < '0' || r > '9' })
+}

@@ -48,7 +48,7 @@ func TestOtherErrorsDoNotDisplaceAWarningAboutThePartition(t *testing.T) {
 		"n1": slices.Values(readLines(noise)),
 		"n2": slices.Values(readLines(fmt.Sprintf(warning+warning, 1, 3))),
 	}
-	found := serverlog.NewIndex(logs).Unusual(serverlog.Query{
+	found := logs.Unusual(serverlog.Query{
 		From: 10 * time.Second, Intact: 12 * time.Second, To: 20 * time.Second,
 		Nodes: []string{"n1"}, Partitions: map[string]bool{"keyed-3": true, "keyed-1": false},
 	})
@@ -60,7 +60,7 @@ func TestConnectionErrorsAndThreadDumpsAreShownOnlyWithoutBetterLines(t *testing
 		"00:00:12 ERROR sync failed\nexample.RemotingConnectException: 10.0.0.1\n" +
 		"00:00:13 WARN broker jstack\nmain TID: 1 STATE: WAITING\n"
 	unusual := func(log string) []serverlog.Excerpt {
-		return serverlog.NewIndex(serverlog.Logs{"n1": slices.Values(readLines(log))}).Unusual(serverlog.Query{
+		return serverlog.Logs{"n1": slices.Values(readLines(log))}.Unusual(serverlog.Query{
 			From: 10 * time.Second, To: 20 * time.Second, Nodes: []string{"n1"}, Partitions: map[string]bool{"keyed-3": true},
 		})
 	}

@@ -122,13 +122,3 @@ func timeText(line string) string {
 	}
 	return head(line)
 }
-
-// hasWarningLevel reports whether a line's level is warning or higher.
-func hasWarningLevel(line string) bool {
-	if !hasLeadingFields(line) {
-		if r, ok := parseRecord(line); ok && r.level != "" {
-			return warningPattern.MatchString(r.level)
-		}
-	}
-	return warningPattern.MatchString(WithoutColors(head(line)))
-}

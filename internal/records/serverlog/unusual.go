@@ -30,8 +30,6 @@ const (
 	scoreSpread       = 3 // lines that trail the best score by more are omitted
 )
 
-var warningPattern = regexp.MustCompile(`(?i)\b(warn|warning|wrn|error|err|fatal|ftl|crit|critical|severe|panic)\b`)
-
 var damagePattern = regexp.MustCompile(`(?i)delet|truncat|corrupt|mismatch|inconsisten|missing|discard`)
 
 // sideEffectPattern matches connection errors and thread dumps, which most faults cause.
@@ -91,8 +89,8 @@ type templateUsage struct {
 
 // Unusual returns the most relevant lines whose template no node logged before q.Healthy, in order
 // of time. It omits lines that name only unaffected partitions.
-func (logs Index) Unusual(q Query) []Excerpt {
-	usages := make(map[string]templateUsage)
+func (logs Logs) Unusual(q Query) []Excerpt {
+	usages := make(map[string]*templateUsage)
 	var all []Excerpt
 	for _, node := range slices.Sorted(maps.Keys(logs)) {
 		all = append(all, q.collect(node, logs[node], usages)...)
@@ -106,7 +104,7 @@ func (logs Index) Unusual(q Query) []Excerpt {
 	for _, e := range all {
 		switch {
 		case e.score < minScore:
-		case e.namesPartition && hasWarningLevel(e.Text): // no number of other errors may displace it
+		case e.namesPartition && e.classified().hasWarningLevel: // no number of other errors may displace it
 			aboutPartition = append(aboutPartition, e)
 		case e.score >= all[0].score-scoreSpread:
 			others = append(others, e)
@@ -123,30 +121,36 @@ func (logs Index) Unusual(q Query) []Excerpt {
 }
 
 // collect returns the candidates in one log, and adds all its lines to usages.
-func (q *Query) collect(node string, log iter.Seq[indexedEntry], usages map[string]templateUsage) (found []Excerpt) {
-	index := make(map[string]int) // position in found, by template
-	for line := range log {
-		template := line.template
+func (q *Query) collect(node string, log iter.Seq[Line], usages map[string]*templateUsage) (found []Excerpt) {
+	index := make(map[*templateUsage]int) // position in found
+	for line := range Entries(log) {
+		if !line.Timed && !beginsEntry(line.Text, true) { // such as the rest of a long thread dump
+			continue
+		}
+		template := line.Template()
 		u := usages[template]
+		if u == nil {
+			u = new(templateUsage)
+			usages[template] = u
+		}
 		u.healthy = u.healthy || line.Timed && line.At < q.Healthy
 		u.outsidePeriod = u.outsidePeriod || line.At < q.From || line.At > q.To
 		if !slices.Contains(u.nodes, node) {
 			u.nodes = append(u.nodes, node)
 		}
-		usages[template] = u
 		if u.healthy || line.At < q.From {
 			continue
 		}
-		affected, other := q.partitionsIn(line.names)
-		switch i, seen := index[template]; {
+		affected, other := q.partitionsIn(line.Line)
+		switch i, seen := index[u]; {
 		case other && !affected:
 		case seen:
 			found[i].Count++
 		case line.At <= q.To:
-			index[template] = len(found)
+			index[u] = len(found)
 			isPeer := func(word string) bool { return word != node && slices.Contains(q.Nodes, word) }
 			found = append(found, Excerpt{
-				Line: line.Line, entry: line.Entry, Node: node, Count: 1, template: template,
+				Line: line.Line, entry: line, Node: node, Count: 1, template: template,
 				namesPartition: affected, namesPeer: slices.ContainsFunc(slices.Collect(words(line.Text)), isPeer),
 			})
 		}
@@ -154,8 +158,8 @@ func (q *Query) collect(node string, log iter.Seq[indexedEntry], usages map[stri
 	return found
 }
 
-func (q *Query) partitionsIn(words []string) (affected, other bool) {
-	for _, word := range words {
+func (q *Query) partitionsIn(line Line) (affected, other bool) {
+	for word := range line.names {
 		if isAffected, known := q.Partitions[word]; known {
 			affected, other = affected || isAffected, other || !isAffected
 		}
@@ -163,11 +167,11 @@ func (q *Query) partitionsIn(words []string) (affected, other bool) {
 	return affected, other
 }
 
-func (q *Query) score(e *Excerpt, u templateUsage) (score int) {
+func (q *Query) score(e *Excerpt, u *templateUsage) (score int) {
 	if u.healthy {
 		return 0
 	}
-	warns := hasWarningLevel(e.Text)
+	warns := e.classified().hasWarningLevel
 	if warns {
 		score += weightWarning
 	}

@@ -30,7 +30,7 @@ panic: out of range
 		logs[node] = slices.Values(slices.Collect(serverlog.Lines(strings.NewReader(log), time.Unix(0, 0))))
 	}
 	unusual := func(healthy time.Duration) (all []string) {
-		for _, e := range serverlog.NewIndex(logs).Unusual(serverlog.Query{
+		for _, e := range logs.Unusual(serverlog.Query{
 			Healthy: healthy, From: 10 * time.Second, To: 20 * time.Second,
 			Nodes: []string{"n2"}, Partitions: map[string]bool{"orders-0": true, "orders-1": false},
 		}) {

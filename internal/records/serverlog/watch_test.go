@@ -172,7 +172,7 @@ func TestLogWithoutTimestampsGivesEvidence(t *testing.T) {
 	path := watchServer(t, output{1003 * ms, "WARN slow start\n"}, output{7003 * ms, "WARN deleted orders-0\n"}, output{9003 * ms, "panic: boom\n"})
 	logs := serverlog.Logs{"n1": slices.Values(linesOfFile(t, path))}
 
-	unusual := serverlog.NewIndex(logs).Unusual(serverlog.Query{Healthy: 2 * time.Second, From: 5 * time.Second, To: 8 * time.Second})
+	unusual := logs.Unusual(serverlog.Query{Healthy: 2 * time.Second, From: 5 * time.Second, To: 8 * time.Second})
 	require.Len(t, unusual, 1)
 	require.Equal(t, 7010*ms, unusual[0].At)
 	require.Len(t, logs.Deletions("n1", map[string][]int32{"orders-0": {0}})[0], 1)

@@ -176,7 +176,8 @@ func (f *Finder) deletionsOf(node string) map[int32][]serverlog.Line {
 	found := logs.Deletions(node, names)
 	if f.ForGroupIDs {
 		plain := logs.PlainDeletions(node, names)
-		differs := !maps.EqualFunc(found, plain, slices.Equal)
+		isSame := func(a, b serverlog.Line) bool { return a.At == b.At && a.Text == b.Text }
+		differs := !maps.EqualFunc(found, plain, func(a, b []serverlog.Line) bool { return slices.EqualFunc(a, b, isSame) })
 		if differs && !f.MayUseProof() {
 			found = plain
 		}

@@ -4,23 +4,11 @@
 package onset
 
 import (
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/assay-project/assay/internal/records/serverlog"
-)
-
-// levelWithin is the number of bytes at the start of a line that hold its time and level.
-const levelWithin = 80
-
-var (
-	errorLevelPattern = regexp.MustCompile(`(?i)\b(error|err|fatal|ftl|crit|critical|severe|panic)\b`)
-	lowerLevelPattern = regexp.MustCompile(`(?i)\b(trace|debug|dbg|info|inf|notice|warn|warning|wrn)\b`)
-	// positionPattern matches a word for a place in a log, with the number that follows it.
-	positionPattern = regexp.MustCompile(`(?i)(?:offset|index|position|\bend)\w*\W{1,4}(?:(?:is|to|at|of)\W+)?(\d+)`)
 )
 
 // notableEntry is an entry of a server's log.
@@ -55,14 +43,14 @@ func (f *Finder) NotableEntriesOf(node string) []notableEntry {
 	}
 	seen := make(map[key]int) // positions in all
 	for e := range serverlog.Entries(f.Logs[node]) {
-		entry := notableEntry{Change: ChangeIn(e.Text), isError: isError(&e)}
+		entry := notableEntry{Change: ChangeIn(e.Line), isError: e.IsError()}
 		if entry.Change == Recovery && f.LastCrashOf(node, int64(e.At)) == 0 {
 			entry.Change = NoChange // the first start
 		}
 		if entry.Change == NoChange && !entry.isError {
 			continue
 		}
-		entry.template, entry.Parts = serverlog.Template(e.Text), f.PartitionsIn(&e)
+		entry.template, entry.Parts = e.Template(), f.PartitionsIn(e)
 		k := key{template: entry.template, part: -1}
 		k.period, _ = slices.BinarySearch(boundaries, int64(e.At))
 		if len(entry.Parts) > 0 {
@@ -81,7 +69,7 @@ func (f *Finder) NotableEntriesOf(node string) []notableEntry {
 }
 
 // PartitionsIn returns the partitions that a log entry names.
-func (f *Finder) PartitionsIn(e *serverlog.Entry) (parts []int32) {
+func (f *Finder) PartitionsIn(e serverlog.Entry) (parts []int32) {
 	for name := range e.Names {
 		parts = append(parts, f.PartitionNames[name]...)
 	}
@@ -89,35 +77,14 @@ func (f *Finder) PartitionsIn(e *serverlog.Entry) (parts []int32) {
 }
 
 // ChangeIn classifies a line.
-func ChangeIn(line string) Change {
+func ChangeIn(line serverlog.Line) Change {
 	switch {
-	case serverlog.ReportsTruncation(line):
+	case line.ReportsTruncation():
 		return Truncation
-	case strings.Contains(strings.ToLower(line), "recover") && positionPattern.MatchString(line):
+	case line.ReportsRecovery():
 		return Recovery
 	}
 	return NoChange
-}
-
-// isError reports whether an entry is a crash, or has the level of an error. The level is the first word
-// that can be one, because a warning may mention an error.
-func isError(e *serverlog.Entry) bool {
-	if !e.IsWarning() {
-		return false
-	}
-	head := e.Full()
-	head = head[:min(len(head), levelWithin)]
-	severe, lower := errorLevelPattern.FindStringIndex(head), lowerLevelPattern.FindStringIndex(head)
-	return lower == nil || severe != nil && severe[0] < lower[0]
-}
-
-// NamesOffset reports whether a line has an offset as a place in a log.
-func NamesOffset(line string, offset int64) bool {
-	number := strconv.FormatInt(offset, 10)
-	if !strings.Contains(line, number) { // far cheaper than the pattern
-		return false
-	}
-	return slices.ContainsFunc(positionPattern.FindAllStringSubmatch(line, -1), func(match []string) bool { return match[1] == number })
 }
 
 // LogSighting quotes the entry that begins with a line. A JSON record is written as text.

@@ -163,7 +163,7 @@ func (b *timelineBuilder) addLogLines(isUnexplained bool) {
 func (b *timelineBuilder) addStoredLines(lines []judge.Sighting) {
 	for _, l := range lines {
 		line := onset.Sighting{At: l.AtMS * 1e6, Node: l.Node, Text: l.Text, Logged: true}
-		b.add(step{Sighting: line, Kind: logKind, Relevance: nearby, change: onset.ChangeIn(l.Text)})
+		b.add(step{Sighting: line, Kind: logKind, Relevance: nearby, change: onset.ChangeIn(serverlog.Line{Text: l.Text})})
 	}
 }
 
@@ -193,7 +193,7 @@ func (b *timelineBuilder) addUnusualLines(isUnexplained bool) {
 	if isUnexplained {
 		room = decisiveUnusualLines
 	}
-	for _, e := range b.logIndex.Unusual(query) {
+	for _, e := range b.Logs.Unusual(query) {
 		line := step{Sighting: onset.LogSighting(e.Node, e.Line, e.Quote()), Kind: logKind, Relevance: nearby}
 		line.Count = e.Count
 		isSuspect := serverlog.Entry{Line: e.Line}.IsWarning() && slices.Contains(query.Nodes, e.Node) && isUnexplained
@@ -211,12 +211,12 @@ func (b *timelineBuilder) addLinesOfInterest(known []string) {
 	var match *step
 	for _, node := range slices.Sorted(maps.Keys(b.Logs)) {
 		for e := range serverlog.Entries(b.Logs[node]) {
-			namesOffset := slices.ContainsFunc(b.subject.offsets, func(offset int64) bool { return onset.NamesOffset(e.Text, offset) })
+			namesOffset := slices.ContainsFunc(b.subject.offsets, e.NamesOffset)
 			isKnown := slices.ContainsFunc(known, func(text string) bool { return strings.Contains(e.Text, text) })
 			if !e.Timed || !namesOffset && !isKnown {
 				continue
 			}
-			line, parts := step{Sighting: onset.LogSighting(node, e.Line, e.Quote()), Kind: logKind}, b.onsets.PartitionsIn(&e)
+			line, parts := step{Sighting: onset.LogSighting(node, e.Line, e.Quote()), Kind: logKind}, b.onsets.PartitionsIn(e)
 			namesPartition := slices.Contains(parts, b.subject.part)
 			if namesOffset && namesPartition {
 				b.add(line)

@@ -12,20 +12,18 @@ import (
 	"github.com/assay-project/assay/checker/cause/internal/records"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/records/serverlog"
 )
 
 // Source builds the timelines of one run.
 type Source struct {
 	*records.Index
 	onsets     *onset.Finder
-	logIndex   serverlog.Index
 	logChanges []histories.NodeEvent // see replicaEvents
 }
 
 // NewSource returns the Source of the run of onsets.
 func NewSource(onsets *onset.Finder) *Source {
-	return &Source{Index: onsets.Index, onsets: onsets, logIndex: serverlog.NewIndex(onsets.Logs)}
+	return &Source{Index: onsets.Index, onsets: onsets}
 }
 
 // TimelineOf returns the timeline of an anomaly, which c describes. If c has a location, the timeline has the

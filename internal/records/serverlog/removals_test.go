@@ -13,6 +13,6 @@ func TestSkippedTruncationIsNone(t *testing.T) {
 		"INFO main - no need to truncate files, truncate offset is 28810": false,
 		"INFO UnifiedLog - Truncating to 12 has no effect":                false,
 	} {
-		require.Equal(t, want, ReportsTruncation(line), line)
+		require.Equal(t, want, Line{Text: line}.ReportsTruncation(), line)
 	}
 }
