@@ -47,3 +47,18 @@ func TestNeverServedAfterADiskFault(t *testing.T) {
 		require.Len(t, delivery.New().Check(t.Context(), b.History()).Anomalies, unseen, fault)
 	}
 }
+
+func TestDuplicateNamesADeliberateRetry(t *testing.T) {
+	b := histtest.New()
+	b.Send(1, 0, 10).OK(0)
+	retry := histories.New(histories.Invoke, 9, histories.Retry)
+	retry.Value, retry.From = 10, 0
+	b.At(2 * time.Second).Did(retry)
+	retry.Type, retry.Offset = histories.OK, 1
+	b.Did(retry)
+	b.Whole(0, 10, 10)
+	res := delivery.New().Check(t.Context(), b.History())
+	require.Len(t, res.Anomalies, 1)
+	require.Contains(t, res.Anomalies[0].Explanation, "; assay retried it at 2.0s")
+	require.NotContains(t, res.Anomalies[0].Explanation, "once")
+}

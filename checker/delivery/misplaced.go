@@ -79,6 +79,7 @@ func (cs *checkState) reportPhantom(k phantomKey, at observation) {
 // checkDuplicates reports messages that were read at more than one position.
 func (cs *checkState) checkDuplicates() {
 	const maxListed = 3 // positions in the explanation
+	retries := cs.deliberateRetries()
 	for _, s := range slices.Sorted(maps.Keys(cs.duplicates)) {
 		all, send := cs.duplicates[s], &cs.run.Sends[s]
 		a := checker.Anomaly{
@@ -96,12 +97,30 @@ func (cs *checkState) checkDuplicates() {
 		if n := len(all) - maxListed; n > 0 {
 			places = append(places, fmt.Sprintf("%d more", n))
 		}
-		a.Explanation = fmt.Sprintf("message %d was sent once, but %s", send.Value, strings.Join(places, " and "))
+		a.Explanation = fmt.Sprintf("message %d %s", send.Value, strings.Join(places, " and "))
+		if at, isRetried := retries[send.Value]; isRetried {
+			a.Explanation += "; assay retried it at " + histories.Seconds(at)
+		}
 		if isSharedLog := all[0].part != all[1].part && all[0].offset == all[1].offset; isSharedLog {
 			a.Explanation += " (if the server has only one log, set the option partitions to 1)"
 		}
 		cs.findings.Add(a)
 	}
+}
+
+// deliberateRetries returns when each message was first retried, if the run has duplicates. A client's
+// own retries are not in the history, so any other message may have been retried too.
+func (cs *checkState) deliberateRetries() map[int64]int64 {
+	if len(cs.duplicates) == 0 {
+		return nil
+	}
+	retries := make(map[int64]int64)
+	for op := range cs.run.Ops() {
+		if op.F == histories.Retry && op.Type == histories.Invoke {
+			retries[op.Value] = cmp.Or(retries[op.Value], op.Time)
+		}
+	}
+	return retries
 }
 
 // checkOffsets reports offsets that hold two messages, and messages that are not at their
