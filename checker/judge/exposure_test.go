@@ -269,6 +269,25 @@ func TestALostMarkerWithoutEventLogs(t *testing.T) {
 	}
 }
 
+// A committed record is hidden, and message 2 after it is missing. Message 3 shows that the log kept its tail.
+func TestAGapInTheLogIsNoLostMarker(t *testing.T) {
+	b := histtest.New()
+	committed := b.Txn(0, 1)
+	committed.Send(0, 1).OK(0)
+	b.Send(2, 0, 2).OK(1)
+	b.Send(2, 0, 3).OK(2)
+	committed.Commit().Done()
+	kept := slices.Concat(histtest.Msgs(0, 1), histtest.Msgs(2, 3))
+	b.Poll(1, 0, 0).Stable(4).OK(4, histtest.Msgs(0, 1, 2, 3)...)
+	b.Recovered("")
+	b.Final(3, 0, 0).Next(4).OK(4, kept...)
+	b.Final(4, 0, 0).Stable(4).OK(4, kept[1:]...)
+	j := judgeWith(judge.Input{History: b.History(), NoScans: true}, txn.New(txn.Config{}))
+	analysis := cause.Analyze(t.Context(), recorded.Of(b.History()), &j, cause.System{})
+	assert.Equal(t, cause.NotKnown, analysis.Causes[0].Name)
+	assert.Equal(t, cause.LostMarker, analysis.ByEvent.Causes[0].Name, "group IDs do not change")
+}
+
 func TestExemptClassesDependOnTheLostLog(t *testing.T) {
 	// The columns are the state log, the offsets topic and a topic partition.
 	for class, want := range map[checker.Class][3]bool{

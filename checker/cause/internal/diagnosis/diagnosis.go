@@ -57,6 +57,7 @@ type diagnoser struct {
 	drained                  map[string]bool                    // see wasDrained
 	caughtUp                 map[*histories.OfflinePeriod]int64 // see caughtUpAfter
 	hasSpontaneousRedelivery *bool                              // see redeliversWithoutFault
+	compacted                *recorded.Run                      // the run as if its topics were compacted; built on demand
 }
 
 // Category identifies the anomalies that one judge.AnomalySummary covers.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/fact"
+	"github.com/assay-project/assay/checker/internal/nodelogs"
 	"github.com/assay-project/assay/checker/internal/txnlife"
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
@@ -96,7 +97,7 @@ func (dg *diagnoser) explainLostTxnEntries(a *checker.Anomaly, record *recorded.
 			stateLoss = dg.explainLostTail(LostCoordinatorState, l,
 				fact.Fact{Kind: fact.StateLogLostTail}, fact.Fact{Kind: fact.TxnStateOutdated, Txn: txn})
 		case onlyStateLossApplies:
-		case record != nil && lifetime.LostMarker(l, record.Part, record.Offset):
+		case record != nil && lifetime.LostMarker(l, record.Part, record.Offset) && dg.includesMarker(l, lifetime, record):
 			return dg.explainLostTail(LostMarker, l,
 				fact.Fact{Kind: fact.PartitionLostTail, Part: record.Part}, fact.Fact{Kind: fact.MarkerMissing, Txn: txn})
 		case record == nil && l.Offsets && lifetime.Overlaps(l):
@@ -105,6 +106,15 @@ func (dg *diagnoser) explainLostTxnEntries(a *checker.Anomaly, record *recorded.
 		}
 	}
 	return stateLoss
+}
+
+// includesMarker reports whether a loss has an entry that decides the outcome of a record, as far as
+// the event logs tell.
+func (dg *diagnoser) includesMarker(l *checker.Loss, lifetime txnlife.Lifetime, record *recorded.Send) bool {
+	logs := nodelogs.Of(dg.Run)
+	lost := nodelogs.Entries{First: l.First, Last: l.Last, From: max(l.From, lifetime.Began), Until: min(l.Until, lifetime.Settled)}
+	isRefuted := logs != nil && !logs.IncludeMarker(lost, &dg.Run.Txn(record.Txn).By, record.Part, record.Offset)
+	return !isRefuted || !dg.MayUseProof() // released group IDs have the cause
 }
 
 func (dg *diagnoser) explainLostTail(name string, l *checker.Loss, opening, effect fact.Fact) *Explanation {
@@ -123,11 +133,12 @@ func (dg *diagnoser) explainLostTail(name string, l *checker.Loss, opening, effe
 // record, and the log was then truncated between that record and the transaction's end.
 func (dg *diagnoser) explainLostMarker(txn *recorded.Txn, record *recorded.Send) *Explanation {
 	p, lifetime := dg.Run.Part(record.Part), dg.txnLifetimes.LifetimeOf(txn)
-	lostLater := func(i int32) bool {
+	lost := slices.DeleteFunc(slices.Clone(p.Sends), func(i int32) bool {
 		s := &dg.Run.Sends[i]
-		return s.Type == histories.OK && s.Offset > record.Offset && s.Call <= lifetime.Settled && dg.Run.Lost(i)
-	}
-	if !slices.ContainsFunc(p.Sends, lostLater) {
+		followsRecord := s.Type == histories.OK && s.Offset > record.Offset && s.Call <= lifetime.Settled
+		return !followsRecord || !dg.Run.Lost(i)
+	})
+	if len(lost) == 0 {
 		return nil
 	}
 	for _, i := range p.Reads {
@@ -139,9 +150,32 @@ func (dg *diagnoser) explainLostMarker(txn *recorded.Txn, record *recorded.Send)
 		if returned == (txn.Outcome == histories.Fail) || r.Done < txn.End.Invoke {
 			return nil
 		}
+		isProven := slices.ContainsFunc(lost, func(send int32) bool { return dg.showsTruncationAfter(r, send) })
+		if !isProven && dg.MayUseProof() { // released group IDs have the cause
+			return nil
+		}
 		ex := explained(LostMarker, fact.Fact{Kind: fact.SawTxnEnd, Txn: txn.Number, Part: p.ID}, r.Return)
 		ex.AddNodes(r.Node)
 		return ex
 	}
 	return nil
+}
+
+// showsTruncationAfter reports whether a lost send shows a truncation after a read, which can have
+// removed a marker that the read saw. Compaction also removes aborted records, but keeps later entries.
+func (dg *diagnoser) showsTruncationAfter(r *recorded.Read, send int32) bool {
+	if dg.compacted == nil {
+		dg.compacted = dg.Run.Compacted()
+	}
+	if !dg.compacted.Lost(send) {
+		return false
+	}
+	lost := &dg.Run.Sends[send]
+	return !slices.ContainsFunc(dg.Run.Part(lost.Part).Sends, func(i int32) bool {
+		s := &dg.Run.Sends[i]
+		isKept := s.Type == histories.OK && dg.Run.InFinalLog(i) && !dg.Run.Moved(i)
+		wasInTail := s.Offset >= lost.Offset && s.Return <= r.Return
+		followsMarker := s.Offset >= r.HW && s.Return <= lost.Call
+		return isKept && (wasInTail || followsMarker)
+	})
 }

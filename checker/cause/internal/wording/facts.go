@@ -87,8 +87,7 @@ func (p pronouns) template(f *fact.Fact) string {
 		fact.PartitionLostTail:  "{part} lost its tail from a record written",
 		fact.StateLogLostTail:   "the transaction state log lost its tail from a record written",
 		fact.OffsetsLostTail:    "the offsets topic lost its tail from a record written",
-		fact.SawTxnEnd: "a consumer saw that {txn} had ended in {part}{when}, " +
-			"but the log then lost the entries after its record, including the marker",
+		fact.SawTxnEnd:          "a consumer saw that {txn} had ended in {part}{when}, but the log then lost its tail, including the marker",
 
 		fact.Injected:           "{fault} {at}",
 		fact.Destroyed:          "{fault} {at}",
