@@ -2,6 +2,7 @@ package cause_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,4 +105,61 @@ func TestResumedLeaderWithoutTermsIsAFormerLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { c.check(t, false, checker.StaleRead, 2) })
 	}
+}
+
+func TestKeyStepsOfALossQuoteTheRemovalsInItsPartition(t *testing.T) {
+	for line, isKeyStep := range map[string]bool{
+		"INFO [UnifiedLog partition=topic-1] Deleting segment LogSegment(baseOffset=0) due to log retention":  true,
+		"INFO Cleaner 0: Cleaning LogSegment(baseOffset=0) in log topic-1 into 0":                             true,
+		"INFO [UnifiedLog partition=topic-1] Truncating to offset 0":                                          true,
+		"INFO delete file[REF:0] /store/commitlog/00000000000000000000 OK":                                    true,
+		"INFO [UnifiedLog partition=topic-10] Deleting segment LogSegment(baseOffset=0) due to log retention": false,
+		"INFO [UnifiedLog partition=topic-1-1] Deleting segment LogSegment(baseOffset=0)":                     false,
+		"INFO [UnifiedLog partition=__cluster_metadata-0] Truncating to offset 0":                             false,
+		"INFO Deleted producer state snapshot /data/topic-1/0.snapshot":                                       false,
+	} {
+		s := newScenario()
+		s.events = nil
+		s.At(2*time.Second).Poll(1, 0, 0).On("n2").OK(1, histtest.Msgs(0, 7)...)
+		s.At(3*time.Second).Inject("kill", "n2")
+		s.At(4*time.Second).Heal("kill", "n2")
+		s.At(6*time.Second).Poll(1, 0, 0).On("n2").OK(1, histtest.Msgs(0, 8)...)
+		run, j := s.finishAndCheck(t, 8)
+		system := cause.System{
+			Logs:           logOf(map[time.Duration]string{seconds(1): line, seconds(5): line}), // so it is not unusual
+			PartitionNames: map[string][]int32{"topic-1": {0}, "topic-10": {9}, "topic-1-1": {12}},
+		}
+		loss := firstOfClass(t, j, checker.LostWrite)
+		steps := describeSteps(cause.NewTimelines(run, nil, system).Of(loss, nil))
+		require.Equal(t, isKeyStep, strings.Contains(steps, "*5.0 "+line), "%s:\n%s", line, steps)
+		require.NotRegexp(t, `\*1\.0 .*(?i:delet|cleaning)`, steps, "n2 had the message afterwards")
+	}
+}
+
+func firstOfClass(t *testing.T, j *judge.Judgement, class checker.Class) *checker.Anomaly {
+	t.Helper()
+	all := slices.Collect(j.Report.All())
+	i := slices.IndexFunc(all, func(a *checker.Anomaly) bool { return a.Class == class })
+	require.GreaterOrEqual(t, i, 0, class)
+	return all[i]
+}
+
+func TestTimelineOmitsTheEntriesOfAnEarlierTopicWithTheSameName(t *testing.T) {
+	s := newScenario()
+	s.appendMessage(1, "n1")
+	s.acknowledge()
+	s.At(2*time.Second).Delete(1, "", 0, 1).Done()
+	s.Create(1, "", 1, 1).Done()
+	send := s.At(3*time.Second).Send(0, 1, 8).On("n1")
+	s.addEvent(3.1, "n1", histories.NodeEvent{Kind: histories.NodeLed, Epoch: 2})
+	s.addEvent(3.2, "n1", histories.NodeEvent{Kind: histories.NodeAppended, Epoch: 2, From: 100, End: 200, Chain: 2, Topic: 6})
+	s.At(3300 * time.Millisecond)
+	send.OK(0)
+	s.injectFault(4*time.Second, "wipe", histories.HarmDisk, "n1")
+	s.At(8 * time.Second).Whole(1)
+	run, j := s.finishAndCheck(t, 7)
+
+	steps := describeSteps(cause.NewTimelines(run, nil, cause.System{}).Of(firstOfClass(t, j, checker.LostWrite), nil))
+	require.Contains(t, steps, "without the entry of epoch 2 at offset 0")
+	require.NotContains(t, steps, "entry of epoch 1")
 }

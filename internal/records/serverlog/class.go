@@ -22,6 +22,7 @@ var positionPattern = regexp.MustCompile(`(?i)(?:offset|index|position|\bend)\w*
 // class is what can be known of a line without reading its digits. It is never modified.
 type class struct {
 	template string
+	removal  Removal
 	names    []name // their positions in the line without its colors
 
 	hasWarningLevel, isCrashMessage bool
@@ -29,7 +30,6 @@ type class struct {
 	hasPartitionFields              bool // it is a JSON record with a topic and a partition
 	mayHavePosition                 bool // positionPattern cannot match otherwise
 	reportsRecovery                 bool
-	reportsTruncation               bool
 	warnsOfDeletion                 bool
 }
 
@@ -42,10 +42,10 @@ func classify(line string) *class {
 		hasPartitionFields: r.get("topic") != "" && r.get("partition") != "",
 		mayHavePosition:    containsAny(lower, "offset", "index", "position", "end"),
 		reportsRecovery:    strings.Contains(lower, "recover") && positionPattern.MatchString(line),
-		reportsTruncation:  reportsTruncation(lower),
 	}
 	c.isError = (c.hasWarningLevel || c.isCrashMessage) && hasErrorLevel(Entry{Line: Line{Text: line}})
 	c.warnsOfDeletion = c.hasWarningLevel && mentionsDeletion(lower)
+	c.removal = removalIn(lower, c.warnsOfDeletion)
 	return c
 }
 
@@ -90,9 +90,6 @@ func (l Line) classified() *class {
 
 // Template returns the constant words of the line, like the function Template.
 func (l Line) Template() string { return l.classified().template }
-
-// ReportsTruncation reports whether the line says that a replica discarded records.
-func (l Line) ReportsTruncation() bool { return l.classified().reportsTruncation }
 
 // ReportsRecovery reports whether the line mentions a recovery, and a place in a log.
 func (l Line) ReportsRecovery() bool { return l.classified().reportsRecovery }

@@ -3,7 +3,6 @@ package serverlog
 import (
 	"iter"
 	"regexp"
-	"strings"
 )
 
 var (
@@ -51,11 +50,3 @@ func (logs Logs) deletions(node string, partitionsByName map[string][]int32, nam
 func mentionsDeletion(line string) bool {
 	return containsAny(line, "delet", "clean") && deletionPattern.MatchString(line) && !negationPattern.MatchString(line)
 }
-
-// reportsTruncation takes a line in lower case. Kafka and RocketMQ log a truncation at the INFO level, and
-// also when there was nothing to discard.
-func reportsTruncation(line string) bool {
-	return strings.Contains(line, "truncat") && !noTruncationPattern.MatchString(line)
-}
-
-var noTruncationPattern = regexp.MustCompile(`has no effect|(skip\w*|no need to|nothing to) truncat`)

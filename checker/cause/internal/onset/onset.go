@@ -5,6 +5,7 @@ package onset
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/checker/cause/internal/failover"
@@ -92,10 +93,10 @@ func (f *Finder) Find(a *checker.Anomaly) (o *Onset) {
 		}
 		return o
 	}
-	switch a.Class {
-	case checker.LostWrite, checker.RolledBackRead, checker.Unseen, checker.WeakAckLie, checker.PollSkip,
-		checker.LostTransaction, checker.TornTransaction:
+	if IsAboutMissingData(a.Class) {
 		o = f.missingOnset(a)
+	}
+	switch a.Class {
 	case checker.ReplicaDivergence, checker.InconsistentOffsets:
 		o = f.divergenceOnset(a)
 	case checker.Duplicate:
@@ -117,6 +118,14 @@ func (f *Finder) Find(a *checker.Anomaly) (o *Onset) {
 		f.narrowLoss(a, o)
 	}
 	return o
+}
+
+// IsAboutMissingData reports whether the anomalies of a class are about messages that a client did not get.
+func IsAboutMissingData(c checker.Class) bool {
+	return slices.Contains([]checker.Class{
+		checker.LostWrite, checker.RolledBackRead, checker.Unseen, checker.WeakAckLie, checker.PollSkip,
+		checker.LostTransaction, checker.TornTransaction,
+	}, c)
 }
 
 // Sighting is one timestamped observation, like judge.Sighting but with its time in ns. The zero

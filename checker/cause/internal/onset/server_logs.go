@@ -18,6 +18,8 @@ type notableEntry struct {
 	Parts    []int32 // the partitions that it names
 	Change   Change
 	isError  bool
+	// IsInternal means that it names a partition of an internal topic, and no other.
+	IsInternal bool
 	// IsOwnError means that it is an error, other than about a connection.
 	IsOwnError bool
 	Repeats    int   // how many entries it stands for
@@ -59,6 +61,7 @@ func (f *Finder) NotableEntriesOf(node string) []notableEntry {
 		if _, isRepeat := seen[k]; !isRepeat {
 			seen[k] = len(all)
 			entry.Sighting, entry.IsOwnError = LogSighting(node, e.Line, e.Quote()), entry.isError && !e.IsSideEffect()
+			entry.IsInternal = len(entry.Parts) == 0 && e.NamesInternalTopic()
 			all = append(all, entry)
 		}
 		all[seen[k]].Repeats++
@@ -79,7 +82,7 @@ func (f *Finder) PartitionsIn(e serverlog.Entry) (parts []int32) {
 // ChangeIn classifies a line.
 func ChangeIn(line serverlog.Line) Change {
 	switch {
-	case line.ReportsTruncation():
+	case line.Removal() == serverlog.Truncation:
 		return Truncation
 	case line.ReportsRecovery():
 		return Recovery
@@ -91,6 +94,8 @@ func ChangeIn(line serverlog.Line) Change {
 func LogSighting(node string, line serverlog.Line, quote string) Sighting {
 	if strings.HasPrefix(line.Text, "{") {
 		quote = serverlog.Line{Text: serverlog.Entry{Line: line}.Full()}.Quote()
+	} else if removal := line.QuoteRemoval(); removal != "" {
+		quote = removal
 	}
 	return Sighting{At: int64(line.At), Node: node, Text: quote, Logged: true}
 }

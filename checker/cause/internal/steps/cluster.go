@@ -352,7 +352,7 @@ func (src *Source) loggedElections(part int32) (all []step) {
 	if src.Trace == nil || part < 0 || len(src.Run.Events.Observations[part]) > 0 {
 		return nil
 	}
-	batches := src.Trace.Batches(part, 0)
+	batches := src.BatchesAt(part, 0)
 	if len(batches) == 0 {
 		return nil
 	}

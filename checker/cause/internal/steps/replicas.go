@@ -75,15 +75,15 @@ func (b *timelineBuilder) addNodeEvents() {
 		return
 	}
 	for _, offset := range b.subject.offsets {
-		for _, batch := range b.Trace.Batches(b.subject.part, offset) {
+		for _, batch := range b.BatchesAt(b.subject.part, offset) {
 			for _, c := range b.Trace.Copies(batch) {
 				b.addCopy(c, offset)
 			}
 		}
 	}
-	unrelated := b.nodesWithoutReplica(b.subject.part)
+	unrelated, isOwnLog := b.nodesWithoutReplica(b.subject.part), b.LogMatcher(b.subject.part)
 	for _, e := range b.replicaEvents() {
-		isOtherLog := e.Topic != 0 && (b.subject.part < 0 || !b.Trace.Partitions.Matches(b.subject.part, replay.LogID{Topic: e.Topic, Part: e.Part}))
+		isOtherLog := e.Topic != 0 && !isOwnLog(replay.LogID{Topic: e.Topic, Part: e.Part})
 		if isOtherLog || slices.Contains(unrelated, e.Node) {
 			continue
 		}
@@ -152,7 +152,8 @@ func (b *timelineBuilder) addLogLines(isUnexplained bool) {
 		for _, e := range b.onsets.NotableEntriesOf(node) {
 			isOtherPartition := part >= 0 && len(e.Parts) > 0 && !slices.Contains(e.Parts, part)
 			isOthersError := e.Change == onset.NoChange && !slices.Contains(b.affected, node)
-			if !isOtherPartition && !isOthersError {
+			isInternalChange := e.IsInternal && e.Change != onset.NoChange && !e.IsOwnError && b.ignoresInternalTopics()
+			if !isOtherPartition && !isOthersError && !isInternalChange {
 				b.add(step{Sighting: e.Sighting, Kind: logKind, change: e.Change})
 			}
 		}
@@ -194,6 +195,9 @@ func (b *timelineBuilder) addUnusualLines(isUnexplained bool) {
 		room = decisiveUnusualLines
 	}
 	for _, e := range b.Logs.Unusual(query) {
+		if b.ignoresInternalTopics() && e.Removal() != serverlog.NoRemoval && e.NamesInternalTopic() {
+			continue
+		}
 		line := step{Sighting: onset.LogSighting(e.Node, e.Line, e.Quote()), Kind: logKind, Relevance: nearby}
 		line.Count = e.Count
 		isSuspect := serverlog.Entry{Line: e.Line}.IsWarning() && slices.Contains(query.Nodes, e.Node) && isUnexplained

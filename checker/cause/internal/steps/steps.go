@@ -126,6 +126,7 @@ func (src *Source) buildTimeline(a *checker.Anomaly, o *onset.Onset, c *judge.Ca
 	b.addDiskWrites()
 	b.addRemovals()
 	b.addNodeEvents()
+	b.addLoggedRemovals()
 	b.addLogLines(c.Name == diagnosis.NotKnown)
 	if o.FirstBad.Seen() {
 		b.addRepeatedError()
