@@ -310,8 +310,9 @@ func (inj *injection) heal(ctx context.Context, undo harness.Undo) error {
 		herr = fmt.Errorf("fault %s on %s was not healed: %w", inj.planned.Fault, joinNodes(inj.nodes), herr)
 	}
 	describeEffect(&op, effect)
-	inj.nemesis.nodes.markHealed(inj.kind, inj.number, inj.nodes)
 	_, err := inj.stage.Record(op)
+	// An injection that waits for these nodes may begin at once, and must follow the heal in the history.
+	inj.nemesis.nodes.markHealed(inj.kind, inj.number, inj.nodes)
 	return errors.Join(herr, err)
 }
 

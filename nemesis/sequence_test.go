@@ -2,6 +2,8 @@ package nemesis_test
 
 import (
 	"context"
+	"io"
+	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -89,6 +91,31 @@ func TestNoSecondNodeIsStoppedWhileTheFirstStaysDown(t *testing.T) {
 		require.True(t, s.Missed)
 		require.Contains(t, s.Err, injections[0].Nodes[0]+" has not reported its state since an earlier fault: too many clients")
 	}
+}
+
+func TestNodeStaysDownUntilItsHealIsRecorded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, err := builtinSet(t).New(harness.Plan{Strikes: []harness.Strike{
+			{ID: 1, Fault: "kill", Nodes: []harness.NodeID{"n2"}, For: 2 * time.Second},
+			{ID: 2, Fault: "kill", Nodes: []harness.NodeID{"n2"}, At: time.Second, For: 10 * time.Second},
+		}})
+		require.NoError(t, err)
+		start := time.Now()
+		rec := histories.NewRecorder(io.Discard, func() time.Duration { return time.Since(start) }).Keep()
+		recordHealsSlowly := func(op histories.Op) (histories.Op, error) {
+			if op.F == histories.Heal {
+				time.Sleep(time.Second)
+			}
+			return rec.Record(op)
+		}
+		require.NoError(t, n.Run(t.Context(), harness.Stage{
+			Cluster: startCluster(t, fakecluster.Options{}, 3), Start: start, Record: recordHealsSlowly, Logger: slog.New(slog.DiscardHandler),
+		}))
+		injections := injectionsOf(rec.History())
+		require.Len(t, injections, 2)
+		require.True(t, injections[1].Felt(), injections[1].Err)
+		require.Greater(t, injections[1].Inject, injections[0].Heal)
+	})
 }
 
 func TestSlowUpgradeSkipsNoStep(t *testing.T) {
