@@ -214,6 +214,27 @@ func TestSurvivorAfterATruncationIsNotOfTheLostTerm(t *testing.T) {
 	}
 }
 
+// Message 2 is sent before the election, and n2 acknowledges it and two more. The one in the middle is missing.
+func TestSendFromBeforeAnElectionExcusesNoLossInTheNewEpoch(t *testing.T) {
+	lossAfter := func(epoch, start int64) judge.AnomalySummary {
+		sc := newLossScenario().observe("n1", 1).ack("n1", 0, 1)
+		first := len(sc.h)
+		sc.kill("n1").ack("n2", 1, 2)
+		request := len(sc.h) - 2
+		sc.h = slices.Concat(sc.h[:first], sc.h[request:request+1], sc.h[first:request], sc.h[request+1:])
+		for i := range sc.h {
+			sc.h[i].Index = int64(i)
+		}
+		sc.ack("n2", 2, 3).kill("n3").ack("n2", 3, 4).observe("n2", epoch)
+		sc.lastObservation().Terms = []histories.TermStart{{Epoch: epoch, Start: start}}
+		return worstLoss(t, sc.finish("n2", 1, 2, 0, 4).judge(contract.UncleanElection))
+	}
+	require.Contains(t, lossAfter(2, 1).Explanation, "no leader change or truncation was observed")
+	reelected := lossAfter(4, 3)
+	require.True(t, reelected.Permitted, reelected.Explanation)
+	require.NotContains(t, reelected.Explanation, "no leader change")
+}
+
 func TestAssumedSettingsPermitNothing(t *testing.T) {
 	sc := afterTwoSends().failover()
 	require.Equal(t, judge.ExitPermitted, sc.judge(contract.Failover, "other").Exit)

@@ -31,6 +31,11 @@ type Epoch struct {
 
 func (e *Epoch) mayBeLedBy(node string) bool { return !e.isKnown || e.Leader == node }
 
+// StartsBy reports whether the epoch is known to have one leader, whose own entries start at or below an offset.
+func (e *Epoch) StartsBy(offset int64) bool {
+	return e.isKnown && e.Leader != "" && e.Start != histories.Unset && e.Start <= offset
+}
+
 // bound is a bound on a node's epoch, from one sample.
 type bound struct{ asked, answered, epoch int64 }
 

@@ -123,6 +123,9 @@ func (pl *partitionLog) findBoundaries() {
 // mayHaveBoundary reports whether the leader may have changed, or lost data, between two survivors.
 func (pl *partitionLog) mayHaveBoundary(a, b *recorded.Send) bool {
 	from, to := min(a.Call, b.Call), max(a.Return, b.Return)
+	if pl.areInOneEpoch(a, b) {
+		return false
+	}
 	if a.Node != b.Node || pl.LeaderChanged(a.Node, from, to) || pl.DamagedBetween(a.Node, from, to) {
 		return true
 	}
@@ -138,6 +141,18 @@ func (pl *partitionLog) mayHaveBoundary(a, b *recorded.Send) bool {
 	n, _ := slices.BinarySearch(pl.unlocatedSendTimes, from)
 	hasUnlocatedSend := n < len(pl.unlocatedSendTimes) && pl.unlocatedSendTimes[n] <= to
 	return hasUnlocatedSend || b.Return-b.Call > maxSameTermGap || to-from > maxSameTermGap && len(pl.run.Txns) > 0
+}
+
+// areInOneEpoch reports whether the first sample after two survivors shows that their node appended both
+// in its current epoch. The times of their sends cannot show that if one began before the election.
+func (pl *partitionLog) areInOneEpoch(a, b *recorded.Send) bool {
+	from := min(a.Call, b.Call)
+	_, next := pl.SamplesAround(from, max(a.Return, b.Return))
+	ackedByLeader := next.Leader != "" && a.Node == next.Leader && b.Node == next.Leader
+	if !ackedByLeader || next.Epoch == nil {
+		return false
+	}
+	return pl.Epochs[*next.Epoch].StartsBy(a.Offset) && !pl.DamagedBetween(a.Node, from, next.Answered)
 }
 
 // detectTruncation looks for a log end below an earlier high watermark.
