@@ -19,8 +19,9 @@ func isNoOp(f string) bool {
 
 // chooseModel returns the model that the options name, or else the only one that fits.
 func chooseModel(h *jepsen.History, opts Options) (model, error) {
-	name := opts.Model
-	if name != "" && !slices.Contains(Names(), name) {
+	name, all := opts.Model, allModels()
+	hasName := func(m model) bool { return m.name == name }
+	if name != "" && !slices.ContainsFunc(all, hasName) {
 		return model{}, unknownModelError(name)
 	}
 	if o, kind := findTransaction(h); o != nil && (name != "multi-register" || kind != registerTxnKind) {
@@ -43,7 +44,7 @@ func chooseModel(h *jepsen.History, opts Options) (model, error) {
 	if opts.Initial != "" && !strings.HasSuffix(name, "register") && !strings.HasSuffix(name, "counter") && name != "bank" {
 		return model{}, fmt.Errorf("the %s model always starts empty: omit --initial", name)
 	}
-	return allModels()[slices.Index(Names(), name)], nil
+	return all[slices.IndexFunc(all, hasName)], nil
 }
 
 func unknownModelError(name string) error {

@@ -217,8 +217,8 @@ func (v *Run) Invocation(index int64) *histories.Op {
 	return v.opAt(int(v.pairs[i].invoke))
 }
 
-// Passes returns how often Ops, WalkOps, Pairs and Walk were called. A pass over a long run is
-// expensive, so tests bound this number.
+// Passes returns how often Ops, WalkOps, Pairs, Walk and WalkByKey were called. A pass over a long
+// run is expensive, so tests bound this number.
 func (v *Run) Passes() int { return int(v.passes.Load()) }
 
 // Len returns the number of ops.

@@ -68,6 +68,34 @@ func TestPackingKeepsEveryField(t *testing.T) {
 	}
 }
 
+func TestWalkByKey(t *testing.T) {
+	b := histtest.New()
+	b.Put(3, 7, 1) // never completes
+	slow := b.Put(1, 7, 2)
+	b.Put(2, 7, 3).Done()
+	b.Put(2, 4, 4).Done()
+	slow.Done()
+	var file []byte
+	for op := range b.History().Ops() {
+		file = append(histories.AppendOp(file, op), '\n')
+	}
+	packed, _, err := ReadPacked(bytes.NewReader(file))
+	require.NoError(t, err)
+	type write struct {
+		key, value int64
+		completed  bool
+	}
+	for _, run := range []*Run{packed, Of(b.History())} {
+		var got []write
+		for key, pairs := range run.WalkByKey() {
+			for _, p := range pairs {
+				got = append(got, write{key, p.Invoke.Value, p.Done != nil && p.Done.Value == p.Invoke.Value})
+			}
+		}
+		require.Equal(t, []write{{4, 4, true}, {7, 3, true}, {7, 2, true}, {7, 1, false}}, got)
+	}
+}
+
 func TestPackedRun(t *testing.T) {
 	h := histtest.Load(4000, 3, 5)
 	var file []byte

@@ -16,6 +16,12 @@ import (
 	"github.com/assay-project/assay/histories"
 )
 
+// comparisonBugs says in which ways a system compares wrongly.
+type comparisonBugs struct {
+	falseMatch    bool // see provesFalseMatch
+	falseMismatch bool // see provesFalseMismatch
+}
+
 // nodeHadExpected reports whether the node of a mismatch had shown the expected value before, with no
 // fault that could take it away. If reads may be stale, only a get shows that: a node may
 // acknowledge a write that it has only forwarded.

@@ -50,6 +50,32 @@ func TestMismatchIsAnObservation(t *testing.T) {
 	}
 }
 
+// Register 1 alone would show a stale read or a lost write. Register 2 is checked after it.
+func TestProvenComparisonBugAppliesToEveryRegister(t *testing.T) {
+	mismatches := afterInitialPut(func(h builder) {
+		h.Get(1, 1).On("n2").Got(1)
+		h.CAS(2, 1, 1, 9).On("n1").Mismatch()
+		h.Put(1, 2, 2).On("n1").Done()
+		h.CAS(2, 2, 2, 8).On("n1").Mismatch()
+		finalRead(h, 1)
+		h.Get(99, 2).Got(2)
+	})
+	require.Equal(t, "nonlinearizable/false-mismatch"+"nonlinearizable/false-mismatch", classesOf(check(t, true, mismatches)))
+
+	matches := afterInitialPut(func(h builder) {
+		h.Put(1, 1, 2).Done()
+		h.CAS(2, 1, 1, 3).Done()
+		h.CAS(2, 2, 77, 4).Done()
+		finalRead(h, 3)
+		h.Get(99, 2).Got(4)
+	})
+	res := check(t, true, matches)
+	require.Len(t, res.Anomalies, 2)
+	for _, a := range res.Anomalies {
+		require.Equal(t, checker.FalseMatch, a.Kind, a.Explanation)
+	}
+}
+
 func TestOnlyADefiniteMismatchCounts(t *testing.T) {
 	const oldText = "not applied: the register has a different value"
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 	"strconv"
 
@@ -155,92 +155,118 @@ func (c linearizabilityChecker) Check(ctx context.Context, h histories.Reader) c
 // checkRegisters finds the anomalies, and counts the operations in Result.Linearizability. It sets
 // the reason there if Porcupine disagrees.
 func (c linearizabilityChecker) checkRegisters(ctx context.Context, run *recorded.Run) checker.Result {
-	res := checker.Result{Verdict: checker.Valid, Figures: make(map[string]float64)}
-	registers, err := c.groupByKey(run, &res)
-	if err != nil {
-		return checker.Result{Reason: err.Error()}
-	}
-	res.Figures["registers"] = float64(len(registers))
-	unread := 0
-	all := slices.SortedFunc(maps.Values(registers), func(a, b *register) int { return cmp.Compare(a.key, b.key) })
-	ignoresExpected := slices.ContainsFunc(all, (*register).provesFalseMatch)
-	for _, r := range all {
-		if ctx.Err() != nil {
-			res.Reason = "the check timed out"
-			break
+	var assumed comparisonBugs
+	for {
+		res, proven := c.checkAssuming(ctx, run, assumed)
+		if proven == assumed {
+			return res
 		}
+		assumed = proven
+	}
+}
+
+// checkAssuming checks one register at a time, so that only its ops are in memory. It stops without a
+// result at a register that proves a bug which was not assumed, because that applies to the earlier ones too.
+func (c linearizabilityChecker) checkAssuming(ctx context.Context, run *recorded.Run, assumed comparisonBugs) (
+	res checker.Result, proven comparisonBugs,
+) {
+	res = checker.Result{Verdict: checker.Valid, Figures: make(map[string]float64)}
+	var secondCheck linear.RegisterSearch
+	registers, unread := 0, 0
+	for r, err := range c.registersOf(run) {
+		if err != nil {
+			return checker.Result{Reason: err.Error()}, assumed
+		}
+		registers++
+		if ctx.Err() != nil {
+			res.Reason = cmp.Or(res.Reason, "the check timed out")
+			continue
+		}
+		if !assumed.falseMatch && r.provesFalseMatch() {
+			return checker.Result{}, comparisonBugs{falseMatch: true} // a false mismatch must be proven again
+		}
+		r.res, r.ignoresExpected = &res, assumed.falseMatch
 		if !r.markFinalRead(run.FaultsOver) {
 			unread++
 		}
-		r.ignoresExpected = ignoresExpected
 		r.markFreshMismatches()
 		for _, a := range r.accesses {
 			r.checkAccess(a)
 		}
 		r.searchLinearization(ctx)
-	}
-	hasFalseMismatch := slices.ContainsFunc(all, (*register).provesFalseMismatch)
-	var secondCheck linear.RegisterSearch
-	for _, r := range all {
-		r.reportMismatches(hasFalseMismatch)
+		if !assumed.falseMismatch && r.provesFalseMismatch() {
+			return checker.Result{}, comparisonBugs{falseMatch: assumed.falseMatch, falseMismatch: true}
+		}
+		r.reportMismatches(assumed.falseMismatch)
 		r.crossCheck(ctx, &secondCheck)
 		res.Anomalies = append(res.Anomalies, r.anomalies...)
 		res.Reason = cmp.Or(res.Linearizability.Reason, r.undecided, res.Reason)
 	}
+	res.Figures["registers"] = float64(registers)
 	if unread > 0 {
-		res.Reason = cmp.Or(res.Reason, fmt.Sprintf("no final read of %d of %d registers", unread, len(registers)))
+		res.Reason = cmp.Or(res.Reason, fmt.Sprintf("no final read of %d of %d registers", unread, registers))
 	}
 	if res.Reason != "" {
 		res.Verdict = checker.Unknown
 	}
-	return res
+	return res, assumed
 }
 
-func (c linearizabilityChecker) groupByKey(run *recorded.Run, res *checker.Result) (map[int64]*register, error) {
-	registers := make(map[int64]*register)
-	var sessions map[int64]int64
-	if c.isSequential {
-		sessions = run.Sessions()
-	}
-	for inv, done := range run.Pairs() {
-		if inv.F == histories.GetLocal {
-			continue
+// registersOf iterates over the registers by key. Each is valid only until the next iteration.
+func (c linearizabilityChecker) registersOf(run *recorded.Run) iter.Seq2[*register, error] {
+	return func(yield func(*register, error) bool) {
+		var sessions map[int64]int64
+		if c.isSequential {
+			sessions = run.Sessions()
 		}
-		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
-			return nil, fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
-				inv.Index, inv.F, inv.Key)
-		}
-		r := registers[inv.Key]
-		if r == nil {
-			r = &register{
-				key:      inv.Key,
-				writes:   make(map[int64]*access),
+		disks := disktrace.Of(run.Whole()).Disks
+		for key, pairs := range run.WalkByKey() {
+			pairs = slices.DeleteFunc(pairs, func(p recorded.Pair) bool { return p.Invoke.F == histories.GetLocal })
+			if len(pairs) == 0 {
+				continue
+			}
+			r := &register{
+				key:      key,
+				writes:   make(map[int64]*access, len(pairs)),
 				storedBy: map[int64]int64{histories.Unset: -1},
 				reported: make(map[int64]bool),
 				faults:   run.Timeline,
-				samples:  run.Events.Observations[inv.Part],
-				disks:    disktrace.Of(run.Whole()).Disks,
+				samples:  run.Events.Observations[pairs[0].Invoke.Part],
+				disks:    disks,
 				mayLose:  c.mayLose,
-				res:      res,
 			}
-			registers[inv.Key] = r
+			if !yield(r, c.addAccesses(r, pairs, sessions)) {
+				return
+			}
 		}
-		a, completed := &access{invoke: inv, done: done, isMismatch: done != nil && done.IsMismatch()}, done != nil
+	}
+}
+
+// addAccesses gives a register its ops, and fails if the workload cannot have produced them.
+func (c linearizabilityChecker) addAccesses(r *register, pairs []recorded.Pair, sessions map[int64]int64) error {
+	accesses := make([]access, len(pairs))
+	r.accesses = make([]*access, len(pairs))
+	for i, p := range pairs {
+		a, inv, done, completed := &accesses[i], p.Invoke, p.Done, p.Done != nil
+		if inv.Key < 1 || !slices.Contains([]string{histories.Get, histories.Put, histories.CAS}, inv.F) {
+			return fmt.Errorf("op %d is a %s of key %d, which the register workload does not support",
+				inv.Index, inv.F, inv.Key)
+		}
+		*a = access{invoke: inv, done: done, isMismatch: completed && done.IsMismatch(), session: sessions[inv.Index]}
 		guaranteed := !a.isRead() || completed && c.requiresLinearizable(inv.Part, inv.Time, done.Time)
 		a.mustBeCurrent, a.exempt = guaranteed || completed && c.includesExempt, !guaranteed
-		a.session = sessions[inv.Index]
 		a.isSequential = c.isSequential && !a.mustBeCurrent && inv.F == histories.Get && a.completedAs(histories.OK)
-		r.accesses = append(r.accesses, a)
+		r.accesses[i] = a
 		if inv.F == histories.Get {
 			continue
 		}
 		if first := r.writes[inv.Value]; first != nil {
-			return nil, fmt.Errorf("value %d was written twice, by op %d and op %d: values must be unique",
+			return fmt.Errorf("value %d was written twice, by op %d and op %d: values must be unique",
 				inv.Value, first.invoke.Index, inv.Index)
 		}
 		r.writes[inv.Value] = a
 	}
-	return registers, nil
+	return nil
 }
 
 // markFinalRead requires the register's last read to be current if it began after faultsOver, the
@@ -432,13 +458,12 @@ func (r *register) report(class checker.Class, value int64, explanation string, 
 // first pass found anomalous.
 func (r *register) searchLinearization(ctx context.Context) {
 	var ops, mismatches []*access
-	byCall := make(map[int]*access)
 	for _, a := range r.accesses {
 		_, provesValue := a.valueAfter()
 		mayHaveWritten := a.invoke.F != histories.Get && !a.completedAs(histories.Fail)
 		switch {
 		case provesValue || mayHaveWritten:
-			ops, byCall[int(a.invoke.Index)] = append(ops, a), a
+			ops = append(ops, a)
 		case a.isMismatch && a.mustBeCurrent:
 			mismatches = append(mismatches, a)
 		}
@@ -452,7 +477,8 @@ func (r *register) searchLinearization(ctx context.Context) {
 	for _, anomaly := range anomalies {
 		var witnesses []*access
 		for _, op := range anomaly.Witnesses {
-			witnesses = append(witnesses, byCall[op.Call])
+			i := slices.IndexFunc(ops, func(a *access) bool { return int(a.invoke.Index) == op.Call })
+			witnesses = append(witnesses, ops[i])
 		}
 		r.report(checker.Nonlinearizable, histories.Unset,
 			fmt.Sprintf("register %d: %s", r.key, anomaly.Explanation), witnesses...)
@@ -465,7 +491,7 @@ func (r *register) search(ctx context.Context, ops []*access) []models.Anomaly {
 	if len(ops) == 0 {
 		return nil
 	}
-	var h jepsen.History
+	h := jepsen.History{Ops: make([]jepsen.Op, 0, len(ops))}
 	for _, a := range ops {
 		h.Ops = append(h.Ops, a.toModelOp())
 	}

@@ -19,10 +19,7 @@ var _ checker.Drawer = linearizabilityChecker{}
 // crossCheck compares the register's anomalies with Porcupine's result, and counts the operations
 // that Porcupine decided. It leaves out the reads that may be stale, unless they are anomalies even so.
 func (r *register) crossCheck(ctx context.Context, search *linear.RegisterSearch) {
-	if ctx.Err() != nil { // the register may not have had its first check
-		return
-	}
-	var ops []linear.RegisterOp
+	ops := make([]linear.RegisterOp, 0, len(r.accesses))
 	var checked int64
 	for _, a := range r.accesses {
 		isReported := func(anomaly checker.Anomaly) bool { return anomaly.Response == a.done.Index }

@@ -53,7 +53,7 @@ func (w *Workload) replicaReads(c harness.Cluster, keys []int64, finals map[int6
 }
 
 // replicaCheck has the ops with which replicas are compared. Its gets are the successful ones
-// after the faults, in order.
+// after the faults, in order. It has only the values that those gets or a replica returned.
 type replicaCheck struct {
 	writes   map[int64]*access    // by value
 	storedBy map[int64]int64      // value -> history index of the first completion that shows it
@@ -95,26 +95,43 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 		writes: make(map[int64]*access), storedBy: map[int64]int64{histories.Unset: -1},
 		gets: make(map[int64][]*access), local: make(map[string][]*access), lost: make(map[int64][]int64), mayLose: mayLose,
 	}
-	for inv, done := range run.Pairs() {
-		a := &access{invoke: inv, done: done}
-		switch inv.F {
-		case histories.GetLocal:
-			c.local[inv.Node] = append(c.local[inv.Node], a)
+	isCompared := make(map[int64]bool) // by value
+	for inv, done := range run.Walk() {
+		isOK := done != nil && done.Type == histories.OK
+		switch {
+		case inv.F == histories.GetLocal:
+			c.local[inv.Node] = append(c.local[inv.Node], copyAccess(inv, done))
+		case inv.F == histories.Get && inv.Index > run.FaultsOver && isOK:
+			c.gets[inv.Key] = append(c.gets[inv.Key], copyAccess(inv, done))
+		default:
 			continue
-		case histories.Put, histories.CAS:
-			c.writes[inv.Value] = a
 		}
-		if !a.completedAs(histories.OK) {
+		if isOK {
+			isCompared[done.Value] = true
+		}
+	}
+	for inv, done := range run.Walk() {
+		if isWrite := inv.F == histories.Put || inv.F == histories.CAS; isWrite && isCompared[inv.Value] {
+			c.writes[inv.Value] = copyAccess(inv, done)
+		}
+		showsValue := inv.F != histories.GetLocal && done != nil && done.Type == histories.OK
+		if !showsValue || !isCompared[done.Value] {
 			continue
 		}
 		if _, isKnown := c.storedBy[done.Value]; !isKnown {
 			c.storedBy[done.Value] = done.Index
 		}
-		if inv.F == histories.Get && inv.Index > run.FaultsOver {
-			c.gets[inv.Key] = append(c.gets[inv.Key], a)
-		}
 	}
 	return c
+}
+
+// copyAccess retains an operation of recorded.Run.Walk.
+func copyAccess(inv, done *histories.Op) *access {
+	a := &access{invoke: new(*inv)}
+	if done != nil {
+		a.done = new(*done)
+	}
+	return a
 }
 
 // compare returns the divergences of a replica, or else why it may have one.

@@ -35,7 +35,10 @@ type writeIndex struct {
 
 // collectWrites returns the writes to logs, queues and registers.
 func collectWrites(run *recorded.Run) []write {
-	index := writeIndex{all: make([]write, 0, len(run.Sends))}
+	// Growing the slice would take several times its size. The extra slot is for histories.Unset.
+	count := len(run.Sends) + run.Invoked(histories.Enqueue) + run.Invoked(histories.Put) +
+		run.Invoked(histories.Tombstone) + run.Invoked(histories.CAS)
+	index := writeIndex{all: make([]write, 0, count+1)}
 	for invoke, done := range run.Walk() {
 		switch invoke.F {
 		case histories.Send, histories.Enqueue, histories.Put, histories.Tombstone, histories.CAS:
