@@ -63,7 +63,7 @@ var (
 		Condition: "any guarantee: the environment reports that it may have destroyed durable data, as when it cannot " +
 			"intercept `syncfs`. Only a node that lost power may stay down",
 		Reason:      "the environment may have destroyed data that the system had synced",
-		Source:      "docs/environments.md",
+		Source:      "internal/nodes/powerfs/README.md",
 		Unspecified: true,
 	}
 )
