@@ -15,6 +15,7 @@ import (
 
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/cluster/testcluster"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // clusterRequest is a subcommand of `assay cluster`. The placeholders in its usage line, such as
@@ -143,6 +144,8 @@ func (a *app) clusterRequestCommand(f *clusterFlags, c clusterRequest) *cobra.Co
 		},
 	}
 	if example.API != "" {
+		command.Long += fmt.Sprintf("\n\n--on takes a topic or a partition for %s. It takes only a topic for %s.",
+			text.And(strings.Fields(testcluster.PartitionAPIs)), text.And(strings.Fields(testcluster.TopicAPIs)))
 		command.Flags().StringVar(&on, "on", "", "affect only this `TOPIC[/PARTITION]`; \"on\" in the socket request")
 	}
 	if example.Do == "processed" {

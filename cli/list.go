@@ -337,7 +337,7 @@ func (a *app) listFaults(c experiment.Catalog, flags *listFlags) error {
 				suffixes = append(suffixes, "@"+string(m))
 			}
 		}
-		fmt.Fprintf(a.stdout, "%-10s  %-9s  %s\n", f.Name, timingName(f.Kind), strings.Join(f.Envs, ","))
+		fmt.Fprintf(a.stdout, "%-10s  %-9s  %s\n", f.Name, timingName(f.Kind), cmp.Or(strings.Join(f.Envs, ","), "not on this target"))
 		a.printIndented(f.Doc)
 		if len(suffixes) > 0 {
 			a.printIndented(strings.Join(suffixes, " "))

@@ -67,6 +67,7 @@ func TestListFiltersByTarget(t *testing.T) {
 		{"list options --env linux", "disk=", "far.flush"},
 		{"list options --env sim", "batch=", "disk="},
 		{"list faults --target far", "kill", "transfer"},
+		{"list faults --all", "trim        one-shot   not on this target", "one-shot   \n"},
 		{"list modes --target moon", `unknown target "moon"`, "master-slave"},
 		{"list options --target far --mode isr", `unknown mode "isr" (want far-mode)`, "flush"},
 		{"run --target far --env sim", "cannot run in a simulation", "seed"},
@@ -99,4 +100,11 @@ func TestListHidesAdvancedEntries(t *testing.T) {
 	requireFits80Columns(t, short)
 	require.Less(t, strings.Count(short, "\n"), 24, "the overview must fit on one screen")
 	require.Subset(t, strings.Fields(strings.ReplaceAll(short, ",", "")), slices.Concat(basicNames("faults"), basicNames("options"), basicNames("plans")))
+}
+
+func TestHelpListsTheAPIsThatATopicCanLimit(t *testing.T) {
+	var out bytes.Buffer
+	newAppWithContainerTargets(&out).executeWithRecovery(t.Context(), []string{"cluster", "fail", "--help"})
+	require.Contains(t, out.String(), "OffsetForLeaderEpoch")
+	require.Contains(t, out.String(), "CreatePartitions")
 }

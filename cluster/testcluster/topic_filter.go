@@ -18,6 +18,14 @@ import (
 
 const anyPartition = -1
 
+// The APIs that Answer.On applies to, separated by spaces.
+const (
+	// PartitionAPIs can be limited to a topic or a partition.
+	PartitionAPIs = "Produce Fetch Metadata ListOffsets OffsetCommit OffsetFetch OffsetForLeaderEpoch DeleteRecords"
+	// TopicAPIs can be limited only to a topic.
+	TopicAPIs = "CreateTopics CreatePartitions DeleteTopics"
+)
+
 // topicFilter selects the topic or partition that an injected response affects. The zero value
 // matches everything.
 type topicFilter struct {
@@ -37,9 +45,9 @@ func (c *Cluster) parseTopicFilter(a *Answer) (topicFilter, error) {
 		return topicFilter{}, fmt.Errorf("invalid target %q (want TOPIC or TOPIC/PARTITION, such as orders/0)", a.On)
 	}
 	f := topicFilter{topic: topic, partition: int32(partition), topicName: c.ledger.lookupTopicName}
-	apis := strings.Fields("Produce Fetch Metadata ListOffsets OffsetCommit OffsetFetch OffsetForLeaderEpoch DeleteRecords")
+	apis := strings.Fields(PartitionAPIs)
 	if !hasPartition {
-		f.partition, apis = anyPartition, append(apis, "CreateTopics", "CreatePartitions", "DeleteTopics")
+		f.partition, apis = anyPartition, append(apis, strings.Fields(TopicAPIs)...)
 	}
 	switch {
 	case !slices.Contains(apis, a.API):
