@@ -250,6 +250,9 @@ func (r *Result) Text() string {
 		linef("  %s", filepath.Join(r.Out, g.Report))
 	}
 	linef("")
+	if unmatched := r.describeUnmatchedIDs(); unmatched != "" {
+		linef("%s", unmatched)
+	}
 	for _, p := range r.Problems {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), text.Shorten(p.Why, 300))
 	}
@@ -275,7 +278,7 @@ func (r *Result) fields() []report.Setting {
 	distinct := func(all []string) string {
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), ", ")
 	}
-	notes := slices.Concat(r.recommendedNotes(), r.List.UntestedParts, []string{r.List.Warning, r.describeUnmatchedIDs()})
+	notes := slices.Concat(r.recommendedNotes(), r.List.UntestedParts, []string{r.List.Warning})
 	return []report.Setting{
 		{Name: "System", Value: report.SystemText(r.systemName(), distinct(modes), "", r.Env)},
 		{Name: "Guarantee", Value: r.describeGuarantees()},
