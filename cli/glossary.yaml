@@ -375,8 +375,8 @@
         - The analysis ran out of time. It gets what the checkers left of --check-timeout, but at least 5 s
           unless that flag is lower.
         - A canary saw the anomalies in a window other than the one that its report shows.
-        - The saved verdict has no incidents, and checking the run again fails or gives different rulings. The
-          stored verdict and counts then stay.
+        - The stored verdict has no incidents, and the run cannot be checked again. The stored verdict and
+          counts then stay.
 - title: Replication
   terms:
     - names: [auxiliary node]

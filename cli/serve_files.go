@@ -6,18 +6,14 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"slices"
 
-	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/cli/internal/service"
-	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // Limits on the search for runs.
@@ -69,9 +65,10 @@ func (r runFiles) recordedName(name string) string {
 }
 
 func (r runFiles) isRun() bool {
-	return r.has(histories.VerdictFile) || r.has(histories.ManifestFile) || r.has(service.ResultFile) ||
-		r.has(r.recordedName(histories.HistoryFile))
+	return r.has(histories.VerdictFile) || r.has(histories.ManifestFile) || r.has(service.ResultFile) || r.hasHistory()
 }
+
+func (r runFiles) hasHistory() bool { return r.has(r.recordedName(histories.HistoryFile)) }
 
 // fileVersion is a cache key that changes when a file is modified.
 type fileVersion struct {
@@ -88,23 +85,26 @@ func (r runFiles) version(name string) fileVersion {
 	return v
 }
 
-// isSelfContained reports whether the run and its server logs can be read by their paths: no
-// symlink leads out of the root, and there is no special file.
-func (r runFiles) isSelfContained() bool {
-	for _, dir := range []string{".", histories.NodesDir} {
-		entries, err := fs.ReadDir(r, dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return false
-		}
-		for _, e := range entries {
-			f, err := r.Open(path.Join(dir, e.Name()))
-			if err != nil {
-				return false
-			}
-			_ = f.Close() // nothing was written
-		}
+// runVersion is a cache key that changes while a run is in progress, and when it gets its verdict.
+type runVersion struct{ history, manifest, verdict, serviceResult fileVersion }
+
+func (r runFiles) runVersion() runVersion {
+	return runVersion{
+		r.version(r.recordedName(histories.HistoryFile)), r.version(histories.ManifestFile),
+		r.version(histories.VerdictFile), r.version(service.ResultFile),
 	}
-	return true
+}
+
+// isSelfContained reports whether the run's files can be read by their paths: no symlink leads out of
+// the root or to a directory, and there is no special file.
+func (r runFiles) isSelfContained() bool {
+	err := fs.WalkDir(r, ".", func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() && !r.has(name) {
+			return fs.ErrInvalid
+		}
+		return err
+	})
+	return err == nil
 }
 
 func (r runFiles) readJSON(name string, v any) error {
@@ -116,65 +116,35 @@ func (r runFiles) readJSON(name string, v any) error {
 	return json.NewDecoder(f).Decode(v)
 }
 
-// readRecords reads the history and, if the run has them, the nodes' events.
-func (r runFiles) readRecords() (*recorded.Run, error) {
-	history, err := r.Open(r.recordedName(histories.HistoryFile))
-	if err != nil {
-		return nil, err
-	}
-	defer history.Close()
-	run, _, err := recorded.ReadPacked(history)
-	if err != nil {
-		return nil, err
-	}
-	events, _, err := experiment.OpenEvidence(r, histories.EventsFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return run, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer events.Close()
-	log, err := recorded.ReadNodeLog(events)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", histories.EventsFile, err)
-	}
-	return run.WithNodeLog(log), nil
+// foundRuns is what a served directory has.
+type foundRuns struct {
+	runs      []runFiles // in descending order of their names, most of which begin with a time
+	hunts     []string   // their directories
+	isPartial bool       // the search reached a limit
 }
 
-// readDiskTrace returns the trace of the run's disks, or one that says why there is none.
-func (r runFiles) readDiskTrace() *disktrace.Trace {
-	f, _, err := experiment.OpenEvidence(r, disktrace.FileName)
-	if errors.Is(err, fs.ErrNotExist) {
-		return disktrace.Unavailable("the run has no " + disktrace.FileName)
-	}
-	if err != nil {
-		return disktrace.Unavailable(err.Error())
-	}
-	defer f.Close()
-	return disktrace.Read(f)
-}
-
-// findRuns returns the runs below root, newest first, and whether the search stayed within its
-// limits. It searches neither inside a run nor behind a symlink, which could form a cycle.
-func findRuns(root *os.Root) (runs []runFiles, complete bool, err error) {
-	complete = true
+// findRuns returns the runs and hunts below root. It searches neither inside a run nor behind a symlink,
+// which could form a cycle.
+func findRuns(root *os.Root) (found foundRuns, err error) {
 	level, searched := []string{"."}, 0
 	for depth := 1; len(level) > 0; depth++ {
 		var next []string
 		for _, dir := range level {
 			entries, err := fs.ReadDir(root.FS(), dir)
 			if err != nil && dir == "." { // an unreadable subdirectory is skipped
-				return nil, false, err
+				return found, err
+			}
+			if (runFiles{root, dir}).isHunt() {
+				found.hunts = append(found.hunts, dir)
 			}
 			for _, e := range entries {
 				switch files := (runFiles{root, path.Join(dir, e.Name())}); {
 				case e.Type().IsRegular():
 				case files.isRun():
-					runs = append(runs, files)
+					found.runs = append(found.runs, files)
 				case !e.IsDir():
 				case depth == maxRunDepth || searched == maxSearchedDirs:
-					complete = false
+					found.isPartial = true
 				default:
 					next = append(next, files.dir)
 					searched++
@@ -183,8 +153,8 @@ func findRuns(root *os.Root) (runs []runFiles, complete bool, err error) {
 		}
 		level = next
 	}
-	slices.SortFunc(runs, func(a, b runFiles) int { // a run's name begins with its time
+	slices.SortFunc(found.runs, func(a, b runFiles) int {
 		return cmp.Or(cmp.Compare(path.Base(b.dir), path.Base(a.dir)), cmp.Compare(b.dir, a.dir))
 	})
-	return runs, complete, nil
+	return found, nil
 }

@@ -10,115 +10,71 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"path/filepath"
 	"strconv"
 
-	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/records/disktrace"
 	"github.com/assay-project/assay/report"
-	"github.com/assay-project/assay/report/topology"
 )
 
 // maxServedEntries limits the entries of one window.
 const maxServedEntries = 30_000
 
-// loadedRun is a run whose history is in memory.
-type loadedRun struct {
-	version   fileVersion // of the history
-	run       *recorded.Run
+// openedRun is a run whose history is in memory.
+type openedRun struct {
+	*experiment.Result
+	version   runVersion
 	recording *report.Recording
 }
 
 func (s *runSite) filesOf(r *http.Request) runFiles { return runFiles{s.root, r.PathValue("run")} }
 
-func (s *runSite) load(files runFiles) (*loadedRun, error) {
-	current := files.version(files.recordedName(histories.HistoryFile))
-	s.loadedMu.Lock()
-	defer s.loadedMu.Unlock()
-	if s.loaded == nil || s.loaded.version != current {
-		s.loaded = nil
-		run, err := files.readRecords()
-		if err != nil {
-			return nil, fmt.Errorf("reading the history: %w", err)
-		}
-		disktrace.Attach(run, files.readDiskTrace())
-		s.loaded = &loadedRun{current, run, report.NewRecording(nil, run, files)}
+// open opens a run as `assay show` does. That reads files by their paths, so they must all be within
+// the served directory.
+func (s *runSite) open(ctx context.Context, files runFiles) (*openedRun, error) {
+	current := files.runVersion()
+	s.openedMu.Lock()
+	defer s.openedMu.Unlock()
+	if s.opened != nil && s.opened.version == current {
+		return s.opened, nil
 	}
-	return s.loaded, nil
+	if !files.hasHistory() {
+		return nil, errors.New("it has no history")
+	}
+	if !files.isSelfContained() {
+		return nil, errors.New("it has a special file, or a symlink out of the served directory")
+	}
+	s.opened = nil
+	res, err := s.catalog.Open(ctx, filepath.Join(s.root.Name(), files.dir), experiment.JudgeOptions{})
+	if err = cmp.Or(err, ctx.Err()); err != nil { // a canceled check has no verdict
+		return nil, err
+	}
+	s.opened = &openedRun{res, current, report.NewRecording(nil, res.Recorded(), files)}
+	return s.opened, nil
 }
 
-// handleReport responds with the saved report. It renders a new one instead if the saved one is
-// missing or older than this program, or if the query asks for the details of an incident.
+// handleReport renders a run's report. It sends the saved one only if the run cannot be opened, such
+// as a service test, or a run that ended before it recorded anything.
 func (s *runSite) handleReport(w http.ResponseWriter, r *http.Request) {
 	files := s.filesOf(r)
 	incident, _ := strconv.Atoi(r.URL.Query().Get("incident")) // an invalid number selects none
 	var page bytes.Buffer
-	savedErr := copySavedReport(&page, files)
-	if savedErr != nil || incident > 0 || !report.IsCurrent(bytes.NewReader(page.Bytes())) {
-		var fresh bytes.Buffer
-		switch err := s.renderReport(r.Context(), &fresh, files, incident); {
-		case err == nil:
-			page = fresh
-		case savedErr != nil:
-			http.Error(w, fmt.Sprintf("run %q has no report, and none can be rendered: %v", files.dir, err), http.StatusNotFound)
-			return
-		}
+	opened, err := s.open(r.Context(), files)
+	if err == nil {
+		err = opened.WriteHTML(&page, report.Figures{Files: files, Incident: incident, Links: linksBack(files)})
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = page.WriteTo(w) // fails only if the client has disconnected
-}
-
-func copySavedReport(w io.Writer, files runFiles) error {
-	f, err := files.Open(histories.ReportFile)
-	if err != nil {
-		return err
+	switch {
+	case err == nil:
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		_, _ = page.WriteTo(w) // fails only if the client has disconnected
+	case files.has(histories.ReportFile):
+		sendFile(w, r, files, histories.ReportFile)
+	default:
+		http.Error(w, fmt.Sprintf("run %q has no report, and none can be rendered: %v", files.dir, err), http.StatusNotFound)
 	}
-	defer f.Close()
-	_, err = io.Copy(w, f)
-	return err
-}
-
-// readVerdict returns a run's stored verdict. An older one gets its incidents from a new check, as
-// in `assay show`. That check reads files by their paths, so it is skipped unless they all stay
-// within the served directory; the report then shows the stored causes.
-func (s *runSite) readVerdict(ctx context.Context, files runFiles) (*report.Document, error) {
-	current := files.version(histories.VerdictFile)
-	s.verdictMu.Lock()
-	defer s.verdictMu.Unlock()
-	if s.verdict != nil && s.verdictVersion == current {
-		return s.verdict, nil
-	}
-	d := new(report.Document)
-	err := files.readJSON(histories.VerdictFile, d)
-	lacksIncidents := len(d.Summary.Incidents) == 0 && len(d.Summary.Anomalies) > 0
-	if err == nil && lacksIncidents && files.isSelfContained() {
-		d, err = s.catalog.ReadVerdict(ctx, filepath.Join(s.root.Name(), files.dir), experiment.JudgeOptions{})
-	} else {
-		d.Upgrade()
-	}
-	if err = cmp.Or(err, ctx.Err()); err != nil {
-		return nil, fmt.Errorf("reading the verdict: %w", err)
-	}
-	d.Program = s.catalog.Program
-	s.verdict, s.verdictVersion = d, current
-	return d, nil
-}
-
-func (s *runSite) renderReport(ctx context.Context, w io.Writer, files runFiles, incident int) error {
-	d, err := s.readVerdict(ctx, files)
-	if err != nil {
-		return err
-	}
-	loaded, err := s.load(files)
-	if err != nil {
-		return err
-	}
-	return report.HTML(w, d, loaded.run, report.Figures{Topology: topology.Of(loaded.run), Files: files, Incident: incident})
 }
 
 // handleWindow responds with a report.Window.
@@ -128,12 +84,12 @@ func (s *runSite) handleWindow(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	loaded, err := s.load(s.filesOf(r))
+	opened, err := s.open(r.Context(), s.filesOf(r))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusNotFound)
 		return
 	}
-	windows, err := loaded.recording.Windows(r.Context(), query)
+	windows, err := opened.recording.Windows(r.Context(), query)
 	if err != nil {
 		return // the client has disconnected
 	}
@@ -173,9 +129,9 @@ func (s *runSite) handleMessage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var b bytes.Buffer
-	loaded, err := s.load(s.filesOf(r))
+	opened, err := s.open(r.Context(), s.filesOf(r))
 	if err == nil {
-		err = report.MessageJSON(&b, loaded.run, value)
+		err = report.MessageJSON(&b, opened.Recorded(), value)
 	}
 	switch {
 	case errors.Is(err, report.ErrNoMessage):

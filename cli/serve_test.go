@@ -5,6 +5,8 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"errors"
+	"html"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,10 +32,11 @@ func TestServedPages(t *testing.T) {
 	}
 	history, err := os.ReadFile("../report/testdata/topology-isr/history.jsonl")
 	require.NoError(t, err)
-	writeFile("runs/a b/verdict.json", `{"findings":[],"summary":{"verdict":"permitted","causes":[{"text":"<gone>"}]}}`)
+	writeFile("runs/a b/verdict.json", `{"findings":[],"summary":{"verdict":"permitted","ops":{"ok":1000000},"causes":[{"text":"<gone>"}]}}`)
 	writeFile("runs/a b/report.html", "the report")
 	writeFile("runs/a b/history.jsonl", string(history))
-	writeFile("runs/running/manifest.json", "{}")
+	writeFile("runs/a b/manifest.json", `{"format":4,"start":"2020-01-02T03:04:05Z"}`)
+	writeFile("runs/running/manifest.json", `{"start":"2021-01-01T00:00:00Z"}`)
 	writeFile("runs/torn/verdict.json", `{"summary":{`)
 	writeFile("runs/other/notes.txt", "")
 	writeFile("private/report.html", "secret")
@@ -52,7 +56,7 @@ func TestServedPages(t *testing.T) {
 		return w.Body.String()
 	}
 	const baseURL = "http://127.0.0.1:8080"
-	require.Regexp(t, `3 of 3 runs.*verdict.json cannot be read.*no verdict.*<a href="runs/a%20b/">&lt;gone&gt;</a>`, request("GET", baseURL+"/", http.StatusOK))
+	require.Regexp(t, `3 of 3 runs.*verdict.json cannot be read.*no verdict.*<a href="runs/a%20b/">&lt;gone&gt;</a>.*2020-01-02 03:04:05 UTC`, request("GET", baseURL+"/", http.StatusOK))
 	writeFile("runs/torn/verdict.json", `{"summary":{"verdict":"error","error":"repaired"}}`)
 	require.Contains(t, request("GET", "http://localhost/", http.StatusOK), "repaired (no report)", "a verdict that changed is read again")
 	require.Contains(t, request("GET", baseURL+"/runs/a%20b/", http.StatusOK), `id="window"`, "an older report is rendered again")
@@ -62,6 +66,7 @@ func TestServedPages(t *testing.T) {
 	for _, path := range []string{"link/", "running/", "..%2Fprivate/", "%2E%2E/", "a%20b/verdict.json", "running/messages/1"} {
 		request("GET", baseURL+"/runs/"+path, http.StatusNotFound)
 	}
+	request("GET", baseURL+"/a%20b/verdict.json", http.StatusNotFound)
 	request("POST", baseURL+"/runs/a%20b/", http.StatusMethodNotAllowed)
 	for _, host := range []string{"example.test", "localhost.example.test:8080"} {
 		request("GET", "http://"+host+"/", http.StatusForbidden)
@@ -105,6 +110,9 @@ func TestServesNestedRunsAndTheirWindows(t *testing.T) {
 	}
 	const runURL = "/runs/hunt%2Fproblems%2F2/"
 	require.Regexp(t, `2 of 2 runs.*href="`+runURL[1:]+`"`, get("/", http.StatusOK))
+	require.Contains(t, get(runURL, http.StatusNotFound), "a symlink out of the served directory")
+	get(runURL+"window?from=0&to=2000", http.StatusNotFound)
+	require.NoError(t, os.Remove(filepath.Join(dir, run, "nodes/n2.log")))
 	require.Contains(t, get(runURL, http.StatusOK), `id="window"`, "a run without a report gets one")
 
 	var window report.Window
@@ -144,43 +152,70 @@ func TestServeNeedsItsToken(t *testing.T) {
 	}
 }
 
-func TestServesOlderRunWithIncidents(t *testing.T) {
+func TestServesTheCurrentVerdictOfEveryRun(t *testing.T) {
 	store := t.TempDir()
-	got := runCLI(t, strings.Fields("run --mode dledger --time 20s --rate 20 --seed 1 --set flush=async --plan one-power-loss --store "+store)...)
-	require.Equal(t, 4, got.code, got.stderr)
-	runs, err := histories.NewStore(store).List()
-	require.NoError(t, err)
-	run := runs[0]
+	s := runJSON(t, strings.Fields("--mode dledger --time 20s --rate 20 --seed 1 --set flush=async --plan one-power-loss --store "+store)...)
+	require.Equal(t, "permitted", s.Verdict)
+	older, d := copyAsOlderRun(t, s.Run, filepath.Join(store, "older"))
+	d.Summary.Verdict, d.Summary.Incidents[0].Cause.Text = "unknown", "An outdated cause."
+	require.NoError(t, older.WriteJSON(histories.VerdictFile, &d))
+	killed, _ := copyAsOlderRun(t, s.Run, filepath.Join(store, "killed"))
+	require.NoError(t, errors.Join(os.Remove(killed.Path(histories.VerdictFile)), os.Remove(killed.ReportPath())))
 	root, err := os.OpenRoot(store)
 	require.NoError(t, err)
 	defer root.Close()
-	get := func() string {
+	site := newRunSite(root, experiment.Standard())
+	get := func(path string) string {
 		w := httptest.NewRecorder()
-		url := "http://127.0.0.1/runs/" + filepath.Base(run.Dir()) + "/"
-		newRunSite(root, experiment.Standard()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, url, nil))
-		require.Equal(t, http.StatusOK, w.Code)
+		site.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1"+path, nil))
+		require.Equal(t, http.StatusOK, w.Code, path)
 		return w.Body.String()
 	}
-	saved, err := os.ReadFile(run.ReportPath())
-	require.NoError(t, err)
-	require.NoError(t, run.WriteFile(histories.ReportFile, append(saved, "saved"...)))
-	require.True(t, strings.HasSuffix(get(), "saved"), "a current report is served as it is")
+	cause := html.EscapeString(s.Incidents[0].Cause.Text)
 
-	var d report.Document
-	require.NoError(t, run.ReadJSON(histories.VerdictFile, &d))
-	d.Summary.Incidents = nil
-	for i := range d.Findings {
-		d.Findings[i].Incident = 0
+	site.listCheckTime = 0
+	require.Equal(t, 2, strings.Count(get("/"), "has not checked the run yet"), "this build's own run needs no check")
+	site.listCheckTime = time.Hour
+	list := get("/")
+	require.Equal(t, 3, strings.Count(list, `<li class="permitted">`))
+	require.Equal(t, 3, strings.Count(list, cause+"</a>"))
+	require.NotContains(t, list, "has not checked the run yet")
+	for _, name := range []string{filepath.Base(s.Run), "older", "killed"} {
+		page := get("/runs/" + name + "/")
+		require.True(t, strings.Contains(page, `<header class="permitted">`) && strings.Contains(page, "<h1>"+cause), name)
+		require.Equal(t, name == "older", strings.Contains(page, "The stored verdict is UNKNOWN"), name)
 	}
-	require.NoError(t, run.WriteJSON(histories.VerdictFile, &d))
-	require.NoError(t, run.WriteFile(histories.ReportFile, []byte("an older report")))
-	const withRuling, withoutRuling = `class="incident allowed"`, `class="incident "`
-	require.True(t, strings.Contains(get(), withRuling))
+}
 
-	outside := filepath.Join(t.TempDir(), "n9.log")
-	require.NoError(t, os.WriteFile(outside, nil, 0o644))
-	require.NoError(t, os.Symlink(outside, run.NodeLog("n9")))
-	require.True(t, strings.Contains(get(), withoutRuling), "a run that links to outside files must not be checked by its path")
+func TestServesTheLinkedFilesOfAHunt(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(filepath.Join(dir, "a hunt/id/run"), os.DirFS("../report/testdata/topology-isr")))
+	for _, name := range []string{"hunt.json", "index.html", "id/report.html", "id/report.md", "id/plan.yaml", "id/other", "../index.html"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "a hunt", name), []byte("file "+name), 0o600))
+	}
+	root, err := os.OpenRoot(dir)
+	require.NoError(t, err)
+	defer root.Close()
+	server := httptest.NewServer(requireToken("TOKEN", newRunSite(root, experiment.Standard())))
+	defer server.Close()
+	for path, want := range map[string]string{
+		"":                              `href="a%20hunt/index.html"`,
+		"a%20hunt/index.html":           "file index.html",
+		"a%20hunt/id/report.html":       "file id/report.html",
+		"a%20hunt/id/report.md":         "file id/report.md",
+		"a%20hunt/id/plan.yaml":         "file id/plan.yaml",
+		"a%20hunt/id/run/report.html":   `href="../../a%20hunt/index.html"`,
+		"a%20hunt/id/run/history.jsonl": "404 page not found",
+		"a%20hunt/id/other":             "404 page not found",
+		"a%20hunt/hunt.json":            "404 page not found",
+		"index.html":                    "404 page not found",
+	} {
+		resp, err := server.Client().Get(server.URL + "/TOKEN/" + path) //nolint:noctx // a local server
+		require.NoError(t, err)
+		body, err := io.ReadAll(resp.Body)
+		require.NoError(t, errors.Join(err, resp.Body.Close()))
+		require.True(t, strings.Contains(string(body), want), path)
+	}
 }
 
 func TestServeRejectsBadArguments(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/assay-project/assay/checker"
 	"github.com/assay-project/assay/cli/internal/service"
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/experiment/findings"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
 
@@ -164,8 +164,8 @@ func runsBelow(dir string) (paths []string, err error) {
 		return nil, err
 	}
 	defer root.Close()
-	runs, _, err := findRuns(root)
-	for _, run := range slices.Backward(runs) {
+	found, err := findRuns(root)
+	for _, run := range slices.Backward(found.runs) {
 		paths = append(paths, filepath.Join(dir, run.dir))
 	}
 	return paths, err
@@ -188,23 +188,27 @@ func startOfRun(path string) (start time.Time, isRun bool) {
 	return info.ModTime(), true
 }
 
-// readRecording reads a run. Unreadable node events cause only a warning.
-func (a *app) readRecording(path string, d *report.Document) (*report.Recording, error) {
-	recording, err := experiment.ReadRecording(path, d)
-	if recording == nil {
-		return nil, err
+// openRun opens a run for a view, and prints its note.
+func (a *app) openRun(ctx context.Context, path string, assume map[string]string, asJSON bool) (*experiment.Result, error) {
+	res, err := a.catalog.Open(ctx, path, experiment.JudgeOptions{Assume: assume})
+	if err == nil && res.Note != "" {
+		fmt.Fprintln(a.infoWriter(asJSON), text.Printable(res.Note))
 	}
-	if err != nil {
-		fmt.Fprintf(a.stderr, "warning: the nodes' events are omitted: %s\n", oneLine(err))
-	}
-	if d != nil {
-		recording.KnownLines = findings.LogTexts(d.Summary.Target)
-	}
-	return recording, nil
+	return res, err
+}
+
+func recordingOf(res *experiment.Result) *report.Recording {
+	recording := report.NewRecording(&res.Document, res.Recorded(), res.Files())
+	recording.KnownLines = findings.LogTexts(res.Summary.Target)
+	return recording
 }
 
 func (a *app) showMessage(ctx context.Context, path string, f *showFlags, assume map[string]string) error {
-	trace, err := a.catalog.ReadMessage(ctx, path, f.message, experiment.JudgeOptions{Assume: assume})
+	res, err := a.openRun(ctx, path, assume, f.json)
+	if err != nil {
+		return err
+	}
+	trace, err := a.catalog.TraceMessage(ctx, res, f.message)
 	if trace == nil {
 		return err
 	}
@@ -214,24 +218,16 @@ func (a *app) showMessage(ctx context.Context, path string, f *showFlags, assume
 	return a.printResult(f.json, trace.View(), 0, func() error { return trace.Text(a.stdout, a.term) })
 }
 
-// showRun prints the details of a run with its stored verdict. A run without one is checked first.
+// showRun prints the details of a run.
 func (a *app) showRun(ctx context.Context, path string, assume map[string]string) error {
-	d, err := a.catalog.ReadVerdict(ctx, path, experiment.JudgeOptions{Assume: assume})
+	res, err := a.openRun(ctx, path, assume, false)
 	if err != nil {
 		return err
 	}
-	h, err := experiment.ReadRecorded(path)
-	if err != nil {
-		return err
-	}
-	hasMessages := d.Summary.Workload != "register"
-	if hasMessages && d.Summary.Messages == (checker.Messages{}) { // an older version stored the verdict
-		if res, err := a.catalog.Judge(ctx, path, experiment.JudgeOptions{Assume: assume}); err == nil {
-			d.Summary.Messages = res.Summary.Messages
-		}
-	}
-	d.Summary.Run = "" // omit the path: the user knows it, and the run may have moved
-	return report.DetailsText(a.stdout, d, new(report.Measure(h)), a.term)
+	d := &res.Document
+	d.Summary.Reproduce = report.ReproduceFromAnywhere(&d.Summary)
+	d.Summary.Run = "" // omit the path: the user knows it
+	return report.DetailsText(a.stdout, d, &res.Stats, a.term)
 }
 
 func (a *app) showTopology(path string) error {
@@ -242,23 +238,18 @@ func (a *app) showTopology(path string) error {
 	return report.TopologyText(a.stdout, t, a.term)
 }
 
-// showAnomaly prints one anomaly from the run's stored verdict. A run without a verdict is checked
-// first. selector is an anomaly number or class.
+// showAnomaly prints one anomaly. selector is an anomaly number or class.
 func (a *app) showAnomaly(ctx context.Context, path, selector string, assume map[string]string) error {
-	d, err := a.catalog.ReadVerdict(ctx, path, experiment.JudgeOptions{Assume: assume})
-	if err != nil {
-		return err
-	}
-	recording, err := a.readRecording(path, d)
+	res, err := a.openRun(ctx, path, assume, false)
 	if err != nil {
 		return err
 	}
 	n, err := strconv.Atoi(selector)
 	if err != nil {
-		n = 1 + slices.IndexFunc(d.Findings, func(f report.Finding) bool { return string(f.Class) == selector })
+		n = 1 + slices.IndexFunc(res.Findings, func(f report.Finding) bool { return string(f.Class) == selector })
 		if n == 0 {
 			return fmt.Errorf("bad --anomaly %q (want an anomaly number or class from this run)", selector)
 		}
 	}
-	return recording.WriteAnomaly(a.stdout, n, a.term)
+	return recordingOf(res).WriteAnomaly(a.stdout, n, a.term)
 }

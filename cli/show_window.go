@@ -3,15 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
-	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
-	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/report"
 )
 
@@ -71,9 +67,12 @@ func (f *windowFlags) apply(q report.WindowQuery, isSet func(flag string) bool) 
 
 // showWindow prints a time window, for which it needs no verdict.
 func (a *app) showWindow(ctx context.Context, path string, f *showFlags) error {
-	recording, err := a.readRecording(path, nil)
-	if err != nil {
+	recording, err := experiment.ReadRecording(path)
+	if recording == nil {
 		return err
+	}
+	if err != nil {
+		fmt.Fprintf(a.stderr, "warning: the nodes' events are omitted: %s\n", oneLine(err))
 	}
 	w, err := recording.Window(ctx, f.window.apply(report.WindowQuery{ToMS: -1, Limit: windowLimit}, f.isSet))
 	if err != nil {
@@ -83,14 +82,11 @@ func (a *app) showWindow(ctx context.Context, path string, f *showFlags) error {
 }
 
 func (a *app) showIncident(ctx context.Context, path string, f *showFlags, assume map[string]string) error {
-	d, err := a.catalog.ReadVerdict(ctx, path, experiment.JudgeOptions{Assume: assume})
+	res, err := a.openRun(ctx, path, assume, f.json)
 	if err != nil {
 		return err
 	}
-	if d = a.currentAnalysis(ctx, path, d, f); d == nil {
-		return nil
-	}
-	incidents := d.Summary.Incidents
+	incidents := res.Summary.Incidents
 	if err := checkIncidentNumber(f.incident, len(incidents)); err != nil {
 		return err
 	}
@@ -102,57 +98,11 @@ func (a *app) showIncident(ctx context.Context, path string, f *showFlags, assum
 	if q, err = f.incidentQuery(q); err != nil {
 		return err
 	}
-	recording, err := a.readRecording(path, d)
-	if err != nil {
-		return err
-	}
-	view, err := recording.Incident(ctx, in, q)
+	view, err := recordingOf(res).Incident(ctx, in, q)
 	if err != nil {
 		return err
 	}
 	return a.printResult(f.json, view, 0, func() error { return view.WriteText(a.stdout, a.term) })
-}
-
-// currentAnalysis checks a run again unless this release stored its verdict, because an old cause may contradict
-// the key steps, which are always derived anew. It returns nil if only the stored verdict has the incident,
-// except for --json, whose readers expect one.
-func (a *app) currentAnalysis(ctx context.Context, path string, stored *report.Document, f *showFlags) *report.Document {
-	i := slices.IndexFunc(stored.Settings, func(s report.Setting) bool { return s.Name == "assay" })
-	if i < 0 { // a bare history, which has just been checked
-		return stored
-	}
-	if v := stored.Settings[i].Value; strings.HasPrefix(v, "v") && v == buildVersion() {
-		return stored
-	}
-	out := a.infoWriter(f.json)
-	res, err := a.catalog.Judge(ctx, path, experiment.JudgeOptions{})
-	if err != nil {
-		fmt.Fprintf(out, "This is the stored analysis, because the run could not be checked again: %s\n", oneLine(err))
-		return stored
-	}
-	if res.Summary.Ops.OK != stored.Summary.Ops.OK { // a canary's verdict covers more than its saved history
-		return stored
-	}
-	shown, which := &res.Document, "This is the new analysis"
-	if len(res.Summary.Incidents) < f.incident && f.incident <= len(stored.Summary.Incidents) {
-		shown, which = nil, fmt.Sprintf("Incident %d no longer exists", f.incident)
-		if f.json {
-			shown, which = stored, "This is the stored analysis"
-		}
-	}
-	if was, is := verdictAndIncidents(&stored.Summary), verdictAndIncidents(&res.Summary); was != is {
-		fmt.Fprintf(out, "The stored verdict is %s, but this version finds %s. %s.\n", was, is, which)
-	}
-	return shown
-}
-
-// verdictAndIncidents ignores a gate, which a new check does not apply.
-func verdictAndIncidents(s *judge.Summary) string {
-	verdict := s.Verdict
-	if s.Gate != nil {
-		verdict = s.Gate.Verdict
-	}
-	return strings.ToUpper(verdict) + " with " + text.Count(len(s.Incidents), "incident")
 }
 
 func checkIncidentNumber(number, count int) error {

@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/experiment"
+	"github.com/assay-project/assay/harness"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/report"
 )
@@ -97,15 +100,10 @@ func TestShowTwoFailovers(t *testing.T) {
 		}
 	})
 
-	t.Run("an incident of an older verdict is analyzed again", func(t *testing.T) {
+	t.Run("every view checks an older verdict again", func(t *testing.T) {
 		const oldCause = "An outdated cause."
-		dir := t.TempDir()
-		require.NoError(t, os.CopyFS(dir, os.DirFS(s.Run)))
-		run, err := histories.OpenRun(dir)
-		require.NoError(t, err)
-		var d report.Document
-		require.NoError(t, run.ReadJSON(histories.VerdictFile, &d))
-		d.Settings = []report.Setting{{Name: "assay", Value: "v0.0.1"}}
+		run, d := copyAsOlderRun(t, s.Run, t.TempDir())
+		dir, cause := run.Dir(), strings.Join(strings.Fields(s.Incidents[0].Cause.Text), " ")
 		d.Summary.Incidents[0].Cause.Text = oldCause
 		require.NoError(t, run.WriteJSON(histories.VerdictFile, d))
 		require.Equal(t, s.Incidents[0].Cause.Text, showJSON(t, dir, "--incident=1").Incident.Cause.Text)
@@ -113,18 +111,35 @@ func TestShowTwoFailovers(t *testing.T) {
 
 		d.Summary.Verdict, d.Summary.Incidents = "unknown", append(d.Summary.Incidents, d.Summary.Incidents[0])
 		require.NoError(t, run.WriteJSON(histories.VerdictFile, d))
-		note := "The stored verdict is UNKNOWN with 3 incidents, but this version finds PERMITTED with 2 incidents. "
-		require.Contains(t, showText(t, dir, "--incident=1"), note+"This is the new analysis.")
-		require.Equal(t, note+"Incident 3 no longer exists.", showText(t, dir, "--incident=3"))
-		require.Equal(t, oldCause, showJSON(t, dir, "--incident=3").Incident.Cause.Text)
-		require.Contains(t, showText(t, dir), oldCause, "the stored verdict is unchanged")
+		const note = "The stored verdict is UNKNOWN with 3 incidents, but this version finds PERMITTED with 2 incidents."
+		for _, args := range [][]string{{dir}, {dir, "--incident=1"}, {dir, fmt.Sprint("--anomaly=", s.Incidents[0].Finding)}} {
+			shown := showText(t, args...)
+			require.Contains(t, shown, note)
+			require.Contains(t, shown, cause)
+			require.NotContains(t, shown, oldCause)
+		}
+		require.Contains(t, showText(t, dir, fmt.Sprint("--message=", s.Incidents[0].Cause.Values[0])), note)
+		require.Contains(t, runCLI(t, "show", dir, "--incident=3").stderr, "this run has incidents 1 to 2")
+
+		d.Summary.Gate = &judge.GateResult{Conditions: []judge.GateCondition{{Name: "fail-on lost"}, {Name: "max-unavailable 60s"}}}
+		require.NoError(t, run.WriteJSON(histories.VerdictFile, d))
+		require.Regexp(t, "finds INVALID .*fail-on lost.*max-unavailable 60s", showText(t, dir), "its pass conditions still apply")
+		d.Summary.Gate, d.Summary.Error = nil, "the disk was full"
+		require.NoError(t, run.WriteJSON(histories.VerdictFile, d))
+		require.Regexp(t, "finds ERROR .*the disk was full", showText(t, dir))
 
 		d.Summary.Ops.OK++
 		require.NoError(t, run.WriteJSON(histories.VerdictFile, d))
-		require.Contains(t, showText(t, dir, "--incident=1"), oldCause, "the verdict covers more than the history")
+		require.Regexp(t, "covers more than the saved history.*"+oldCause, showText(t, dir, "--incident=1"))
 
 		require.NoError(t, os.WriteFile(run.Path(histories.ManifestFile), []byte(`{"format":1,"target":"gone"}`), 0o600))
 		require.Regexp(t, "could not be checked again: .*"+oldCause, showText(t, dir, "--incident=1"))
+	})
+
+	t.Run("a new report has the server logs", func(t *testing.T) {
+		page := filepath.Join(t.TempDir(), "report.html")
+		require.Equal(t, judge.ExitPermitted, runCLI(t, "check", s.Run, "--html", page).code)
+		require.Equal(t, embeddedWindows(t, filepath.Join(s.Run, histories.ReportFile)), embeddedWindows(t, page))
 	})
 
 	t.Run("an allowed loss hides no violation of the same message", func(t *testing.T) {
@@ -147,6 +162,30 @@ func TestShowTwoFailovers(t *testing.T) {
 				value, s.Faults[i].Nodes[0], in.Number), showText(t, s.Run, "--message", fmt.Sprint(value)))
 		}
 	})
+}
+
+// copyAsOlderRun copies a run, and makes its manifest name another build. It returns the copy's verdict.
+func copyAsOlderRun(t *testing.T, from, to string) (run *histories.Run, d report.Document) {
+	t.Helper()
+	require.NoError(t, os.CopyFS(to, os.DirFS(from)))
+	run, err := histories.OpenRun(to)
+	require.NoError(t, err)
+	var m harness.Manifest
+	require.NoError(t, run.ReadJSON(histories.ManifestFile, &m))
+	m.Recording.Build = "older"
+	require.NoError(t, run.WriteJSON(histories.ManifestFile, m))
+	require.NoError(t, run.ReadJSON(histories.VerdictFile, &d))
+	return run, d
+}
+
+// embeddedWindows returns the compressed events and server logs of a report.
+func embeddedWindows(t *testing.T, page string) string {
+	t.Helper()
+	content, err := os.ReadFile(page)
+	require.NoError(t, err)
+	windows := regexp.MustCompile(`"windows":"[^"]+"`).Find(content)
+	require.NotEmpty(t, windows)
+	return string(windows)
 }
 
 // forgeReadFromOtherPartition makes the last poll of another partition than part return a value.

@@ -13,6 +13,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/report"
 )
 
 // spyChecker acts as a third-party checker, and saves the run that it receives.
@@ -48,7 +49,7 @@ func TestHistoryIsIndexedOnce(t *testing.T) {
 	res, err := c.Judge(t.Context(), recordLossy(t).Summary.Run, JudgeOptions{})
 	require.NoError(t, err)
 	require.NotEmpty(t, res.Findings)
-	require.NoError(t, res.writeHTML(io.Discard))
+	require.NoError(t, res.WriteHTML(io.Discard, report.Figures{}))
 
 	run := res.Recorded()
 	require.NotZero(t, spy.got.NodeLog().Len(), "a checker gets the events of the nodes")

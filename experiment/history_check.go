@@ -3,6 +3,7 @@ package experiment
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,6 +29,8 @@ type JudgeOptions struct {
 	// Progress receives updates. It may be nil.
 	Progress Progress
 	Gate     Gate
+
+	stored *judge.Summary // the verdict that Open replaces, or nil
 }
 
 // Judge checks a run directory or a history file, and writes no files. A manifest in the same
@@ -58,7 +61,13 @@ func (c Catalog) Judge(ctx context.Context, path string, opts JudgeOptions) (*Re
 	if err := cmp.Or(recs.historyErr, recs.eventsErr); err != nil {
 		return nil, err
 	}
-	res, err := c.checkRecords(ctx, checkInput{dir: run, manifest: manifest, records: recs, JudgeOptions: opts})
+	in := checkInput{dir: run, manifest: manifest, records: recs, JudgeOptions: opts}
+	if s := opts.stored; s != nil { // the history shows neither
+		if in.interrupted = s.Interrupted; s.Error != "" {
+			in.err = errors.New(s.Error)
+		}
+	}
+	res, err := c.checkRecords(ctx, in)
 	if err != nil {
 		return nil, err
 	}

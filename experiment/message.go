@@ -6,49 +6,30 @@ import (
 	"slices"
 
 	"github.com/assay-project/assay/checker/judge"
-	"github.com/assay-project/assay/checker/recorded"
-	"github.com/assay-project/assay/histories"
-	"github.com/assay-project/assay/internal/records/disktrace"
 	"github.com/assay-project/assay/report"
 )
 
-// ReadMessage returns the trace of a message in a run directory or a history file, with its incident
-// and its own cause. A stored verdict lists only some anomalies, so a run that has any is checked
-// again. If only that check fails, ReadMessage returns both a trace and an error.
-func (c Catalog) ReadMessage(ctx context.Context, path string, value int64, opts JudgeOptions) (*report.MessageLife, error) {
-	dir, _, err := openRunOrHistory(path)
-	if err != nil {
-		return nil, err
-	}
-	var stored report.Document
-	hasVerdict := dir != nil && dir.ReadJSON(histories.VerdictFile, &stored) == nil
-	if hasVerdict && len(stored.Summary.Anomalies) == 0 {
-		return readTrace(dir, path, value)
-	}
-	res, checkErr := c.Judge(ctx, path, opts)
-	if checkErr != nil {
-		trace, err := readTrace(dir, path, value)
-		if err != nil {
-			return nil, err
-		}
-		trace.Incident = listedIncident(&stored, value)
-		trace.OtherIncidents = otherIncidents(&stored, trace)
-		return trace, fmt.Errorf("checking the run to find the message's cause: %w", checkErr)
-	}
+// TraceMessage returns the trace of a message in a run that Open returned, with its incident and its own
+// cause. A stored verdict lists only some anomalies, so a run that has any is checked again. If only that
+// check fails, TraceMessage returns both a trace and an error.
+func (c Catalog) TraceMessage(ctx context.Context, res *Result, value int64) (*report.MessageLife, error) {
 	trace, err := report.Life(res.Recorded(), value)
 	if err != nil {
 		return nil, err
 	}
-	trace.Incident, trace.Cause = res.IncidentOf(value)
-	verdict := &res.Document
-	if hasVerdict {
-		if len(stored.Summary.Incidents) == 0 {
-			adoptIncidents(&stored, &res.Document)
+	if !res.isStored {
+		trace.Incident, trace.Cause = res.IncidentOf(value)
+	} else if len(res.Summary.Anomalies) > 0 {
+		var checked *Result
+		if checked, err = c.Judge(ctx, res.Summary.Run, JudgeOptions{}); err == nil {
+			trace.Incident, trace.Cause = checked.IncidentOf(value)
+		} else {
+			err = fmt.Errorf("checking the run to find the message's cause: %w", err)
 		}
-		verdict, trace.Incident = &stored, storedIncident(&stored, trace.Incident, value)
+		trace.Incident = storedIncident(&res.Document, trace.Incident, value)
 	}
-	trace.OtherIncidents = otherIncidents(verdict, trace)
-	return trace, nil
+	trace.OtherIncidents = otherIncidents(&res.Document, trace)
+	return trace, err
 }
 
 // otherIncidents returns the value of trace.OtherIncidents, from the anomalies that a verdict lists.
@@ -64,28 +45,8 @@ func otherIncidents(d *report.Document, trace *report.MessageLife) (others []*ju
 	return slices.Compact(others)
 }
 
-func readTrace(dir *histories.Run, path string, value int64) (*report.MessageLife, error) {
-	run, err := ReadRecorded(path)
-	if err != nil {
-		return nil, err
-	}
-	attachDiskTrace(run, dir)
-	return report.Life(run, value)
-}
-
-// attachDiskTrace reads the disk trace of a run that is shown without a new check. dir is nil for a
-// bare history.
-func attachDiskTrace(run *recorded.Run, dir *histories.Run) {
-	if dir == nil {
-		return
-	}
-	if m, err := readManifest(dir); err == nil && m != nil {
-		disktrace.Attach(run, readDiskTrace(dir, m))
-	}
-}
-
-// storedIncident returns a message's incident in the stored verdict, whose numbers and rulings `assay
-// show` uses. current is its incident in a new check. Either may be nil.
+// storedIncident returns a message's incident in a stored verdict. current is its incident in a new
+// check. Either may be nil.
 func storedIncident(stored *report.Document, current *judge.Incident, value int64) *judge.Incident {
 	if current == nil {
 		return listedIncident(stored, value)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
 // records holds the parsed history and node events of a run.
@@ -53,6 +54,22 @@ func readRecords(history string, eventsDir *histories.Run, progress Progress) (r
 	}
 	r.run = r.run.WithNodeLog(log)
 	return r
+}
+
+// readUnchecked reads the history, the node events and the disk trace of a run that is shown without a
+// new check. dir is nil for a bare history. Unreadable events set only r.eventsErr.
+func readUnchecked(path string) (dir *histories.Run, r records, err error) {
+	dir, file, err := openRunOrHistory(path)
+	if err != nil {
+		return nil, r, err
+	}
+	if r = readRecords(file, dir, nil); r.historyErr != nil || dir == nil {
+		return nil, r, r.historyErr
+	}
+	if m, err := readManifest(dir); err == nil && m != nil {
+		disktrace.Attach(r.run, readDiskTrace(dir, m))
+	}
+	return dir, r, nil
 }
 
 // Progress reports the progress of a check, and is never called concurrently. The "reading" stage

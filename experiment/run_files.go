@@ -82,6 +82,7 @@ func ReadTopology(path string) (*topology.Topology, error) {
 
 // ReadVerdict returns the recorded verdict of a run, or checks the run if it has none. If an older
 // version stored the verdict, it checks the run again to add the incidents, and changes nothing else.
+// Views of a run use Open instead.
 func (c Catalog) ReadVerdict(ctx context.Context, path string, opts JudgeOptions) (*report.Document, error) {
 	run, _, err := openRunOrHistory(path)
 	if err != nil {

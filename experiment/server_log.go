@@ -59,22 +59,16 @@ func indexInTopic(run *recorded.Run, part int32) int32 {
 	return replay.PartitionsOf(run, nil).Index(part)
 }
 
-// ReadRecording reads a run directory or a history file, with the nodes' events and the servers'
-// logs if it has any. d is its verdict, or nil. If only the events are unreadable, it returns both a
-// recording without them and an error.
-func ReadRecording(path string, d *report.Document) (*report.Recording, error) {
-	dir, file, err := openRunOrHistory(path)
+// ReadRecording reads a run directory or a history file for its time windows, which need no verdict.
+// If only the nodes' events are unreadable, it returns both a recording without them and an error.
+func ReadRecording(path string) (*report.Recording, error) {
+	dir, r, err := readUnchecked(path)
 	if err != nil {
 		return nil, err
-	}
-	r := readRecords(file, dir, nil)
-	if r.historyErr != nil {
-		return nil, r.historyErr
 	}
 	var files fs.FS
 	if dir != nil {
 		files = os.DirFS(dir.Dir())
 	}
-	attachDiskTrace(r.run, dir)
-	return report.NewRecording(d, r.run, files), r.eventsErr
+	return report.NewRecording(nil, r.run, files), r.eventsErr
 }

@@ -161,9 +161,11 @@ func (d *dotBitmap) path(resolution int) string {
 	return string(path)
 }
 
-// functionClass returns the CSS class of the i-th entry of loadFunctions. It cycles through four
-// classes.
-func functionClass(i int) string { return fmt.Sprintf("f%d", i%4) }
+// functionClass returns the CSS class of the i-th entry of loadFunctions. It has one of four
+// colors, and one of three dash patterns.
+func functionClass(i int) string {
+	return withNumber("f", i%4) + [...]string{"", " dashed", " dotted"}[i/4%3]
+}
 
 // loadFunctions returns the statistics of the functions that run throughout the load phase.
 func (s *Stats) loadFunctions() []*FunctionStats {

@@ -37,7 +37,6 @@ const loaded = (async () => {
   carried = await decompress(run.ops);
   carried.ops = carried.ops.map(opOf);
   for (const op of carried.ops) byIndex.set(op.first, op).set(op.last, op);
-  pick(null);
 })();
 loaded.catch((err) => byId("picked").replaceChildren(`This browser cannot decompress the operations: ${err.message}`));
 
@@ -76,8 +75,14 @@ const drawTicks = () => {
 const ring = make("i", "pick ring"), lines = plots.map((p) => p.appendChild(make("i", "pick")));
 latency.append(ring);
 const periodMarks = plots.map((p) => p.appendChild(make("i", "period")));
+let marked = [0, run.span];
+// markPeriod tints a period, unless it fills the view.
 const markPeriod = (from, to) => {
-  for (const mark of periodMarks) mark.style.cssText = `--a:${100 * from / run.span};--b:${100 * to / run.span}`;
+  marked = [from, to];
+  for (const mark of periodMarks) {
+    mark.style.cssText = `--a:${100 * from / run.span};--b:${100 * to / run.span}`;
+    mark.hidden = from <= view.from && to >= view.from + view.width;
+  }
 };
 const draw = () => {
   const zoomed = view.width < run.span, long = view.width > 600e6; // the per-second p99 lines would hide the dots
@@ -86,6 +91,7 @@ const draw = () => {
   axis.style.setProperty("--from", 100 * view.from / run.span);
   axis.style.setProperty("--zoom", run.span / view.width);
   for (const svg of axis.querySelectorAll("svg")) svg.setAttribute("viewBox", `${1000 * view.from / run.span} 0 ${1000 * view.width / run.span} 200`);
+  markPeriod(...marked);
   drawDots(zoomed);
   drawTicks();
   for (const mark of [ring, ...lines]) {
@@ -102,10 +108,15 @@ const show = (from, width) => {
   view.from = Math.min(Math.max(from, 0), run.span - view.width);
   draw();
 };
+// moveTo is for the user's zooming and panning, which the list of events follows.
+const moveTo = (from, width) => {
+  show(from, width);
+  followView();
+};
 // zoom scales the view around a fixed point, given as a fraction of the chart's width.
 const zoom = (factor, at) => {
   const width = Math.min(Math.max(view.width / factor, narrowest), run.span);
-  show(view.from + (view.width - width) * at, width);
+  moveTo(view.from + (view.width - width) * at, width);
 };
 
 const pick = (op) => {
@@ -118,13 +129,18 @@ const pick = (op) => {
   }
   const took = op.last === op.first ? "" : `, took ${((op.done - op.call) / 1000).toFixed(2)} ms`;
   box.replaceChildren(make("b", op.kind, `op ${op.last} at ${seconds(op.done)}${took}`), " ", make("span", "", op.text), " ", ...linksOf(op));
-  if (inView(op)) draw(); else show(op.done - view.width / 2, view.width);
+  draw();
 };
-// bring zooms to and selects an operation that was clicked elsewhere on the page.
-const bring = (op) => {
-  const width = Math.min(view.width, 4e6);
-  show(op.done - width / 2, width);
+const choose = (op) => {
   pick(op);
+  record();
+};
+// bring zooms to and selects an operation that was clicked elsewhere on the page. The list of events passes
+// show, so that it keeps its rows.
+const bring = (op, move = moveTo) => {
+  const width = Math.min(view.width, 4e6);
+  move(op.done - width / 2, width);
+  choose(op);
 };
 const attend = () => {
   byId("charts").scrollIntoView();
@@ -133,14 +149,16 @@ const attend = () => {
 const step = (by) => {
   const ops = carried.ops, at = ops.indexOf(picked), now = picked ? picked.done : view.from + view.width / 2;
   const next = at >= 0 ? ops[at + by] : by > 0 ? ops.find((op) => op.done >= now) : ops.findLast((op) => op.done <= now);
-  if (next) pick(next);
+  if (!next) return;
+  if (!inView(next)) moveTo(next.done - view.width / 2, view.width);
+  choose(next);
 };
 
 const centre = () => (picked && inView(picked) ? xOf(picked) : 0.5);
 const keys = new Map(Object.entries({
-  "+": () => zoom(2, centre()), "=": () => zoom(2, centre()), "-": () => zoom(0.5, centre()), 0: () => show(0, run.span),
-  ArrowLeft: () => show(view.from - view.width / 4, view.width), ArrowRight: () => show(view.from + view.width / 4, view.width),
-  n: () => step(1), p: () => step(-1), Escape: () => pick(null),
+  "+": () => zoom(2, centre()), "=": () => zoom(2, centre()), "-": () => zoom(0.5, centre()), 0: () => moveTo(0, run.span),
+  ArrowLeft: () => moveTo(view.from - view.width / 4, view.width), ArrowRight: () => moveTo(view.from + view.width / 4, view.width),
+  n: () => step(1), p: () => step(-1), Escape: () => choose(null),
 }));
 byId("charts").addEventListener("keydown", (e) => {
   if (!keys.has(e.key) || e.ctrlKey || e.metaKey || e.altKey || e.target.closest("input, #found .scroll, #window")) return;
@@ -161,7 +179,7 @@ addEventListener("click", async (e) => {
 axis.addEventListener("focusin", (e) => {
   if (!e.target.matches("a:focus-visible")) return;
   const at = e.target.style.getPropertyValue("--a") * run.span / 100;
-  if (at < view.from || at > view.from + view.width) show(at - view.width / 4, view.width);
+  if (at < view.from || at > view.from + view.width) moveTo(at - view.width / 4, view.width);
 });
 
 const partAt = (e) => {
@@ -175,7 +193,7 @@ axis.addEventListener("wheel", (e) => {
   const unit = e.deltaMode ? 30 : 1, sideways = Math.abs(e.deltaX) > Math.abs(e.deltaY);
   if (!e.ctrlKey && (e.timeStamp - wheeled < 400 || (view.width === run.span && (e.deltaY > 0 || sideways)))) return;
   e.preventDefault();
-  if (sideways) show(view.from + view.width * e.deltaX * unit / latency.clientWidth, view.width);
+  if (sideways) moveTo(view.from + view.width * e.deltaX * unit / latency.clientWidth, view.width);
   else zoom(2 ** (-e.deltaY * unit / 200), partAt(e));
 }, { passive: false });
 
@@ -199,14 +217,14 @@ axis.addEventListener("pointerdown", (e) => {
 addEventListener("pointermove", (e) => {
   if (!drag || !(drag.moved ||= Math.abs(e.clientX - drag.x) > 4)) return;
   axis.classList.toggle("dragged", drag.pans);
-  if (drag.pans) show(drag.from - (e.clientX - drag.x) / latency.clientWidth * view.width, view.width);
+  if (drag.pans) moveTo(drag.from - (e.clientX - drag.x) / latency.clientWidth * view.width, view.width);
   else markPeriod(...draggedPeriod(e));
 });
 for (const event of ["pointerup", "pointercancel"]) addEventListener(event, (e) => {
   if (!drag) return;
   if (event === "pointercancel") update();
   else if (drag.moved && !drag.pans) selectPeriod(...draggedPeriod(e));
-  else if (!drag.moved && e.target.closest(".plot")) pick(nearest(e));
+  else if (!drag.moved && e.target.closest(".plot")) choose(nearest(e));
   drag = null;
   axis.classList.remove("dragged");
 });

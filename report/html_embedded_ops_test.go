@@ -90,11 +90,12 @@ func TestRunListFiltersAndPaginates(t *testing.T) {
 	for query, want := range map[string]int{
 		"": runsPerPage, "page=3": 50, "page=99": 50, "page=x": runsPerPage,
 		"q=valid": 150, "q=Never-Flushed+invalid": 1, "q=never-flushed+valid": 0, "q=run44": 11,
+		"q=seed+7": 1, "q=Seed++7+invalid": 1, "q=seed+7+valid": 0,
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
 		var b strings.Builder
-		require.NoError(t, RunsHTML(&b, xssPayload, runs, values))
+		require.NoError(t, RunsHTML(&b, RunList{Dir: xssPayload, Runs: runs}, values))
 		require.Equal(t, want, strings.Count(b.String(), "<li "), query)
 		require.NotContains(t, b.String(), "<script")
 	}

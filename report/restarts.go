@@ -76,7 +76,7 @@ func renderRestarts(in *judge.Incident) g.Node {
 			h.H3(g.Text(v.Title)),
 			g.If(len(v.Files) > 0, g.Group{h.P(g.Text("These files lost data:")), h.Ul(files)}),
 			g.If(v.Saved != "", h.P(g.Text(v.Saved))),
-			g.If(v.Command != "", h.Pre(h.Class("cmd"), g.Text("# in the run's directory\n"+v.Command))),
+			g.If(v.Command != "", h.Pre(h.Class("cmd"), g.Text(inRunDirectory+v.Command))),
 		}
 	})
 }

@@ -1,7 +1,10 @@
-// Expands any collapsed <details> elements that contain a link's target.
+// Marks the element that the URL's fragment names, alone or as its value "at", and expands the <details>
+// elements that contain it.
 const reveal = () => {
-  const target = document.getElementById(location.hash.slice(1));
+  const fragment = location.hash.slice(1), target = document.getElementById(new URLSearchParams(fragment).get("at") ?? fragment);
+  document.querySelector(".target")?.classList.remove("target");
   if (!target) return;
+  target.classList.add("target");
   for (let at = target; at; at = at.parentElement) if (at.tagName === "DETAILS") at.open = true;
   target.scrollIntoView({ block: "center" });
 };

@@ -5,7 +5,7 @@ const anomalyLink = (id) => Object.assign(make("a", "", `anomaly #${id.slice("an
 // linksOf returns links to the messages that an operation sent, and to the anomaly that it witnesses.
 function linksOf(op) {
   const values = Object.keys(carried.messages).filter((v) => carried.messages[v][3] === op.first).slice(0, 3);
-  const links = values.map((v) => link(`find ${v}`, () => { find(field.value = v); field.focus(); }));
+  const links = values.map((v) => link(`find ${v}`, () => { search(field.value = v); field.focus(); }));
   const finding = document.querySelector(`.finding [data-op="${op.last}"]`)?.closest(".finding");
   return finding ? [...links, anomalyLink(finding.id)] : links;
 }
@@ -14,11 +14,15 @@ const opTable = (ops) => make("div", "scroll", make("table", "ops", ...ops.map((
   make("td", "r", seconds(op.done)), make("td", "r", link(`op ${op.last}`, () => bring(byIndex.get(op.first) ?? op))), make("td", "", op.text)))));
 const command = (value) => make("code", "", `${run.program} show RUN --message ${value}`);
 
+// isRestored means that the search comes from the URL, which also has the zoom and the selected operation.
+let isRestored = false;
 const tell = (value, fate, ops, ...notes) => {
   const anomaly = carried.messages[value]?.[2];
   found.replaceChildren(
     make("p", "", make("b", "", `Message ${value}`), fate ? `: ${fate} ` : " ", anomaly ? anomalyLink(`anomaly${anomaly}`) : ""), opTable(ops), ...notes);
-  bring(byIndex.get(ops[0].first) ?? ops[0]);
+  const selected = ops.find((op) => String(op.last) === state.get("op"));
+  if (!isRestored) bring(byIndex.get(ops[0].first) ?? ops[0]);
+  else if (selected) pick(byIndex.get(selected.first) ?? selected);
 };
 
 const findInFile = (value) => {
@@ -56,9 +60,18 @@ async function find(text) {
     waiting.textContent = `The server could not search the history: ${err.message}`;
   }
 }
+function search(text) {
+  isRestored = false;
+  record({ message: text.trim() });
+  find(text);
+}
+const restoreSearch = (text) => {
+  isRestored = true;
+  return find(field.value = text);
+};
 byId("search").addEventListener("submit", (e) => {
   e.preventDefault();
-  find(field.value);
+  search(field.value);
 });
 addEventListener("keydown", (e) => {
   if (e.key !== "/" || isTyping(e) || e.ctrlKey || e.metaKey) return;

@@ -1,5 +1,5 @@
-// Shows the selected incident, and lists what happened in the selected period. The URL's fragment
-// holds the selection and the filters. Times are in milliseconds. Must load after chart.js.
+// Shows the selected incident, and lists what happened in the selected period. Times are in
+// milliseconds. Must load after chart.js.
 const form = byId("filters"), list = byId("entries"), kindBoxes = [...form.elements.kind];
 const kindNames = { fault: "fault", leader: "leader change", op: "operation", event: "node event", log: "server log message" };
 const pageSize = 200; // rows that are added at a time
@@ -8,8 +8,7 @@ const panelOf = (incident) => (/^\d+$/.test(incident) ? byId(`incident${incident
 const panels = [...document.querySelectorAll(".incident")];
 const plural = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 
-// The state has the keys of the fragment: incident, from, to, node, partition, text, hide and fold.
-let state = new URLSearchParams(), saved = null;
+let saved = null;
 const selectedPanel = () => (state.has("incident") ? panelOf(state.get("incident")) : panels[0]);
 const selectedPeriod = () => {
   const preset = (selectedPanel() ?? byId("witness"))?.dataset ?? {};
@@ -17,24 +16,7 @@ const selectedPeriod = () => {
     const typed = Math.round(1000 * parseFloat(state.get(key)));
     return Math.min(Math.max(Number.isFinite(typed) ? typed : Number(preset[key] ?? otherwise), 0), runEnd);
   };
-  return [bound("from", 0), bound("to", runEnd)].sort((a, b) => a - b);
-};
-
-// change updates the state. A new selection is a step in the browser's history, and a filter is not.
-const change = (values, isSelection) => {
-  for (const [key, value] of Object.entries(values)) {
-    if (value === "") state.delete(key); else state.set(key, value);
-  }
-  history[isSelection ? "pushState" : "replaceState"](null, "", `#${state}`);
-  update();
-};
-function selectPeriod(from, to) {
-  change({ from: Math.floor(from / 1000) / 1000, to: Math.ceil(to / 1000) / 1000 }, true);
-}
-const readFragment = () => {
-  const isAnchor = location.hash.length > 1 && !location.hash.includes("=");
-  if (!isAnchor) state = new URLSearchParams(location.hash.slice(1));
-  update();
+  return [bound("from", 0), bound("to", runEnd)];
 };
 
 // matches applies the filters as WindowQuery defines them.
@@ -50,7 +32,7 @@ const entryRow = (entry, cited) => {
   const text = more.length > 3 ? make("details", "", make("summary", "", `${first} (${plural(more.length, "more line")})`), more.join("\n")) : whole;
   const time = seconds(Math.round(entry.at_ms) * 1000);
   const row = make("div", `entry ${entry.kind}${cited.has(op) ? " cited" : ""}`,
-    make("small", "", op ? link(time, () => bring(op)) : time), make("i", "", entry.kind), make("b", "", nodes), make("span", "", text));
+    make("small", "", op ? link(time, () => bring(op, show)) : time), make("i", "", entry.kind), make("b", "", nodes), make("span", "", text));
   if (entry.warning) row.dataset.warning = "";
   row.addEventListener("pointerenter", () => moveCursor((entry.at_ms * 1000 - view.from) / view.width));
   return row;
@@ -135,6 +117,10 @@ let request = new AbortController();
 const listWindow = async (query) => {
   request.abort();
   const { signal } = (request = new AbortController());
+  if (query.from > query.to) {
+    list.ariaBusy = false;
+    return showEntries([], [note("The period ends before it begins.")]);
+  }
   const overlapping = saved.filter((w) => w.from_ms <= query.to && w.to_ms >= query.from);
   const partial = overlapping.filter((w) => w.omitted), notes = logNotes(overlapping);
   const showCommand = make("code", "", `${run.program} show RUN --from ${query.from / 1000}s --to ${query.to / 1000}s`);
@@ -180,9 +166,11 @@ function update() {
   }
   const [from, to] = selectedPeriod(), fields = form.elements;
   const query = { from, to, node: state.get("node") ?? "", partition: state.get("partition") ?? "", text: state.get("text") ?? "" };
-  markPeriod(from * 1000, to * 1000);
-  fields.from.value = from / 1000;
-  fields.to.value = to / 1000;
+  markPeriod(from * 1000, Math.max(from, to) * 1000);
+  for (const [key, ms] of [["from", from], ["to", to]]) {
+    const typed = parseFloat(state.get(key));
+    fields[key].value = Number.isFinite(typed) ? typed : ms / 1000;
+  }
   if (fields.text.value !== query.text) fields.text.value = query.text;
   fields.fold.checked = state.get("fold") !== "no";
   setChoice(fields.node, query.node);
@@ -197,20 +185,23 @@ form.addEventListener("change", ({ target }) => {
   else if (target.name === "fold") change({ fold: target.checked ? "" : "no" });
   else if (target.name !== "text") change({ [target.name]: target.value });
 });
-addEventListener("hashchange", readFragment);
 addEventListener("click", (e) => {
   const a = e.target.closest("a[href*='=']");
   if (a?.matches(".to-window")) byId("charts").scrollIntoView();
   else if (a && !a.closest(".viewer")) document.querySelector(".viewer").scrollIntoView();
 });
 
+const showPeriod = () => {
+  const [from, to] = selectedPeriod(), margin = Math.max((to - from) / 8, 1);
+  if (from <= to) show((from - margin) * 1000, (to - from + 2 * margin) * 1000);
+};
 const stepIncident = (by) => {
   const next = panels[panels.indexOf(selectedPanel()) + by];
   if (next) location.hash = `incident=${next.id.slice("incident".length)}`;
 };
 keys.set("s", () => selectPeriod(view.from, view.from + view.width)).set("z", () => {
-  const [from, to] = selectedPeriod(), margin = Math.max((to - from) / 8, 1);
-  show((from - margin) * 1000, (to - from + 2 * margin) * 1000);
+  showPeriod();
+  record();
 });
 const pageKeys = new Map([["[", () => stepIncident(-1)], ["]", () => stepIncident(1)], ["f", () => form.elements.text.focus()]]);
 addEventListener("keydown", (e) => {
@@ -218,14 +209,3 @@ addEventListener("keydown", (e) => {
   e.preventDefault();
   pageKeys.get(e.key)();
 });
-
-readFragment();
-Promise.all([decompress(run.windows), loaded]).then(([windows]) => {
-  saved = windows;
-  for (const [select, key] of [[form.elements.node, "nodes"], [form.elements.partition, "partitions"]]) {
-    const values = new Set(saved.flatMap((w) => w.entries ?? []).flatMap((e) => e[key] ?? []).map(String));
-    for (const value of [...values].sort((a, b) => a.localeCompare(b, "en", { numeric: true }))) setChoice(select, value);
-  }
-  update();
-  axis.dataset.ready = "";
-}, (err) => list.replaceChildren(note(`This browser cannot decompress the events: ${err.message}`)));

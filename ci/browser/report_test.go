@@ -35,6 +35,8 @@ func TestInABrowser(t *testing.T) {
 	}{
 		{"cause", lossy, testCauseNavigation}, {"mouse", lossy, testMouse}, {"keyboard", lossy, testKeyboard}, {"appearance", lossy, testAppearance},
 		{"incidents", failovers, testIncidentSelection}, {"drag", failovers, testDragSelectsPeriod},
+		{"address", failovers, testAddressRestoresView}, {"period", failovers, testPeriodFollowsZoom},
+		{"stored verdicts", lossy, func(u user, run summary) { testOlderAndMissingVerdicts(u, program, run) }},
 		{"window by keyboard", failovers, testWindowByKeyboard},
 		{"served window", long, func(u user, _ summary) { testServedWindow(u, address, long) }},
 		{"many incidents", many, func(u user, _ summary) { testManyIncidents(u, address, many) }},
@@ -74,7 +76,7 @@ func testCauseNavigation(u user, run summary) {
 	u.click(".finding tr.ok [data-op]")
 	u.awaitText("#picked", op+" at")
 	u.click("#picked a")
-	u.await(querySelector(".finding:target[open]"))
+	u.await(querySelector(".finding.target[open]"))
 }
 
 func testMouse(u user, _ summary) {
@@ -136,6 +138,7 @@ func testKeyboard(u user, run summary) {
 
 func testAppearance(u user, _ summary) {
 	u.click(".incident details:has(iframe) summary")
+	u.await(`[...document.querySelectorAll(".scroll:has(.story, .ops)")].every((e) => e.scrollWidth <= e.clientWidth)`)
 	for _, width := range []int64{1280, 390} {
 		for _, scheme := range []string{"light", "dark"} {
 			u.setViewport(width, scheme)

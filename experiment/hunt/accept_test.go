@@ -240,7 +240,7 @@ func TestAcceptedLossLeavesAnOngoingFailureOpen(t *testing.T) {
 	loss := hunt(false).Groups[0].ID
 	r := hunt(false, loss)
 	require.Equal(t, judge.ExitValid, r.Exit, r.Text())
-	for _, output := range []string{r.Text(), readFile(t, r.Out, indexFile)} {
+	for _, output := range []string{r.Text(), readFile(t, r.Out, IndexFile)} {
 		require.Contains(t, output, "not linearizable: 1 of 1 run")
 	}
 	require.Contains(t, readFile(t, r.Out, runsFile), `"linearizability":{"result":"no"`)
@@ -298,7 +298,7 @@ func TestOutdatedIDHidesNothing(t *testing.T) {
 	require.Equal(t, []string{outdated}, r.UnmatchedIDs)
 	var junit strings.Builder
 	require.NoError(t, r.JUnit(&junit))
-	for _, output := range []string{r.Text(), readFile(t, r.Out, indexFile), readFile(t, r.Out, summaryFile), junit.String()} {
+	for _, output := range []string{r.Text(), readFile(t, r.Out, IndexFile), readFile(t, r.Out, summaryFile), junit.String()} {
 		require.Contains(t, output, outdated+" matched no failure; if an unaccepted failure is the same bug, accept its ID")
 	}
 

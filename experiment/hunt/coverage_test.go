@@ -17,7 +17,7 @@ func TestIndexListsReachedAndUnreachedEvents(t *testing.T) {
 	}
 	r := Result{Configurations: []*Configuration{c}}
 	require.Equal(t, []Gap{{Kind: "event", Mode: "m", Name: "reset"}}, r.coverageGaps())
-	index := filepath.Join(t.TempDir(), indexFile)
+	index := filepath.Join(t.TempDir(), IndexFile)
 	require.NoError(t, writeIndex(index, &r))
 	require.Contains(t, readFile(t, index), `roll <span class="soft">(2 runs)`)
 }

@@ -53,12 +53,13 @@ type Options struct {
 
 // Files of the output directory.
 const (
-	resultFile  = "hunt.json"
+	ResultFile  = "hunt.json"
 	runsFile    = "runs.jsonl"
-	indexFile   = "index.html"
+	IndexFile   = "index.html"
 	summaryFile = "summary.md" // only with a history
 	workDir     = "running"
 	reportFile  = "report.md" // in the directory of a group
+	planFile    = "plan.yaml" // in the directory of a group
 )
 
 // setup says what a hunt runs, and where it writes. It does not change after prepare, so it needs no lock.
@@ -165,7 +166,7 @@ func (h *hunter) update(change func() error) {
 func (h *hunter) save() error {
 	h.result.setVerdict(h.err)
 	h.updatePast()
-	return errors.Join(series.WriteJSON(h.path(resultFile), h.result), writeIndex(h.path(indexFile), h.result))
+	return errors.Join(series.WriteJSON(h.path(ResultFile), h.result), writeIndex(h.path(IndexFile), h.result))
 }
 
 func (h *hunter) fail(err error) {

@@ -130,7 +130,7 @@ func (s *fakeSystem) runHunt(t *testing.T, o Options, interrupt time.Duration) (
 	require.Zero(t, s.running.Load())
 	require.NoDirExists(t, filepath.Join(o.Out, workDir))
 	var saved Result
-	require.NoError(t, series.ReadJSON(filepath.Join(o.Out, resultFile), &saved))
+	require.NoError(t, series.ReadJSON(filepath.Join(o.Out, ResultFile), &saved))
 	require.Equal(t, r.Text(), saved.Text())
 	return r
 }
@@ -194,8 +194,8 @@ func TestServerThatNeverStartsEndsTheHunt(t *testing.T) {
 	require.Equal(t, judge.ExitError, r.Exit)
 	require.Len(t, r.Problems, 1)
 	require.Equal(t, maxInitialErrors, r.Problems[0].Count)
-	require.Contains(t, readFile(t, o.Out, indexFile), "&lt;script&gt;bad flag")
-	require.NotContains(t, readFile(t, o.Out, indexFile), "<script")
+	require.Contains(t, readFile(t, o.Out, IndexFile), "&lt;script&gt;bad flag")
+	require.NotContains(t, readFile(t, o.Out, IndexFile), "<script")
 }
 
 func TestHungRunFailsTheHunt(t *testing.T) {
@@ -209,10 +209,10 @@ func TestHungRunFailsTheHunt(t *testing.T) {
 
 func TestBadInputStartsNothing(t *testing.T) {
 	used := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(used, indexFile), []byte("mine"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(used, IndexFile), []byte("mine"), 0o644))
 	for want, change := range map[string]func(*Options){
 		"is not empty":     func(o *Options) { o.Out = used },
-		"not a directory":  func(o *Options) { o.Out = filepath.Join(used, indexFile) },
+		"not a directory":  func(o *Options) { o.Out = filepath.Join(used, IndexFile) },
 		"destroys data":    func(o *Options) { o.Spec.Env = experiment.EnvExternal },
 		"too short":        func(o *Options) { o.Budget = 5 * time.Second },
 		"unknown mode":     func(o *Options) { o.Modes = []string{"isr", "raft"} },
@@ -232,7 +232,7 @@ func TestBadInputStartsNothing(t *testing.T) {
 		require.Zero(t, s.created.Load())
 		require.NoDirExists(t, out)
 	}
-	require.Equal(t, "mine", readFile(t, used, indexFile))
+	require.Equal(t, "mine", readFile(t, used, IndexFile))
 }
 
 func TestVerdictNeedsConclusiveRuns(t *testing.T) {

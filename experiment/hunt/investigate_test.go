@@ -75,7 +75,7 @@ func TestFarLargerLossInARerunIsKeptAndShown(t *testing.T) {
 	require.EqualValues(t, 3, g.Occurrences[0].Size)
 	require.EqualValues(t, 55, g.Occurrences[1].Size, g.Occurrences[1].Summary)
 	require.FileExists(t, filepath.Join(r.Out, g.Occurrences[1].Run, "history.jsonl"))
-	for _, output := range []string{r.Text(), readFile(t, r.Out, g.Report), readFile(t, r.Out, indexFile)} {
+	for _, output := range []string{r.Text(), readFile(t, r.Out, g.Report), readFile(t, r.Out, IndexFile)} {
 		require.Contains(t, output, "a rerun had a far larger failure, which may be another bug (55 lost-write")
 		require.Contains(t, output, ", in 1 with a far larger failure")
 	}

@@ -27,7 +27,7 @@ func TestEpisodeWithExemptWritesHasNoVerdict(t *testing.T) {
 	r := (&fakeSystem{permitted: afterLongOutage, options: slowResponses}).runHunt(t, o, 3*time.Minute)
 	require.True(t, r.List.Finished)
 	require.Equal(t, statusNoVerdict, statuses(r)["master-slave crash-all"])
-	require.Regexp(t, `an exemption covered \d+ of its \d+ acknowledged writes`, readFile(t, o.Out, indexFile))
+	require.Regexp(t, `an exemption covered \d+ of its \d+ acknowledged writes`, readFile(t, o.Out, IndexFile))
 
 	require.Equal(t, statusPassed, statuses(r)["master-slave crash-after-recovery"])
 	retry := readRecords(t, r)[2]

@@ -51,7 +51,7 @@ func TestListRunsInEveryModeBeforeTheSearch(t *testing.T) {
 	records := readRecords(t, r)
 	firstRandom := slices.IndexFunc(records, func(record Record) bool { return slices.Contains(record.Nemesis, nemesis.Swarm) })
 	require.Equal(t, 3, firstRandom, "one cluster serves all episodes of a mode")
-	require.Contains(t, readFile(t, o.Out, indexFile), `<span data-status="passed">passed</span>`)
+	require.Contains(t, readFile(t, o.Out, IndexFile), `<span data-status="passed">passed</span>`)
 }
 
 func TestUnfinishedListStatesTheBudgetThatFinishesIt(t *testing.T) {
@@ -172,7 +172,7 @@ func TestGroupGetsOneRerunUntilTheListIsDone(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, r.List.Finished)
 		require.Equal(t, statusFailed, statuses(r)["isr crash-all"])
-		require.Contains(t, readFile(t, o.Out, indexFile), `<span data-status="failed">failed</span><br><a href=`)
+		require.Contains(t, readFile(t, o.Out, IndexFile), `<span data-status="failed">failed</span><br><a href=`)
 	})
 	done := slices.IndexFunc(events, func(line string) bool { return strings.HasPrefix(line, "decisive episodes") })
 	during, after := strings.Join(events[:done], "\n"), strings.Join(events[done:], "\n")
@@ -204,5 +204,5 @@ func TestSeedsSelectOnlyRandomRuns(t *testing.T) {
 	records := readRecords(t, r)
 	require.Len(t, records, 2)
 	require.Equal(t, o.Spec.Seed, records[0].Seed)
-	require.Contains(t, readFile(t, o.Out, indexFile), "not run, because --seeds")
+	require.Contains(t, readFile(t, o.Out, IndexFile), "not run, because --seeds")
 }

@@ -36,7 +36,7 @@ func TestAllowedLossPassesButIsNamed(t *testing.T) {
 	require.Empty(t, r.reported())
 	require.Positive(t, r.Messages.Acknowledged.Missing)
 	require.Regexp(t, `name="lost-write under exemption [^>]*>\s*<system-out>\d+ lost-write`, junit)
-	require.NotContains(t, readFile(t, r.Out, indexFile), "None were found")
+	require.NotContains(t, readFile(t, r.Out, IndexFile), "None were found")
 }
 
 func TestFailOnReportsAnAllowedLoss(t *testing.T) {
@@ -74,7 +74,7 @@ func TestUnknownRunWithALossHasAReport(t *testing.T) {
 	require.Equal(t, judge.ExitUnknown, r.Exit, r.Text())
 	require.Empty(t, r.Groups)
 	require.NotEmpty(t, r.Inconclusive)
-	g, index := r.Inconclusive[0], readFile(t, r.Out, indexFile)
+	g, index := r.Inconclusive[0], readFile(t, r.Out, IndexFile)
 	require.Regexp(t, `^unspecified-lost-write-`, g.ID)
 	require.Contains(t, readFile(t, r.Out, g.Report), "neither allows nor forbids this")
 	require.Contains(t, index, `href="`+g.ID+`/report.html"`)

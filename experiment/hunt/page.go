@@ -23,6 +23,9 @@ import (
 
 const pageFile = "report.html" // in the directory of a group
 
+// LinkedFiles returns the names of the files in a group's directory to which a hunt's pages link.
+func LinkedFiles() []string { return []string{pageFile, reportFile, planFile} }
+
 const pageTemplate = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -59,7 +62,7 @@ func (h *hunter) writePage(g *Group, report string) error {
 	err = template.Must(template.New("").Parse(pageTemplate)).Execute(&page, map[string]any{
 		"Title":      h.result.systemName() + ": " + g.Title,
 		"IndexStyle": template.HTML(stylePattern.FindString(indexTemplate)),
-		"Index":      path.Join("..", indexFile),
+		"Index":      path.Join("..", IndexFile),
 		"Diagrams":   path.Join(g.relativePath(g.Reproducer.Run), histories.ReportFile),
 		"Plan":       g.relativePath(g.Reproducer.Plan),
 		"Markdown":   reportFile,

@@ -17,7 +17,7 @@ func TestHeadlineOpensAPageWithWorkingLinks(t *testing.T) {
 	r, _ := huntOneSeed(t, time.Minute, func(int64) fakecluster.Options { return withBugs(3, true) })
 	require.Len(t, r.Groups, 2, r.Text())
 	for _, g := range r.Groups {
-		require.Contains(t, readFile(t, r.Out, indexFile), `<a href="`+g.ID+`/report.html">`)
+		require.Contains(t, readFile(t, r.Out, IndexFile), `<a href="`+g.ID+`/report.html">`)
 		page := readFile(t, r.Out, g.ID, pageFile)
 		for _, heading := range regexp.MustCompile(`(?m)^## (.*)`).FindAllStringSubmatch(readFile(t, r.Out, g.Report), -1) {
 			require.Contains(t, page, "<section>\n<h2>"+heading[1]+"</h2>")

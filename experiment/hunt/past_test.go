@@ -55,7 +55,7 @@ func TestBugIsNewOngoingFixedAndReturned(t *testing.T) {
 		require.FileExists(t, filepath.Join(r.Out, all[0].Report))
 		require.Contains(t, readFile(t, r.Out, summaryFile), all[0].ID)
 		require.Regexp(t, "\n\n"+strings.ToUpper(judge.VerdictName(exit))+": .+\n$", readFile(t, r.Out, summaryFile))
-		require.Contains(t, readFile(t, r.Out, indexFile), "No longer seen")
+		require.Contains(t, readFile(t, r.Out, IndexFile), "No longer seen")
 		return all[0]
 	}
 	o.Past.Commit = "c1"

@@ -30,7 +30,7 @@ func TestReleasedHuntsKeepTheirGroupIDs(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "tar", "-xzf", archive, "-C", dir).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			var released Result
-			strict := json.NewDecoder(strings.NewReader(readFile(t, dir, resultFile)))
+			strict := json.NewDecoder(strings.NewReader(readFile(t, dir, ResultFile)))
 			strict.DisallowUnknownFields()
 			require.NoError(t, strict.Decode(&released))
 			require.NotEmpty(t, released.Groups)

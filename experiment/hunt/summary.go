@@ -256,7 +256,7 @@ func (r *Result) Text() string {
 	for _, p := range r.Problems {
 		linef("%s in %s: %s", p.Verdict, text.Count(p.Count, "run"), text.Shorten(p.Why, 300))
 	}
-	linef("Report      %s", filepath.Join(r.Out, indexFile))
+	linef("Report      %s", filepath.Join(r.Out, IndexFile))
 	linef("%s", r.verdictLine())
 	return b.String()
 }

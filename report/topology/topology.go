@@ -57,12 +57,13 @@ type Role uint8
 
 // The roles.
 const (
-	Unknown   Role = iota // it was not recorded whether the node has a replica
-	None                  // the node has no replica
-	Leader                // the partition's leader
-	Follower              // a follower without ISR information; its log end offset shows its lag
-	InSync                // a follower in the ISR
-	NotInSync             // a follower outside the ISR
+	Unknown      Role = iota // it was not recorded whether the node has a replica
+	None                     // the node has no replica
+	Leader                   // the partition's leader
+	Follower                 // a follower without ISR information; its log end offset shows its lag
+	InSync                   // a follower in the ISR
+	NotInSync                // a follower outside the ISR
+	Unresponsive             // the node did not respond after the faults, and its log was not read
 )
 
 // Replica is the replica of a partition on one node at the end of the run.
@@ -128,9 +129,17 @@ func (t *Topology) fill(run *recorded.Run, state *replay.State) {
 			if replica.End != histories.Unset && (replica.Role == None || replica.Role == Unknown) {
 				replica.Role = Follower // the node joined the replication group later
 			}
+			if replica.Role != None && replica.End == histories.Unset && isUnresponsive(ev, n) {
+				replica.Role = Unresponsive
+			}
 			p.Replicas = append(p.Replicas, replica)
 		}
 	}
+}
+
+// isUnresponsive reports whether the cluster failed to recover because a node did not respond.
+func isUnresponsive(ev *histories.Events, node string) bool {
+	return slices.ContainsFunc(ev.Unwell(), func(n histories.Noted) bool { return n.Note == histories.NoteAway && n.Node() == node })
 }
 
 // replicaKey identifies one replica of a partition.
