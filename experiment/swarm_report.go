@@ -22,8 +22,8 @@ func coverageOf(m *harness.Manifest, run *recorded.Run) *judge.Covered {
 			c.Settings = append(c.Settings, s.Name+"="+s.Value)
 		}
 	}
-	for i := range run.Strikes {
-		if s := &run.Strikes[i]; !s.Missed && !slices.Contains(c.Faults, s.Name) {
+	for i := range run.Events.Strikes { // run.Strikes omits some, such as clock jumps
+		if s := &run.Events.Strikes[i]; !s.Missed && !slices.Contains(c.Faults, s.Name) {
 			c.Faults = append(c.Faults, s.Name)
 		}
 	}

@@ -61,7 +61,8 @@ func (c *Coverage) add(s *judge.Summary, eventLogs bool) {
 			c.States[state]++
 		}
 	}
-	if s.Covered == nil {
+	if s.Covered == nil { // its faults were not chosen at random
+		addCounts(c.Faults, 1, effectiveFaults(s)...)
 		return
 	}
 	addCounts(c.Settings, 1, s.Covered.Settings...)
@@ -84,6 +85,16 @@ func (c *Coverage) add(s *judge.Summary, eventLogs bool) {
 			c.Scenarios[name]++
 		}
 	}
+}
+
+// effectiveFaults returns the distinct names of a run's faults that had a measured effect.
+func effectiveFaults(s *judge.Summary) (names []string) {
+	for i := range s.Faults {
+		if f := &s.Faults[i]; f.Effect != "" && !slices.Contains(names, f.Name) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }
 
 // scenarioOutcomes reports whether each scenario of a run occurred. A real-time run records that in

@@ -22,6 +22,14 @@ func TestIndexListsReachedAndUnreachedEvents(t *testing.T) {
 	require.Contains(t, readFile(t, index), `roll <span class="soft">(2 runs)`)
 }
 
+func TestFaultOfAFixedPlanIsReached(t *testing.T) {
+	c := &Configuration{Mode: "m", Runs: Counts{Valid: 2}, Coverage: newCoverage()}
+	c.Coverage.add(&judge.Summary{Covered: &judge.Covered{}, Faults: []judge.FaultRecord{{Name: "kill"}, {Name: "wipe"}}}, false)
+	c.Coverage.add(&judge.Summary{Faults: []judge.FaultRecord{{Name: "kill", Effect: "n1 killed"}, {Name: "wipe"}}}, false)
+	r := Result{Configurations: []*Configuration{c}}
+	require.Equal(t, []Gap{{Kind: "fault", Mode: "m", Name: "wipe"}}, r.coverageGaps())
+}
+
 func TestNeverReachedOmitsImpossibleStates(t *testing.T) {
 	var r Result
 	for _, mode := range []string{"isr", "dledger"} {

@@ -158,6 +158,7 @@ func TestFailureIsShrunkReportedAndAccepted(t *testing.T) {
 	require.Contains(t, readFile(t, o.Out, g.Report), g.Reproducer.Command)
 	require.Regexp(t, `From [\d.]+ s to [\d.]+ s: \*\*kill n\d`, readFile(t, o.Out, g.Report))
 	require.NotContains(t, readFile(t, o.Out, g.Reproducer.Run, "verdict.json"), "/"+workDir)
+	require.Regexp(t, `s directory\n\S+ run [^<]* --plan \. `, readFile(t, o.Out, g.Reproducer.Run, "report.html"))
 
 	o.Out, o.Accept = t.TempDir(), g.Accept
 	r = (&fakeSystem{faulty: 1000}).runHunt(t, o, time.Hour)

@@ -9,12 +9,14 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"time"
 
 	"github.com/assay-project/assay/experiment"
 	"github.com/assay-project/assay/internal/files/atomicfile"
 	"github.com/assay-project/assay/internal/output/text"
 	"github.com/assay-project/assay/nemesis/planfile"
+	"github.com/assay-project/assay/report"
 )
 
 // Reproducer is a failing run, with a plan file and a command that repeat its experiment.
@@ -76,17 +78,35 @@ func (h *hunter) saveReproducer(g *Group, res *experiment.Result, f *failure, na
 		planText: string(planfile.Marshal(*spec.Plan.Plan)),
 	}
 	p.evidence = h.describeRun(res, f, &spec) + describeRestarts(res, f, name)
-	spec.Plan.File = h.path(p.Run)
-	p.Run, err = h.copyRun(res, p.Run, h.catalog.Command(spec))
+	var targetErr error
 	if file := spec.TargetFile; file != nil {
-		var copyErr error
-		if p.target, copyErr = copyTarget(h.path(g.ID), file); copyErr != nil {
+		if p.target, targetErr = copyTarget(h.path(g.ID), file); targetErr != nil {
 			p.target = file.Path
-			err = errors.Join(err, copyErr, os.RemoveAll(h.path(g.ID, targetDir)))
+			targetErr = errors.Join(targetErr, os.RemoveAll(h.path(g.ID, targetDir)))
 		}
 		p.evidence += targetNote(p.target, file)
 	}
-	return p, errors.Join(err, h.savePlan(g, p, "plan.yaml"))
+	p.Run, err = h.copyRun(res, p.Run, h.commandInRun(spec, p.target))
+	return p, errors.Join(err, targetErr, h.savePlan(g, p, planFile))
+}
+
+// commandInRun returns the command that repeats a kept run from its own directory. targetFile is
+// absolute, relative to the run's parent directory, or empty for the spec's own target.
+func (su *setup) commandInRun(spec experiment.Spec, targetFile string) string {
+	spec.Plan.File = report.OwnPlan
+	switch {
+	case spec.TargetFile == nil:
+	case filepath.IsLocal(targetFile):
+		spec.Target = filepath.Join("..", targetFile)
+	default:
+		spec.Target = spec.TargetFile.Path
+	}
+	if isPath := filepath.Base(spec.Program) != spec.Program; isPath && spec.Program != "" {
+		if abs, err := filepath.Abs(spec.Program); err == nil {
+			spec.Program = abs
+		}
+	}
+	return su.catalog.Command(spec)
 }
 
 func (su *setup) savePlan(g *Group, p *Reproducer, name string) (err error) {

@@ -43,15 +43,16 @@ func (h *hunter) keepWithin(limit int64, run *completedRun, name string) (string
 // keepRun copies a run to a name in the output directory, and returns the command that repeats it.
 func (h *hunter) keepRun(run *completedRun, name string) (command string, err error) {
 	spec := run.spec.Spec
+	stored := h.catalog.Command(spec)
 	if seedGivesPlan := h.virtual && run.kind == kindSearch; !seedGivesPlan {
 		if spec, err = experiment.RerunSpec(run.Summary.Run); err != nil {
 			return "", err
 		}
 		spec.Plan.File, spec.Gate = h.path(name), run.spec.Gate
+		stored = h.commandInRun(spec, "")
 	}
-	command = h.catalog.Command(spec)
-	_, err = h.copyRun(run.Result, name, command)
-	return command, err
+	_, err = h.copyRun(run.Result, name, stored)
+	return h.catalog.Command(spec), err
 }
 
 // copyRun leaves res and its directory unchanged, because other groups or a shrinker may need them.
