@@ -23,9 +23,13 @@ function record(values = {}, isSelection = false) {
   reveal(); // it removes the mark
 }
 
-let following = 0; // the timer of followView
+let following = 0; // the timer of followView, while it is pending
+const stopFollowing = () => {
+  clearTimeout(following);
+  following = 0;
+};
 function change(values, isSelection) {
-  if ("from" in values || "to" in values) clearTimeout(following);
+  if ("from" in values || "to" in values) stopFollowing();
   record(values, isSelection);
   update();
 }
@@ -33,10 +37,12 @@ const periodOf = (from, to) => ({ from: Math.floor(from / 1000) / 1000, to: Math
 function selectPeriod(from, to) {
   change(periodOf(from, to), true);
 }
-// followView lists the visible period once the chart is at rest. Showing all returns to the default period.
+// listVisible lists the visible period. Showing all returns to the default period.
+const listVisible = () => change(isZoomed() ? periodOf(view.from, view.from + view.width) : { from: "", to: "" });
+// followView does so once the chart is at rest.
 function followView() {
-  clearTimeout(following);
-  following = setTimeout(() => change(isZoomed() ? periodOf(view.from, view.from + view.width) : { from: "", to: "" }), 100);
+  stopFollowing();
+  following = setTimeout(listVisible, 100);
 }
 
 const restoreZoom = () => {
@@ -48,10 +54,11 @@ const restoreZoom = () => {
 const readFragment = async () => {
   const fragment = location.hash.slice(1);
   if (fragment && !fragment.includes("=")) { // a link to an element keeps the view
+    if (following) listVisible(); // later, it would remove the element from the URL
     state.set("at", fragment);
     history.replaceState(null, "", `#${state}`);
   } else {
-    clearTimeout(following);
+    stopFollowing();
     state = new URLSearchParams(fragment);
     restoreZoom();
   }
