@@ -152,6 +152,14 @@ func (pl *partitionLog) areInOneEpoch(a, b *recorded.Send) bool {
 	if !ackedByLeader || next.Epoch == nil {
 		return false
 	}
+	for _, s := range pl.SamplesFrom(from) {
+		if s.Answered > next.Answered {
+			break
+		}
+		if s.Epoch != nil && *s.Epoch > *next.Epoch { // the sample shows a deposed leader, beside its rival
+			return false
+		}
+	}
 	return pl.Epochs[*next.Epoch].StartsBy(a.Offset) && !pl.DamagedBetween(a.Node, from, next.Answered)
 }
 
