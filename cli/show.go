@@ -226,7 +226,6 @@ func (a *app) showRun(ctx context.Context, path string, assume map[string]string
 	}
 	d := &res.Document
 	d.Summary.Reproduce = report.ReproduceFromAnywhere(&d.Summary)
-	d.Summary.Run = "" // omit the path: the user knows it
 	return report.DetailsText(a.stdout, d, &res.Stats, a.term)
 }
 

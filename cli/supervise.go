@@ -116,6 +116,8 @@ func (a *app) supervise(child *exec.Cmd, clean func(context.Context) error) int 
 	if err := clean(context.Background()); err != nil {
 		message = fmt.Sprintf("the run ended early (%v), and parts of its cluster may be left: %v; %s clean removes them",
 			child.ProcessState, oneLine(err), a.programName())
+	} else if status, _ := child.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() && status.Signal() == syscall.SIGPIPE {
+		return 1 // the reader of the output has seen enough, as with `assay show | head`
 	}
 	if err := a.printJSONError(child.Args[1:], errors.New(message)); err != nil {
 		message += "; and its result could not be written: " + oneLine(err)

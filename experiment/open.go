@@ -4,10 +4,10 @@ package experiment
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +23,7 @@ import (
 // files. It checks the run, unless this build stored the verdict. Unlike Judge, it keeps what only
 // the stored verdict knows: the pass conditions, a harness error and an interruption.
 //
-// The stored verdict remains if the run cannot be checked, or if it covers more than the saved history.
+// The stored verdict remains if the run cannot be checked in full, or if it covers more than the saved history.
 // Result.Note says so.
 func (c Catalog) Open(ctx context.Context, path string, opts JudgeOptions) (*Result, error) {
 	dir, _, err := openRunOrHistory(path)
@@ -34,10 +34,8 @@ func (c Catalog) Open(ctx context.Context, path string, opts JudgeOptions) (*Res
 		return c.Judge(ctx, path, opts)
 	}
 	var stored report.Document
-	if err := dir.ReadJSON(histories.VerdictFile, &stored); errors.Is(err, os.ErrNotExist) {
-		return c.Judge(ctx, path, opts)
-	} else if err != nil {
-		return nil, err
+	if err := dir.ReadJSON(histories.VerdictFile, &stored); err != nil {
+		return c.openWithoutVerdict(ctx, path, opts, err)
 	}
 	m, err := readManifest(dir)
 	if err != nil {
@@ -57,13 +55,42 @@ func (c Catalog) Open(ctx context.Context, path string, opts JudgeOptions) (*Res
 		return nil, ctx.Err()
 	case err != nil:
 		return c.openStored(ctx, path, "This is the stored verdict, because the run could not be checked again: "+judge.OneLine(err))
-	case res.Summary.Ops.OK < stored.Summary.Ops.OK:
-		return c.openStored(ctx, path, coversMore)
 	}
 	s, old := &res.Summary, &stored.Summary
+	isMilder := judge.WorseExit(s.Exit, old.Exit) != s.Exit
+	switch wasCheckedLive := m != nil && m.Env == EnvExternal; {
+	case s.Ops.OK < old.Ops.OK, isMilder && wasCheckedLive:
+		return c.openStored(ctx, path, coversMore)
+	case isMilder && (m == nil || hasLostEvidence(old, s)):
+		return c.openStored(ctx, path, "This is the stored verdict, because a new check is inconclusive: "+strings.Join(s.Unknown, "; "))
+	}
+	for _, warning := range stored.Warnings { // only the run itself knew some, such as a failed cleanup
+		if !slices.Contains(res.Warnings, warning) {
+			res.Warnings = append(res.Warnings, "when it was recorded: "+warning)
+		}
+	}
 	s.Set, s.VirtualMS, s.WallMS = old.Set, old.VirtualMS, old.WallMS
 	res.Note = describeChange(old, s)
 	return res, nil
+}
+
+// openWithoutVerdict checks a run whose verdict could not be read.
+func (c Catalog) openWithoutVerdict(ctx context.Context, path string, opts JudgeOptions, readErr error) (*Result, error) {
+	res, err := c.Judge(ctx, path, opts)
+	if err != nil {
+		return nil, err
+	}
+	res.Note = "The stored verdict cannot be read, so this is a new check: " + judge.OneLine(readErr)
+	if errors.Is(readErr, os.ErrNotExist) {
+		res.Note = "The run has no stored verdict, so it may be in progress or was killed. This is a check of what it has recorded."
+	}
+	return res, nil
+}
+
+// hasLostEvidence reports whether a new check lacks the files or the time with which the stored one decided everything.
+func hasLostEvidence(stored, current *judge.Summary) bool {
+	isUndecided := slices.Contains(current.Reasons, judge.ReasonUndecided) || slices.Contains(current.Reasons, judge.ReasonMissingEvidence)
+	return isUndecided && len(stored.Incomplete) == 0
 }
 
 // IsThisBuild reports whether a manifest's build is that of this program. The verdict of its run is
@@ -76,8 +103,7 @@ func wasMonitored(m *harness.Manifest, stored *judge.Summary) bool {
 	if m == nil || m.Env != EnvExternal {
 		return false
 	}
-	var spec Spec
-	isCanary := json.Unmarshal(m.Recording.Spec, &spec) == nil && spec.Remote.Canary
+	isCanary := slices.Contains(strings.Fields(m.Reproduce), "--canary") // the recorded Spec omits the cluster
 	return isCanary || stored.Gate != nil
 }
 
