@@ -64,9 +64,12 @@ func TestExplainKnowsEveryTermOfASummary(t *testing.T) {
 		_, err := new(app).findGlossaryEntry(entries, term)
 		require.NoError(t, err)
 	}
-	tested := strings.Join(strings.Fields(runCLI(t, "explain", "tested").stdout), " ")
 	for _, p := range judge.Promises() {
-		require.Contains(t, tested, p.Description()+" ("+string(p)+")")
+		for _, name := range []string{string(p), p.Description()} {
+			e, err := new(app).findGlossaryEntry(entries, name)
+			require.NoError(t, err)
+			require.Contains(t, e.text+strings.Join(e.details, " "), "--waive "+string(p))
+		}
 	}
 }
 

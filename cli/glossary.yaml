@@ -313,27 +313,30 @@
         In Target.Promise and not_promised, the word means the whole guarantee.
     - names: [tested, not tested]
       text: Whether a fault of the run put a part of the guarantee at risk. In the standard test, an untested one makes the verdict UNKNOWN, unless `--waive` names it.
-      details: |
-        These are the parts, each with its name for --waive:
-        - fsync (fsync): A message is synced before it is acknowledged.
-        - group commit (group-commit): That holds for a message that arrives during the sync of another.
-        - a failed fsync (failed-sync): A message whose sync failed is not acknowledged.
-        - writing before the acknowledgement (write): Replicas that need not sync a message have written it to a file.
-        - replication (replication): Several nodes have the message.
-        - crash recovery (crash): It survives a crash of its leader.
-        - a clean shutdown (shutdown): It survives a clean shutdown of all nodes.
-        - restarting after a power loss (restart): A node starts after a power loss, although that may lose messages.
-        - durable commits (commits): The commit of an offset or a transaction survives a crash.
-        - reads from a deposed leader (fresh-reads): A leader that has been replaced serves no stale reads.
-        - recovery from a snapshot (snapshots): A node recovers from a snapshot that its client requested.
     - names: [untested]
-      text: Not put at risk by any fault of the run. `assay explain tested` describes each part of a guarantee.
-    - names: [failed-sync]
-      text: The part of a guarantee by which a message whose sync failed is not acknowledged.
-    - names: [fresh-reads]
-      text: The part of a guarantee by which a leader that has been replaced serves no stale reads.
+      text: Not put at risk by any fault of the run.
+    - names: [fsync]
+      text: "A part of a guarantee, which `--waive fsync` waives: a message is synced before it is acknowledged."
     - names: [group-commit]
-      text: The part of a guarantee by which a message that arrives during the sync of another is synced too before it is acknowledged.
+      text: "A part of a guarantee, which `--waive group-commit` waives: a message that arrives during the sync of another is synced too before it is acknowledged."
+    - names: [failed-sync, a failed fsync]
+      text: "A part of a guarantee, which `--waive failed-sync` waives: a message whose sync failed is not acknowledged."
+    - names: [write, writing before the acknowledgement]
+      text: "A part of a guarantee, which `--waive write` waives: replicas that need not sync a message have written it to a file."
+    - names: [replication]
+      text: "A part of a guarantee, which `--waive replication` waives: several nodes have an acknowledged message."
+    - names: [crash, crash recovery]
+      text: "A part of a guarantee, which `--waive crash` waives: a message survives a crash of its leader."
+    - names: [shutdown, a clean shutdown]
+      text: "A part of a guarantee, which `--waive shutdown` waives: a message survives a clean shutdown of all nodes."
+    - names: [restart, restarting after a power loss]
+      text: "A part of a guarantee, which `--waive restart` waives: a node starts after a power loss, although that may lose messages."
+    - names: [commits, durable commits]
+      text: "A part of a guarantee, which `--waive commits` waives: the commit of an offset or a transaction survives a crash."
+    - names: [fresh-reads, reads from a deposed leader]
+      text: "A part of a guarantee, which `--waive fresh-reads` waives: a leader that has been replaced serves no stale reads."
+    - names: [snapshots, recovery from a snapshot]
+      text: "A part of a guarantee, which `--waive snapshots` waives: a node recovers from a snapshot that its client requested."
     - names: [outage]
       text: The longest time in which clients tried an operation, such as a send, and none succeeded.
     - names: [evidence]

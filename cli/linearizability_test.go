@@ -71,7 +71,7 @@ func TestModesUnderIsolatedLeader(t *testing.T) {
 // An exemption that begins only after the run, such as for a periodic rebalance, does not count.
 func TestLinearizabilityIsGuaranteedWithoutFaults(t *testing.T) {
 	r := runCLI(t, "run", "--nemesis", "none", "--mode", "isr", "--time", "2s", "--seed", "1", "--store", t.TempDir())
-	require.Regexp(t, `(?s)reads\s+are\s+linearizable\n.*History +linearizable`, r.stdout)
+	require.Regexp(t, `(?s)reads\s+are\s+linearizable\s+under\s+these\s+faults\n.*History +linearizable`, r.stdout)
 }
 
 func TestLogsCannotBeGatedOnLinearizability(t *testing.T) {

@@ -39,3 +39,14 @@ func TestShowAddsWhatTheSummaryOmits(t *testing.T) {
 		require.Contains(t, show.stdout, detail)
 	}
 }
+
+func TestSummaryNamesTheExceptionsToItsGuarantee(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--mode isr --set acks=ladder --nemesis none":                                    "unless its producer did not use acks=all",
+		"--nodes 2 --set on-timeout=degrade --nemesis partition:leader/alone --time 12s": "unless a degraded leader acknowledged it",
+		"--mode dledger --nemesis none":                                                  "Guarantee a majority has synced each acknowledged message; reads are linearizable Faults",
+	} {
+		r := runCLI(t, strings.Fields("run --time 2s --seed 1 --store "+t.TempDir()+" "+flags)...)
+		require.Contains(t, strings.Join(strings.Fields(r.stdout), " "), want, r.stderr)
+	}
+}

@@ -20,7 +20,7 @@ func exitWarnings(notes []histories.Noted) (warnings []string) {
 		}
 	}
 	for _, n := range first {
-		warnings = append(warnings, fmt.Sprintf("%s had %s that assay did not cause, the first at %s with status %d",
+		warnings = append(warnings, fmt.Sprintf("%s had %s that assay did not request, the first at %s with status %d",
 			n.Node(), text.Count(count[n.Node()], "exit"), histories.Seconds(n.Time), n.Exit.Status))
 	}
 	return warnings

@@ -65,7 +65,7 @@ func WriteSummary(w io.Writer, d *Document, st *Stats, o SummaryOptions) error {
 		p.field("Strength", lowStrengthText(s)),
 		p.field("Gate", gateText(s)),
 		p.field("Reason", reasonWordings(s)...),
-		p.field("Note", notesText(d, st)),
+		p.field("Note", noteWordings(d, st)...),
 	}
 	parts = slices.Concat(parts, p.storyParts(d), p.evidenceParts(d, o.Commands))
 	limit := maxOtherLines
@@ -85,20 +85,31 @@ func WriteSummary(w io.Writer, d *Document, st *Stats, o SummaryOptions) error {
 // A part of a summary has several forms, from the longest. Each form is a list of lines.
 type part [][]string
 
-// fit returns the lines of the parts. As long as they exceed the limit, it shortens the parts in turn.
+// fit returns the lines of the parts. It shortens the parts in turn until they are within the limit, and then
+// lengthens those for which that has made room.
 func fit(parts []part, limit int) []string {
-	chosen := make([][]string, len(parts))
-	for form, remains := 0, true; remains; form++ {
-		remains = false
+	chosen := make([]int, len(parts))
+	lines := func() (all []string) {
 		for i, forms := range parts {
-			isTooLong := form == 0 || len(slices.Concat(chosen...)) > limit
-			if form < len(forms) && isTooLong && (form == 0 || len(forms[form]) < len(chosen[i])) {
-				chosen[i] = forms[form]
+			all = append(all, forms[min(chosen[i], len(forms)-1)]...)
+		}
+		return all
+	}
+	for form := 1; form <= shorterForms+1; form++ {
+		for i := range parts {
+			if len(lines()) > limit {
+				chosen[i] = form
 			}
-			remains = remains || form+1 < len(forms)
 		}
 	}
-	return slices.Concat(chosen...)
+	for form := shorterForms; form >= 0; form-- {
+		for i, previous := range chosen {
+			if chosen[i] = min(previous, form); len(lines()) > limit {
+				chosen[i] = previous
+			}
+		}
+	}
+	return lines()
 }
 
 // shorterForms is the number of times that a part may be shortened before any line is left unwrapped.
@@ -126,7 +137,7 @@ func (p *Printer) unwrappedField(label, content string) []string {
 	if content == "" {
 		return nil
 	}
-	padding := strings.Repeat(" ", labelWidth-len(label))
+	padding := strings.Repeat(" ", max(1, labelWidth-len(label)))
 	if label != "" {
 		label = p.Style.bold(label)
 	}

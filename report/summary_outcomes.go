@@ -147,8 +147,8 @@ func inconclusiveReasons(s *judge.Summary) (reasons []string) {
 	return reasons
 }
 
-// notesText lists whatever else limits the verdict.
-func notesText(d *Document, st *Stats) string {
+// noteWordings lists whatever else limits the verdict. It omits some only if `assay show` can print them.
+func noteWordings(d *Document, st *Stats) []string {
 	s := &d.Summary
 	notes := slices.Concat(warnings(d, st), s.Incomplete)
 	if n := len(s.Incomplete); n > 1 && s.Exit == judge.ExitInvalid { // the violation stands, whatever they would show
@@ -163,5 +163,9 @@ func notesText(d *Document, st *Stats) string {
 	for _, other := range s.OtherWorkloads {
 		notes = append(notes, "the "+other.Workload+" workload was "+strings.ToUpper(other.Verdict)+Clause(other.Run != "", " ("+other.Run+")"))
 	}
-	return strings.Join(notes, "; ")
+	all := strings.Join(notes, "; ")
+	if isSaved := s.Run != "" && !d.Removed; !isSaved || len(notes) < 2 {
+		return []string{all}
+	}
+	return []string{all, all, notes[0] + "; and " + text.Count(len(notes)-1, "more note")}
 }

@@ -54,25 +54,25 @@ func systemWordings(d *Document) []string {
 func guaranteeWordings(s *judge.Summary) []string {
 	guarantee := GuaranteeText(s.Guarantee, writeNoun(s))
 	switch {
-	case guarantee == "" && len(s.Seeds) > 0:
-		return []string{"that of each seed's settings"}
 	case guarantee == "" && s.Mode == "" && s.Error == "":
 		return []string{"none is recorded, so every anomaly is forbidden"}
 	case s.Guarantee.Copies == 0:
 		return []string{guarantee}
 	}
-	var risks []string
+	reads := Clause(s.Linearizability.Guaranteed, "reads are linearizable"+Clause(!s.Guarantee.FreshReads, " under these faults"))
+	withRisks := func(risks ...string) string {
+		return joinNonEmpty("; ", guarantee, Clause(len(risks) > 0, "it may be lost if "+strings.Join(risks, ", or if ")),
+			Clause(s.Transactions != nil, "transactions are atomic"), reads)
+	}
+	if len(s.NotPromised) == 0 {
+		return []string{withRisks()}
+	}
+	var risks, withFlags []string
 	for _, n := range s.NotPromised {
-		risks = append(risks, n.When)
+		risks, withFlags = append(risks, n.When), append(withFlags, n.When+Clause(n.Try != "", " (try "+n.Try+")"))
 	}
-	anyRisk, firstRisk := "", ""
-	if len(risks) > 0 {
-		anyRisk = "it may be lost if " + strings.Join(risks, ", or if ")
-		firstRisk = "it may be lost if " + risks[0] + Clause(len(risks) > 1, ", and in "+text.Count(len(risks)-1, "other case"))
-	}
-	others := joinNonEmpty("; ", Clause(s.Transactions != nil, "transactions are atomic"),
-		Clause(s.Linearizability.Guaranteed, "reads are linearizable"))
-	return []string{joinNonEmpty("; ", guarantee, anyRisk, others), joinNonEmpty("; ", guarantee, firstRisk, others)}
+	first := risks[0] + Clause(len(risks) > 1, ", and in "+text.Count(len(risks)-1, "other case"))
+	return []string{withRisks(withFlags...), withRisks(risks...), withRisks(first)}
 }
 
 // GuaranteeText says where an acknowledged write must be, such as "a majority has synced each acknowledged
@@ -93,15 +93,18 @@ func GuaranteeText(g judge.Guarantee, noun string) string {
 	case g.Majority:
 		holders = "a majority has"
 	}
+	sentence := holders + each + ", but need not have synced it"
 	switch {
 	case g.Synced >= g.Copies:
-		return holders + " synced" + each
+		sentence = holders + " synced" + each
 	case g.Synced > 0:
-		return holders + each + ", and " + text.CountOf(g.Synced, "has", "have") + " synced it"
+		sentence = holders + each + ", and " + text.CountOf(g.Synced, "has", "have") + " synced it"
 	case g.Written >= g.Copies:
-		return holders + " written" + each + ", but need not have synced it"
+		sentence = holders + " written" + each + ", but need not have synced it"
 	}
-	return holders + each + ", but need not have synced it"
+	exceptions := joinNonEmpty(" or ", Clause(g.MixedAcks, "its producer did not use acks=all"),
+		Clause(g.Degraded, "a degraded leader acknowledged it"))
+	return sentence + Clause(exceptions != "", ", unless "+exceptions)
 }
 
 // TestedText lists parts of a guarantee in words.
@@ -136,13 +139,14 @@ func faultWordings(s *judge.Summary) []string {
 	for _, same := range GroupBy(effective, func(f judge.FaultRecord) string { return f.Name }) {
 		byName = append(byName, countFaults(len(same), same[0].Name))
 	}
-	ineffective := len(s.Faults) - len(effective)
+	notInjected := CountFunc(s.Faults, func(f judge.FaultRecord) bool { return f.Effect == "" && f.Err != "" })
+	ineffective := len(s.Faults) - len(effective) - notInjected
 	failed := CountFunc(effective, func(f judge.FaultRecord) bool { return f.Err != "" })
 	caveats := joinNonEmpty("; ", Clause(ineffective > 0, text.Count(ineffective, "fault")+" had no effect"),
-		Clause(failed > 0, fmt.Sprint(failed, " ended with an error")))
+		Clause(notInjected > 0, fmt.Sprint(notInjected, " did not take place")), Clause(failed > 0, fmt.Sprint(failed, " ended with an error")))
 	return []string{
 		joinNonEmpty("; ", strings.Join(precise, ", "), caveats), joinNonEmpty("; ", strings.Join(byName, ", "), caveats),
-		joinNonEmpty("; ", Clause(len(effective) > 0, fmt.Sprint(len(effective), " of ", text.Count(len(byName), "kind"))), caveats),
+		joinNonEmpty("; ", Clause(len(effective) > 0, text.Count(len(effective), "fault")+" of "+text.Count(len(byName), "kind")), caveats),
 	}
 }
 

@@ -168,7 +168,7 @@ func (p *Printer) evidenceParts(d *Document, commands []Setting) (parts []part) 
 	default:
 		show := d.programName() + " show " + text.ShellWord(run) + Clause(incident > 0, " --incident "+text.Thousands(int64(incident)))
 		page := p.unwrappedField("Report", Clause(!d.NoReport, filepath.Join(run, histories.ReportFile)))
-		parts = append(parts, part{p.unwrappedField("Evidence", show)}, part{page, page, page, page, nil})
+		parts = append(parts, part{p.unwrappedField("Evidence", show)}, part{page})
 	}
 	for _, c := range commands {
 		parts = append(parts, part{p.unwrappedField(c.Name, c.Value)})

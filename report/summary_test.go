@@ -30,6 +30,7 @@ func TestValidSummaryHasAtMostSixteenLines(t *testing.T) {
 	d := permittedDocument()
 	d.Summary.Verdict, d.Summary.Exit, d.Summary.Anomalies, d.Findings = "valid", judge.ExitValid, nil, nil
 	crowd(d)
+	d.Removed = true
 	summary := "seed 1\n" + renderSummary(t, d, smallHistory(), Terminal{})
 	require.LessOrEqual(t, strings.Count(summary, "\n"), 16, summary)
 	for _, caveat := range []string{"last warning", "it may be lost if", "Not tested fsync", "Strength low", "--fail-on lost passed"} {
@@ -59,17 +60,25 @@ func TestSummaryOfOneIncidentHasAtMostThirtyTwoLines(t *testing.T) {
 func TestGuaranteeInPlainWords(t *testing.T) {
 	for want, g := range map[string]judge.Guarantee{
 		"": {},
-		"the node has synced each acknowledged message":                                        {Replicas: 1, Copies: 1, Written: 1, Synced: 1},
-		"a majority has synced each acknowledged message":                                      {Replicas: 3, Copies: 2, Written: 2, Synced: 2, Majority: true},
-		"at least 2 nodes have each acknowledged message, and 1 has synced it":                 {Replicas: 3, Copies: 2, Written: 2, Synced: 1},
-		"at least 2 nodes have written each acknowledged message, but need not have synced it": {Replicas: 3, Copies: 2, Written: 2},
-		"at least 1 node has each acknowledged message, but need not have synced it":           {Replicas: 3, Copies: 1},
-		"at least 1 auxiliary node has synced each acknowledged message":                       {Replicas: 1, Copies: 1, Synced: 1, Auxiliary: true},
-		"none, because producers do not wait for an acknowledgement (acks=0)":                  {NoAcks: true},
-		"not known, because the configuration was not recorded":                                {Unknown: true},
+		"the node has synced each acknowledged message":                                                    {Replicas: 1, Copies: 1, Written: 1, Synced: 1},
+		"a majority has synced each acknowledged message":                                                  {Replicas: 3, Copies: 2, Written: 2, Synced: 2, Majority: true},
+		"at least 2 nodes have each acknowledged message, and 1 has synced it":                             {Replicas: 3, Copies: 2, Written: 2, Synced: 1},
+		"at least 2 nodes have written each acknowledged message, but need not have synced it":             {Replicas: 3, Copies: 2, Written: 2},
+		"at least 1 node has each acknowledged message, but need not have synced it":                       {Replicas: 3, Copies: 1},
+		"at least 1 auxiliary node has synced each acknowledged message":                                   {Replicas: 1, Copies: 1, Synced: 1, Auxiliary: true},
+		"at least 2 nodes have synced each acknowledged message, unless a degraded leader acknowledged it": {Copies: 2, Synced: 2, Degraded: true},
+		"at least 2 nodes have synced each acknowledged message, unless its producer did not use acks=all": {Copies: 2, Synced: 2, MixedAcks: true},
+		"none, because producers do not wait for an acknowledgement (acks=0)":                              {NoAcks: true},
+		"not known, because the configuration was not recorded":                                            {Unknown: true},
 	} {
 		require.Equal(t, want, GuaranteeText(g, "message"))
 	}
+}
+
+func TestCommonGuaranteeClaimsNoSyncThatOneRunLacks(t *testing.T) {
+	oneSynced, twoWritten := judge.Guarantee{Replicas: 3, Copies: 1, Written: 1, Synced: 1}, judge.Guarantee{Replicas: 3, Copies: 2, Written: 2}
+	require.Equal(t, "at least 1 node has written each acknowledged message, but need not have synced it",
+		GuaranteeText(judge.Guarantee{}.Meet(oneSynced).Meet(twoWritten), "message"))
 }
 
 func TestStrengthAppearsOnlyIfLow(t *testing.T) {

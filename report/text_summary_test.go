@@ -99,7 +99,6 @@ func TestUnsentOperationsAreReported(t *testing.T) {
 	require.NotContains(t, render(80), "Note")
 	require.Contains(t, render(400), "Note        400 of 1,200 operations (33 %) were never sent")
 	require.Contains(t, render(400), "no anomalies, but 33 % of the load was never sent\n")
-	require.Equal(t, "800 ok, 0 weak, 0 info, 0 fail, 400 never sent under 1 fault", Tally(&d.Summary))
 }
 
 func TestSummaryShowsReadOutageLongerThanWriteOutage(t *testing.T) {

@@ -205,8 +205,8 @@ type Summary struct {
 	// workload without messages, and in a verdict that an older version stored.
 	Messages checker.Messages `json:"messages,omitzero"`
 
-	// Guarantee is the zero value for a history without a configuration, for seeds whose guarantees differ, and
-	// in a verdict that an older version stored.
+	// Guarantee is the zero value for a history without a configuration, and in a verdict that an older version
+	// stored. For several seeds, it is what they all guarantee.
 	Guarantee Guarantee `json:"guarantee,omitzero"`
 
 	// Tested lists the promises of the guarantee that the run measured or attacked, and Untested the

@@ -205,10 +205,15 @@ func survivedScenarios(p *contract.Promise, members []string) map[string]bool {
 
 // promisesFreshReads reports whether reads must stay linearizable while an election replaces an isolated leader.
 func promisesFreshReads(p *contract.Promise, members []string) bool {
+	canElect := len(members) >= 3 && !p.Promoted
+	return canElect && readsSurviveIsolation(p, members)
+}
+
+// readsSurviveIsolation reports whether reads must stay linearizable while the leader is isolated.
+func readsSurviveIsolation(p *contract.Promise, members []string) bool {
 	_, terms := p.After(contract.Facts{
 		Members: map[int][]string{0: members},
 		Strikes: []contract.Strike{{From: 10e9, Until: 20e9, Nodes: members[:1], Spares: true, Led: true}},
 	})
-	canElect := len(members) >= 3 && !p.Promoted
-	return canElect && terms.LinearReads && len(terms.TwoLeaders) == 0
+	return terms.LinearReads && len(terms.TwoLeaders) == 0
 }

@@ -24,7 +24,7 @@ import (
 const oneShortRun = " --seed 1 --seeds 1 --time 10s --budget 10m"
 
 // oneRunFinished is in that hunt's summary with any verdict. A real server's verdict depends on its timing.
-const oneRunFinished = ": 1 run ("
+const oneRunFinished = "Runs        1 run ("
 
 // documentedLine returns the submatch of the only line in the guide that matches a pattern.
 func documentedLine(t *testing.T, pattern string) string {
@@ -75,7 +75,7 @@ func huntedServer(t *testing.T, log string) string {
 	}
 	cache, err := os.UserCacheDir()
 	require.NoError(t, err)
-	version := regexp.MustCompile(`(?m)^nats ([\d.]+):`).FindStringSubmatch(log)
+	version := regexp.MustCompile(`(?m)^System +nats ([\d.]+)`).FindStringSubmatch(log)
 	require.NotNil(t, version, log)
 	return filepath.Join(cache, "assay", "servers", "nats-server-"+version[1])
 }

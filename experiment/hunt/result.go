@@ -40,9 +40,9 @@ type Result struct {
 	UnmatchedIDs []string `json:"unmatched_ids,omitempty"`
 
 	FailOn []string `json:"fail_on,omitempty"`
-	// Guarantees has the distinct guarantees of the search runs, and Tested the promises that any run tested.
-	Guarantees []judge.Guarantee `json:"guarantees,omitempty"`
-	Tested     []judge.Promise   `json:"tested,omitempty"`
+	// Guarantee is what the settings of all search runs guarantee, and Tested has the promises that any run tested.
+	Guarantee judge.Guarantee `json:"guarantee,omitzero"`
+	Tested    []judge.Promise `json:"tested,omitempty"`
 	// Untested has the promises that keep the hunt from passing.
 	Untested []UntestedPromise `json:"untested,omitempty"`
 	// Inconclusive groups the anomalies of runs without a verdict. They have reports, but do not fail the hunt.

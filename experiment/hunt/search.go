@@ -116,9 +116,7 @@ func (h *hunter) recordRun(ctx context.Context, run *completedRun) error {
 	}
 	r.Runs.add(s)
 	r.markTested(run)
-	if g := s.Guarantee; g != (judge.Guarantee{}) && !slices.Contains(r.Guarantees, g) {
-		r.Guarantees = append(r.Guarantees, g)
-	}
+	r.Guarantee = r.Guarantee.Meet(s.Guarantee)
 	r.Messages.Add(s.Messages)
 	run.config.Runs.add(s)
 	run.config.Coverage.add(s, h.virtual)

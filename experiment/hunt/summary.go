@@ -281,7 +281,7 @@ func (r *Result) fields() []report.Setting {
 	notes := slices.Concat(r.recommendedNotes(), r.List.UntestedParts, []string{r.List.Warning})
 	return []report.Setting{
 		{Name: "System", Value: report.SystemText(r.systemName(), distinct(modes), "", r.Env)},
-		{Name: "Guarantee", Value: r.describeGuarantees()},
+		{Name: "Guarantee", Value: r.describeGuarantee()},
 		{Name: "Runs", Value: r.describeEffort()},
 		{Name: "Episodes", Value: report.Clause(len(r.List.Entries) > 0, r.List.String())},
 		{Name: "Tested", Value: report.TestedText(tested)},
@@ -293,19 +293,14 @@ func (r *Result) fields() []report.Setting {
 	}
 }
 
-// describeGuarantees states the guarantee of the runs. If their modes or settings differ, it states the weakest.
-func (r *Result) describeGuarantees() string {
-	if len(r.Guarantees) == 0 {
-		return ""
-	}
+// describeGuarantee states what all runs guarantee. Those with other modes or settings may guarantee more.
+func (r *Result) describeGuarantee() string {
 	noun := "write"
 	if r.Messages != (checker.Messages{}) {
 		noun = "message"
 	}
-	weakest := slices.MinFunc(r.Guarantees, func(a, b judge.Guarantee) int { return cmp.Or(a.Copies-b.Copies, a.Synced-b.Synced) })
-	sentence := report.GuaranteeText(weakest, noun)
-	differs := func(g judge.Guarantee) bool { return report.GuaranteeText(g, noun) != sentence }
-	return report.Clause(slices.ContainsFunc(r.Guarantees, differs), "that of each run's settings; in the weakest, ") + sentence
+	sentence := report.GuaranteeText(r.Guarantee, noun)
+	return report.Clause(sentence != "" && r.Guarantee.Copies > 0, "in every run, ") + sentence
 }
 
 // markdownSummary returns the lists of the failure history, and then the verdict. Empty lists alone

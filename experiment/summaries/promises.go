@@ -27,13 +27,12 @@ func MergePromises(runs []judge.Summary) (tested []judge.Promise, untested []jud
 	return tested, untested
 }
 
-// CommonGuarantee returns the guarantee that all runs have, or the zero value if they differ.
-func CommonGuarantee(runs []judge.Summary) judge.Guarantee {
-	differs := func(s judge.Summary) bool { return s.Guarantee != runs[0].Guarantee }
-	if len(runs) == 0 || slices.ContainsFunc(runs, differs) {
-		return judge.Guarantee{}
+// CommonGuarantee returns what the guarantees of all runs require. It ignores runs that have none.
+func CommonGuarantee(runs []judge.Summary) (common judge.Guarantee) {
+	for i := range runs {
+		common = common.Meet(runs[i].Guarantee)
 	}
-	return runs[0].Guarantee
+	return common
 }
 
 // MergeQueueStates returns which states of a queue any of several runs reached, or nil for other workloads.

@@ -209,6 +209,7 @@ func TestKafkaWithAHook(t *testing.T) {
 	b.awaitOutput(" responds\n")
 	b.stopOnceConclusive(run, 4)
 	b.requireExit(run, 0)
+	b.requireExit(b.startAssay("show"), 0)
 	require.Contains(t, b.output(), "it stopped responding")
 	require.Contains(t, readAllFiles(t, filepath.Join(b.dir, "runs")), `"min.insync.replicas": "2"`)
 	b.requireNothingLeft()
