@@ -270,7 +270,7 @@ func TestStandardTestChecksTheOrderOfARecoveredBacklog(t *testing.T) {
 	s, _ := runStandardTest(t, fifo)
 	require.Empty(t, s.UntestedPhrases(judge.SpecChange.Flags))
 	s, _ = runStandardTest(t, limitedTo(10, fifo))
-	require.Contains(t, s.UntestedPhrases(judge.SpecChange.Flags)[0], "a check of a backlog's order after a crash or restart")
+	require.Contains(t, s.UntestedPhrases(judge.SpecChange.Flags), "a check of a backlog's order after a crash or restart")
 }
 
 func TestSilentSubscriptionMustDeliverAProbe(t *testing.T) {
