@@ -287,7 +287,7 @@
     - names: [first evidence]
       text: The earliest observation of a failure. A report gives it in place of the cause if no cause is proven.
     - names: [last seen intact, first seen wrong]
-      text: The last observation in which the data was still right, and the first in which it was wrong. The faulty step lies between them.
+      text: The last observation in which the data was still right, and the first in which it was wrong. The faulty step lies between them. For a message, both concern the affected node. If that node was never seen with it, the first is its send.
     - names: [key steps]
       text: The most relevant steps of an anomaly's timeline, which a report shows first.
       details: |

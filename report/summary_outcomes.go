@@ -147,7 +147,8 @@ func inconclusiveReasons(s *judge.Summary) (reasons []string) {
 	return reasons
 }
 
-// noteWordings lists whatever else limits the verdict. It omits some only if `assay show` can print them.
+// noteWordings lists whatever else limits the verdict. It may omit notes only beside a violation, which stands
+// without them, and never for an existing cluster, where they say what the run left behind.
 func noteWordings(d *Document, st *Stats) []string {
 	s := &d.Summary
 	notes := slices.Concat(warnings(d, st), s.Incomplete)
@@ -164,7 +165,7 @@ func noteWordings(d *Document, st *Stats) []string {
 		notes = append(notes, "the "+other.Workload+" workload was "+strings.ToUpper(other.Verdict)+Clause(other.Run != "", " ("+other.Run+")"))
 	}
 	all := strings.Join(notes, "; ")
-	if isSaved := s.Run != "" && !d.Removed; !isSaved || len(notes) < 2 {
+	if s.Exit != judge.ExitInvalid || isExistingCluster(s) || len(notes) < 2 {
 		return []string{all}
 	}
 	return []string{all, all, notes[0] + "; and " + text.Count(len(notes)-1, "more note")}

@@ -30,7 +30,6 @@ func TestValidSummaryHasAtMostSixteenLines(t *testing.T) {
 	d := permittedDocument()
 	d.Summary.Verdict, d.Summary.Exit, d.Summary.Anomalies, d.Findings = "valid", judge.ExitValid, nil, nil
 	crowd(d)
-	d.Removed = true
 	summary := "seed 1\n" + renderSummary(t, d, smallHistory(), Terminal{})
 	require.LessOrEqual(t, strings.Count(summary, "\n"), 16, summary)
 	for _, caveat := range []string{"last warning", "it may be lost if", "Not tested fsync", "Strength low", "--fail-on lost passed"} {
@@ -55,6 +54,8 @@ func TestSummaryOfOneIncidentHasAtMostThirtyTwoLines(t *testing.T) {
 	for _, fact := range []string{"end of the story", "end of the caution", "start.sh", "--incident 1"} {
 		require.Contains(t, unwrapped(summary), fact)
 	}
+	d.Summary.Env, d.Warnings = "external", append(d.Warnings, "the topic is kept")
+	require.Contains(t, unwrapped(renderSummary(t, d, smallHistory(), Terminal{})), "the topic is kept")
 }
 
 func TestGuaranteeInPlainWords(t *testing.T) {
