@@ -123,7 +123,7 @@ func verifyExamples(t *testing.T, run string, examples []*manualExample) error {
 }
 
 // runExampleCommand runs a command and returns its standard output. The exit code must match the
-// one in the output, or be 0 if the output has none.
+// one in the output, or be 0 if the output has none. `assay show` only quotes that of its run.
 func runExampleCommand(t *testing.T, command, store string) string {
 	t.Helper()
 	args := strings.Fields(command)[1:]
@@ -132,7 +132,7 @@ func runExampleCommand(t *testing.T, command, store string) string {
 	}
 	r := runCLI(t, args...)
 	want := "0"
-	if m := regexp.MustCompile(`\(exit (\d)\)`).FindStringSubmatch(r.stdout); m != nil {
+	if m := regexp.MustCompile(`\(exit (\d)\)`).FindStringSubmatch(r.stdout); m != nil && args[0] != "show" {
 		want = m[1]
 	}
 	require.Equal(t, want, fmt.Sprint(r.code), "%s\n%s", command, r.stdout+r.stderr)

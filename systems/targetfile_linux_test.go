@@ -98,7 +98,7 @@ func TestKfakeExample(t *testing.T) {
 			"--nemesis=none", "--workload=compacted", "--time=5s", "--rate=100", "--seed=1", "--store", t.TempDir())
 	})
 	t.Run("request faults", func(t *testing.T) {
-		out := requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--target", filepath.Join(dir, "kfake.yaml"),
+		out := requireExitCode(t, judge.ExitValid, programtest.Assay(t), "run", "--json", "--target", filepath.Join(dir, "kfake.yaml"),
 			"--nemesis=hold/Produce,drop/Fetch/response", "--interval=3s", "--time=8s", "--rate=100", "--seed=1", "--store", t.TempDir())
 		require.Regexp(t, `Produce\s+request\s+sent\s+late`, out)
 	})

@@ -46,7 +46,7 @@ func TestPrintedCommandRepeatsAFailedStart(t *testing.T) {
 	}
 	summary := run(programtest.Assay(t), "run", "--env", "docker", "--target", "target.yaml", "--plan", "plan.yaml",
 		"--time", "1s", "--rate", "20")
-	command := regexp.MustCompile(`(?m)^d=.*start\.sh"$`).FindString(summary)
+	command := regexp.MustCompile(`(?m)d=\$\(mktemp.*start\.sh"$`).FindString(summary)
 	require.NotEmpty(t, command, summary)
 	require.Equal(t, "ERROR stale lock on n1, without a network\n", run("sh", "-c", command))
 	require.Empty(t, runDocker(t, "ps --all --quiet --filter ancestor=%s", image))

@@ -44,7 +44,7 @@ func TestPrintedCommandRepeatsAFailedStart(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "plan.yaml"), []byte(plan), 0o600))
 	summary := run(programtest.Assay(t), "run", "--env", "linux", "--target", "target.yaml", "--plan", "plan.yaml",
 		"--time", "1s", "--rate", "20", "--store", "the user's: runs")
-	command := regexp.MustCompile(`(?m)^d=.*start\.sh"$`).FindString(summary)
+	command := regexp.MustCompile(`(?m)d=\$\(mktemp.*start\.sh"$`).FindString(summary)
 	require.NotEmpty(t, command, summary)
 	for range 2 { // each start gets a new copy
 		require.Equal(t, "ERROR stale lock on n1\n", run("sh", "-c", command))
