@@ -75,7 +75,7 @@ func TestEveryWayToSyncGetsItsVerdict(t *testing.T) {
 	}
 	for method, isWrong := range map[string]bool{"group": false, "group-late": true} {
 		start(method+" with delayed syncs", func(t *testing.T) {
-			spec := experiment.Spec{Time: 6 * time.Second, Clients: 20, Plan: experiment.PlanFile{Scenario: "delayed-syncs"}}
+			spec := experiment.Spec{Time: 10 * time.Second, Clients: 20, Plan: experiment.PlanFile{Scenario: "delayed-syncs"}}
 			result := run(t, server, method, spec, isWrong)
 			require.Equal(t, isWrong, result.Summary.Acknowledgements.Early > 0)
 		})
