@@ -70,7 +70,8 @@ func TestFailureStartsWithItsCause(t *testing.T) {
 			}
 			require.NotRegexp(t, `V[A-Z]{2}-\d`, out)
 			for line := range strings.Lines(out) {
-				if !strings.Contains(line, store) && !strings.Contains(line, "go test") {
+				isCommand, isVerdict := strings.Contains(line, store) || strings.Contains(line, "go test"), strings.Contains(line, " (exit ")
+				if !isCommand && !isVerdict { // those are never wrapped
 					require.LessOrEqual(t, len(line), 130, line)
 				}
 			}
