@@ -51,8 +51,8 @@ const restoreZoom = () => {
   if (range) show(range[1] * 1e6, (range[2] - range[1]) * 1e6);
   else if (hasPeriod() && !state.has("zoom")) showPeriod();
 };
-const readFragment = async () => {
-  const fragment = location.hash.slice(1);
+const readFragment = async (event) => {
+  const fragment = new URL(event?.newURL ?? location).hash.slice(1); // record may have replaced it since a link was clicked
   if (fragment && !fragment.includes("=")) { // a link to an element keeps the view
     if (following) listVisible(); // later, it would remove the element from the URL
     state.set("at", fragment);

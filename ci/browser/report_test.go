@@ -77,6 +77,10 @@ func testCauseNavigation(u user, run summary) {
 	u.awaitText("#picked", op+" at")
 	u.click("#picked a")
 	u.await(querySelector(".finding.target[open]"))
+
+	// The link still leads there if the page writes its view to the address before it has followed the link.
+	runAction(u, chromedp.Evaluate[bool](querySelector("#picked a")+".click(), "+querySelector(".finding tr.ok [data-op]")+".click(), true"))
+	u.await(querySelector(".finding.target[open]"))
 }
 
 func testMouse(u user, _ summary) {
