@@ -53,6 +53,7 @@ type guideReader struct {
 func (r *guideReader) enterServerExample(t *testing.T) {
 	t.Helper()
 	if err := linux.Available(t.Context()); err != nil {
+		require.NotEqual(t, "true", os.Getenv("CI"), err)
 		t.Skipf("NOT TESTED: %v", err)
 	}
 	require.NoError(t, os.CopyFS(r.dir, os.DirFS("../examples/raftkv")))

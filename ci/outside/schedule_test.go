@@ -83,6 +83,7 @@ func huntedServer(t *testing.T, log string) string {
 func TestDocumentedHuntsOnNATS(t *testing.T) {
 	trials.Integration(t, "builds and runs NATS")
 	if err := linux.Available(t.Context()); err != nil {
+		require.NotEqual(t, "true", os.Getenv("CI"), err)
 		t.Skipf("NOT TESTED: %v", err)
 	}
 	home := t.TempDir()
