@@ -285,6 +285,15 @@ func (e *Events) Recovery() *Noted {
 	return e.lastNote(func(n *Noted) bool { return n.Note == NoteRecovery })
 }
 
+// FirstRecovery returns the index of the first note about the recovery, or Never if there is none. The probes
+// and the final reads follow it.
+func (e *Events) FirstRecovery() int64 {
+	if i := slices.IndexFunc(e.Notes, func(n Noted) bool { return n.Note == NoteRecovery }); i >= 0 {
+		return e.Notes[i].Index
+	}
+	return Never
+}
+
 // Load returns the note that ends the load phase, in which clients run the workload while faults
 // are injected. It returns nil if there is none, as in older histories.
 func (e *Events) Load() *Noted {

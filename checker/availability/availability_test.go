@@ -202,6 +202,65 @@ func TestExemptPeriods(t *testing.T) {
 	}
 }
 
+// The clients run the workload again for the closing crash, but only the probes that follow it are retried.
+func TestSendsAroundTheClosingCrashAreNoProbes(t *testing.T) {
+	probe := func(b *histtest.Builder) {
+		b.Send(9, 0, 77).OK(300)
+		b.Poll(9, 0, 300).OK(301, histtest.Msgs(300, 77)...)
+	}
+	for name, c := range map[string]struct {
+		afterLoad func(b *histtest.Builder)
+		want      string
+	}{
+		"a partition that is not probed rejects a send": {afterLoad: func(b *histtest.Builder) {
+			b.ClosingCrash("n1")
+			b.Send(1, 1, 76).Fail()
+			b.Recovered("")
+			probe(b)
+		}},
+		"a topic is deleted during a send": {afterLoad: func(b *histtest.Builder) {
+			b.ClosingCrash("n1")
+			b.Create(2, "log-2", 1, 1).Done()
+			send := b.Send(1, 1, 76)
+			b.Delete(2, "log-2", 1, 1).Done()
+			send.OK(0)
+			b.Recovered("")
+			probe(b)
+		}},
+		"a partition stops after it has restarted": {want: "although 1 message was sent", afterLoad: func(b *histtest.Builder) {
+			b.ClosingCrash("n1")
+			probe(b)
+			b.Recovered("")
+			b.Send(9, 0, 78).Fail()
+		}},
+		"a partition stops between the two rounds of probes": {want: "although 1 message was sent", afterLoad: func(b *histtest.Builder) {
+			b.Did(histories.NewLoadNote(histories.Load{}))
+			probe(b)
+			b.Recovered("")
+			b.Send(9, 0, 78).Fail()
+		}},
+		"the first round fails, and is the only one": {want: "although 1 message was sent", afterLoad: func(b *histtest.Builder) {
+			b.Did(histories.NewLoadNote(histories.Load{}))
+			b.Send(9, 0, 78).Fail()
+			b.Recovered("")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := histtest.New()
+			addSends(b, 0, 30*sec, histories.OK)
+			c.afterLoad(b)
+			found := availability.New(availability.Config{Budget: 5 * sec}).Check(t.Context(), b.History()).Anomalies
+			if c.want == "" {
+				require.Empty(t, found)
+				return
+			}
+			require.Len(t, found, 1)
+			require.Equal(t, checker.Stall, found[0].Class)
+			require.Contains(t, found[0].Explanation, c.want)
+		})
+	}
+}
+
 // A probe that is sent after recovery must be fully acknowledged, and then be read.
 func TestProbes(t *testing.T) {
 	for _, c := range []struct {

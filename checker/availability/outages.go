@@ -21,6 +21,8 @@ type partition struct {
 	probes   []*recorded.Send // the sends after recovery, in invocation order
 	exempt   intervals.Union
 
+	ackedAfterLoad bool
+
 	ackers map[int64]string // see ackerAt
 }
 
@@ -40,7 +42,8 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 			continue
 		}
 		if s.Invoke > cs.run.LoadOver {
-			if s.Invoke > cs.run.FaultsOver {
+			x.ackedAfterLoad = x.ackedAfterLoad || isAcknowledged(s)
+			if s.Invoke > cs.run.FinalPhase {
 				x.probes = append(x.probes, s)
 			}
 			continue
@@ -57,6 +60,11 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 	byCall := func(a, b *recorded.Send) int { return cmp.Compare(a.Invoke, b.Invoke) }
 	slices.SortStableFunc(x.sends, byCall) // faster, as they are nearly in order
 	slices.SortFunc(x.probes, byCall)
+	// Earlier probes count only if they were not repeated, as after a failure that cancels the closing crash.
+	recovery := cs.run.Events.FirstRecovery()
+	if i := slices.IndexFunc(x.probes, func(s *recorded.Send) bool { return s.Invoke > recovery }); i > 0 {
+		x.probes = x.probes[i:]
+	}
 	return x
 }
 
@@ -105,8 +113,7 @@ func (cs *checkState) checkOutages(p *partition, anyAcked bool) (attempted bool)
 		}
 		last = t
 	}
-	if len(p.ackTimes) == 0 && anyAcked && !p.Over.Is() &&
-		!slices.ContainsFunc(p.probes, isAcknowledged) {
+	if len(p.ackTimes) == 0 && anyAcked && !p.Over.Is() && !p.ackedAfterLoad {
 		// A partition that never worked is stalled, however short the run was. Deleted topics are
 		// excluded: one may have been deleted before it was ready, and cannot be probed.
 		cs.maybeReportOutage(p, Span{first, end})

@@ -8,6 +8,7 @@ import (
 	"github.com/assay-project/assay/checker/internal/finding"
 	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/internal/output/text"
 )
 
 // checkProbes checks a partition's probes: the messages that the harness sends after the cluster
@@ -44,8 +45,8 @@ func (cs *checkState) checkProbes(p *partition, anyAcked bool) {
 		detail = fmt.Sprintf("acknowledged no writes with the configured guarantee (%d weakly)", weak)
 	}
 	cs.reportStall(p.ID, sendWitnesses(a, b),
-		"after recovery, partition %d %s, although %d messages were sent to it from %s to %s",
-		p.ID, detail, len(p.probes), histories.Seconds(a.Call), histories.Seconds(b.Call))
+		"after recovery, partition %d %s, although %s sent to it from %s to %s",
+		p.ID, detail, text.CountOf(len(p.probes), "message was", "messages were"), histories.Seconds(a.Call), histories.Seconds(b.Call))
 }
 
 // checkProbeWasRead reports an acknowledged probe that polls missed for longer than the allowed

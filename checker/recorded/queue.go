@@ -91,7 +91,7 @@ func (v *Run) indexQueue() *Queue {
 	}
 	q.markConnections(v.Events.OfflinePeriods())
 	if !v.Events.Interrupted() { // that fails a dequeue too
-		q.markUnsubscribed(v.FaultsOver)
+		q.markUnsubscribed(v.FinalPhase)
 	}
 	return q
 }

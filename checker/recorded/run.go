@@ -199,9 +199,11 @@ type Run struct {
 	Problem string
 	// LoadOver is the index of the op that ended the workload ("the load"), or Never.
 	LoadOver int64
-	// FaultsOver is LoadOver, or the index of the heal of the closing crash that followed it. Only later ops
-	// show that the cluster has recovered, and what it has kept.
+	// FaultsOver is LoadOver, or the index of the heal of the closing crash that followed it.
 	FaultsOver int64
+	// FinalPhase is the index after which ops show that the cluster has recovered, and what it has kept. It is
+	// LoadOver, or else the recovery from the closing crash, until which the clients run the workload again.
+	FinalPhase int64
 	// LoadEnd is the invocation time of the workload's last send, in ns.
 	LoadEnd int64
 	// Scanned is the index of the first invocation of a final scan; histories.Never without one.

@@ -14,7 +14,7 @@ func (v *Run) WritesAsSends(function string) *Run {
 	return v.once(writesKey{function}, func() any {
 		view := indexer{&Run{
 			Events: v.Events, Strikes: v.Strikes, Timeline: v.Timeline, Nemesis: v.Nemesis,
-			LoadOver: v.LoadOver, FaultsOver: v.FaultsOver, Scanned: Never, Topics: v.Topics, Firsts: v.Firsts,
+			LoadOver: v.LoadOver, FaultsOver: v.FaultsOver, FinalPhase: v.FinalPhase, Scanned: Never, Topics: v.Topics, Firsts: v.Firsts,
 			ops: v.ops, packed: v.packed, pairs: v.pairs, passes: v.passes, derived: new(sync.Map),
 			parts: make(map[int32]*Part),
 		}}

@@ -275,5 +275,13 @@ func (b *Builder) Recovered(errText string) {
 	b.add(op)
 }
 
+// ClosingCrash ends the load, and adds a closing crash of the nodes with its heal.
+func (b *Builder) ClosingCrash(nodes ...string) {
+	const injection = 1_000_001
+	b.add(histories.NewLoadNote(histories.Load{}))
+	b.add(histories.NewInject("kill", histories.Event{Strike: injection, Episode: 1, Traits: histories.Crashes}, nodes...))
+	b.add(histories.NewHeal("kill", injection, nodes...))
+}
+
 // Len returns the number of ops so far.
 func (b *Builder) Len() int { return len(b.ops) }

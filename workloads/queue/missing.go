@@ -55,7 +55,7 @@ func (an *analysis) findEmptyPeriod() (empty emptyPeriod) {
 			isProbed = true
 		case d.IsDelivery() || mayHoldMessage:
 			empty, isProbed = emptyPeriod{lastAck: empty.lastAck}, false
-		case d.Succeeded() && !d.MayBeUnsubscribed && d.Invoke > an.run.FaultsOver && d.Done > lastMissing:
+		case d.Succeeded() && !d.MayBeUnsubscribed && d.Invoke > an.run.FinalPhase && d.Done > lastMissing:
 			empty.from, empty.to, empty.mayHang = cmp.Or(empty.from, d), d, d.Silent && !isProbed
 			empty.waited = d.Return-empty.from.Return >= int64(drainWait(an.guarantee))
 		}

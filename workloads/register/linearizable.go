@@ -186,7 +186,7 @@ func (c linearizabilityChecker) checkAssuming(ctx context.Context, run *recorded
 			return checker.Result{}, comparisonBugs{falseMatch: true} // a false mismatch must be proven again
 		}
 		r.res, r.ignoresExpected = &res, assumed.falseMatch
-		if !r.markFinalRead(run.FaultsOver) {
+		if !r.markFinalRead(run.FinalPhase) {
 			unread++
 		}
 		r.markFreshMismatches()
@@ -269,13 +269,13 @@ func (c linearizabilityChecker) addAccesses(r *register, pairs []recorded.Pair, 
 	return nil
 }
 
-// markFinalRead requires the register's last read to be current if it began after faultsOver, the
+// markFinalRead requires the register's last read to be current if it began after finalPhase, the
 // history index at which the load and the faults ended. It returns false if the register has an
 // acknowledged write but no such read.
-func (r *register) markFinalRead(faultsOver int64) bool {
+func (r *register) markFinalRead(finalPhase int64) bool {
 	for _, a := range slices.Backward(r.accesses) {
 		if a.completedAs(histories.OK) {
-			isFinal := a.invoke.F == histories.Get && a.invoke.Index > faultsOver
+			isFinal := a.invoke.F == histories.Get && a.invoke.Index > finalPhase
 			if isFinal {
 				a.mustBeCurrent, a.exempt, a.isSequential = true, false, false
 			}

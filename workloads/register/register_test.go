@@ -126,6 +126,18 @@ func TestIncompleteOrMalformedHistoryIsInconclusive(t *testing.T) {
 	}
 }
 
+// Where reads may be stale, only one that follows the recovery must be current.
+func TestReadBeforeTheRecoveryFromTheClosingCrashIsNoFinalRead(t *testing.T) {
+	staleRead := func(h builder) { h.Put(1, 1, 2).Done(); h.ClosingCrash("n1"); h.Get(2, 1).Got(1) }
+	res := check(t, false, afterInitialPut(func(h builder) { staleRead(h); h.Recovered(""); h.Get(99, 1).Fail() }))
+	require.Empty(t, res.Anomalies)
+	require.Contains(t, res.Reason, "no final read of 1 of 1 registers")
+
+	res = check(t, false, afterInitialPut(func(h builder) { staleRead(h); finalRead(h, 1) }))
+	require.NotEmpty(t, res.Anomalies)
+	require.Equal(t, checker.LostWrite, res.Anomalies[0].Class)
+}
+
 func TestAllowedLossDoesNotMaskLaterLoss(t *testing.T) {
 	guarantees := contract.Promise{LinearReads: func(contract.Facts) bool { return true }, Permitted: func(contract.Facts) []contract.Permit {
 		return []contract.Permit{{Class: checker.LostWrite, From: int64(10 * time.Second), Until: int64(20 * time.Second)}}

@@ -101,7 +101,7 @@ func newReplicaCheck(run *recorded.Run, mayLose func(sent, seen int64) bool) *re
 		switch {
 		case inv.F == histories.GetLocal:
 			c.local[inv.Node] = append(c.local[inv.Node], copyAccess(inv, done))
-		case inv.F == histories.Get && inv.Index > run.FaultsOver && isOK:
+		case inv.F == histories.Get && inv.Index > run.FinalPhase && isOK:
 			c.gets[inv.Key] = append(c.gets[inv.Key], copyAccess(inv, done))
 		default:
 			continue

@@ -72,7 +72,7 @@ func (dg *diagnoser) wasDrained(node string) bool {
 	drained, known := dg.drained[node]
 	if !known {
 		drained = slices.ContainsFunc(dg.Run.Queue().Dequeues, func(d recorded.Dequeue) bool {
-			return d.Invoke > dg.Run.FaultsOver && d.Node == node && d.Succeeded()
+			return d.Invoke > dg.Run.FinalPhase && d.Node == node && d.Succeeded()
 		})
 		dg.drained[node] = drained
 	}

@@ -52,7 +52,7 @@ func (ix *Index) indexWrites() *writeIndex {
 	}
 	if len(ix.Run.Sends) == 0 && !ix.Run.IsQueue() {
 		x.addCompactedWrites(ix.Run)
-		x.addFinalValues(ix.indexRegisters(), ix.Run.FaultsOver)
+		x.addFinalValues(ix.indexRegisters(), ix.Run.FinalPhase)
 	}
 	for _, list := range x.survivors {
 		slices.SortFunc(list, func(a, b survivor) int { return cmp.Compare(a.sentAt, b.sentAt) })
@@ -73,10 +73,10 @@ func (x *writeIndex) addCompactedWrites(run *recorded.Run) {
 	}
 }
 
-// addFinalValues adds the register writes that were read after the history index loadOver.
-func (x *writeIndex) addFinalValues(registers *registerIndex, loadOver int64) {
+// addFinalValues adds the register writes that were read after the history index finalPhase.
+func (x *writeIndex) addFinalValues(registers *registerIndex, finalPhase int64) {
 	for value, w := range registers.writes {
-		if seen := registers.reads[value]; len(seen) > 0 && seen[len(seen)-1].invoke > loadOver {
+		if seen := registers.reads[value]; len(seen) > 0 && seen[len(seen)-1].invoke > finalPhase {
 			x.survivors[w.Part] = append(x.survivors[w.Part], survivor{w.Call, w.Return})
 		}
 	}
