@@ -35,7 +35,7 @@ func exitCodeTable() []exitCodeRow {
 	}, {
 		commands:  []string{"hunt"},
 		valid:     "No failure, except accepted ones",
-		unknown:   "Interrupted, or at least half of the runs were inconclusive",
+		unknown:   "Interrupted, a promise was not tested, or at least half of the runs were inconclusive",
 		invalid:   "A failure that is not accepted, even if the harness failed in another run",
 		permitted: "A run had allowed anomalies",
 	}, {
