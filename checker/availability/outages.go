@@ -43,7 +43,7 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 		}
 		if s.Invoke > cs.run.LoadOver {
 			x.ackedAfterLoad = x.ackedAfterLoad || isAcknowledged(s)
-			if s.Invoke > cs.run.FinalPhase {
+			if s.Invoke > cs.run.WorkloadOver() {
 				x.probes = append(x.probes, s)
 			}
 			continue
@@ -61,8 +61,7 @@ func (cs *checkState) newPartition(p *recorded.Part) *partition {
 	slices.SortStableFunc(x.sends, byCall) // faster, as they are nearly in order
 	slices.SortFunc(x.probes, byCall)
 	// Earlier probes count only if they were not repeated, as after a failure that cancels the closing crash.
-	recovery := cs.run.Events.FirstRecovery()
-	if i := slices.IndexFunc(x.probes, func(s *recorded.Send) bool { return s.Invoke > recovery }); i > 0 {
+	if i := slices.IndexFunc(x.probes, func(s *recorded.Send) bool { return s.Invoke > cs.run.FinalPhase }); i > 0 {
 		x.probes = x.probes[i:]
 	}
 	return x

@@ -258,6 +258,19 @@ func TestLossesWhileConsumersAreOffline(t *testing.T) {
 	}
 }
 
+// The consumers disconnect when the load ends, unless they continue through a closing crash.
+func TestConsumersStayConnectedUntilTheClosingCrash(t *testing.T) {
+	r := newQueueRun("n1")
+	r.dequeue(0.6, "n1", r.enqueue(0.5, "n1", 200)...)
+	r.enqueue(1, "n1", 20)
+	r.At(seconds(2)).Did(histories.NewLoadNote(histories.Load{}))
+	r.serve(4, "n1")
+	r.At(seconds(6)).ClosingCrash("n1")
+	incidents := r.incidents(t, "n1")
+	require.Len(t, incidents, 1)
+	require.Equal(t, cause.NotKnown, incidents[0].Cause.Name, incidents[0].Cause.Text)
+}
+
 func TestLossesOfAReplicatedQueue(t *testing.T) {
 	failOver := func(r *queueRun, fault string, nodes ...string) {
 		r.inject(2, fault, nodes...)(3)

@@ -27,14 +27,14 @@ type AckLevel struct {
 // nil unless producers requested different levels, or leaders acknowledged at a weaker level than
 // requested.
 func statsByAckLevel(run *recorded.Run) []AckLevel {
-	if !slices.ContainsFunc(run.Sends, func(s recorded.Send) bool { return s.Acks != "" && s.Invoke <= run.LoadOver }) {
+	if !slices.ContainsFunc(run.Sends, func(s recorded.Send) bool { return s.Acks != "" && s.Invoke <= run.WorkloadOver() }) {
 		return nil
 	}
 	levels := []AckLevel{{Acks: histories.AcksAll}, {Acks: histories.AcksAlone}, {Acks: histories.AcksLeader}, {Acks: histories.AcksNone}}
 	latencies := make([][]int64, len(levels))
 	for i := range run.Sends {
 		s := &run.Sends[i]
-		if s.Invoke > run.LoadOver {
+		if s.Invoke > run.WorkloadOver() {
 			continue
 		}
 		level := max(0, slices.IndexFunc(levels, func(r AckLevel) bool { return r.Acks == s.Acks }))
@@ -46,7 +46,9 @@ func statsByAckLevel(run *recorded.Run) []AckLevel {
 			r.Refused++
 		case s.Type == histories.OK:
 			r.Acknowledged++
-			latencies[level] = append(latencies[level], s.Return-s.Call)
+			if s.Invoke <= run.LoadOver { // the closing crash delays the disks
+				latencies[level] = append(latencies[level], s.Return-s.Call)
+			}
 			if lost {
 				r.Lost++
 			}

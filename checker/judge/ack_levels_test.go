@@ -9,6 +9,7 @@ import (
 	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
+	"github.com/assay-project/assay/histories/histtest"
 )
 
 // When producers use different acks settings, each message has the guarantee of its own setting.
@@ -44,4 +45,17 @@ func TestStatsByAckLevel(t *testing.T) {
 		{Acks: "0", Sent: 1, Gone: 1},
 	}, got.AckLevels)
 	require.Nil(t, judgeWith(judge.Input{History: validHistory().h}, delivery.New()).AckLevels, "all producers use the same acks setting")
+}
+
+func TestStatsByAckLevelCountTheLossesOfTheClosingCrash(t *testing.T) {
+	b := histtest.New()
+	b.Did(histories.NewLoadNote(histories.Load{}))
+	b.Send(1, 0, 10).OK(0)
+	b.ClosingCrash("n1")
+	b.Recovered("")
+	b.Whole(0)
+	h := b.History()
+	h[1].Acks, h[2].Acks = histories.AcksLeader, histories.AcksLeader
+	got := judgeWith(judge.Input{History: h}, delivery.New())
+	require.Equal(t, []judge.AckLevel{{Acks: "1", Sent: 1, Acknowledged: 1, Lost: 1}}, got.AckLevels)
 }

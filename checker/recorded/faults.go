@@ -108,5 +108,14 @@ func (v *Run) Members(p *Part) []string {
 	return members
 }
 
+// WorkloadOver returns an index after which the workload's clients have stopped. It is LoadOver, unless they
+// continued through a closing crash.
+func (v *Run) WorkloadOver() int64 {
+	if hasClosingCrash := v.FaultsOver > v.LoadOver; hasClosingCrash {
+		return v.FinalPhase
+	}
+	return v.LoadOver
+}
+
 // IsClosing reports whether a fault is a step of the closing crash, which is the only episode after the load.
 func (v *Run) IsClosing(s *histories.Strike) bool { return s.Episode != 0 && s.Inject > v.LoadOver }

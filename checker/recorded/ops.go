@@ -62,10 +62,10 @@ func (v indexer) buildIndex(scan prescan) *Run {
 	v.completeSampledLeaders()
 	v.Strikes, v.Timeline = v.Events.DisturbingNodes().Struck(), timeline.Of(v.Events)
 	v.LoadOver = v.Events.LoadOver()
-	v.FaultsOver, v.FinalPhase = v.LoadOver, v.LoadOver
+	v.FaultsOver, v.FinalPhase = v.LoadOver, max(v.LoadOver, v.Events.FirstRecovery())
 	for i := range v.Events.Strikes {
 		if s := &v.Events.Strikes[i]; v.IsClosing(s) {
-			v.FaultsOver, v.FinalPhase = max(v.FaultsOver, s.Inject, s.Heal), v.Events.FirstRecovery()
+			v.FaultsOver = max(v.FaultsOver, s.Inject, s.Heal)
 		}
 	}
 	v.indexParts()

@@ -201,8 +201,8 @@ type Run struct {
 	LoadOver int64
 	// FaultsOver is LoadOver, or the index of the heal of the closing crash that followed it.
 	FaultsOver int64
-	// FinalPhase is the index after which ops show that the cluster has recovered, and what it has kept. It is
-	// LoadOver, or else the recovery from the closing crash, until which the clients run the workload again.
+	// FinalPhase is the index after which ops show that the cluster has recovered, and what it has kept. The
+	// clients may run the workload again between LoadOver and it, for the closing crash.
 	FinalPhase int64
 	// LoadEnd is the invocation time of the workload's last send, in ns.
 	LoadEnd int64

@@ -128,14 +128,19 @@ func TestIncompleteOrMalformedHistoryIsInconclusive(t *testing.T) {
 
 // Where reads may be stale, only one that follows the recovery must be current.
 func TestReadBeforeTheRecoveryFromTheClosingCrashIsNoFinalRead(t *testing.T) {
-	staleRead := func(h builder) { h.Put(1, 1, 2).Done(); h.ClosingCrash("n1"); h.Get(2, 1).Got(1) }
-	res := check(t, false, afterInitialPut(func(h builder) { staleRead(h); h.Recovered(""); h.Get(99, 1).Fail() }))
-	require.Empty(t, res.Anomalies)
-	require.Contains(t, res.Reason, "no final read of 1 of 1 registers")
+	for name, endLoad := range map[string]func(builder){
+		"crashed":  func(h builder) { h.ClosingCrash("n1") },
+		"canceled": func(h builder) { h.Did(histories.NewLoadNote(histories.Load{})) },
+	} {
+		staleRead := func(h builder) { h.Put(1, 1, 2).Done(); endLoad(h); h.Get(2, 1).Got(1) }
+		res := check(t, false, afterInitialPut(func(h builder) { staleRead(h); h.Recovered(""); h.Get(99, 1).Fail() }))
+		require.Empty(t, res.Anomalies, name)
+		require.Contains(t, res.Reason, "no final read of 1 of 1 registers", name)
 
-	res = check(t, false, afterInitialPut(func(h builder) { staleRead(h); finalRead(h, 1) }))
-	require.NotEmpty(t, res.Anomalies)
-	require.Equal(t, checker.LostWrite, res.Anomalies[0].Class)
+		res = check(t, false, afterInitialPut(func(h builder) { staleRead(h); finalRead(h, 1) }))
+		require.NotEmpty(t, res.Anomalies, name)
+		require.Equal(t, checker.LostWrite, res.Anomalies[0].Class, name)
+	}
 }
 
 func TestAllowedLossDoesNotMaskLaterLoss(t *testing.T) {

@@ -36,7 +36,7 @@ func Of(run *recorded.Run) (c Periods) {
 	for i := range dequeues {
 		d, before := &dequeues[i], previous[dequeues[i].Proc]
 		previous[d.Proc] = d
-		if d.Invoke > run.LoadOver {
+		if d.Invoke > run.FinalPhase {
 			drainStart = min(drainStart, d.Call)
 		}
 		wasConnected := before != nil && !before.Disconnects

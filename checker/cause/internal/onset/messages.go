@@ -278,7 +278,7 @@ func (m *messageSearch) firstReadWithout(rolledBack bool) *Onset {
 		switch {
 		case occupied && (proves || m.isPermanentReplacement(r, rest[0].Value)):
 			return m.replacementOnset(r, rest)
-		case occupied, r.Call < m.firstSeenAt && r.Invoke < m.Run.LoadOver:
+		case occupied, r.Call < m.firstSeenAt && r.Invoke < m.Run.WorkloadOver():
 		case len(rest) > 0, r.Start > m.Offset, endsBefore:
 			return &Onset{FirstBad: Sighting{At: r.Return, Node: r.Node, Text: wording.ReadAt(r, m.Offset, rest)}}
 		}

@@ -42,7 +42,7 @@ func (ix *Index) disconnections() (all []int64) {
 	for _, p := range ix.Run.Events.OfflinePeriods() {
 		all = append(all, p.From)
 	}
-	if end := ix.Run.Op(ix.Run.LoadOver); end != nil {
+	if end := ix.Run.Op(ix.Run.WorkloadOver()); end != nil {
 		all = append(all, end.Time)
 	}
 	var nodes []string
