@@ -261,6 +261,20 @@ func TestSendsAroundTheClosingCrashAreNoProbes(t *testing.T) {
 	}
 }
 
+// A short load may end before a partition is ready. Any later acknowledgement shows that it works.
+func TestPartitionThatFirstWorksAfterTheLoad(t *testing.T) {
+	for outcome, stalls := range map[histories.Type]int{histories.OK: 0, histories.Fail: 1} {
+		b := histtest.New()
+		b.Send(2, 1, 1).OK(0)
+		addSends(b, sec, 3*sec, histories.Fail)
+		b.ClosingCrash("n1")
+		addSends(b, 4*sec, 5*sec, outcome)
+		b.Recovered("")
+		res := availability.New(availability.Config{Budget: 5 * sec}).Check(t.Context(), b.History())
+		require.Len(t, res.Anomalies, stalls, outcome)
+	}
+}
+
 // A probe that is sent after recovery must be fully acknowledged, and then be read.
 func TestProbes(t *testing.T) {
 	for _, c := range []struct {
