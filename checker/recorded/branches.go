@@ -147,19 +147,20 @@ func (bs *branchSearch) continuedBy(s *Send) *branch {
 	for _, branches := range bs.byNode {
 		other := branches[len(branches)-1]
 		ledMeanwhile := other.to > b.to || other.from > b.from && s.Offset != b.top().Offset+1
-		if ledMeanwhile && bs.mayBeReelected(b.top(), s) {
+		if ledMeanwhile && bs.mayHaveReplaced(b, s) {
 			return nil
 		}
 	}
 	return b
 }
 
-// mayBeReelected reports whether a node may have followed another leader between two of its
-// acknowledgements.
-func (bs *branchSearch) mayBeReelected(earlier, later *Send) bool {
+// mayHaveReplaced reports whether a node may have replaced its branch with another leader's records
+// before a later acknowledgement.
+func (bs *branchSearch) mayHaveReplaced(b *branch, later *Send) bool {
+	earlier := b.top()
 	led := bs.epochs.Leadership(later.Node, timeline.Between(earlier.Call, later.Return))
 	switch {
-	case led.IsUnbroken():
+	case led.IsUnbroken(), led.InheritedNothingFrom(b.peaks[0].Offset):
 		return false
 	case led.ShowsReelection() && later.Offset > earlier.Offset+1: // it has replicated the records in between
 		return true

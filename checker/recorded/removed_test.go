@@ -213,6 +213,35 @@ func TestObservedReelectionEndsABranch(t *testing.T) {
 	require.False(t, run.Lost(run.SendOf(20)))
 }
 
+// n1 leads again, and acknowledges offset 1 before any sample shows an entry of its new epoch. n2 has the
+// last word before n1's next acknowledgement. Only the epoch's start shows whose log n1 then extends.
+func TestAnEpochsStartDecidesWhoseLogItsLeaderExtends(t *testing.T) {
+	for start, lost := range map[int64]int64{1: 21, 4: 11} {
+		b := histtest.New()
+		lead := func(node string, epoch, n1Epoch int64, terms ...histories.TermStart) {
+			now := b.History()[len(b.History())-1].Time
+			o := histories.Observation{Asked: now, Answered: now, Leader: node, Epoch: &epoch, Terms: terms}
+			o.Logs = []histories.ReplicaLog{{Node: "n1", Epoch: &n1Epoch}}
+			b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+		}
+		b.Send(1, 0, 10).On("n1").OK(0)
+		lead("n1", 1, 1)
+		b.At(2*time.Second).Send(1, 0, 21).On("n2").OK(1)
+		b.Send(1, 0, 22).On("n2").OK(2)
+		lead("n2", 2, 1)
+		b.At(4*time.Second).Send(1, 0, 11).On("n1").OK(1)
+		b.Send(1, 0, 23).On("n2").OK(3)
+		lead("n1", 3, 3, histories.TermStart{Epoch: 3, Start: start, Leader: "n1"})
+		b.At(6*time.Second).Send(1, 0, 15).On("n1").OK(5)
+		lead("n1", 3, 3)
+		b.Final(5, 0, 0).From(9).OK(9)
+		run := Of(b.History()).Retained()
+		for _, value := range []int64{11, 21} {
+			require.Equal(t, value == lost, run.Lost(run.SendOf(value)), "message %d, if the epoch starts at %d", value, start)
+		}
+	}
+}
+
 // n1 is deposed with a tail that ends at offset 1, and leads again from offset 2.
 func TestADeposedLeadersReadDoesNotOutlastItsSuccessorsLog(t *testing.T) {
 	for isReadLast, lost := range map[bool]int64{false: 11, true: 21} {

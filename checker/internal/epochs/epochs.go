@@ -274,6 +274,11 @@ func (l Leadership) Inherited(offset int64) bool {
 	return len(l.epochs) > 0 && !slices.ContainsFunc(l.epochs, mayLack) && !slices.ContainsFunc(l.later, lacks)
 }
 
+// InheritedNothingFrom reports whether the node's log ended at or below an offset at its last election.
+func (l Leadership) InheritedNothingFrom(offset int64) bool {
+	return len(l.epochs) > 0 && l.epochs[len(l.epochs)-1].StartsBy(offset)
+}
+
 // ShowsOutOfSync reports whether a leader's ISR was sampled in a period, and none of those samples has
 // a node in the ISR, or its log in the leader's epoch.
 func (h *History) ShowsOutOfSync(node, leader string, during timeline.Interval) bool {
