@@ -43,18 +43,31 @@ func TestBugs(t *testing.T) {
 	}
 }
 
-// An isolated leader acknowledges the load's messages until it steps down, and its successor never gets them.
+// An isolated leader acknowledges a message until it steps down, and its successor never gets it. The script
+// sends its own: one of the load's may be acknowledged while the partition is still being set up, which proves nothing.
 func TestEarlyAckIsTheCauseOfItsLoss(t *testing.T) {
 	t.Parallel()
+	const maxAttempts = 8 // the leader may step down before the send reaches it
+	var sent assaytest.Message
+	var sendErr error
 	res := assaytest.Run(t, specWithBug("early-ack", "log"), assaytest.With(Catalog), assaytest.ExpectInvalid(),
 		assaytest.Script(func(s *assaytest.Stage) {
-			old := s.Leader()
-			s.Inject("partition/alone", old)
-			s.Await("new-leader", old)
+			for range maxAttempts {
+				old := s.Leader()
+				heal := s.Inject("partition/alone", old)
+				sent, sendErr = s.Send(old)
+				s.Await("new-leader", old)
+				if sendErr == nil {
+					return
+				}
+				heal()
+				s.Await("recovered")
+			}
 		}))
-	i := slices.IndexFunc(res.Summary.Causes, func(c judge.Cause) bool { return c.Class == checker.LostWrite })
-	require.GreaterOrEqual(t, i, 0, "nothing was lost")
-	require.Equal(t, cause.EarlyAck, res.Summary.Causes[i].Name, res.Summary.Causes[i].Text)
+	require.NoError(t, sendErr, "no isolated leader acknowledged a message")
+	_, own := res.IncidentOf(sent.Value)
+	require.Equal(t, checker.LostWrite, own.Class, own.Text)
+	require.Equal(t, cause.EarlyAck, own.Name, own.Text)
 }
 
 // No client sees a follower's state, so only the comparison of the replicas finds this bug.
