@@ -157,10 +157,13 @@ func (bs *branchSearch) continuedBy(s *Send) *branch {
 // mayHaveReplaced reports whether a node may have replaced its branch with another leader's records
 // before a later acknowledgement.
 func (bs *branchSearch) mayHaveReplaced(b *branch, later *Send) bool {
-	earlier := b.top()
+	first, earlier := b.peaks[0], b.top()
 	led := bs.epochs.Leadership(later.Node, timeline.Between(earlier.Call, later.Return))
+	// A branch that began just after an election also fits the node's former epochs. But a leader
+	// inherits no record from its epoch's start on, so no other log can have replaced this one.
+	ledSinceFirst := bs.epochs.LeadershipSinceAppend(later.Node, first.Offset, timeline.Between(first.Return, later.Return))
 	switch {
-	case led.IsUnbroken(), led.InheritedNothingFrom(b.peaks[0].Offset):
+	case led.IsUnbroken(), ledSinceFirst.IsUnbroken():
 		return false
 	case led.ShowsReelection() && later.Offset > earlier.Offset+1: // it has replicated the records in between
 		return true

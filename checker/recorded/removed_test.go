@@ -213,33 +213,56 @@ func TestObservedReelectionEndsABranch(t *testing.T) {
 	require.False(t, run.Lost(run.SendOf(20)))
 }
 
-// n1 leads again, and acknowledges offset 1 before any sample shows an entry of its new epoch. n2 has the
-// last word before n1's next acknowledgement. Only the epoch's start shows whose log n1 then extends.
+// sampleLeader records a sample of the leader, and of the epoch of n1's last entry.
+func sampleLeader(b *histtest.Builder, leader string, epoch, n1Epoch int64, terms ...histories.TermStart) {
+	now := b.History()[len(b.History())-1].Time
+	o := histories.Observation{Asked: now, Answered: now, Leader: leader, Epoch: &epoch, Terms: terms}
+	o.Logs = []histories.ReplicaLog{{Node: "n1", Epoch: &n1Epoch}}
+	b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
+}
+
+// n1 acknowledges offsets 1 and 2 just before a sample shows that it leads again. n2 has the last word
+// before n1's next acknowledgement. Only the epoch's start shows whose log n1 then extends.
 func TestAnEpochsStartDecidesWhoseLogItsLeaderExtends(t *testing.T) {
-	for start, lost := range map[int64]int64{1: 21, 4: 11} {
+	for start, lost := range map[int64]int64{1: 21, 2: 11} {
 		b := histtest.New()
-		lead := func(node string, epoch, n1Epoch int64, terms ...histories.TermStart) {
-			now := b.History()[len(b.History())-1].Time
-			o := histories.Observation{Asked: now, Answered: now, Leader: node, Epoch: &epoch, Terms: terms}
-			o.Logs = []histories.ReplicaLog{{Node: "n1", Epoch: &n1Epoch}}
-			b.Did(histories.NewObservedNote(histories.Event{Observations: []histories.Observation{o}}))
-		}
 		b.Send(1, 0, 10).On("n1").OK(0)
-		lead("n1", 1, 1)
+		sampleLeader(b, "n1", 1, 1)
 		b.At(2*time.Second).Send(1, 0, 21).On("n2").OK(1)
 		b.Send(1, 0, 22).On("n2").OK(2)
-		lead("n2", 2, 1)
-		b.At(4*time.Second).Send(1, 0, 11).On("n1").OK(1)
 		b.Send(1, 0, 23).On("n2").OK(3)
-		lead("n1", 3, 3, histories.TermStart{Epoch: 3, Start: start, Leader: "n1"})
-		b.At(6*time.Second).Send(1, 0, 15).On("n1").OK(5)
-		lead("n1", 3, 3)
+		sampleLeader(b, "n2", 2, 1)
+		b.At(4*time.Second).Send(1, 0, 11).On("n1").OK(1)
+		b.Send(1, 0, 12).On("n1").OK(2)
+		b.Send(1, 0, 24).On("n2").OK(4)
+		sampleLeader(b, "n1", 3, 3, histories.TermStart{Epoch: 3, Start: start, Leader: "n1"})
+		b.At(6*time.Second).Send(1, 0, 16).On("n1").OK(6)
+		sampleLeader(b, "n1", 3, 3)
 		b.Final(5, 0, 0).From(9).OK(9)
 		run := Of(b.History()).Retained()
 		for _, value := range []int64{11, 21} {
 			require.Equal(t, value == lost, run.Lost(run.SendOf(value)), "message %d, if the epoch starts at %d", value, start)
 		}
 	}
+}
+
+// n1 acknowledged offset 1 in its first epoch, and its next one starts there. Only a follower serves the replacement.
+func TestABranchFromAnEarlierEpochEndsAtAReelection(t *testing.T) {
+	b := histtest.New()
+	b.Send(1, 0, 10).On("n3").OK(0)
+	b.Send(1, 0, 11).On("n1").OK(1)
+	sampleLeader(b, "n1", 1, 1, histories.TermStart{Epoch: 1, Start: 1, Leader: "n1"})
+	b.At(2*time.Second).Send(1, 0, 21).On("n2").OK(1)
+	sampleLeader(b, "n2", 2, 1)
+	b.At(4*time.Second).Send(3, 0, 31).Info()
+	sampleLeader(b, "n1", 3, 3, histories.TermStart{Epoch: 3, Start: 1, Leader: "n1"})
+	b.Poll(4, 0, 1).On("n3").OK(2, histtest.Msgs(1, 31)...)
+	b.At(6*time.Second).Send(1, 0, 33).On("n1").OK(3)
+	sampleLeader(b, "n1", 3, 3)
+	b.Final(5, 0, 0).From(9).OK(9)
+	run := Of(b.History()).Retained()
+	require.True(t, run.Lost(run.SendOf(11)))
+	require.True(t, run.Lost(run.SendOf(21)))
 }
 
 // n1 is deposed with a tail that ends at offset 1, and leads again from offset 2.

@@ -65,7 +65,8 @@ func TestEarlyAckIsTheCauseOfItsLoss(t *testing.T) {
 			}
 		}))
 	require.NoError(t, sendErr, "no isolated leader acknowledged a message")
-	_, own := res.IncidentOf(sent.Value)
+	incident, own := res.IncidentOf(sent.Value)
+	require.NotNil(t, incident, "no anomaly names message %d", sent.Value)
 	require.Equal(t, checker.LostWrite, own.Class, own.Text)
 	require.Equal(t, cause.EarlyAck, own.Name, own.Text)
 }

@@ -208,7 +208,22 @@ type Leadership struct {
 
 // Leadership returns the epochs in which a node may have acted as the leader during a period.
 func (h *History) Leadership(node string, during timeline.Interval) Leadership {
-	first, last := h.position(h.reached(node, during.From)), h.position(h.notPassed(node, during.To))
+	return h.leadership(node, h.reached(node, during.From), h.notPassed(node, during.To))
+}
+
+// LeadershipSinceAppend is like Leadership, for a period from a node's acknowledgement of an offset on. It takes the
+// record to be from the epoch of the node's next sample. It is empty unless the node led that epoch from that offset
+// or a lower one.
+func (h *History) LeadershipSinceAppend(node string, offset int64, during timeline.Interval) Leadership {
+	next := h.notPassed(node, during.From)
+	if e := &h.epochs[h.position(next)]; e.Leader != node || !e.StartsBy(offset) {
+		return Leadership{node: node}
+	}
+	return h.leadership(node, next, h.notPassed(node, during.To))
+}
+
+func (h *History) leadership(node string, firstEpoch, lastEpoch int64) Leadership {
+	first, last := h.position(firstEpoch), h.position(lastEpoch)
 	for first <= last && !h.epochs[first].mayBeLedBy(node) {
 		first++
 	}
@@ -272,11 +287,6 @@ func (l Leadership) Inherited(offset int64) bool {
 	mayLack := func(e Epoch) bool { return e.mayBeLedBy(l.node) && (!e.isKnown || e.Start <= offset) }
 	lacks := func(e Epoch) bool { return e.Start != histories.Unset && e.Start <= offset }
 	return len(l.epochs) > 0 && !slices.ContainsFunc(l.epochs, mayLack) && !slices.ContainsFunc(l.later, lacks)
-}
-
-// InheritedNothingFrom reports whether the node's log ended at or below an offset at its last election.
-func (l Leadership) InheritedNothingFrom(offset int64) bool {
-	return len(l.epochs) > 0 && l.epochs[len(l.epochs)-1].StartsBy(offset)
 }
 
 // ShowsOutOfSync reports whether a leader's ISR was sampled in a period, and none of those samples has
