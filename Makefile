@@ -84,11 +84,12 @@ integration-race:
 	$(RACE) $(JOBS) ./cli/internal/externaltest $(call packages-except,$(PLAIN)|broker/replication/masterslave/protocol)
 
 # Every package that has no pass of its own, with containers, namespaces, upgrades and the previous release's programs.
-# The LONG packages start first.
+# The LONG packages start first. This pass can overload a small machine, so integration-real runs DOCKER_VERDICTS.
+DOCKER_VERDICTS = ^TestVerdictsInDocker
 LONG = ./cli ./experiment ./harness/env/docker ./cli/internal/externaltest ./experiment/replay ./ci/mutants ./ci/released \
 	./cli/internal/service ./harness/env/linux ./systems
 integration-harness:
-	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal' $(LONG) $(call packages-except,broker|ci/outside|ci/defaults)
+	$(TEST) -timeout 60m $(JOBS) -skip '^TestReal|$(DOCKER_VERDICTS)' $(LONG) $(call packages-except,broker|ci/outside|ci/defaults)
 
 # The reference broker, with its long sweeps.
 integration-broker:
@@ -107,8 +108,9 @@ integration-packaging:
 integration-browser:
 	cd ci/browser && $(TEST) -count=1 ./...
 
-# The shorter tests of real Kafka and RocketMQ. `make systems` runs the others too.
+# The reference broker's verdicts in containers, and the shorter tests of real Kafka and RocketMQ. `make systems` runs the others too.
 integration-real:
+	$(TEST) -run '$(DOCKER_VERDICTS)' ./cli
 	$(TEST) -p 2 -run '^TestReal' -skip '^TestReal(Canary|Group|Upgrade|Compaction)' ./harness/target/kafka ./harness/target/rocketmq
 
 # `assay service` on a Spring Kafka listener, with a real PostgreSQL. It compiles the samples with javac -Xlint:all -Werror.
