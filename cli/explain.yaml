@@ -199,6 +199,8 @@ classes:
       been available while all clients were blocked on another one. A client's first NOT_LEADER error from a
       former leader is no such failure: it shows only stale metadata. A write that assay did not send is no
       attempt. If a node spent 3 s of the outage in assay's disk, the result is UNKNOWN and names the file.
+      It is also UNKNOWN if the test machine had at least 10 runnable threads per CPU for most of the outage.
+      assay measures that on Linux, for clusters that it starts in real time.
 
       In the queue workload: Enqueues stalled as above, or consumers asked for 10 s and got nothing, although a
       message that was delivered later was waiting, or got only errors while enqueues succeeded. The clock stops

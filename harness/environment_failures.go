@@ -50,13 +50,21 @@ func (r *run) watchDeniedWrites() (stop func() error) {
 	if !ok {
 		return func() error { return nil }
 	}
+	return inBackground("looking for denied writes", func(stopped <-chan struct{}) error { return r.recordDeniedWrite(c, stopped) })
+}
+
+// inBackground starts watch in a goroutine. stop closes its channel, and returns its error or panic.
+func inBackground(activity string, watch func(stopped <-chan struct{}) error) (stop func() error) {
 	stopped, result := make(chan struct{}), make(chan error, 1)
-	go func() { result <- r.recordDeniedWrite(c, stopped) }()
+	guarded := func() (err error) {
+		defer Guard(activity, &err)
+		return watch(stopped)
+	}
+	go func() { result <- guarded() }()
 	return func() error { close(stopped); return <-result }
 }
 
-func (r *run) recordDeniedWrite(c Confiner, stopped <-chan struct{}) (err error) {
-	defer Guard("looking for denied writes", &err)
+func (r *run) recordDeniedWrite(c Confiner, stopped <-chan struct{}) error {
 	const pollInterval = 100 * time.Millisecond
 	var noneUntil int64
 	for isLast := false; ; {

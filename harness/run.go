@@ -95,6 +95,8 @@ func (r *run) execute(ctx context.Context) (err error) {
 	defer func() { err = cmp.Or(err, stopRestarts()) }()
 	stopWatching := r.watchDeniedWrites()
 	defer func() { err = cmp.Or(err, stopWatching()) }()
+	stopMeasuring := r.watchOverload()
+	defer func() { err = cmp.Or(err, stopMeasuring()) }()
 	err = r.withEnvironmentWatch(ctx, func(ctx context.Context) error {
 		return r.runPhases(ctx, r.setUp, r.recordSettings, r.runWorkloadSampled, r.recordRecreatedTopics, r.recordUnusedDisks,
 			r.shutDownBrokers)

@@ -67,6 +67,9 @@ type Test struct {
 	// of Run, and nemesis holds the faults so far. If Owed is nil, the Nemesis is not informed of
 	// unjustified outages.
 	Owed func(nemesis histories.Reader, part int32, from, until time.Duration) time.Duration
+	// RunnableThreadsPerCPU measures the load of the machine, so that the history records when it was
+	// overloaded. It is nil if the cluster's speed does not depend on that load.
+	RunnableThreadsPerCPU func() float64
 	// Recorder gets every op. Its clock should start with Run.
 	Recorder *histories.Recorder
 	Logger   *slog.Logger // nil: no log

@@ -83,6 +83,8 @@ const (
 	// NoteDeniedWrite quotes in Op.Err the first report of a node, Op.Node, that it could not write to
 	// the host's files. The write happened at most Event.Age earlier.
 	NoteDeniedWrite = "denied-write"
+	// NoteOverload records that the test machine was overloaded for the preceding Event.Age.
+	NoteOverload = "overload"
 	// NoteBroken records in Op.Err that the test environment failed, so the run has no verdict.
 	NoteBroken = "broken"
 )

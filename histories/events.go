@@ -116,7 +116,7 @@ type Noted struct {
 	Setting string         // set for NoteSetting
 	Version *VersionChange // set for NoteVersion
 	Exit    *Exit          // set for NoteExit
-	Age     int64          // set for NoteUserTopicGone, NoteDeniedWrite and NoteRejectedWrite
+	Age     int64          // set for NoteUserTopicGone, NoteDeniedWrite, NoteRejectedWrite and NoteOverload
 	Episode int            // set for NoteEpisode and NoteWaitExpired
 	Err     string
 

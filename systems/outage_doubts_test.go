@@ -1,6 +1,7 @@
 package systems_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,12 +15,13 @@ import (
 	"github.com/assay-project/assay/internal/records/disktrace"
 )
 
-func TestStallIsInDoubtIfAssayOrTheClientMayHaveCausedIt(t *testing.T) {
+func TestStallIsInDoubtIfAssayTheMachineOrTheClientMayHaveCausedIt(t *testing.T) {
 	const sec = int64(time.Second)
 	for name, c := range map[string]struct {
 		busy           []disktrace.Busy
 		hasHungCall    bool
-		servesAnother  bool // partition, during the stall
+		overloadedAt   []int // the seconds at which an overload of 2 s ends
+		servesAnother  bool  // partition, during the stall
 		unknownBecause string
 	}{
 		"no doubt":    {},
@@ -28,14 +30,22 @@ func TestStallIsInDoubtIfAssayOrTheClientMayHaveCausedIt(t *testing.T) {
 			busy:           []disktrace.Busy{{From: 7 * sec, To: 8 * sec, Path: "log"}, {From: 8 * sec, To: 18 * sec, Path: "snapshot"}},
 			unknownBecause: "n1 spent up to 11.0s of that time in assay's disk, mostly on snapshot",
 		},
-		"a briefly busy disk":     {busy: []disktrace.Busy{{From: 7 * sec, To: 9 * sec}}},
-		"a busy disk at the end":  {busy: []disktrace.Busy{{From: 30 * sec, To: 40 * sec}}},
-		"a disk that serves load": {busy: []disktrace.Busy{{From: 7 * sec, To: 18 * sec}}, servesAnother: true},
+		"a briefly busy disk":          {busy: []disktrace.Busy{{From: 7 * sec, To: 9 * sec}}},
+		"a busy disk at the end":       {busy: []disktrace.Busy{{From: 30 * sec, To: 40 * sec}}},
+		"a disk that serves load":      {busy: []disktrace.Busy{{From: 7 * sec, To: 18 * sec}}, servesAnother: true},
+		"an overloaded machine":        {overloadedAt: []int{8, 10, 14, 18}, unknownBecause: "the test machine was overloaded"},
+		"a brief overload":             {overloadedAt: []int{8, 10, 14}},
+		"an overload before the stall": {overloadedAt: []int{6, 8, 10, 14}},
 	} {
 		s := newScenario()
 		for at := 6 * time.Second; at < 20*time.Second; at += time.Second {
 			s.sent++
 			s.At(at).Send(1, 0, s.sent).On("n1").Fail()
+			if slices.Contains(c.overloadedAt, int(at/time.Second)) {
+				note := histories.NewNote(histories.NoteOverload)
+				note.Event = &histories.Event{Age: 2 * sec}
+				s.Did(note)
+			}
 			if c.servesAnother && at == 10*time.Second {
 				s.Send(3, 1, 1000).On("n1").OK(0)
 			}

@@ -52,6 +52,14 @@ var (
 		Source:      "docs/anomalies.md",
 		Unspecified: true,
 	}
+	overloadedMachine = contract.Definition{
+		Name:        "judge/overloaded-machine",
+		Classes:     []checker.Class{checker.Stall, checker.StuckGroup},
+		Condition:   "the test machine has at least 10 runnable threads per CPU for most of an outage",
+		Reason:      "the test machine was overloaded for most of that time, so repeat the run while it is less busy",
+		Source:      "docs/anomalies.md",
+		Unspecified: true,
+	}
 	exitByDesign = contract.Definition{
 		Name:    "judge/exit-by-design",
 		Classes: []checker.Class{checker.Invariant, checker.Stall},
@@ -96,6 +104,6 @@ const exitDocs = "docs/anomalies.md"
 func Exemptions() []contract.Definition {
 	return []contract.Definition{
 		coordinatorChange, causedByWorkload, losses.ReusedEpoch, exitDueToMachine, exitByDesign, exitAfterLoss,
-		crashAfterWipe, undeclaredExit, hungClient, slowEmulatedDisk,
+		crashAfterWipe, undeclaredExit, hungClient, slowEmulatedDisk, overloadedMachine,
 	}
 }

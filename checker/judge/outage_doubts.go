@@ -1,6 +1,6 @@
 package judge
 
-// This file leaves an outage unspecified if assay or the user's client may have caused it.
+// This file leaves an outage unspecified if assay, the test machine or the user's client may have caused it.
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
@@ -25,13 +26,38 @@ func (a anomaly) rulingFromHungCall() ruling {
 	return ruling{}
 }
 
+// outage returns the period of a stall. A failed recovery is dated at its end, but begins when the load ends.
+func (a anomaly) outage() intervals.Interval {
+	return intervals.Between(min(a.startTime, a.run.LoadEnd), min(a.endTime, a.run.End()))
+}
+
+// overlap returns how much of the time between from and to lies within an outage.
+func overlap(outage intervals.Interval, from, to int64) int64 {
+	return max(0, min(to, outage.High)-max(from, outage.Low))
+}
+
+// rulingFromOverload leaves an outage unspecified if the test machine was overloaded for most of it. A
+// shorter overload is no explanation, because the limits on outages are far above the usual failover times.
+func (a anomaly) rulingFromOverload() ruling {
+	outage, overloaded := a.outage(), int64(0)
+	for i := range a.run.Events.Notes {
+		if n := &a.run.Events.Notes[i]; n.Note == histories.NoteOverload {
+			overloaded += overlap(outage, n.Time-n.Age, n.Time)
+		}
+	}
+	if overloaded > max(0, outage.High-outage.Low)/2 {
+		return unspecifiedBy(overloadedMachine)
+	}
+	return ruling{}
+}
+
 // rulingFromDiskDelay leaves a stall unspecified if a node spent a part of it in assay's disk.
 func (a anomaly) rulingFromDiskDelay() ruling {
-	from := min(a.startTime, a.run.LoadEnd) // a failed recovery is dated at its end
+	outage := a.outage()
 	for _, disk := range disktrace.Of(a.run.Whole()).Disks {
 		total, byPath := int64(0), make(map[string]int64)
 		for _, busy := range a.withoutProgress(disk.Busy) {
-			delay := max(0, min(busy.To, a.endTime)-max(busy.From, from))
+			delay := overlap(outage, busy.From, busy.To)
 			total += delay
 			byPath[busy.Path] += delay
 		}

@@ -165,10 +165,13 @@ func (a anomaly) directExemption() ruling {
 	}
 	switch a.Class {
 	case checker.Stall:
-		return losses.MostLenient(a.decideStall(c), a.rulingFromExit(), a.rulingFromHungCall(), a.rulingFromDiskDelay())
+		return losses.MostLenient(a.decideStall(c), a.rulingFromExit(), a.rulingFromHungCall(), a.rulingFromDiskDelay(),
+			a.rulingFromOverload())
 	case checker.Unseen:
 		return losses.MostLenient(a.decideByClass(c), a.rulingFromHungCall())
-	case checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit, checker.StuckGroup:
+	case checker.StuckGroup:
+		return losses.MostLenient(a.decideConsumerGroup(c), a.rulingFromOverload())
+	case checker.OffsetRegress, checker.Reprocessed, checker.TwoOwners, checker.StaleCommit:
 		return a.decideConsumerGroup(c)
 	case checker.Duplicate:
 		c.Began = a.startTime
