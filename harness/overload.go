@@ -10,7 +10,7 @@ import (
 
 const (
 	// overloadedThreadsPerCPU leaves each thread a tenth of a CPU. A cluster whose own bug makes it spin
-	// stays below that if each node has about one busy thread per CPU, so its stall is still a violation.
+	// usually stays below that, so its stall is still a violation.
 	overloadedThreadsPerCPU = 10
 	// A period's load is the mean of its samples.
 	overloadSamples, overloadSampleInterval = 8, 250 * time.Millisecond

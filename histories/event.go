@@ -162,7 +162,8 @@ type Event struct {
 	Cause Cause `json:"cause,omitempty"`
 	// Setting holds the name=value of a NoteSetting.
 	Setting string `json:"setting,omitempty"`
-	// Age is the time in ns since the last check that did not find what the note records.
+	// Age is the time in ns since the last check that did not find what the note records, unless the note
+	// defines it otherwise.
 	Age int64 `json:"age_ns,omitempty"`
 	// Version holds the details of a NoteVersion.
 	Version *VersionChange `json:"version,omitempty"`

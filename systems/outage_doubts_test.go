@@ -42,9 +42,7 @@ func TestStallIsInDoubtIfAssayTheMachineOrTheClientMayHaveCausedIt(t *testing.T)
 			s.sent++
 			s.At(at).Send(1, 0, s.sent).On("n1").Fail()
 			if slices.Contains(c.overloadedAt, int(at/time.Second)) {
-				note := histories.NewNote(histories.NoteOverload)
-				note.Event = &histories.Event{Age: 2 * sec}
-				s.Did(note)
+				s.overloadedFor(2 * time.Second)
 			}
 			if c.servesAnother && at == 10*time.Second {
 				s.Send(3, 1, 1000).On("n1").OK(0)
@@ -64,4 +62,23 @@ func TestStallIsInDoubtIfAssayTheMachineOrTheClientMayHaveCausedIt(t *testing.T)
 		require.Equal(t, want, j.Exit, "%s: %+v %v", name, j.Anomalies, j.Unknown)
 		require.Contains(t, j.Anomalies[0].Explanation+strings.Join(j.Unknown, " "), c.unknownBecause, name)
 	}
+}
+
+func TestFailedRecoveryIsInDoubtIfTheMachineWasOverloadedDuringTheWait(t *testing.T) {
+	for overload, want := range map[time.Duration]int{10 * time.Second: judge.ExitInvalid, 50 * time.Second: judge.ExitUnknown} {
+		s := newScenario()
+		s.Did(histories.NewLoadNote(histories.Load{}))
+		s.At(65 * time.Second)
+		s.overloadedFor(overload)
+		s.Recovered("no node leads")
+		j := judge.Judge(t.Context(), judge.Input{History: s.History(), NoScans: true, Rules: crashRules, Promise: contract.Promise{Groups: 1}})
+		require.Equal(t, want, j.Exit, "%v: %+v", overload, j.Anomalies)
+	}
+}
+
+// overloadedFor records an overload of the test machine that ends now.
+func (s *scenario) overloadedFor(d time.Duration) {
+	note := histories.NewNote(histories.NoteOverload)
+	note.Event = &histories.Event{Age: int64(d)}
+	s.Did(note)
 }

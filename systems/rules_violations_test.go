@@ -6,6 +6,7 @@ package systems_test
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +77,10 @@ func (v ruleViolation) test(t *testing.T, p contract.Promise) {
 	v.record(bad, true)
 	require.Empty(t, forbiddenClasses(t, good, p))
 	require.Contains(t, forbiddenClasses(t, bad, p), v.class)
+	overloaded := newScenario()
+	v.record(overloaded, true)
+	overloaded.overloadedFor(overloaded.now())
+	require.Equal(t, !v.class.IsLiveness(), slices.Contains(forbiddenClasses(t, overloaded, p), v.class), "an overload explains only outages")
 	promiseField(&p, v.field).SetZero()
 	p.Acked = cmp.Or(p.Acked, &contract.Durability{}) // nil would derive it from the exemptions
 	require.NotContains(t, forbiddenClasses(t, bad, p), v.class, "only this rule may reject the history")

@@ -53,10 +53,10 @@ var (
 		Unspecified: true,
 	}
 	overloadedMachine = contract.Definition{
-		Name:        "judge/overloaded-machine",
+		Name:        OverloadExemption,
 		Classes:     []checker.Class{checker.Stall, checker.StuckGroup},
 		Condition:   "the test machine has at least 10 runnable threads per CPU for most of an outage",
-		Reason:      "the test machine was overloaded for most of that time, so repeat the run while it is less busy",
+		Reason:      "the test machine was overloaded for most of that time",
 		Source:      "docs/anomalies.md",
 		Unspecified: true,
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/assay-project/assay/checker/internal/intervals"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
 	"github.com/assay-project/assay/histories"
 	"github.com/assay-project/assay/internal/records/disktrace"
@@ -17,6 +16,9 @@ import (
 
 // minDiskDelay is the time in assay's disk (ns) that puts a stall in doubt. The shortest stall takes 4 s.
 const minDiskDelay = int64(3 * time.Second)
+
+// OverloadExemption is the name of the exemption that leaves an outage on an overloaded machine unspecified.
+const OverloadExemption = "judge/overloaded-machine"
 
 // rulingFromHungCall leaves an outage unspecified if a call of the user's client never returned.
 func (a anomaly) rulingFromHungCall() ruling {
@@ -26,26 +28,20 @@ func (a anomaly) rulingFromHungCall() ruling {
 	return ruling{}
 }
 
-// outage returns the period of a stall. A failed recovery is dated at its end, but begins when the load ends.
-func (a anomaly) outage() intervals.Interval {
-	return intervals.Between(min(a.startTime, a.run.LoadEnd), min(a.endTime, a.run.End()))
-}
-
-// overlap returns how much of the time between from and to lies within an outage.
-func overlap(outage intervals.Interval, from, to int64) int64 {
-	return max(0, min(to, outage.High)-max(from, outage.Low))
-}
-
 // rulingFromOverload leaves an outage unspecified if the test machine was overloaded for most of it. A
 // shorter overload is no explanation, because the limits on outages are far above the usual failover times.
 func (a anomaly) rulingFromOverload() ruling {
-	outage, overloaded := a.outage(), int64(0)
+	from, to := a.startTime, min(a.endTime, a.run.End())
+	if isDatedAtItsEnd := from == to; isDatedAtItsEnd { // such as a failed recovery
+		from = min(from, a.run.LoadEnd)
+	}
+	overloaded := int64(0)
 	for i := range a.run.Events.Notes {
 		if n := &a.run.Events.Notes[i]; n.Note == histories.NoteOverload {
-			overloaded += overlap(outage, n.Time-n.Age, n.Time)
+			overloaded += max(0, min(n.Time, to)-max(n.Time-n.Age, from))
 		}
 	}
-	if overloaded > max(0, outage.High-outage.Low)/2 {
+	if overloaded > (to-from)/2 {
 		return unspecifiedBy(overloadedMachine)
 	}
 	return ruling{}
@@ -53,11 +49,11 @@ func (a anomaly) rulingFromOverload() ruling {
 
 // rulingFromDiskDelay leaves a stall unspecified if a node spent a part of it in assay's disk.
 func (a anomaly) rulingFromDiskDelay() ruling {
-	outage := a.outage()
+	from := min(a.startTime, a.run.LoadEnd) // a failed recovery is dated at its end
 	for _, disk := range disktrace.Of(a.run.Whole()).Disks {
 		total, byPath := int64(0), make(map[string]int64)
 		for _, busy := range a.withoutProgress(disk.Busy) {
-			delay := overlap(outage, busy.From, busy.To)
+			delay := max(0, min(busy.To, a.endTime)-max(busy.From, from))
 			total += delay
 			byPath[busy.Path] += delay
 		}

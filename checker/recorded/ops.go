@@ -94,7 +94,8 @@ func (v indexer) indexOps() *histories.Events {
 		if op.Process == histories.NemesisProcess {
 			op = v.opAt(i)
 			events.Add(op)
-			if op.F != histories.Note || op.Fault != histories.NoteObserved {
+			isSample := op.F == histories.Note && (op.Fault == histories.NoteObserved || op.Fault == histories.NoteOverload)
+			if !isSample {
 				v.Nemesis = append(v.Nemesis, op)
 			}
 			continue

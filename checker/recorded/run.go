@@ -219,7 +219,7 @@ type Run struct {
 	// It has the topic's lowest number, followed by the first number of each Create or Delete.
 	Firsts map[string][]int32
 	// Nemesis are the ops of the fault injector and the harness, except the periodic samples of
-	// partition state, which are in Events.
+	// partition state and of the machine's load, which are in Events.
 	Nemesis []*histories.Op
 
 	ops          histories.History

@@ -73,6 +73,11 @@ func gateFailures(res *experiment.Result, kind string) []failure {
 // addInconclusive reports the anomalies of a run without a verdict.
 func (h *hunter) addInconclusive(ctx context.Context, run *completedRun) (err error) {
 	s := &run.Summary
+	// On an idle machine, such an outage would be a violation. The server's own threads may also be the load.
+	isDuringOverload := func(a judge.ExemptionUse) bool { return a.Name == judge.OverloadExemption }
+	if slices.ContainsFunc(s.Exemptions, isDuringOverload) && !run.repeatsAGroup() {
+		h.result.undecidedOutage = cmp.Or(h.result.undecidedOutage, run.name())
+	}
 	if s.Exit != judge.ExitUnknown && !run.isUndecided() || run.repeatsAGroup() || wasCanceled(ctx, s) {
 		return nil
 	}

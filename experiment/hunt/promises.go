@@ -60,11 +60,13 @@ func (r *Result) repeatIfUncounted(e *ListEntry) {
 	}
 }
 
-// untestedReason explains why an untested promise or an undecided loss keeps the hunt from passing, or returns "".
+// untestedReason explains why an untested promise or an undecided anomaly keeps the hunt from passing, or returns "".
 func (r *Result) untestedReason() string {
 	switch {
 	case r.undecidedLoss != "":
 		return "a loss is undecided, and " + r.undecidedLoss + " is not accepted"
+	case r.undecidedOutage != "":
+		return "an outage in " + r.undecidedOutage + " is undecided, because the test machine was overloaded"
 	case len(r.Untested) > 0:
 		u := r.Untested[0]
 		return fmt.Sprintf("%s was not tested in %s mode with the %s workload: %s (to pass without it, waive %[1]s)",

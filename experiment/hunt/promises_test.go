@@ -42,6 +42,20 @@ func TestUndecidedLossKeepsAHuntFromPassingUntilItIsAccepted(t *testing.T) {
 	require.Equal(t, judge.ExitValid, hunt(ids...).Exit)
 }
 
+func TestOutageOnAnOverloadedMachineKeepsAHuntFromPassing(t *testing.T) {
+	for exemption, want := range map[string]string{
+		judge.OverloadExemption:  "an outage in seed 7 is undecided, because the test machine was overloaded",
+		"kafka/unclean-election": "",
+	} {
+		h := &hunter{result: &Result{}}
+		run := &completedRun{Result: &experiment.Result{}, kind: kindSearch}
+		run.Summary.Seed, run.Summary.Exit = 7, judge.ExitUnknown
+		run.Summary.Exemptions = []judge.ExemptionUse{{Name: exemption}}
+		require.NoError(t, h.addInconclusive(t.Context(), run))
+		require.Equal(t, want, h.result.untestedReason())
+	}
+}
+
 func TestRunWithAnAcceptedFailureTestsOnlyWhatItAttacked(t *testing.T) {
 	for name, c := range map[string]struct {
 		status   string

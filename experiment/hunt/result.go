@@ -70,10 +70,11 @@ type Result struct {
 
 	openFailures int // in all runs; --accept covers none of them
 	// failedControls counts the conclusive runs without faults. Their failures may be accepted, but they prove no pass.
-	failedControls int
-	undecidedLoss  string // the ID of the first one that --accept does not cover
-	skipped        []Gap  // modes and workloads that are not searched
-	pastErr        error  // why the history was not saved
+	failedControls  int
+	undecidedLoss   string // the ID of the first one that --accept does not cover
+	undecidedOutage string // the name of the first run that had an outage on an overloaded machine
+	skipped         []Gap  // modes and workloads that are not searched
+	pastErr         error  // why the history was not saved
 }
 
 // ExemptionRun is a kept run with an anomaly that an exemption covers.
