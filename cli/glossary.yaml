@@ -400,7 +400,7 @@
       text: To write data from the page cache to disk with fsync. Unflushed data survives a process crash, but may not survive a power loss.
     - names: [high watermark]
       text: The offset after the last committed record. Consumers read only below it.
-    - names: [ISR]
+    - names: [ISR, in-sync]
       text: "The in-sync replicas: the leader, and the followers for which an `acks=all` write waits."
     - names: [log start offset, log end offset]
       text: The first offset of a log, and the offset after its last record.
