@@ -34,6 +34,10 @@ const (
 	statKernelTime = 12
 	statThreads    = 17
 	statStartTime  = 19
+	statMemorySize = 20
+	statCodeEnd    = 24
+	statEnvStart   = 47
+	statEnvEnd     = 48
 	statExitCode   = 49
 )
 
@@ -197,17 +201,4 @@ func CPUTime(pid int) (used time.Duration, ok bool) {
 	user, err1 := strconv.ParseInt(string(f[statUserTime]), 10, 64)
 	kernel, err2 := strconv.ParseInt(string(f[statKernelTime]), 10, 64)
 	return time.Duration(user+kernel) * time.Second / ticksPerSecond, err1 == nil && err2 == nil
-}
-
-// HasEnv reports whether a process was started with "KEY=value" in its environment. It returns
-// false if the environment is unreadable because the process has exited or belongs to another user.
-func HasEnv(pid int, setting string) bool {
-	env, err := os.ReadFile(procDir(pid) + "/environ")
-	return err == nil && slices.Contains(strings.Split(string(env), "\x00"), setting)
-}
-
-// WithEnv returns all processes for which HasEnv is true, except this one.
-func WithEnv(setting string) ([]int, error) {
-	pids, err := listPIDs()
-	return slices.DeleteFunc(pids, func(pid int) bool { return pid == os.Getpid() || !HasEnv(pid, setting) }), err
 }

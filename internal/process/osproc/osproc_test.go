@@ -63,7 +63,7 @@ func TestEnvironment(t *testing.T) {
 		require.NotEqual(t, "linux", runtime.GOOS, "Linux must support WithEnv")
 		t.Skip("SKIPPED, NOT TESTED: this system does not show the environment of a process")
 	}
-	require.Eventually(t, func() bool { return HasEnv(pid, setting) }, 10*time.Second, time.Millisecond, "the environment is visible after exec")
+	require.True(t, HasEnv(pid, setting))
 	require.False(t, HasEnv(pid, childEnv), "only a complete KEY=value matches")
 	require.False(t, HasEnv(1<<30, setting))
 	found, err := WithEnv(setting)

@@ -87,7 +87,7 @@ func (t *Tree) Scan() (alive bool) {
 		return target > 0 && !osproc.Alive(target) || target < 0 && !osproc.GroupAlive(-target)
 	})
 	t.setTargets(targets)
-	return len(targets) > 0
+	return len(targets) > 0 || len(marked) > 0 // one that has just exited may have forked first
 }
 
 func (t *Tree) knownTargets() []int {
