@@ -17,6 +17,8 @@ const (
 	CodeStorageError       Code = "KAFKA_STORAGE_ERROR"          // the node reports a disk failure
 	CodeOutOfOrderSequence Code = "OUT_OF_ORDER_SEQUENCE_NUMBER" // the batch does not follow the producer's previous one
 	CodeOffsetNotAvailable Code = "OFFSET_NOT_AVAILABLE"         // the replica expects to serve the offset soon
+	CodeUnknownTopic       Code = "UNKNOWN_TOPIC_OR_PARTITION"   // the node does not know the partition
+	CodeUnknownTopicID     Code = "UNKNOWN_TOPIC_ID"             // the node does not know this incarnation of the topic
 )
 
 // ErrorCode returns the code of a client operation's error, or "" if there was no error. Unlike

@@ -7,6 +7,7 @@ import (
 	"github.com/assay-project/assay/checker/contract"
 	"github.com/assay-project/assay/checker/internal/exits"
 	"github.com/assay-project/assay/checker/judge/internal/losses"
+	"github.com/assay-project/assay/checker/recorded"
 	"github.com/assay-project/assay/histories"
 )
 
@@ -20,11 +21,15 @@ func (a anomaly) decideStall(c contract.Case) ruling {
 		if a.Kind == checker.OfDelivery {
 			return a.decideDeliveryStall(c)
 		}
+		c.TopicMissing = a.isTopicMissing(a.run.Part(a.Part), c.Seen)
 		return a.losses.Messages.Decide(checker.Stall, c, appliesTo(a.Part))
 	}
 	groups := make([]ruling, len(unhealthy))
 	for i := range unhealthy {
 		c.Group = int(unhealthy[i].Part)
+		c.TopicMissing = slices.ContainsFunc(a.run.Parts, func(p *recorded.Part) bool {
+			return a.losses.Group(p.ID) == c.Group && !p.Over.Is() && a.isTopicMissing(p, c.Seen)
+		})
 		if down := a.decideMembers(c, unhealthy, histories.NoteAway); len(down) > 0 {
 			groups[i] = losses.Strictest(down...) // while a member is down, lagging members need no exemption
 		} else {
@@ -33,6 +38,27 @@ func (a anomaly) decideStall(c contract.Case) ruling {
 		}
 	}
 	return losses.Strictest(groups...)
+}
+
+// isTopicMissing reports whether, between a partition's last acknowledged send and the given time, a
+// node rejected a send because it did not know the topic. p may be nil.
+func (f *runFacts) isTopicMissing(p *recorded.Part, at int64) bool {
+	if p == nil {
+		return false
+	}
+	for _, i := range slices.Backward(p.Sends) {
+		s := &f.run.Sends[i]
+		if s.Return > at {
+			continue
+		}
+		if s.Type == histories.OK || s.Type == histories.Weak {
+			break
+		}
+		if done := f.run.Op(s.Done); done != nil && (done.Code == histories.CodeUnknownTopic || done.Code == histories.CodeUnknownTopicID) {
+			return true
+		}
+	}
+	return false
 }
 
 // appliesTo selects the permits that apply to a partition.

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/assay-project/assay/checker"
+	"github.com/assay-project/assay/checker/judge"
 	"github.com/assay-project/assay/harness/target/reference/promise"
 	"github.com/assay-project/assay/histories"
 )
@@ -87,5 +88,49 @@ func TestRecordedCauseOverridesErrorText(t *testing.T) {
 		cfg := promise.Default(promise.MasterSlave, 3)
 		a := checker.Anomaly{Class: checker.Stall, Part: -1, Witnesses: []int64{int64(last)}, Explanation: "x"}
 		require.Equal(t, c.want, isPermitted(b.h, &cfg, a), "%+v", c)
+	}
+}
+
+// With flush=async, a power loss may destroy a new topic. Only a sample of the flushed offsets shows that it was new.
+func TestStallAfterPowerLossNeedsAnUnflushedTopic(t *testing.T) {
+	const allowed, unspecified, forbidden = "allowed", "unspecified", "forbidden"
+	flushed := func(part int32, offset int64) histories.Held {
+		return histories.Held{Node: "n1", Part: part, Flushed: offset, Committed: 9, End: 9}
+	}
+	for name, c := range map[string]struct {
+		samples      []histories.Held
+		code         histories.Code
+		topicReturns bool
+		want         string
+	}{
+		"the partition was not flushed":       {samples: []histories.Held{flushed(0, 0)}, code: histories.CodeUnknownTopicID, want: allowed},
+		"the partition was flushed":           {samples: []histories.Held{flushed(0, 5)}, code: histories.CodeUnknownTopicID, want: forbidden},
+		"only another one was not flushed":    {samples: []histories.Held{flushed(0, 5), flushed(1, 0)}, code: histories.CodeOther, want: forbidden},
+		"only another one was sampled":        {samples: []histories.Held{flushed(1, 5)}, code: histories.CodeUnknownTopicID, want: unspecified},
+		"no sample, and the topic is unknown": {code: histories.CodeUnknownTopic, want: unspecified},
+		"no sample, and another error":        {code: histories.CodeOther, want: forbidden},
+		"no sample, and the topic returned":   {code: histories.CodeUnknownTopic, topicReturns: true, want: forbidden},
+	} {
+		b := &historyBuilder{}
+		reject := func(value int64, code histories.Code) {
+			b.op(histories.Fail, int(value), histories.Send, func(op *histories.Op) { op.Value, op.Err, op.Code = value, "rejected", code })
+		}
+		b.nemesis(histories.Note, histories.NoteGroup, "n1,n2,n3", "led by n1 at epoch 1")
+		b.nemesis(histories.Inject, "power:leader", "n1", "")
+		b.h[1].Event = &histories.Event{Strike: 1, Harm: histories.HarmUnsynced, Held: c.samples}
+		b.nemesis(histories.Heal, "power:leader", "n1", "n1 lost power")
+		reject(1, c.code)
+		if c.topicReturns {
+			b.send(histories.OK, 2, 0)
+		}
+		reject(3, histories.CodeOther)
+		stall := checker.Anomaly{Class: checker.Stall, Witnesses: []int64{int64(len(b.h) - 1)}, Explanation: "x"}
+		b.send(histories.OK, 4, 1) // after the harness has created the topic again
+
+		cfg := promise.Default(promise.DLedger, 3)
+		cfg.Flush = promise.Async
+		in := judge.Input{History: b.h, Promise: cfg.Promise()}
+		got := judgeWith(in, stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{stall}}).Anomalies[0]
+		require.EqualValues(t, c.want, judge.RulingOf(got.Permitted, got.Doubtful), name)
 	}
 }

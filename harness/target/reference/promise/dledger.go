@@ -41,9 +41,8 @@ func ElectedRules() []Rule {
 				return c.TailSpans(c.mayLoseTailUndetected)
 			},
 		},
-		unflushedTopicRule(DLedger, "VRF-03, VRF-04", func(c *conditions, d *contract.Damage) bool {
-			return c.mayLoseTailUndetected(d)
-		}),
+		unflushedTopicRule(DLedger, "VRF-03, VRF-04", (*conditions).mayLoseTailUndetected),
+		missingTopicRule(DLedger, "VRF-03, VRF-04", (*conditions).mayLoseTailUndetected),
 		{
 			Name: "dledger/majority-lost-disks", mechanism: contract.LostDisk,
 			Rows: "VRF-10, VRF-18", When: "a majority of the nodes lose or corrupt their disks before any of them has caught up",

@@ -22,6 +22,6 @@ func Exemptions() (all []contract.Definition) {
 func (r *Rule) definition() contract.Definition {
 	return contract.Definition{
 		Name: r.Name, Classes: r.Permits, Condition: r.When, Reason: r.Reason,
-		Source: matrixSource + r.Rows, Mechanism: r.mechanism,
+		Source: matrixSource + r.Rows, Mechanism: r.mechanism, Unspecified: r.unspecified,
 	}
 }

@@ -114,8 +114,9 @@ func TestExemptionsOutsideMatrix(t *testing.T) {
 		require.ElementsMatch(t, c.permits, allowedClasses(got), c.name)
 		for _, p := range got.List() {
 			require.Regexp(t, `^\w.* \(VMS-\d\d(, VMS-\d\d)*\)$`, contract.Exemption{Reason: p.Reason, Rows: p.Rows}.String())
-			ok, reason := got.Permits(p.Class)
-			require.True(t, ok)
+		}
+		for _, class := range c.permits {
+			_, reason := got.Permits(class)
 			require.Contains(t, reason, "VMS-")
 		}
 		diverges, _ := got.Permits(checker.ReplicaDivergence)

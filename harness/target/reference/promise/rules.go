@@ -26,7 +26,8 @@ type Rule struct {
 	Permits []checker.Class
 	UpTo    contract.Ack // the strongest acknowledgement level covered; see contract.Permit
 
-	mechanism contract.Mechanism // how the allowed data loss occurs
+	mechanism   contract.Mechanism // how the allowed data loss occurs
+	unspecified bool               // see contract.Definition
 
 	// spans returns the groups and periods in which the condition held, if any.
 	spans func(c *conditions) []contract.Span
@@ -86,9 +87,8 @@ func powerLossRules() []Rule {
 				return c.TailSpans(func(d *contract.Damage) bool { return d.LostUnflushed() && d.Led && c.mayAckUnflushed(true) })
 			},
 		},
-		unflushedTopicRule(MasterSlave, "VMS-02, VMS-08", func(c *conditions, d *contract.Damage) bool {
-			return d.Harm == histories.HarmUnsynced && d.Led && c.Flush == Async
-		}),
+		unflushedTopicRule(MasterSlave, "VMS-02, VMS-08", (*conditions).leaderMayLoseTopic),
+		missingTopicRule(MasterSlave, "VMS-02, VMS-08", (*conditions).leaderMayLoseTopic),
 		{
 			Name: "master-slave/follower-ahead",
 			Rows: "VMS-02, VMS-08, VMS-24", When: "a leader that replicates before it flushes (flush=async or leader) " +
@@ -137,17 +137,9 @@ func (c *Config) mayMissWeakAcks() bool {
 	return c.Retries > 0 || c.OnTimeout == Refuse || timesOutFirst
 }
 
-// unflushedTopicRule returns the rule for topics that are created just before matching damage, and
-// are lost with it. rows are ids in the verification matrix.
-func unflushedTopicRule(mode, rows string, matches func(c *conditions, d *contract.Damage) bool) Rule {
-	return Rule{
-		Name: mode + "/unflushed-topic",
-		Rows: rows, When: "flush=async, and unflushed data is lost before a partition's first flush: until the end of the run",
-		Reason:  "the topic itself is lost and is not recreated",
-		Permits: []checker.Class{checker.Stall}, spans: func(c *conditions) []contract.Span {
-			return c.UnbornSpans(func(d *contract.Damage) bool { return matches(c, d) && !d.DroppedNothing() })
-		},
-	}
+// leaderMayLoseTopic reports whether d may have made a leader lose a topic that it had not flushed.
+func (c *conditions) leaderMayLoseTopic(d *contract.Damage) bool {
+	return d.Harm == histories.HarmUnsynced && d.Led && c.Flush == Async
 }
 
 // followerMayStayAhead reports whether a follower may be ahead of the leader from d until the end
