@@ -80,5 +80,11 @@ func (p *Permit) markUnspecifiedIfAssumed(assumed []string) {
 // not cover their acknowledged messages.
 func (p *Permit) Spare(parts []int32) { p.unaffectedParts = parts }
 
-// Spares reports whether Spare has excluded a partition.
-func (p *Permit) Spares(part int32) bool { return slices.Contains(p.unaffectedParts, part) }
+// LimitTo excludes all but the given partitions. The permit still covers an anomaly that has no partition.
+func (p *Permit) LimitTo(parts []int32) { p.affectedParts = append([]int32{}, parts...) }
+
+// Spares reports whether Spare or LimitTo has excluded a partition.
+func (p *Permit) Spares(part int32) bool {
+	isOutsideLimit := p.affectedParts != nil && part >= 0 && !slices.Contains(p.affectedParts, part)
+	return isOutsideLimit || slices.Contains(p.unaffectedParts, part)
+}

@@ -69,7 +69,7 @@ func (p Promise) Owed(e *histories.Events, part int32, from, until int64) int64 
 	resolved, _ := p.After(FactsOf(e))
 	c := Case{Group: histories.GroupOf(part, len(e.Groups())), Began: from, Seen: until}
 	if slices.ContainsFunc(resolved.permits, func(permit Permit) bool {
-		return permit.Class == checker.Stall && permit.Covers(&c) && until <= permit.Until
+		return permit.Class == checker.Stall && permit.Covers(&c) && !permit.Spares(part) && until <= permit.Until
 	}) {
 		return 0
 	}

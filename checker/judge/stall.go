@@ -21,15 +21,12 @@ func (a anomaly) decideStall(c contract.Case) ruling {
 		if a.Kind == checker.OfDelivery {
 			return a.decideDeliveryStall(c)
 		}
-		c.TopicMissing = a.isTopicMissing(a.run.Part(a.Part), c.Seen)
+		c.TopicMissingAt = a.topicMissingAt(a.run.Part(a.Part), c.Seen)
 		return a.losses.Messages.Decide(checker.Stall, c, appliesTo(a.Part))
 	}
 	groups := make([]ruling, len(unhealthy))
 	for i := range unhealthy {
 		c.Group = int(unhealthy[i].Part)
-		c.TopicMissing = slices.ContainsFunc(a.run.Parts, func(p *recorded.Part) bool {
-			return a.losses.Group(p.ID) == c.Group && !p.Over.Is() && a.isTopicMissing(p, c.Seen)
-		})
 		if down := a.decideMembers(c, unhealthy, histories.NoteAway); len(down) > 0 {
 			groups[i] = losses.Strictest(down...) // while a member is down, lagging members need no exemption
 		} else {
@@ -40,25 +37,25 @@ func (a anomaly) decideStall(c contract.Case) ruling {
 	return losses.Strictest(groups...)
 }
 
-// isTopicMissing reports whether, between a partition's last acknowledged send and the given time, a
-// node rejected a send because it did not know the topic. p may be nil.
-func (f *runFacts) isTopicMissing(p *recorded.Part, at int64) bool {
+// topicMissingAt returns when a node last rejected a send to a partition because it did not know the topic.
+// It considers the sends between the last acknowledged one and until, and returns 0 if there is none. p may be nil.
+func (f *runFacts) topicMissingAt(p *recorded.Part, until int64) int64 {
 	if p == nil {
-		return false
+		return 0
 	}
 	for _, i := range slices.Backward(p.Sends) {
 		s := &f.run.Sends[i]
-		if s.Return > at {
+		if s.Return > until {
 			continue
 		}
 		if s.Type == histories.OK || s.Type == histories.Weak {
 			break
 		}
 		if done := f.run.Op(s.Done); done != nil && (done.Code == histories.CodeUnknownTopic || done.Code == histories.CodeUnknownTopicID) {
-			return true
+			return s.Return
 		}
 	}
-	return false
+	return 0
 }
 
 // appliesTo selects the permits that apply to a partition.
@@ -67,15 +64,21 @@ func appliesTo(part int32) func(*contract.Permit) bool {
 }
 
 // strictestOverPartitions returns the strictest ruling on a group that did not recover, and on each
-// of its partitions that was then offline or under-replicated.
+// of its partitions that was then offline, under-replicated or missing.
 func (f *runFacts) strictestOverPartitions(c contract.Case) ruling {
-	rulings := []ruling{f.decideGroup(c)}
+	var partitions []ruling
+	group := c
 	for _, p := range f.run.Parts {
-		if f.losses.Group(p.ID) == c.Group && !p.Over.Is() && unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
-			rulings = append(rulings, f.losses.Messages.Decide(checker.Stall, c, appliesTo(p.ID)))
+		if f.losses.Group(p.ID) != c.Group || p.Over.Is() {
+			continue
+		}
+		c.TopicMissingAt = f.topicMissingAt(p, c.Seen)
+		group.TopicMissingAt = max(group.TopicMissingAt, c.TopicMissingAt)
+		if c.TopicMissingAt > 0 || unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
+			partitions = append(partitions, f.losses.Messages.Decide(checker.Stall, c, appliesTo(p.ID)))
 		}
 	}
-	return losses.Strictest(rulings...)
+	return losses.Strictest(slices.Insert(partitions, 0, f.decideGroup(group))...)
 }
 
 // unhealthyAt reports whether a partition was leaderless or under-replicated in its last

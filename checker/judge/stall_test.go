@@ -94,43 +94,60 @@ func TestRecordedCauseOverridesErrorText(t *testing.T) {
 // With flush=async, a power loss may destroy a new topic. Only a sample of the flushed offsets shows that it was new.
 func TestStallAfterPowerLossNeedsAnUnflushedTopic(t *testing.T) {
 	const allowed, unspecified, forbidden = "allowed", "unspecified", "forbidden"
-	flushed := func(part int32, offset int64) histories.Held {
-		return histories.Held{Node: "n1", Part: part, Flushed: offset, Committed: 9, End: 9}
-	}
+	type offsets = map[int32]int64
 	for name, c := range map[string]struct {
-		samples      []histories.Held
-		code         histories.Code
-		topicReturns bool
-		want         string
+		flushed       offsets        // the stall is in partition 0
+		before, after histories.Code // the errors of sends before and after the power loss
+		topicReturns  bool
+		recoveryFails bool
+		want          string
 	}{
-		"the partition was not flushed":       {samples: []histories.Held{flushed(0, 0)}, code: histories.CodeUnknownTopicID, want: allowed},
-		"the partition was flushed":           {samples: []histories.Held{flushed(0, 5)}, code: histories.CodeUnknownTopicID, want: forbidden},
-		"only another one was not flushed":    {samples: []histories.Held{flushed(0, 5), flushed(1, 0)}, code: histories.CodeOther, want: forbidden},
-		"only another one was sampled":        {samples: []histories.Held{flushed(1, 5)}, code: histories.CodeUnknownTopicID, want: unspecified},
-		"no sample, and the topic is unknown": {code: histories.CodeUnknownTopic, want: unspecified},
-		"no sample, and another error":        {code: histories.CodeOther, want: forbidden},
-		"no sample, and the topic returned":   {code: histories.CodeUnknownTopic, topicReturns: true, want: forbidden},
+		"the partition was not flushed":             {flushed: offsets{0: 0}, after: histories.CodeUnknownTopicID, want: allowed},
+		"the partition was flushed":                 {flushed: offsets{0: 5}, after: histories.CodeUnknownTopicID, want: forbidden},
+		"only another one was not flushed":          {flushed: offsets{0: 5, 1: 0}, want: forbidden},
+		"only another one was sampled":              {flushed: offsets{1: 0}, want: forbidden},
+		"not in the sample, and missing":            {flushed: offsets{1: 0}, after: histories.CodeUnknownTopicID, want: unspecified},
+		"no sample, and the topic is missing":       {after: histories.CodeUnknownTopic, want: unspecified},
+		"no sample, and another error":              {want: forbidden},
+		"no sample, and the topic returned":         {after: histories.CodeUnknownTopic, topicReturns: true, want: forbidden},
+		"no sample, and it was missing before":      {before: histories.CodeUnknownTopic, want: forbidden},
+		"no recovery, and the topic is missing":     {after: histories.CodeUnknownTopic, recoveryFails: true, want: unspecified},
+		"no recovery, and another error":            {recoveryFails: true, want: forbidden},
+		"no recovery, and a flushed one is missing": {flushed: offsets{0: 5, 1: 0}, after: histories.CodeUnknownTopic, recoveryFails: true, want: forbidden},
 	} {
 		b := &historyBuilder{}
 		reject := func(value int64, code histories.Code) {
 			b.op(histories.Fail, int(value), histories.Send, func(op *histories.Op) { op.Value, op.Err, op.Code = value, "rejected", code })
 		}
-		b.nemesis(histories.Note, histories.NoteGroup, "n1,n2,n3", "led by n1 at epoch 1")
-		b.nemesis(histories.Inject, "power:leader", "n1", "")
-		b.h[1].Event = &histories.Event{Strike: 1, Harm: histories.HarmUnsynced, Held: c.samples}
-		b.nemesis(histories.Heal, "power:leader", "n1", "n1 lost power")
-		reject(1, c.code)
-		if c.topicReturns {
-			b.send(histories.OK, 2, 0)
+		powerLoss := &histories.Event{Strike: 1, Harm: histories.HarmUnsynced}
+		for part, offset := range c.flushed {
+			powerLoss.Held = append(powerLoss.Held, histories.Held{Node: "n1", Part: part, Flushed: offset, Committed: 9, End: 9})
 		}
-		reject(3, histories.CodeOther)
-		stall := checker.Anomaly{Class: checker.Stall, Witnesses: []int64{int64(len(b.h) - 1)}, Explanation: "x"}
-		b.send(histories.OK, 4, 1) // after the harness has created the topic again
+		b.nemesis(histories.Note, histories.NoteGroup, "n1,n2,n3", "led by n1 at epoch 1")
+		reject(1, c.before)
+		b.nemesis(histories.Inject, "power:leader", "n1", "")
+		b.h[len(b.h)-1].Event = powerLoss
+		b.nemesis(histories.Heal, "power:leader", "n1", "n1 lost power")
+		reject(2, c.after)
+		if c.topicReturns {
+			b.send(histories.OK, 3, 0)
+		}
+		reject(4, histories.CodeOther) // a client that knows that its topic was replaced sends no request
+		stall := checker.Anomaly{Class: checker.Stall, Explanation: "x"}
+		if c.recoveryFails {
+			b.nemesis(histories.Note, histories.NoteRecovery, "", "")
+			b.setLastError("not well after 1m0s: group 0: nobody leads")
+			stall.Part = -1
+		}
+		stall.Witnesses = []int64{int64(len(b.h) - 1)}
+		b.send(histories.OK, 5, 1) // after the harness has created the topic again
 
-		cfg := promise.Default(promise.DLedger, 3)
-		cfg.Flush = promise.Async
-		in := judge.Input{History: b.h, Promise: cfg.Promise()}
-		got := judgeWith(in, stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{stall}}).Anomalies[0]
-		require.EqualValues(t, c.want, judge.RulingOf(got.Permitted, got.Doubtful), name)
+		for _, mode := range []string{promise.DLedger, promise.MasterSlave} {
+			cfg := promise.Default(mode, 3)
+			cfg.Flush = promise.Async
+			in := judge.Input{History: b.h, Promise: cfg.Promise()}
+			got := judgeWith(in, stubChecker{Verdict: checker.Invalid, Anomalies: []checker.Anomaly{stall}}).Anomalies[0]
+			require.EqualValues(t, c.want, judge.RulingOf(got.Permitted, got.Doubtful), "%s: %s", mode, name)
+		}
 	}
 }

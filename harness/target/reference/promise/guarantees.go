@@ -196,6 +196,9 @@ func (c *Config) exemptions(f contract.Facts) (all []contract.Permit) {
 			if r.unaffected != nil {
 				p.Spare(r.unaffected(cond, p.From))
 			}
+			if r.affected != nil {
+				p.LimitTo(r.affected(cond, p.From))
+			}
 			all = append(all, p)
 		}
 	}

@@ -34,6 +34,8 @@ type Rule struct {
 	// unaffected returns the partitions that samples exclude from the span that begins at from. It may
 	// be nil.
 	unaffected func(c *conditions, from int64) []int32
+	// affected, unless it is nil, returns the only partitions to which that span applies.
+	affected func(c *conditions, from int64) []int32
 }
 
 // Rules returns the exemption rules of master-slave mode.
