@@ -64,21 +64,22 @@ func appliesTo(part int32) func(*contract.Permit) bool {
 }
 
 // strictestOverPartitions returns the strictest ruling on a group that did not recover, and on each
-// of its partitions that was then offline, under-replicated or missing.
+// of its partitions that was then offline or under-replicated. A missing topic can only excuse the group,
+// because a node that is starting up also rejects sends with that error.
 func (f *runFacts) strictestOverPartitions(c contract.Case) ruling {
-	var partitions []ruling
-	group := c
+	rulings := []ruling{f.decideGroup(c)}
 	for _, p := range f.run.Parts {
 		if f.losses.Group(p.ID) != c.Group || p.Over.Is() {
 			continue
 		}
 		c.TopicMissingAt = f.topicMissingAt(p, c.Seen)
-		group.TopicMissingAt = max(group.TopicMissingAt, c.TopicMissingAt)
-		if c.TopicMissingAt > 0 || unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
-			partitions = append(partitions, f.losses.Messages.Decide(checker.Stall, c, appliesTo(p.ID)))
+		excusesMissingTopic := func(permit *contract.Permit) bool { return permit.StallReason.TopicMissing && !permit.Spares(p.ID) }
+		rulings[0] = losses.MostLenient(rulings[0], f.losses.Messages.Decide(checker.Stall, c, excusesMissingTopic))
+		if unhealthyAt(f.run.Events.Observations[p.ID], c.Seen) {
+			rulings = append(rulings, f.losses.Messages.Decide(checker.Stall, c, appliesTo(p.ID)))
 		}
 	}
-	return losses.Strictest(slices.Insert(partitions, 0, f.decideGroup(group))...)
+	return losses.Strictest(rulings...)
 }
 
 // unhealthyAt reports whether a partition was leaderless or under-replicated in its last

@@ -113,7 +113,8 @@ func TestStallAfterPowerLossNeedsAnUnflushedTopic(t *testing.T) {
 		"no sample, and it was missing before":      {before: histories.CodeUnknownTopic, want: forbidden},
 		"no recovery, and the topic is missing":     {after: histories.CodeUnknownTopic, recoveryFails: true, want: unspecified},
 		"no recovery, and another error":            {recoveryFails: true, want: forbidden},
-		"no recovery, and a flushed one is missing": {flushed: offsets{0: 5, 1: 0}, after: histories.CodeUnknownTopic, recoveryFails: true, want: forbidden},
+		"no recovery, and a flushed one is missing": {flushed: offsets{0: 5}, after: histories.CodeUnknownTopic, recoveryFails: true, want: forbidden},
+		"no recovery, and another was not flushed":  {flushed: offsets{0: 5, 1: 0}, after: histories.CodeUnknownTopic, recoveryFails: true, want: allowed},
 	} {
 		b := &historyBuilder{}
 		reject := func(value int64, code histories.Code) {
