@@ -70,11 +70,15 @@ func unflushedPartitions(d *contract.Damage) []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.Flushed)), func(part int32) bool { return d.Flushed[part] > 0 })
 }
 
-// flushedOnAll returns the partitions that were sampled with flushed records on every damaged node.
-// damages must not be empty.
-func flushedOnAll(damages []contract.Damage) []int32 {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(damages[0].Flushed)), func(part int32) bool {
-		isUnflushedOrUnsampled := func(d contract.Damage) bool { return d.Flushed[part] == 0 }
-		return slices.ContainsFunc(damages, isUnflushedOrUnsampled)
-	})
+// flushedOnAll returns the partitions that were sampled with flushed records on every damaged node of their group.
+func flushedOnAll(damages []contract.Damage) (parts []int32) {
+	for _, d := range damages {
+		for _, part := range slices.Sorted(maps.Keys(d.Flushed)) {
+			isUnflushedOrUnsampled := func(other contract.Damage) bool { return d.SameGroup(&other) && other.Flushed[part] == 0 }
+			if !slices.ContainsFunc(damages, isUnflushedOrUnsampled) {
+				parts = append(parts, part)
+			}
+		}
+	}
+	return parts
 }
