@@ -162,7 +162,9 @@ func ownsEpoch(epoch int64, node string) bool { return node == fmt.Sprintf("n%d"
 
 // masterSlavePolicy is the loss policy of master-slave mode.
 func masterSlavePolicy(quorum invariants.Quorum, acksUnflushed bool) invariants.LossPolicy {
-	return invariants.LossPolicy{Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(quorum, acksUnflushed)}
+	return invariants.LossPolicy{
+		Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(quorum, acksUnflushed), Quorum: quorum,
+	}
 }
 
 func masterSlaveRules() []invariants.Rule {

@@ -66,6 +66,9 @@ func (s *state) trackCommits(n *node, e *event) {
 	for len(g.marks) < g.EntryCount() {
 		g.marks = append(g.marks, entryMarks{})
 	}
+	if e.Kind == histories.NodeAcknowledged {
+		s.trackLateReplication(n, e)
+	}
 	elected := e.Kind == histories.NodeLed
 	if !elected && e.Kind != histories.NodeCommitted && e.Kind != histories.NodeInStep {
 		return
@@ -79,7 +82,7 @@ func (s *state) trackCommits(n *node, e *event) {
 	case s.config.Losses.Messages == CommittedEarly:
 		g.fullISRAt = max(g.fullISRAt, s.lastFullyReplicated(t, e.Time))
 	case !elected && !e.Alone:
-		s.commit(t, e)
+		s.commit(t, e.End, e)
 	}
 	for _, earlier := range g.unsettled {
 		// A deposed leader that still commits need not have its successor's entries.
@@ -89,6 +92,24 @@ func (s *state) trackCommits(n *node, e *event) {
 		}
 	}
 	g.unsettled = slices.DeleteFunc(g.unsettled, func(earlier *term) bool { return earlier != t && t.inherits(earlier) })
+}
+
+// trackLateReplication commits a batch that a degraded leader had committed alone, if it then rightly
+// acknowledges the batch as replicated. Followers have responded in between, which logs no further commit.
+func (s *state) trackLateReplication(n *node, e *event) {
+	g, t, quorum := n.group, n.latestTerm, s.config.Losses.Quorum
+	if !quorum.Degrades || e.Alone || e.Topic == 0 || t == nil {
+		return
+	}
+	for _, x := range g.batchesOf(e) {
+		if committedAlone := x.Committed() && !g.replicated(x) && n.Log.Has(x); !committedAlone {
+			continue
+		}
+		belongsToTerm := t.log.Has(x) || g.termOf(x) == t // n may follow another leader by now
+		if belongsToTerm && quorum.shortfall(n, x, t.epoch) == "" {
+			s.commit(t, x.End, e)
+		}
+	}
 }
 
 // inherits reports whether t has taken over all commits of another term. That needs a commit of its
@@ -121,10 +142,10 @@ func (s *state) beginTerm(n *node, e *event) {
 	}
 }
 
-// commit records that the leader's log is replicated up to the end of an event.
-func (s *state) commit(t *term, e *event) {
+// commit records that the leader's log is replicated up to end, as an event reports.
+func (s *state) commit(t *term, end int64, e *event) {
 	g := t.leader.group
-	t.committed, t.counted, t.lastCommit = t.leader.Log.UpTo(e.End), replay.Voters(e), e.Time
+	t.committed, t.counted, t.lastCommit = t.leader.Log.UpTo(end), replay.Voters(e), e.Time
 	for _, x := range slices.Backward(t.committed) {
 		if by := g.lostBy[x]; g.replicated(x) && (by == nil || by == t) {
 			break

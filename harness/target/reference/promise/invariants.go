@@ -29,7 +29,7 @@ func (c *Config) invariants() checker.Checker {
 	lossy := c.Flush != Sync
 	losses := invariants.LossPolicy{
 		Messages: c.exposure(), Offsets: c.forOffsetCommits().exposure(),
-		Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(quorum, lossy),
+		Unclean: invariants.ForcedPromotion(), Undetected: invariants.LeaderLostTail(quorum, lossy), Quorum: quorum,
 	}
 	rules := []invariants.Rule{
 		invariants.ElectionSafetyByOwner(c.isEpochOwner), invariants.EpochMonotonic(),
