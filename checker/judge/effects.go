@@ -157,6 +157,7 @@ func (a anomaly) ruleOnHangingTxn() (r ruling) {
 		for _, number := range a.Txns {
 			r = losses.MostLenient(r, a.ruleOnExposure(effect{txn: a.run.Txn(number)}, a.endTime))
 		}
+		r = losses.MostLenient(r, a.rulingFromRolledBackMarker())
 	}
 	return r
 }

@@ -52,6 +52,36 @@ func (f *runFacts) rulingFromLostMarker(e effect, lifetime txnlife.Lifetime, asO
 	})
 }
 
+// rulingFromRolledBackMarker rules on an offset that stays pending, for the transactions that a successful
+// stable fetch had ruled out. A later loss can remove the marker of one, so that its offset is pending again.
+// The hang is then at best unspecified, because no operation shows which transaction holds it up.
+func (a anomaly) rulingFromRolledBackMarker() (r ruling) {
+	lastFetch := int64(-1)
+	for i := range a.run.GroupOffsets {
+		if f := &a.run.GroupOffsets[i]; f.Part == a.Part && f.Stable && f.Type == histories.OK && f.Return <= a.endTime {
+			lastFetch = max(lastFetch, f.Call)
+		}
+	}
+	logs, superseded := a.nodeLogs(), make(map[int64]bool) // by producer ID
+	for i := range slices.Backward(a.run.Txns) {
+		t := &a.run.Txns[i]
+		hasOffset := slices.ContainsFunc(t.Offsets, func(o recorded.GroupOffset) bool { return o.Part == a.Part })
+		if !hasOffset || t.First.Call > a.startTime || superseded[t.By.ProducerID] {
+			continue
+		}
+		superseded[t.By.ProducerID] = t.End.Type == histories.OK
+		lifetime := a.lifetimes.LifetimeOf(t)
+		r = losses.MostLenient(r, a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, lifetime, func(l *losses.Loss) bool {
+			followsFetch := t.First.Call < lastFetch && lastFetch <= l.Latest && l.Earliest <= a.endTime
+			return followsFetch && (logs == nil || logs.MayIncludePending(l.EntriesDuring(lifetime), t.By.ProducerID))
+		}))
+	}
+	if r.Status == losses.Allowed {
+		r.Status, r.Exemption.Reason = losses.Unspecified, "it may be "+r.Exemption.Reason
+	}
+	return r
+}
+
 // rulingFromLostTxnState looks for a loss of the coordinator's state before the transaction's
 // markers were complete, or for losses that let another producer get the transaction's epoch.
 func (f *runFacts) rulingFromLostTxnState(e effect, lifetime txnlife.Lifetime, asOf int64) ruling {

@@ -182,13 +182,15 @@ func TestALostOffsetExplainsNoSkipOfAnInputThatTheMemberReceived(t *testing.T) {
 }
 
 func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
-	for between, want := range map[string]string{"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden"} {
+	for between, want := range map[string]string{
+		"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden", "fetch, then the loss": "3 unspecified",
+	} {
 		s := txnScenario{histtest.New()}
 		x := s.begin(1)
 		x.Offset(5, 1).On("n1").Done()
 		x.Commit().Done()
 		s.commitNext()
-		if between == "fetch" {
+		if between == "fetch" || between == "fetch, then the loss" {
 			s.StableOffset(4, 5).On("n1").OK(1)
 		}
 		x = s.begin(3)
@@ -204,6 +206,9 @@ func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
 		s.StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
 		s.At(200*time.Second).StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
 		marker := lostAt(12, 0)
+		if between == "fetch, then the loss" {
+			marker = lostAt(25, 0)
+		}
 		marker.Offsets, marker.Parts = true, nil
 		assert.Equal(t, []string{want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), between)
 	}
