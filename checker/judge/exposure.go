@@ -53,33 +53,49 @@ func (f *runFacts) rulingFromLostMarker(e effect, lifetime txnlife.Lifetime, asO
 }
 
 // rulingFromRolledBackMarker rules on an offset that stays pending, for the transactions that a successful
-// stable fetch had ruled out. A later loss can remove the marker of one, so that its offset is pending again.
-// The hang is then at best unspecified, because no operation shows which transaction holds it up.
+// stable fetch had ruled out. A later loss can remove such a transaction's marker, so that its offset is pending
+// again. The hang is then at best unspecified, because no operation shows which transaction causes it.
 func (a anomaly) rulingFromRolledBackMarker() (r ruling) {
-	lastFetch := int64(-1)
-	for i := range a.run.GroupOffsets {
-		if f := &a.run.GroupOffsets[i]; f.Part == a.Part && f.Stable && f.Type == histories.OK && f.Return <= a.endTime {
-			lastFetch = max(lastFetch, f.Call)
-		}
-	}
+	lastFetch, hangStart := a.fetchesAroundHang()
 	logs, superseded := a.nodeLogs(), make(map[int64]bool) // by producer ID
 	for i := range slices.Backward(a.run.Txns) {
 		t := &a.run.Txns[i]
-		hasOffset := slices.ContainsFunc(t.Offsets, func(o recorded.GroupOffset) bool { return o.Part == a.Part })
-		if !hasOffset || t.First.Call > a.startTime || superseded[t.By.ProducerID] {
+		hasCommit := func(types ...histories.Type) bool {
+			return slices.ContainsFunc(t.Offsets, func(o recorded.GroupOffset) bool { return o.Part == a.Part && slices.Contains(types, o.Type) })
+		}
+		if superseded[t.By.ProducerID] || !hasCommit(histories.OK, histories.Weak, histories.Info) {
 			continue
 		}
-		superseded[t.By.ProducerID] = t.End.Type == histories.OK
+		// A marker ends all of its producer's pending offsets.
+		superseded[t.By.ProducerID] = hasCommit(histories.OK) && t.End.Type == histories.OK && t.End.Return <= hangStart
 		lifetime := a.lifetimes.LifetimeOf(t)
-		r = losses.MostLenient(r, a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, lifetime, func(l *losses.Loss) bool {
+		explained := a.losses.ExplainStored(losses.Offsets, losses.AnyPartition, lifetime, func(l *losses.Loss) bool {
 			followsFetch := t.First.Call < lastFetch && lastFetch <= l.Latest && l.Earliest <= a.endTime
 			return followsFetch && (logs == nil || logs.MayIncludePending(l.EntriesDuring(lifetime), t.By.ProducerID))
-		}))
+		})
+		r = losses.MostLenient(r, a.forbidIfLateRequest(t, explained))
 	}
-	if r.Status == losses.Allowed {
-		r.Status, r.Exemption.Reason = losses.Unspecified, "it may be "+r.Exemption.Reason
+	return r.Unproven()
+}
+
+// fetchesAroundHang returns when the last successful stable fetch before a pending offset's hang was invoked,
+// or -1 if there is none, and when the first one after it was rejected because of a pending offset.
+func (a anomaly) fetchesAroundHang() (lastFetch, hangStart int64) {
+	fetches := slices.DeleteFunc(slices.Clone(a.run.GroupOffsets), func(f recorded.GroupOffset) bool {
+		return f.Part != a.Part || !f.Stable || f.Return > a.endTime
+	})
+	lastFetch, hangStart = -1, a.endTime
+	for i := range fetches {
+		if f := &fetches[i]; f.Type == histories.OK {
+			lastFetch = max(lastFetch, f.Call)
+		}
 	}
-	return r
+	for i := range fetches {
+		if f := &fetches[i]; f.Code == histories.CodeUnstableOffsetCommit && f.Call >= lastFetch {
+			hangStart = min(hangStart, f.Return)
+		}
+	}
+	return lastFetch, hangStart
 }
 
 // rulingFromLostTxnState looks for a loss of the coordinator's state before the transaction's

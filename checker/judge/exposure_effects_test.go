@@ -182,15 +182,13 @@ func TestALostOffsetExplainsNoSkipOfAnInputThatTheMemberReceived(t *testing.T) {
 }
 
 func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
-	for between, want := range map[string]string{
-		"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden", "fetch, then the loss": "3 unspecified",
-	} {
+	for between, want := range map[string]string{"nothing": "3 allowed", "fetch": "3 forbidden", "marker": "3 forbidden"} {
 		s := txnScenario{histtest.New()}
 		x := s.begin(1)
 		x.Offset(5, 1).On("n1").Done()
 		x.Commit().Done()
 		s.commitNext()
-		if between == "fetch" || between == "fetch, then the loss" {
+		if between == "fetch" {
 			s.StableOffset(4, 5).On("n1").OK(1)
 		}
 		x = s.begin(3)
@@ -206,11 +204,49 @@ func TestAPendingOffsetMayBeFromAnEarlierTransaction(t *testing.T) {
 		s.StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
 		s.At(200*time.Second).StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
 		marker := lostAt(12, 0)
-		if between == "fetch, then the loss" {
-			marker = lostAt(25, 0)
-		}
 		marker.Offsets, marker.Parts = true, nil
 		assert.Equal(t, []string{want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), between)
+	}
+}
+
+// Transaction 1 commits an offset, and a stable fetch at 20 s shows that it has ended. Its marker is lost. The
+// checker blames the hang on transaction 4, of another producer.
+func TestALossMayMakeAnOffsetPendingAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		lostAt  int64
+		nextTxn func(*histtest.Pending) // completes the offset commit of transaction 1's producer at 30 s
+		isLate  bool                    // that is at 50 s instead, when transaction 4 has ended
+		want    string
+	}{
+		"the loss follows the fetch":              {lostAt: 25, want: "4 unspecified"},
+		"the fetch follows the loss":              {lostAt: 12, want: "4 forbidden"},
+		"the producer writes another marker":      {lostAt: 25, nextTxn: (*histtest.Pending).Done, want: "4 forbidden"},
+		"it does so after the blamed transaction": {lostAt: 25, nextTxn: (*histtest.Pending).Done, isLate: true, want: "5 forbidden"},
+		"its next offset commit is rejected":      {lostAt: 25, nextTxn: (*histtest.Pending).Fail, want: "4 unspecified"},
+	} {
+		s := txnScenario{histtest.New()}
+		abortWithOffset := func(x *histtest.Txn, complete func(*histtest.Pending)) {
+			complete(x.Offset(5, 2).On("n1"))
+			x.Abort().Done()
+		}
+		x := s.begin(1)
+		x.Offset(5, 1).On("n1").Done()
+		x.Commit().Done()
+		s.commitNext()
+		s.StableOffset(4, 5).On("n1").OK(1)
+		if c.nextTxn != nil && !c.isLate {
+			abortWithOffset(s.begin(3), c.nextTxn)
+		}
+		abortWithOffset(s.At(40*time.Second).Txn(14, 4).By(histories.Transactor{ID: "b", ProducerID: 7}), (*histtest.Pending).Done)
+		if c.isLate {
+			abortWithOffset(s.begin(5), c.nextTxn)
+		}
+		s.Recovered("")
+		s.StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
+		s.At(300*time.Second).StableOffset(4, 5).Rejected(histories.CodeUnstableOffsetCommit)
+		marker := lostAt(c.lostAt, 0)
+		marker.Offsets, marker.Parts = true, nil
+		assert.Equal(t, []string{c.want}, s.rulings(contract.Promise{Offsets: contract.Offsets{InLog: true}}, marker), name)
 	}
 }
 
